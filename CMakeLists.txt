@@ -51,9 +51,9 @@ if(HAVE_NGHTTP2_RESET_LIMIT)
     add_compile_definitions(HAVE_NGHTTP2_RESET_LIMIT)
 endif()
 
-# synod_module(name folder [libraries...]): the library synod_<name> from <folder>/*.c
+# synod_module(name folder [libraries...]): the library synod_<name> from the sources in <folder> and below
 function(synod_module name folder)
-    file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
     if(sources)
         add_library(synod_${name} STATIC ${sources})
         foreach(library ${ARGN})

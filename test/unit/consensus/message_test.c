@@ -1,7 +1,7 @@
 /* Heads of messages and records, ballots, effects, the list of engines: what goes in comes out, and
  * what is not exactly right does not come in. */
-#include "consensus/multipaxos.h"
-#include "consensus/raft.h"
+#include "consensus/multipaxos/multipaxos.h"
+#include "consensus/raft/raft.h"
 #include "consensus/support_cluster.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* Multi-Paxos by named situations, each on a small simulated cluster: elections that do not depend
  * on who has the longest log, takeovers, and the mistakes others made. */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 #include "consensus/support_scenario.h"
 
 #include <setjmp.h>

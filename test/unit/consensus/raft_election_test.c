@@ -1,6 +1,6 @@
 /* Raft's elections by named situations: votes, pre-votes, check-quorum, and the ways in which their
  * interplay went wrong elsewhere. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 #include "consensus/support_scenario.h"
 #include "consensus/support_solo.h"
 

@@ -3,7 +3,7 @@
 #include "consensus/support_cluster_internal.h"
 
 #include "base/hash.h"
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 #define PROPOSED 16384
 

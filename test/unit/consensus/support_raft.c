@@ -4,7 +4,7 @@
 #include "consensus/support_cluster_internal.h"
 
 #include "base/hash.h"
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #define TERMS 4096
 #define ENTRIES 32768

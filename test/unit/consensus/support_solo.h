@@ -3,7 +3,7 @@
 #ifndef TEST_CONSENSUS_SUPPORT_SOLO_H
 #define TEST_CONSENSUS_SUPPORT_SOLO_H
 
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 #include "consensus/support_host.h"
 
 struct solo {

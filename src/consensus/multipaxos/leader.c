@@ -3,7 +3,7 @@
  * Invariant: a slot is chosen when a phase 2 quorum accepted it in exactly this leader's
  * ballot, the leader's own vote among them only once its record is durable. Slots are proposed in
  * a pipeline, chosen in any order and delivered in slot order. */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 #include "base/panic.h"
 

@@ -3,7 +3,7 @@
  * Invariant: what it acknowledges up to a slot is durable here and equal, up to that slot,
  * to the log of the leader of that term. A log is cut only at the first entry that truly differs:
  * an append that was delayed must not cut what newer ones brought. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include "base/panic.h"
 

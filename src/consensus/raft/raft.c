@@ -4,7 +4,7 @@
  *
  * A step handles one input, then runs every pump once; a pump that is stopped by the bound on
  * effects sets `again`, and wake() answers "now" until the work is done. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Check: every invariant that one member can see by itself, walked from end to end. Tests and the
  * simulator call this after every step; what only the whole cluster can see (one leader a term, one
  * log) is theirs to compare. And the fingerprint: what decides about the future, in one number. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include "base/hash.h"
 #include "base/panic.h"

@@ -1,13 +1,13 @@
 /* Multi-Paxos, inside: the state that its files share, and what each file offers the others.
  *
- *     multipaxos.c           the interface: dispatch of inputs, what ends every step, status
- *     multipaxos_message.c   what the heads of messages and records hold
- *     multipaxos_acceptor.c  what a member promises and accepts
- *     multipaxos_election.c  who should lead: heartbeats, suspicion, candidacy, stepping down
- *     multipaxos_takeover.c  phase 1: promises come in, a new leader adopts what they report
- *     multipaxos_leader.c    phase 2: propose, count votes, commit, send again, hand over
- *     multipaxos_learner.c   what is chosen: replay, delivery, catch-up, snapshots
- *     multipaxos_check.c     every invariant that one member can see; its fingerprint
+ *     multipaxos.c  the interface: dispatch of inputs, what ends every step, status
+ *     message.c     what the heads of messages and records hold
+ *     acceptor.c    what a member promises and accepts
+ *     election.c    who should lead: heartbeats, suspicion, candidacy, stepping down
+ *     takeover.c    phase 1: promises come in, a new leader adopts what they report
+ *     leader.c      phase 2: propose, count votes, commit, send again, hand over
+ *     learner.c     what is chosen: replay, delivery, catch-up, snapshots
+ *     check.c       every invariant that one member can see; its fingerprint
  *
  * What it shares with other engines stands in head.h, local.h, election.h, read_index.h,
  * missing.h and window.h.
@@ -142,7 +142,7 @@ void multipaxos_broadcast(const struct multipaxos *p, struct effects *fx,
 struct read_index_view multipaxos_reads(const struct multipaxos *p);
 bool multipaxos_entries_equal(const struct blob *a, const struct blob *b);
 
-/* multipaxos_acceptor.c */
+/* acceptor.c */
 void multipaxos_promise(struct multipaxos *p, struct ballot ballot, struct effects *fx);
 void multipaxos_persist_hard(struct multipaxos *p, struct effects *fx);
 /* Writes the record for a value that this member accepts in `ballot`, and takes it in. */
@@ -158,7 +158,7 @@ void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx);
 void multipaxos_on_forget(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_on_recall(void *engine, const struct input *input, struct effects *fx);
 
-/* multipaxos_election.c */
+/* election.c */
 void multipaxos_election_start(struct multipaxos *p, struct effects *fx);
 /* What every message tells about its sender. */
 void multipaxos_heard(struct multipaxos *p, struct peer *peer,
@@ -182,7 +182,7 @@ void multipaxos_on_peer(void *engine, const struct input *input, struct effects 
 void multipaxos_on_time(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_pump_election(struct multipaxos *p, struct effects *fx);
 
-/* multipaxos_takeover.c */
+/* takeover.c */
 void multipaxos_prepare(struct multipaxos *p, struct effects *fx);
 void multipaxos_prepare_again(struct multipaxos *p, struct effects *fx);
 void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
@@ -190,7 +190,7 @@ void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
                            struct effects *fx);
 void multipaxos_pump_takeover(struct multipaxos *p, struct effects *fx);
 
-/* multipaxos_leader.c */
+/* leader.c */
 void multipaxos_propose(struct multipaxos *p, uint64_t slot, struct blob *entry,
                         struct effects *fx);
 void multipaxos_on_propose(void *engine, const struct input *input, struct effects *fx);
@@ -205,7 +205,7 @@ void multipaxos_pump_votes(struct multipaxos *p);
 void multipaxos_pump_leader(struct multipaxos *p, struct effects *fx);
 uint32_t multipaxos_capacity(const void *engine);
 
-/* multipaxos_learner.c */
+/* learner.c */
 void multipaxos_on_record(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_on_end(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_on_chosen(void *engine, const struct input *input, struct effects *fx);
@@ -219,7 +219,7 @@ void multipaxos_fetch(struct multipaxos *p, struct effects *fx);
 void multipaxos_pump_deliveries(struct multipaxos *p, struct effects *fx);
 void multipaxos_pump_fetch(struct multipaxos *p, struct effects *fx);
 
-/* multipaxos_check.c */
+/* check.c */
 void multipaxos_check(const void *engine);
 uint64_t multipaxos_fingerprint(const void *engine);
 

@@ -5,7 +5,7 @@
  *         |   delivered      |   delivered  |   be cut    |
  *
  * Invariant: terms never decrease along it, and nothing that is committed is ever cut. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include "base/panic.h"
 

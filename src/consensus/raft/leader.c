@@ -4,7 +4,7 @@
  * an entry of this term is, by a phase 2 quorum on whose disks it lies; and all that comes before
  * it with it (figure 8 of the paper shows why). So the first entry of a term is a no-op, at once.
  */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include "base/panic.h"
 

@@ -5,7 +5,7 @@
  * about progress: when to stand and whom to follow is in election.h; a higher term travels with
  * every message, refusals included, so that nobody is left behind alone; of two that ask each
  * other, the one with the better log, or the higher number, goes on. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include "base/panic.h"
 

@@ -5,7 +5,7 @@
  * proposed in the new ballot, a phase 1 quorum has reported on it, and the value is the one that
  * was reported in the highest ballot. "Forgotten because chosen" is not "empty": the candidate
  * fetches what lies below anybody's floor. */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 #include "base/panic.h"
 

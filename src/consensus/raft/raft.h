@@ -1,14 +1,14 @@
 /* Raft, inside: the state that its files share, and what each file offers the others.
  *
- *     raft.c           the interface: dispatch of inputs, what ends every step, status
- *     raft_message.c   what the heads of messages and records hold; marks
- *     raft_log.c       the part of the log that is kept in memory
- *     raft_follower.c  what a member takes from its leader: matching, truncation, acknowledgement
- *     raft_election.c  who should lead: heartbeats, pre-votes, votes, stepping down
- *     raft_loan.c      entries for a candidate whose log is behind, from who cannot lead
- *     raft_leader.c    propose, replicate, commit, hand over
- *     raft_learner.c   what is chosen: replay, delivery, catch-up, snapshots
- *     raft_check.c     every invariant that one member can see; its fingerprint
+ *     raft.c        the interface: dispatch of inputs, what ends every step, status
+ *     message.c     what the heads of messages and records hold; marks
+ *     log.c         the part of the log that is kept in memory
+ *     follower.c    what a member takes from its leader: matching, truncation, acknowledgement
+ *     election.c    who should lead: heartbeats, pre-votes, votes, stepping down
+ *     loan.c        entries for a candidate whose log is behind, from who cannot lead
+ *     leader.c      propose, replicate, commit, hand over
+ *     learner.c     what is chosen: replay, delivery, catch-up, snapshots
+ *     check.c       every invariant that one member can see; its fingerprint
  *
  * What it shares with other engines stands in head.h, local.h, election.h, read_index.h,
  * missing.h and window.h.
@@ -162,7 +162,7 @@ void raft_send_durable(struct effects *fx, uint16_t to, const struct raft_messag
 
 struct read_index_view raft_reads(const struct raft *p);
 
-/* raft_log.c */
+/* log.c */
 /* The term of a slot in [base, last]; 0 for any other. */
 uint64_t raft_log_term(const struct raft *p, uint64_t slot);
 uint64_t raft_log_last_term(const struct raft *p);
@@ -176,7 +176,7 @@ void raft_log_truncate(struct raft *p, uint64_t slot);
  * slot in that term. Returns whether it stayed. */
 bool raft_log_jump(struct raft *p, uint64_t slot, uint64_t term);
 
-/* raft_follower.c */
+/* follower.c */
 /* Appends and writes the record. */
 void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effects *fx);
 void raft_on_append(struct raft *p, struct peer *peer, const struct raft_message *message,
@@ -189,7 +189,7 @@ void raft_on_behind(struct raft *p, struct peer *peer, const struct raft_message
 /* The leader of this term has delivered up to `upto`. */
 void raft_learn_upto(struct raft *p, uint64_t upto);
 
-/* raft_election.c */
+/* election.c */
 void raft_election_start(struct raft *p, struct effects *fx);
 struct lsn raft_persist_hard(struct raft *p, uint8_t flags, struct effects *fx);
 /* What every message tells about its sender; a higher term is adopted, unless it is only asked for
@@ -219,14 +219,14 @@ void raft_on_recall(void *engine, const struct input *input, struct effects *fx)
 void raft_on_time(void *engine, const struct input *input, struct effects *fx);
 void raft_pump_election(struct raft *p, struct effects *fx);
 
-/* raft_loan.c */
+/* loan.c */
 /* Who asked for a vote has a log that is behind this one: this is what it lacks. */
 void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question,
                struct effects *fx);
 void raft_on_lend(struct raft *p, const struct raft_message *message, struct blob *entry,
                   struct effects *fx);
 
-/* raft_leader.c */
+/* leader.c */
 void raft_lead(struct raft *p, struct effects *fx);
 uint32_t raft_capacity(const void *engine);
 void raft_on_propose(void *engine, const struct input *input, struct effects *fx);
@@ -242,7 +242,7 @@ void raft_leader_tick(struct raft *p);
 void raft_pump_commit(struct raft *p);
 void raft_pump_leader(struct raft *p, struct effects *fx);
 
-/* raft_learner.c */
+/* learner.c */
 void raft_on_record(void *engine, const struct input *input, struct effects *fx);
 void raft_on_end(void *engine, const struct input *input, struct effects *fx);
 void raft_on_chosen(void *engine, const struct input *input, struct effects *fx);
@@ -250,7 +250,7 @@ void raft_on_snapshot(void *engine, const struct input *input, struct effects *f
 void raft_pump_deliveries(struct raft *p, struct effects *fx);
 void raft_pump_fetch(struct raft *p, struct effects *fx);
 
-/* raft_check.c */
+/* check.c */
 void raft_check(const void *engine);
 uint64_t raft_fingerprint(const void *engine);
 

@@ -1,6 +1,6 @@
 /* Heads: what the members of a Multi-Paxos cluster write to each other and to their logs, as tables
  * (head.h). */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 /* By place in the table of fields. */
 enum {

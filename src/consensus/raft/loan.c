@@ -19,7 +19,7 @@
  *
  * Nobody acknowledges a loan. It is compared with the log of the next leader like everything else,
  * and is committed only by a leader, or because its owner has delivered it. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include "base/panic.h"
 

@@ -1,6 +1,6 @@
 /* Heads: what the members of a Raft cluster write to each other and to their logs, as tables
  * (head.h); and the mark of a slot: its term, u64. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 /* By place in the table of fields. */
 enum {

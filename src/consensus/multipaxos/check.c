@@ -2,7 +2,7 @@
  * simulator call this after every step; what only the whole cluster can see (one chosen value a
  * slot) is theirs to compare. And the fingerprint: what decides about the future, in one number,
  * with time reduced to the questions that the code asks of it (was the leader heard lately?). */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 #include "base/hash.h"
 #include "base/panic.h"

@@ -2,7 +2,7 @@
  *
  * Invariant (Lamport 2001, P1a): after promising ballot b it accepts nothing below b, and
  * whatever it says about its promises and values stands in its log before the message leaves. */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 #include "base/panic.h"
 

@@ -12,7 +12,7 @@
  * A member marks a slot as chosen by itself only where it accepted in exactly the ballot whose
  * leader says so; anything else it fetches. Marking whatever is stored is the classic divergence.
  */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 #include "base/panic.h"
 

@@ -10,7 +10,7 @@
  * *detached* and count for nothing. Where the log begins anew behind a snapshot (JUMP), and that
  * snapshot is lost, there is a hole: what lies behind it was acknowledged and cannot be kept, so
  * the member has no vote until it has fetched as much again. */
-#include "consensus/raft.h"
+#include "consensus/raft/raft.h"
 
 #include "base/panic.h"
 

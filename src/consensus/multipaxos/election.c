@@ -2,9 +2,9 @@
  *
  * When to stand and whom to follow is in election.h. Leading takes being connected to quorums, not
  * having the longest log: what a candidate lacks it learns from the promises
- * (multipaxos_takeover.c).
+ * (takeover.c).
  */
-#include "consensus/multipaxos.h"
+#include "consensus/multipaxos/multipaxos.h"
 
 /* Whoever follows this leader, as far as it can know. */
 static member_set followers(const struct multipaxos *p)
