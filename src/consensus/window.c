@@ -120,8 +120,8 @@ void window_report(struct window *w, struct window_cell *cell, struct ballot vba
 
 void window_clear_reports(struct window *w)
 {
-    for (uint32_t i = 0; i < w->capacity; i++) {
-        struct window_cell *cell = &w->cells[i];
+    for (uint64_t slot = w->base + 1; slot <= w->last; slot++) {
+        struct window_cell *cell = cell_of(w, slot);
         if (!cell->reported)
             continue;
         blob_drop(cell->reported_entry);
@@ -155,12 +155,16 @@ void window_cut(struct window *w, uint64_t slot)
         clear(w, cell_of(w, w->last));
 }
 
+static void clear_upto(struct window *w, uint64_t upto)
+{
+    for (uint64_t slot = w->base + 1; slot <= upto && slot <= w->last; slot++)
+        clear(w, cell_of(w, slot));
+}
+
 void window_jump(struct window *w, uint64_t slot)
 {
     ensure(slot > w->delivered_upto);
-    for (uint32_t i = 0; i < w->capacity; i++)
-        if (w->cells[i].slot != 0 && w->cells[i].slot <= slot)
-            clear(w, &w->cells[i]);
+    clear_upto(w, slot);
     w->base = slot;
     w->delivered_upto = slot;
     if (w->last < slot)
@@ -169,8 +173,7 @@ void window_jump(struct window *w, uint64_t slot)
 
 void window_release(struct window *w)
 {
-    for (uint32_t i = 0; i < w->capacity; i++)
-        clear(w, &w->cells[i]);
+    clear_upto(w, w->last);
 }
 
 void window_check(const struct window *w)
