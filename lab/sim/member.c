@@ -346,6 +346,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .record_bytes = o->record_bytes,
                                     .pending_bytes = o->pending_bytes,
                                     .log_keep_bytes = o->log_keep_bytes,
+                                    .absent = m->absent,
                                     .alone = m->alone,
                                     .level = m->level,
                                     .observer = &m->observer,

@@ -14,8 +14,9 @@
 #include <string.h>
 
 static const char *const message_names[] = {
-    "?",        "engine",        "forward",        "fetch",     "log",        "log end", "nothing",
-    "snapshot", "snapshot read", "snapshot chunk", "lease ask", "lease tell", "greet",   "full"};
+    "?",         "engine",     "forward",  "fetch",         "log",
+    "log end",   "nothing",    "snapshot", "snapshot read", "snapshot chunk",
+    "lease ask", "lease tell", "greet",    "full",          "founding"};
 static const char *const standing_names[] = {"", "new", "lost", "whole"};
 
 static void fold(struct sim *sim, uint64_t what, uint32_t place, uint64_t a, uint64_t b)

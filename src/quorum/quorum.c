@@ -56,6 +56,13 @@ struct quorum_system quorum_majority_of(uint64_t set)
     return system;
 }
 
+struct quorum_system quorum_all_of(uint64_t set)
+{
+    struct quorum_system system = quorum_majority_of(set);
+    system.nodes[0].threshold = (uint32_t)__builtin_popcountll(set);
+    return system;
+}
+
 struct quorum_system quorum_flexible(uint32_t members, uint32_t phase1, uint32_t phase2)
 {
     struct quorum_system system = {0};

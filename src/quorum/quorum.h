@@ -40,6 +40,8 @@ struct quorum_system {
 struct quorum_system quorum_majority(uint32_t members);
 /* The same of the members of a set that is not empty; others have no vote. */
 struct quorum_system quorum_majority_of(uint64_t set);
+/* Q1 = Q2 = every member of a set that is not empty. */
+struct quorum_system quorum_all_of(uint64_t set);
 /* Q1 = any `phase1` members, Q2 = any `phase2` members. */
 struct quorum_system quorum_flexible(uint32_t members, uint32_t phase1, uint32_t phase2);
 /* Q1 = Q2 = more than half of the weight. */

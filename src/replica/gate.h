@@ -4,6 +4,7 @@
 
 #include "base/blob.h"
 #include "base/list.h"
+#include "wire/message.h"
 
 struct replica;
 
@@ -12,7 +13,9 @@ struct gate {
     uint64_t held_count;
 };
 
-void gate_send(struct replica *r, uint16_t to, struct bytes head, struct blob *entry);
+/* What an engine says: `kind` is MESSAGE_ENGINE or MESSAGE_FOUNDING. */
+void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes head,
+               struct blob *entry);
 void gate_open(struct replica *r, uint64_t lsn_durable);
 void gate_clear(struct replica *r);
 void gate_send_now(struct replica *r, uint16_t to, struct bytes head, struct blob *entry);

@@ -9,6 +9,7 @@
  *     metadata.c   what it must remember itself: its start, its standing, starts of the peers
  *     standing.c   greetings: has it a vote, how it gets it back, how a cluster begins
  *     recall.c     when have the others told it enough for that
+ *     founding.c   the agreement of the first start
  *     eras.c       from one engine to the next
  *     level.c      what all members know, and what only newer ones do
  *     gate.c       messages held until their records are durable
@@ -27,6 +28,7 @@
 #include "base/duration.h"
 #include "replica/catchup.h"
 #include "replica/eras.h"
+#include "replica/founding.h"
 #include "replica/gate.h"
 #include "replica/lessor.h"
 #include "replica/level.h"
@@ -90,6 +92,7 @@ struct replica {
     struct ranks ranks;
     struct metadata metadata;
     struct greetings greetings;
+    struct founding founding;
     uint64_t claimed; /* the last record of the engine, or what was found at the start */
     struct gate gate;
     struct proposals proposals;

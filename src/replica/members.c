@@ -196,6 +196,7 @@ void members_on_stranger(struct replica *r, uint16_t from, const struct message 
     case MESSAGE_LEASE_ASK:
     case MESSAGE_LEASE_TELL:
     case MESSAGE_FULL:
+    case MESSAGE_FOUNDING:
         break;
     default:
         catchup_on_message(r, from, message, payload);

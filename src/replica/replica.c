@@ -213,7 +213,7 @@ static void effect_execute(struct replica *r, const struct effect *fx)
         effect_persist(r, fx);
         break;
     case EFFECT_SEND:
-        gate_send(r, fx->to, fx->head, fx->entry);
+        gate_send(r, MESSAGE_ENGINE, fx->to, fx->head, fx->entry);
         break;
     case EFFECT_SEND_EARLY:
         if (reads_hold(r, fx->until))
@@ -333,6 +333,9 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
         break;
     case MESSAGE_LEASE_TELL:
         lessor_on_tell(r, &message);
+        break;
+    case MESSAGE_FOUNDING:
+        founding_on_message(r, from, message.inner, entry);
         break;
     case MESSAGE_FULL:
         space_on_full(r, place);
@@ -581,6 +584,7 @@ static void on_record(void *owner, const struct journal_record *record)
 {
     struct replica *r = owner;
     metadata_replay(r, record);
+    founding_replay(r, record);
     if (!eras_replay(r, record))
         return;
     replica_step(r, (struct input){.kind = INPUT_RECORD,
@@ -779,6 +783,7 @@ void replica_close(struct replica *r)
         return;
     replica_halt(r);
     proposals_release(r);
+    founding_release(r);
     gate_clear(r);
     journal_close(r->journal);
     if (r->engine != NULL)

@@ -17,8 +17,8 @@
  * delivered up to that slot. (As in Viewstamped Replication Revisited, Liskov and Cowling 2012;
  * that words of before must be void first, is from Michael et al. 2017.)
  *
- * NEW is a founder with an empty directory. It makes a cluster only together with all others: the
- * first of them decides, once each has said that it is new as well, and with which disk.
+ * NEW is a founder with an empty directory. It makes a cluster only together with all others, once
+ * each has said that it is new as well, and with which disk: on that they agree (founding.c).
  *
  * Invariant: a member votes only while no answer that it may have given is missing in its
  * memory. */
@@ -259,56 +259,67 @@ static void recover_vote(struct replica *r)
 
 /* --- The beginning of a cluster -------------------------------------------------------------- */
 
-static void become_founder(struct replica *r)
-{
-    r->metadata.founded = true;
-    r->metadata.standing = STANDING_WHOLE;
-    r->greetings.patience_ns = replica_clock(r) + PATIENCE * r->config.heartbeat_ns;
-    metadata_write(r);
-    ask(r, others(r));
-}
-
-/* The first member decides with which disks the cluster begins, when all others have said theirs,
- * and that they are new. Nobody else decides, so there is one beginning. */
+/* The first founder proposes a charter when all others have said that they are new, and with which
+ * disks. Those that it was told to begin without count if they answer in time. */
 static void found(struct replica *r)
 {
+    if (r->metadata.standing != STANDING_NEW)
+        return;
+    const struct configuration *founders = &r->era.configuration;
+    member_set self = (member_set)1 << self_place(r);
+    member_set expected = (others(r) & ~r->config.absent) | self;
+    member_set present = told(r, STANDING_NEW) | self;
+    bool listens = r->config.absent != 0 || others(r) == 0;
+    if ((expected & (self - 1)) != 0 || (listens && replica_clock(r) < r->greetings.found_ns))
+        return;
+    if ((expected & ~present) != 0 || !quorum_phase2(&founders->quorums, present))
+        return;
+    uint8_t charter[8 * MEMBERS_MAX];
+    struct writer w = writer_of(charter, sizeof charter);
+    for (uint32_t i = 0; i < founders->count; i++) {
+        uint64_t disk = i == self_place(r) ? r->config.identity->disk : r->greetings.of[i].disk;
+        write_u64(&w, present >> i & 1 ? disk : 0);
+    }
+    founding_propose(r, writer_bytes(&w),
+                     quorum_phase2(&founders->quorums, expected) ? expected : present);
+}
+
+/* With these disks the cluster began, as the peer at that place says; -1: as was just chosen. */
+static void take_charter(struct replica *r, int place, struct bytes charter)
+{
     struct metadata *metadata = &r->metadata;
-    if (metadata->standing != STANDING_NEW)
-        return;
-    uint32_t self = self_place(r);
-    member_set absent = r->config.absent;
-    member_set below = ((member_set)1 << self) - 1;
-    if ((below & ~absent) != 0 ||
-        ((absent != 0 || others(r) == 0) && replica_clock(r) < r->greetings.found_ns))
-        return;
-    if ((others(r) & ~absent & ~told(r, STANDING_NEW)) != 0)
-        return;
-    for (uint32_t i = 0; i < r->era.configuration.count; i++)
-        metadata->disks[i] = i == self ? r->config.identity->disk : r->greetings.of[i].disk;
-    become_founder(r);
-    say(r, LOG_INFO, "all members are new: the cluster begins", 0);
+    struct reader reader = reader_of(charter);
+    for (uint32_t i = 0; i < r->config.identity->founders; i++)
+        metadata->disks[i] = read_u64(&reader);
+    ensure(reader_done(&reader));
+    metadata->founded = true;
+    if (metadata->standing != STANDING_NEW) {
+        metadata_write(r);
+    } else if (metadata_first_disk(r, r->config.identity->self) == r->config.identity->disk) {
+        metadata->standing = STANDING_WHOLE;
+        r->greetings.joined = true;
+        r->greetings.patience_ns = replica_clock(r) + PATIENCE * r->config.heartbeat_ns;
+        metadata_write(r);
+        ask(r, others(r));
+    } else {
+        lose(r, place, 0);
+    }
+}
+
+void standing_on_charter(struct replica *r, struct bytes charter)
+{
+    ensure(standing_is_new(r));
+    say(r, LOG_INFO, "the founders have agreed: the cluster begins", 0);
+    take_charter(r, -1, charter);
 }
 
 /* Somebody knows with which disks the cluster began, or at least that it is there. */
 static void join(struct replica *r, int place, const struct message *m)
 {
-    struct metadata *metadata = &r->metadata;
     uint8_t known[8 * MEMBERS_MAX];
     if (first_disks(r, known).size == 0 &&
-        m->inner.size == 8 * (size_t)r->config.identity->founders) {
-        struct reader reader = reader_of(m->inner);
-        for (uint32_t i = 0; i < r->config.identity->founders; i++)
-            metadata->disks[i] = read_u64(&reader);
-        metadata->founded = true;
-        if (metadata->standing != STANDING_NEW) {
-            metadata_write(r);
-        } else if (metadata_first_disk(r, r->config.identity->self) == r->config.identity->disk) {
-            r->greetings.joined = true;
-            become_founder(r);
-        } else {
-            lose(r, place, 0);
-        }
-    }
+        m->inner.size == 8 * (size_t)r->config.identity->founders)
+        take_charter(r, place, m->inner);
     if (m->era > r->era.number)
         standing_on_elder(r);
 }
@@ -423,10 +434,7 @@ static void hear(struct replica *r, int place, const struct message *m)
 void standing_on_greet(struct replica *r, int place, const struct message *m)
 {
     member_set from = (member_set)1 << place;
-    /* It is not waited for; but where it knows of a cluster, none begins. */
-    bool absent = r->metadata.standing == STANDING_NEW && (r->config.absent & from) != 0 &&
-                  m->inner.size == 0;
-    if (!plausible(r, place, m) || absent || founded_apart(r, place, m))
+    if (!plausible(r, place, m) || founded_apart(r, place, m))
         return;
     if (has_forgotten(r, m->voted, m->met_log))
         lose(r, place, m->met);
@@ -463,6 +471,10 @@ static const char *complaint(const struct replica *r, member_set *ret_whom)
     if (new &&*ret_whom != 0)
         return "nobody remembers how this cluster began, and these members have lost their data: "
                "if it never served anybody, start them with empty directories";
+    member_set present = told(r, STANDING_NEW) | (member_set)1 << self_place(r);
+    if (new && !quorum_phase2(&r->era.configuration.quorums, present))
+        return "a cluster begins with more than half of its members: start some of those that "
+               "--initial-cluster-without names";
     if (!new && !recall_possible(&r->era.configuration, r->greetings.of))
         return "so many members have lost their data that none of them can vote again; what is "
                "left can still be read and saved: see doc/operations/disks.md";
@@ -488,6 +500,7 @@ void standing_tick(struct replica *r, uint64_t now)
     if (now >= g->quiet_ns)
         r->metadata.lease_ns = r->config.lease_ns;
     found(r);
+    founding_tick(r);
     recover_vote(r);
     bool whole = r->metadata.standing == STANDING_WHOLE;
     if (!g->engine_runs &&

@@ -36,6 +36,8 @@ uint64_t standing_wake(const struct replica *r);
 void standing_on_era(struct replica *r);
 /* Somebody is in a later era than the first: the cluster exists. */
 void standing_on_elder(struct replica *r);
+/* The founders have chosen this charter (founding.c). */
+void standing_on_charter(struct replica *r, struct bytes charter);
 /* Does it wait for its cluster to begin? */
 bool standing_is_new(const struct replica *r);
 /* Has it a vote? */

@@ -50,6 +50,7 @@ static const uint8_t fields[][FIELDS_MAX] = {
                        FIELD_RECORDS, FIELD_RECALL, FIELD_MET, FIELD_VOTED, FIELD_MET_LOG,
                        FIELD_ROUND, FIELD_NODE, FIELD_SLOT, FIELD_LEVEL, FIELD_INNER},
     [MESSAGE_FULL] = {FIELD_END},
+    [MESSAGE_FOUNDING] = {FIELD_INNER},
 };
 
 #define KINDS (sizeof fields / sizeof fields[0])

@@ -27,7 +27,8 @@ enum message_kind {
      * records, recall, met, voted, met_log, round, node, slot, level; inner: the disks that the
      * cluster began with, if it knows them. */
     MESSAGE_GREET = 12,
-    MESSAGE_FULL = 13, /* its sender's disk is full: for some seconds it takes no entries */
+    MESSAGE_FULL = 13,     /* its sender's disk is full: for some seconds it takes no entries */
+    MESSAGE_FOUNDING = 14, /* inner: a head of Paxos at the first start; payload: a charter */
 };
 
 struct message {

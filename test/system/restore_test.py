@@ -226,14 +226,29 @@ def copied_before_it_began(run, check):
     made.stop()
 
 
-def apart(run, check):
-    made = run.cluster(name="apart")
+def two_administrators(run, check):
+    made = run.cluster(name="administrators")
     m1, m2, m3 = made.members
     m1.start("--initial-cluster-without", "m2,m3")
-    cluster.wait_until("one begins alone", lambda: says(m1, "the cluster begins"))
-    time.sleep(1)  # it says so before that is on its disk
-    m1.kill()
+    cluster.wait_until("one does not begin alone", lambda: says(m1, "more than half of its members"))
+    m1.send(signal.SIGSTOP)
     for member in (m2, m3):
+        member.start("--initial-cluster-without", "m1")
+    put(m2, b"one", b"cluster")
+    m1.send(signal.SIGCONT)
+    made.wait_ready()
+    check("founders with different flags make one cluster", get(m1, b"one") is not None)
+    made.stop()
+
+
+def apart(run, check):
+    """Two lose their disks, and are told what is not true: that the third never had data."""
+    made = run.cluster(name="apart").start()
+    m1, m2, m3 = made.members
+    put(m1, b"given up", b"1")
+    made.stop()
+    for member in (m2, m3):
+        shutil.rmtree(member.data)
         member.start("--initial-cluster-without", "m1")
     cluster.wait_until("the others begin without it", lambda: m2.healthy() and m3.healthy())
     put(m2, b"kept", b"1")
@@ -308,7 +323,7 @@ def decided_twice(run, check):
 def test(run):
     check = cluster.Checks()
     for part in (older_copy, empty_directories, one_lost, flipped_bit, wrong_directory, without,
-                 lost_before_it_began, copied_before_it_began, apart, decided_twice):
+                 lost_before_it_began, copied_before_it_began, two_administrators, apart, decided_twice):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()

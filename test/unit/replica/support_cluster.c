@@ -100,6 +100,13 @@ struct cluster *cluster_new(uint64_t seed, uint32_t members)
     return cluster_new_with(seed, members, 0, 0);
 }
 
+void cluster_begin_without(struct cluster *c, uint32_t member, member_set absent)
+{
+    cluster_crash(c, member, false);
+    c->sim.members[member].absent = absent;
+    cluster_restart(c, member);
+}
+
 void cluster_free(struct cluster *c)
 {
     for (uint32_t i = 0; i < c->sim.options.members; i++)
