@@ -213,6 +213,7 @@ struct engine_status {
 struct engine_ops {
     const char *name; /* as in --engine */
     uint16_t id;      /* as in eras; never reused */
+    uint16_t level;   /* that a cluster needs to change to it (quorum/era.h); 0: any */
     /* A ballot names a round and not who leads in it, so any two phase 1 quorums must meet. */
     bool electors_meet;
     size_t (*size)(const struct engine_config *config);

@@ -93,6 +93,8 @@ static bool choose(const struct replica *r, const struct replica_change *change,
         text_add(why, "there is no consensus engine of that name in this version");
         return false;
     }
+    if (engine->id != next->engine && engine->level > next->level)
+        next->level = engine->level;
     next->engine = engine->id;
     if (change->member != 0 && !choose_rank(change, &next->configuration)) {
         text_add(why, "there is no such member");
