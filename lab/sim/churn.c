@@ -147,7 +147,7 @@ static void admit(struct sim *sim, struct sim_member *m)
 }
 
 /* All that it was told of when it came have left before it learned anything; or all whom it knows
- * have, and are gone, while it was away without a vote: it comes anew. */
+ * have while it was away without a vote, and can teach it nothing: it comes anew, as it says. */
 static bool forlorn(const struct sim *sim, const struct sim_member *m)
 {
     uint32_t voting = machines_voting(sim);
@@ -155,8 +155,12 @@ static bool forlorn(const struct sim *sim, const struct sim_member *m)
     if (m->place < sim_founders(sim) || !member_works(m) || !member_belongs(m) ||
         (m->peers & voting) != 0)
         return false;
-    for (uint32_t i = 0; i < sim->options.members; i++)
-        there |= (uint32_t)(sim->members[i].state != MEMBER_DOWN) << i;
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        const struct sim_member *other = &sim->members[i];
+        bool ahead =
+            other->state == MEMBER_UP && other->replica->era.number > m->replica->era.number;
+        there |= (uint32_t)ahead << i;
+    }
     return machine_slot(replica_machine(m->replica)) == 0 ||
            ((voting >> m->place & 1) == 0 && (m->peers & there) == 0);
 }
@@ -169,7 +173,8 @@ void churn_tick(struct sim *sim)
             admit(sim, m);
         if (m->left && m->state == MEMBER_UP)
             member_stop(m);
-        if (sim->newest.number > 1 && forlorn(sim, m)) {
+        if (sim->newest.number > 1 && (m->told_to_join || forlorn(sim, m))) {
+            m->told_to_join = false;
             member_die(m, DEATH_KILL);
             disk_wipe(&m->disk);
             m->born = false;

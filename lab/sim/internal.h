@@ -85,6 +85,7 @@ struct sim_member {
     struct member_queue queues[DISK_QUEUES];
     struct identity identity;
     member_set absent;       /* founders that it is told to begin without */
+    bool told_to_join;       /* it ended, and said that it is to come anew with an empty disk */
     bool alone;              /* it gives the others up (replica_config) */
     uint16_t level;          /* what its program knows; 0: all that there is */
     struct replica *replica; /* NULL: down */

@@ -256,6 +256,7 @@ static void on_fatal(void *owner, const char *what)
         sim_violation(m->sim, "boot", "member %u votes, and does not know what is in the log",
                       m->place + 1);
     member_upgrade(m); /* as it says */
+    m->told_to_join = what == members_forgotten;
     if (m->sim->running != m)
         panic("a replica fails while nothing of it runs");
     m->sim->fatals++;

@@ -581,19 +581,27 @@ void members_on_peer(struct replica *r)
     r->members.strangers = 0;
 }
 
-/* Nothing is decided without a member that decides alone. So if the cluster has given a number that
- * it does not know, it has forgotten that: its directory is new, or a copy from before. It cannot
- * end for it when it has data, for anybody can call. */
+#define JOIN_ANEW                                                                                  \
+    "an empty data directory, a running member in --initial-cluster, and --initial-cluster-state " \
+    "existing"
+
+const char members_forgotten[] = "another member of this cluster calls, so it exists, and this one "
+                                 "has lost its data: start it with " JOIN_ANEW;
+
+/* Somebody calls who has a number that this member's log has not given yet. Usually it lags, and
+ * learns of the caller from those that it knows; but they may all have left. And nothing is decided
+ * without a member that decides alone, so that one has forgotten: its directory is new, or a copy
+ * from before. No member ends for it when it has data, for anybody can call. */
 void members_on_caller(struct replica *r, uint16_t node)
 {
     struct members *m = &r->members;
     uint64_t now = replica_clock(r);
-    if (!r->started || r->failed || r->era.configuration.count > 1 || node <= r->era.node_last)
+    bool alone = r->era.configuration.count == 1;
+    bool stranded = r->leaderless_since != 0 && now - r->leaderless_since >= STRANGER_NS;
+    if (!r->started || r->failed || !(alone || stranded) || node <= r->era.node_last)
         return;
-    if (standing_is_new(r)) {
-        replica_fail(r, "another member of this cluster calls, so it exists, and this one has lost "
-                        "its data: name a running member in --initial-cluster, and start it with "
-                        "--initial-cluster-state existing");
+    if (alone && standing_is_new(r)) {
+        replica_fail(r, members_forgotten);
         return;
     }
     if (m->called_ns == 0)
@@ -602,10 +610,12 @@ void members_on_caller(struct replica *r, uint16_t node)
         return;
     m->complain_ns = now + STRANGER_NS;
     replica_log(r, LOG_ERROR,
-                "a member calls that this one has never heard of: if members were added to this "
-                "cluster, this data directory is an old copy, and this member decides apart from "
-                "the others; stop it, and start it with an empty one, a running member in "
-                "--initial-cluster, and --initial-cluster-state existing",
+                alone ? "a member calls that this one has never heard of: if members were added to "
+                        "this cluster, this data directory is an old copy, and this member decides "
+                        "apart from the others; stop it, and start it with " JOIN_ANEW
+                      : "a member calls that this one has never heard of, and it finds no leader: "
+                        "if the cluster serves, and all members that this one knew were removed "
+                        "while it was away, stop it, and start it with " JOIN_ANEW,
                 "");
 }
 

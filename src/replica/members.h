@@ -62,6 +62,8 @@ void members_on_unknown(struct replica *r, uint16_t node);
 void members_on_peer(struct replica *r);
 /* Somebody calls himself member `node` of this cluster, and has no place in it here. */
 void members_on_caller(struct replica *r, uint16_t node);
+/* With which a member ends that was to begin a cluster alone, and is called by a later member. */
+extern const char members_forgotten[];
 /* Somebody without a place asks by his address who he is: his identity, as its file has it. False:
  * he is nobody here, or his flags say it. */
 bool members_on_question(struct replica *r, struct bytes url, struct buffer *answer);

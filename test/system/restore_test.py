@@ -287,6 +287,51 @@ def without(run, check):
     made.stop()
 
 
+def join_anew(made, member):
+    """As it says: an empty directory, running members, --initial-cluster-state existing."""
+    member.kill()
+    shutil.rmtree(member.data)
+    member.joined = made.members
+    member.start()
+
+
+def founder_of_one(run, check):
+    made = run.cluster(1, name="grown", spare=2).start()
+    m1, m2, m3 = made.machines
+    made.join(m2)
+    made.join(m3)
+    put(m2, b"k", b"kept")
+    made.settle()
+    m1.kill()
+    shutil.rmtree(m1.data)
+    m1.start()
+    cluster.wait_until("it ends", lambda: not m1.alive())
+    check("who began alone does not begin again", says(m1, "start it with an empty data directory"), m1.log_tail())
+    join_anew(made, m1)
+    check.equal("and comes back as it says", get(m1, b"k")[1], b"kept")
+    made.stop()
+
+
+def stranded(run, check):
+    made = run.cluster(1, name="stranded", spare=2).start()
+    m1, m2, m3 = made.machines
+    made.add(m2, learner=True)
+    m2.start()
+    cluster.wait_until("the learner has a leader", lambda: says(m2, "found a leader"))
+    m2.kill()
+    made.join(m3)
+    made.remove(m1)
+    revision = put(m3, b"k", b"later")
+    m1.kill()
+    m2.start()
+    cluster.wait_until("it says what to do", lambda: says(m2, "were removed while it was away"))
+    made.members = [m2, m3]
+    join_anew(made, m2)
+    cluster.wait_until("it has learned", lambda: (status := m2.status(5, patient=True)) and status.header.revision >= revision)
+    check("who knows no member any more comes back as it says", m2.alive())
+    made.stop()
+
+
 def decided_twice(run, check):
     """Two of three acknowledge writes; then one gets an older directory, and the other cannot be asked.
     Nothing brings these writes back, but who differs from the majority must not go on serving."""
@@ -323,7 +368,8 @@ def decided_twice(run, check):
 def test(run):
     check = cluster.Checks()
     for part in (older_copy, empty_directories, one_lost, flipped_bit, wrong_directory, without,
-                 lost_before_it_began, copied_before_it_began, two_administrators, apart, decided_twice):
+                 lost_before_it_began, copied_before_it_began, two_administrators, apart,
+                 founder_of_one, stranded, decided_twice):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()
