@@ -156,13 +156,25 @@ void multipaxos_on_chosen(void *engine, const struct input *input, struct effect
     p->missing.arriving = true;
 }
 
+/* Has this leader proposed anything up to that slot of which it does not know that it is chosen? */
+static bool learner_in_doubt(const struct multipaxos *p, uint64_t upto)
+{
+    for (uint64_t slot = p->log.delivered_upto + 1; slot <= upto && slot <= p->log.last; slot++) {
+        const struct window_cell *cell = window_find(&p->log, slot);
+        if (cell != NULL && !cell->chosen && ballot_compare(cell->vbal, p->ballot) == 0)
+            return true;
+    }
+    return false;
+}
+
 void multipaxos_on_snapshot(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
     uint64_t slot = input->slot;
     if (slot > p->log.delivered_upto) {
-        /* What a leader never proposed was chosen by another: that one leads by now. */
-        if (multipaxos_leads(p) && slot >= p->next_slot)
+        /* What a leader never proposed was chosen by another: that one leads by now. And a snapshot
+         * does not show whether its own proposals won, which its next COMMIT would claim. */
+        if (multipaxos_leads(p) && (slot >= p->next_slot || learner_in_doubt(p, slot)))
             multipaxos_give_way(p);
         window_jump(&p->log, slot);
         p->jumped_upto = slot;
