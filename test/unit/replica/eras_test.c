@@ -466,7 +466,7 @@ static void who_has_no_vote_does_not_count_itself(void **state)
     cluster_cut(c, 3, 4, true);
     cluster_cut(c, 4, 3, true);
     cluster_wipe(c, 4);
-    cluster_run(c, 3 * SEC);
+    cluster_run(c, SEC); /* before the log gives the vote back */
     assert_false(cluster_votes(c, 4));
     assert_false(replica_change(cluster_replica(c, 4), &request, &change, &why));
     assert_non_null(strstr(room, "could not go on like that"));

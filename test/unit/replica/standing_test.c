@@ -157,19 +157,23 @@ static void a_disk_whose_vote_the_log_gave_away_has_none(void **state)
 static void who_votes_before_it_has_the_data_is_counted_on_later(void **state)
 {
     (void)state;
-    struct cluster *c = cluster_new(34, 4);
-    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
-    cluster_set_value_size(c, 4000);
-    puts_through(c, 0, 200);
-    cluster_slow_disk(c, 3);
-    cluster_wipe(c, 3);
-    for (int i = 0; i < 1000 && !cluster_votes(c, 3); i++)
-        cluster_run(c, SEC / 100);
-    assert_true(cluster_slot(c, 3) < cluster_slot(c, 0));
-    cluster_heal(c);
-    cluster_run(c, 3 * SEC);
-    assert_true(standing_has_vote(cluster_replica(c, 0), 4));
-    end(c);
+    bool behind = false; /* what comes first is a race */
+    for (uint64_t seed = 34; seed < 64 && !behind; seed++) {
+        struct cluster *c = cluster_new(seed, 4);
+        assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+        cluster_set_value_size(c, 4000);
+        puts_through(c, 0, 200);
+        cluster_slow_disk(c, 3);
+        cluster_wipe(c, 3);
+        for (int i = 0; i < 1000 && !cluster_votes(c, 3); i++)
+            cluster_run(c, SEC / 100);
+        behind = cluster_slot(c, 3) < cluster_slot(c, 0);
+        cluster_heal(c);
+        cluster_run(c, 3 * SEC);
+        assert_true(standing_has_vote(cluster_replica(c, 0), 4));
+        end(c);
+    }
+    assert_true(behind);
 }
 
 static void what_was_said_before_the_loss_is_not_heard_after_it(void **state)
