@@ -297,9 +297,10 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
     if (status != STATUS_OK)
         return;
     /* Whoever asks for what is chosen may have it, met or not: it may be too far behind to greet.
-     */
-    bool asks = message.kind == MESSAGE_FETCH || message.kind == MESSAGE_SNAPSHOT_READ;
-    if (place < 0 || asks) {
+     * And the end of an answer is heard by who has become a member in the middle of it. */
+    bool harmless = message.kind == MESSAGE_FETCH || message.kind == MESSAGE_SNAPSHOT_READ ||
+                    message.kind == MESSAGE_LOG_END;
+    if (place < 0 || harmless) {
         members_on_stranger(r, from, &message, entry);
         return;
     }

@@ -40,7 +40,7 @@ static void finish(struct cluster *c)
 static void it_votes_soon(void **state)
 {
     (void)state;
-    for (uint64_t seed = 20; seed < 24; seed++) {
+    for (uint64_t seed = 20; seed < 60; seed++) {
         struct cluster *c = begin(seed);
         cluster_admit(c, NEWCOMER);
         cluster_run(c, SEC / 2);
