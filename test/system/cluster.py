@@ -27,6 +27,7 @@ import etcd_api as api
 from fault_proxy import FaultProxy
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+ENGINES = sorted(entry.name for entry in os.scandir(os.path.join(ROOT, "src/consensus")) if entry.is_dir())
 LEVEL = os.environ.get("SYNOD_TEST_LEVEL", "normal")
 
 

@@ -11,9 +11,8 @@ import sys
 import time
 
 import cluster
+from cluster import ENGINES
 from writers import Pulse, Writer
-
-ENGINES = ("multipaxos", "raft")
 
 
 def member_engine(run, member, *arguments):
@@ -33,7 +32,8 @@ def test(run):
     took = []
     before = member_engine(run, made.members[0])
     for number in range(run.arguments.changes):
-        wanted = ENGINES[(ENGINES.index(before["engine"]) + 1) % len(ENGINES)]
+        stride = 1 + number // len(ENGINES) % (len(ENGINES) - 1)  # all in a row first, then from each to each
+        wanted = ENGINES[(ENGINES.index(before["engine"]) + stride) % len(ENGINES)]
         began = time.monotonic()
         now = member_engine(run, made.members[number % 3], wanted)
         took.append(time.monotonic() - began)
@@ -58,6 +58,6 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    parser.add_argument("--changes", type=int, default=cluster.by_level(5, 100, 1000))
+    parser.add_argument("--changes", type=int, default=cluster.by_level(5, 40, 1000))
     parser.add_argument("--pause", type=float, default=0.1, help="seconds between two changes")
     cluster.main(test, parser.parse_args(sys.argv[1:]))

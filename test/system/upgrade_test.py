@@ -36,11 +36,12 @@ def release():
     if archive.returncode != 0:
         return None  # not a whole clone
     subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-    for command in (["cmake", "--preset", "dev"], ["cmake", "--build", "--preset", "dev", "--target", "synod"]):
+    configure = ["cmake", "--preset", "debug"]  # built in a third of the time
+    for command in (configure, ["cmake", "--build", "--preset", "debug", "--target", "synod"]):
         done = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
         if done.returncode != 0:
             raise cluster.Failure(f"{RELEASE} does not build:\n{(done.stdout + done.stderr)[-3000:]}")
-    shutil.copy(os.path.join(source, "build", "dev", "synod"), binary + ".new")
+    shutil.copy(os.path.join(source, "build", "debug", "synod"), binary + ".new")
     os.rename(binary + ".new", binary)
     shutil.rmtree(source)
     return binary

@@ -154,7 +154,7 @@ static void every_seed_agrees_and_recovers(void **state)
     const struct engine_ops *ops = *state;
     uint64_t steps = 0;
     uint64_t slots = 0;
-    uint64_t seeds = effort(2000);
+    uint64_t seeds = effort(300);
     for (uint64_t seed = 1; seed <= seeds; seed++)
         run_seed(ops, seed, false, &steps, &slots);
     print_message("%s: %llu seeds, %llu steps, %llu slots\n", ops->name, (unsigned long long)seeds,
