@@ -15,6 +15,12 @@ static bool kind_known(const struct head_format *format, uint8_t kind)
     return kind < format->kinds_count && (kind > 0 || format->kinds_count == 1);
 }
 
+/* The format whose tables describe a known kind. */
+static const struct head_format *tables_of(const struct head_format *format, uint8_t kind)
+{
+    return format->extends != NULL && kind_known(format->extends, kind) ? format->extends : format;
+}
+
 /* The first of the fields that are left; `left &= left - 1` is to pass on to the next. */
 static const struct head_field *first(const struct head_format *format, uint32_t left)
 {
@@ -43,25 +49,28 @@ struct bytes head_encode(const struct head_format *format, const void *head,
     if (format->kinds_count > 1)
         write_u8(&w, begin->kind);
     write_u8(&w, begin->flags);
-    for (uint32_t left = format->kinds[begin->kind].fields; left != 0; left &= left - 1) {
-        const struct head_field *field = first(format, left);
+    const struct head_format *tables = tables_of(format, begin->kind);
+    for (uint32_t left = tables->kinds[begin->kind].fields; left != 0; left &= left - 1) {
+        const struct head_field *field = first(tables, left);
         write_field(&w, field->type, (const uint8_t *)head + field->offset);
     }
     ensure(!w.failed);
     return writer_bytes(&w);
 }
 
-static bool ballot_valid(struct ballot ballot)
+static bool ballot_valid(const struct head_format *format, struct ballot ballot)
 {
-    return ballot_is_zero(ballot) ||
-           (ballot.round <= HEAD_NUMBER_MAX && ballot.kind == BALLOT_CLASSIC);
+    bool known =
+        ballot.kind == BALLOT_CLASSIC || (format->fast_ballots && ballot.kind == BALLOT_FAST);
+    return ballot_is_zero(ballot) || (ballot.round <= HEAD_NUMBER_MAX && known);
 }
 
-static void read_field(struct reader *r, enum head_type type, void *at)
+static void read_field(const struct head_format *format, struct reader *r, enum head_type type,
+                       void *at)
 {
     if (type == HEAD_BALLOT) {
         struct ballot ballot = read_ballot(r);
-        r->failed |= !ballot_valid(ballot);
+        r->failed |= !ballot_valid(format, ballot);
         *(struct ballot *)at = ballot;
         return;
     }
@@ -83,9 +92,10 @@ bool head_decode(const struct head_format *format, struct bytes bytes, void *ret
     begin->flags = read_u8(&r);
     if (!kind_known(format, begin->kind))
         return false;
-    for (uint32_t left = format->kinds[begin->kind].fields; left != 0; left &= left - 1) {
-        const struct head_field *field = first(format, left);
-        read_field(&r, field->type, (uint8_t *)ret_head + field->offset);
+    const struct head_format *tables = tables_of(format, begin->kind);
+    for (uint32_t left = tables->kinds[begin->kind].fields; left != 0; left &= left - 1) {
+        const struct head_field *field = first(tables, left);
+        read_field(format, &r, field->type, (uint8_t *)ret_head + field->offset);
     }
     return reader_done(&r) && (format->plausible == NULL || format->plausible(ret_head));
 }
@@ -112,6 +122,7 @@ static void describe_field(struct text *text, const struct head_field *field, co
         return;
     text_add(text, ".");
     text_u64(text, ballot.node);
+    text_add(text, ballot.kind == BALLOT_FAST ? "f" : "");
 }
 
 void head_describe(const struct head_format *format, struct bytes bytes, struct text *text)
@@ -123,15 +134,16 @@ void head_describe(const struct head_format *format, struct bytes bytes, struct 
         text_add(text, "malformed");
         return;
     }
-    text_add(text, format->kinds[begin->kind].name);
-    for (uint32_t left = format->kinds[begin->kind].fields; left != 0; left &= left - 1) {
-        const struct head_field *field = first(format, left);
+    const struct head_format *tables = tables_of(format, begin->kind);
+    text_add(text, tables->kinds[begin->kind].name);
+    for (uint32_t left = tables->kinds[begin->kind].fields; left != 0; left &= left - 1) {
+        const struct head_field *field = first(tables, left);
         describe_field(text, field, head + field->offset);
     }
     for (unsigned i = 0; i < 8; i++) {
-        if ((begin->flags >> i & 1) == 0 || format->flags[i] == NULL)
+        if ((begin->flags >> i & 1) == 0 || tables->flags[i] == NULL)
             continue;
         text_add(text, " ");
-        text_add(text, format->flags[i]);
+        text_add(text, tables->flags[i]);
     }
 }

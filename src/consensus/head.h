@@ -21,7 +21,7 @@ enum head_type {
     HEAD_ANY,    /* uint64_t: any number */
     HEAD_CLOCK,  /* the same, left out of descriptions */
     HEAD_NODE,   /* uint16_t */
-    HEAD_BALLOT, /* struct ballot: none, or a classic one */
+    HEAD_BALLOT, /* struct ballot: none, a classic one, or a fast one if the format has such */
 };
 
 struct head_field {
@@ -42,6 +42,9 @@ struct head_format {
     uint8_t kinds_count;
     uint8_t heartbeat; /* the kind that is sent now and then, just to be heard; 0: none */
     size_t size;       /* of the structure */
+    bool fast_ballots;
+    /* The kinds that this other format has are its own, with its fields and flags; NULL: none. */
+    const struct head_format *extends;
     /* Could anybody correct say this, whatever its state? NULL: whatever is well formed. */
     bool (*plausible)(const void *head);
 };
