@@ -50,6 +50,8 @@ static bool may_lease(const struct read_index_view *view)
 /* Until when a read of this moment needs no round; 0: it needs one. */
 static uint64_t read_until(struct read_index *reads, const struct read_index_view *view)
 {
+    if (reads->settled_upto < reads->exposed_upto)
+        return 0;
     return may_lease(view) ? read_lease_use(&reads->lease, view->my->now) : 0;
 }
 
@@ -81,6 +83,10 @@ void read_index_ask(struct read_index *reads, const struct read_index_view *view
 static void read_answer(struct read_index *reads, const struct read_index_view *view,
                         struct pending_read *read, struct effects *fx)
 {
+    if (read_index_unsettled(reads, read->slot)) {
+        read->state = READ_CONFIRMED;
+        return;
+    }
     if (read->from == NODE_NONE) {
         effects_read_ok(fx, read->token, read->slot, TIME_NEVER);
     } else {
@@ -89,6 +95,28 @@ static void read_answer(struct read_index *reads, const struct read_index_view *
         view->send(view->my, read->from, &answer, fx);
     }
     read_remove(reads, read);
+}
+
+void read_index_expose(struct read_index *reads, uint64_t slot)
+{
+    ensure(slot > reads->exposed_upto);
+    reads->exposed_upto = slot;
+}
+
+bool read_index_unsettled(const struct read_index *reads, uint64_t delivered_upto)
+{
+    return reads->settled_upto < reads->exposed_upto && reads->settled_upto < delivered_upto;
+}
+
+void read_index_settle(struct read_index *reads, const struct read_index_view *view,
+                       struct effects *fx)
+{
+    if (!read_index_unsettled(reads, view->slot))
+        return;
+    reads->settled_upto = view->slot;
+    for (uint32_t i = 0; i < READS_MAX && reads->count > 0; i++)
+        if (reads->reads[i].state == READ_CONFIRMED)
+            read_answer(reads, view, &reads->reads[i], fx);
 }
 
 /* A round confirms the reads of all rounds before it, too. */
@@ -133,6 +161,8 @@ static void round_start(struct read_index *reads, const struct read_index_view *
             continue;
         read->state = READ_CONFIRMING;
         read->slot = view->slot;
+        if (read->slot < reads->exposed_upto)
+            read->slot = reads->exposed_upto;
         read->round = next;
         wanted = true;
     }
@@ -254,6 +284,7 @@ void read_index_reset(struct read_index *reads)
             read->state = READ_WAITING;
     }
     memset(reads->rounds, 0, sizeof reads->rounds);
+    reads->exposed_upto = reads->settled_upto = 0;
 }
 
 static void send_newest_round_again(struct read_index *reads, const struct read_index_view *view,
@@ -315,7 +346,7 @@ void read_index_check(const struct read_index *reads, const struct read_index_vi
     for (uint32_t i = 0; i < READS_MAX; i++) {
         const struct pending_read *read = &reads->reads[i];
         count += read->state == READ_FREE ? 0 : 1;
-        if (read->state == READ_CONFIRMING) {
+        if (read->state == READ_CONFIRMING || read->state == READ_CONFIRMED) {
             ensure(view->ready);
             ensure(read->slot >= barrier);
             ensure(read->round <= reads->round_id);
@@ -330,6 +361,8 @@ void read_index_check(const struct read_index *reads, const struct read_index_vi
 uint64_t read_index_fold(const struct read_index *reads, const struct local *my, uint64_t hash)
 {
     hash = hash_fold(hash_fold(hash, reads->read_id), reads->round_id);
+    if (reads->settled_upto < reads->exposed_upto)
+        hash = hash_fold(hash_fold(hash, reads->exposed_upto), reads->settled_upto);
     for (uint32_t i = 0, left = reads->count; i < READS_MAX && left > 0; i++) {
         const struct pending_read *read = &reads->reads[i];
         if (read->state == READ_FREE)
@@ -338,7 +371,7 @@ uint64_t read_index_fold(const struct read_index *reads, const struct local *my,
         hash = hash_fold(hash, (uint64_t)read->state | (uint64_t)read->from << 8 |
                                    (uint64_t)(my->now >= read->deadline) << 32);
         hash = hash_fold(hash_fold(hash, read->token), read->id);
-        if (read->state == READ_CONFIRMING)
+        if (read->state == READ_CONFIRMING || read->state == READ_CONFIRMED)
             hash = hash_fold(hash_fold(hash, read->slot), read->round);
     }
     for (uint32_t i = 0; i < READ_INDEX_ROUNDS_MAX; i++) {

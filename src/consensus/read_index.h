@@ -6,7 +6,11 @@
  * phase 1 quorum can do without one of those who said yes: then nobody took over in between. A
  * round is sent after the reads that it confirms were registered, and its number is never used
  * twice; reads that wait while rounds are under way share the next one. Followers ask their leader
- * for a slot. While a lease is held (read_lease.h) no round is needed. */
+ * for a slot. While a lease is held (read_lease.h) no round is needed.
+ *
+ * Where others may learn of a slot before the leader does (Fast Paxos), a write may be complete
+ * that the leader has not delivered. Such slots are *exposed*: a read includes them, and is not
+ * answered before the leader's host has seen them, for one of them may have ended the era. */
 #ifndef SYNOD_CONSENSUS_READ_INDEX_H
 #define SYNOD_CONSENSUS_READ_INDEX_H
 
@@ -36,6 +40,7 @@ enum read_state {
     READ_WAITING,    /* for a leader, or for the next round */
     READ_CONFIRMING, /* leader: its round is under way */
     READ_FORWARDED,  /* follower: the leader was asked */
+    READ_CONFIRMED,  /* leader: it waits for exposed slots */
 };
 
 struct pending_read {
@@ -61,6 +66,8 @@ struct read_index {
     struct read_lease lease;
     uint64_t read_id;
     uint64_t round_id;
+    uint64_t exposed_upto;
+    uint64_t settled_upto; /* delivered in earlier steps; kept up while it is less than that */
     uint32_t count;
     struct pending_read reads[READS_MAX];
     struct read_index_round rounds[READ_INDEX_ROUNDS_MAX];
@@ -85,6 +92,14 @@ void read_index_ask(struct read_index *reads, const struct read_index_view *view
 void read_index_on_message(struct read_index *reads, const struct read_index_view *view,
                            struct peer *from, const struct read_index_message *message,
                            struct effects *fx);
+/* Leader: from now on others may learn before it that this slot is chosen. */
+void read_index_expose(struct read_index *reads, uint64_t slot);
+/* Who exposes slots calls this in each step before it delivers any: reads that waited for what
+ * earlier steps delivered are answered. */
+void read_index_settle(struct read_index *reads, const struct read_index_view *view,
+                       struct effects *fx);
+/* With so much delivered, is there work for read_index_settle? */
+bool read_index_unsettled(const struct read_index *reads, uint64_t delivered_upto);
 /* The leader changed: what was under way with the old one starts over. */
 void read_index_reset(struct read_index *reads);
 void read_index_tick(struct read_index *reads, const struct read_index_view *view,
