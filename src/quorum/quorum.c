@@ -215,6 +215,23 @@ bool quorum_phase2(const struct quorum_system *system, uint64_t set)
     return quorum_holds(system, system->phase2, set);
 }
 
+static bool survives(const struct quorum_system *system, uint64_t up, uint64_t may_fail,
+                     uint32_t failures)
+{
+    for (; failures > 0 && may_fail != 0; may_fail &= may_fail - 1) {
+        uint64_t failed = may_fail & ~(may_fail - 1);
+        if (!survives(system, up & ~failed, may_fail & ~failed, failures - 1))
+            return false;
+    }
+    return quorum_phase2(system, up);
+}
+
+bool quorum_survives(const struct quorum_system *system, uint32_t failures)
+{
+    uint64_t voters = quorum_voters(system);
+    return survives(system, voters, voters, failures);
+}
+
 static bool quorum_node_well_formed(const struct quorum_system *system, uint32_t index,
                                     uint64_t all)
 {

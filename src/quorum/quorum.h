@@ -60,6 +60,9 @@ struct quorum_system quorum_placed(const struct quorum_system *system, const uin
 uint64_t quorum_voters(const struct quorum_system *system);
 bool quorum_phase1(const struct quorum_system *system, uint64_t set);
 bool quorum_phase2(const struct quorum_system *system, uint64_t set);
+/* Is a Q2 left, whichever `failures` voters fail? Tries each choice of them, so they must be few.
+ */
+bool quorum_survives(const struct quorum_system *system, uint32_t failures);
 /* Does every Q1 meet every Q2 within this set? Then nobody outside it is missed if it forgets.
  * Takes 2^n steps for a set of n, so n must be small: false beyond QUORUM_CHECKED_MEMBERS_MAX. */
 bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint64_t set);
