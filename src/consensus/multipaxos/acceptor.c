@@ -20,7 +20,7 @@ void multipaxos_persist_hard(struct multipaxos *p, struct effects *fx)
     uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_record record = {.ballot = p->promised,
                                        .delivered_upto = p->log.delivered_upto};
-    struct bytes head = head_encode(&multipaxos_records, &record, buffer);
+    struct bytes head = head_encode(p->variant->records, &record, buffer);
     p->election.ballot_lsn = effects_persist(fx, RECORD_HARD, p->jumped_upto, head, NULL);
     acceptor_note_recorded(p, p->promised);
 }
@@ -124,7 +124,7 @@ void multipaxos_accept(struct multipaxos *p, struct window_cell *cell, struct ba
     ensure(ballot_compare(ballot, p->promised) == 0);
     uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_record record = {.ballot = ballot, .delivered_upto = p->log.delivered_upto};
-    struct bytes head = head_encode(&multipaxos_records, &record, buffer);
+    struct bytes head = head_encode(p->variant->records, &record, buffer);
     if (cell->accepted && multipaxos_entries_equal(cell->entry, entry)) {
         cell->lsn = effects_persist(fx, RECORD_ACCEPT, cell->slot, head, NULL);
     } else {

@@ -21,8 +21,8 @@ static void check_log(const struct multipaxos *p)
 {
     window_check(&p->log);
     for (uint32_t i = 0; i < p->log.capacity; i++)
-        if (p->cells[i].slot != 0)
-            check_cell(p, &p->cells[i]);
+        if (p->log.cells[i].slot != 0)
+            check_cell(p, &p->log.cells[i]);
     const struct window_cell *next = window_find(&p->log, p->log.delivered_upto + 1);
     if (p->my.started && !p->my.again)
         ensure(next == NULL || !next->chosen);
@@ -153,6 +153,6 @@ uint64_t multipaxos_fingerprint(const void *engine)
     peers_each (peer, &p->my)
         hash = fold_peer(hash, p, &p->acceptors[peer->place]);
     for (uint32_t i = 0; i < p->log.capacity; i++)
-        hash = fold_cell(hash, p, &p->cells[i]);
+        hash = fold_cell(hash, p, &p->log.cells[i]);
     return read_index_fold(&p->reads, &p->my, hash);
 }

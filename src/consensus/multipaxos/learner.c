@@ -48,7 +48,7 @@ void multipaxos_on_record(void *engine, const struct input *input, struct effect
 {
     struct multipaxos *p = engine;
     struct multipaxos_record record;
-    if (p->my.started || !head_decode(&multipaxos_records, input->head, &record)) {
+    if (p->my.started || !head_decode(p->variant->records, input->head, &record)) {
         learner_nonvoting(p);
         return;
     }
@@ -139,7 +139,7 @@ bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, s
         uint8_t buffer[HEAD_SIZE_MAX];
         struct multipaxos_record record = {.flags = FLAG_CHOSEN,
                                            .delivered_upto = p->log.delivered_upto};
-        struct bytes head = head_encode(&multipaxos_records, &record, buffer);
+        struct bytes head = head_encode(p->variant->records, &record, buffer);
         cell->lsn = effects_persist(fx, RECORD_ENTRY, slot, head, entry);
         cell->vbal = (struct ballot){0};
         window_store(&p->log, cell, entry);

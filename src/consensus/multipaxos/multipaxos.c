@@ -76,7 +76,7 @@ struct read_index_view multipaxos_reads(const struct multipaxos *p)
                                     p->log.delivered_upto, read_send};
 }
 
-static void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx)
+void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
     struct read_index_view view = multipaxos_reads(p);
@@ -105,24 +105,32 @@ static size_t multipaxos_size(const struct engine_config *config)
     return sizeof(struct multipaxos) + window_size(config, 0);
 }
 
-static void multipaxos_init(void *engine, const struct engine_config *config)
+void multipaxos_setup(struct multipaxos *p, const struct engine_config *config,
+                      const struct multipaxos_variant *variant, struct window_cell *cells)
 {
-    struct multipaxos *p = engine;
-    memset(p, 0, multipaxos_size(config));
+    p->variant = variant;
     local_init(&p->my, config);
     election_init(&p->election, config);
     read_index_init(&p->reads, config);
-    window_init(&p->log, &p->my.config, 0, p->cells);
+    window_init(&p->log, &p->my.config, 0, cells);
     p->round_max = config->begin_round;
 }
 
-static void multipaxos_release(void *engine)
+static void multipaxos_init(void *engine, const struct engine_config *config)
+{
+    static const struct multipaxos_variant plain = {&multipaxos_messages, &multipaxos_records,
+                                                    multipaxos_report};
+    struct multipaxos *p = memset(engine, 0, multipaxos_size(config));
+    multipaxos_setup(p, config, &plain, (void *)(p + 1));
+}
+
+void multipaxos_release(void *engine)
 {
     struct multipaxos *p = engine;
     window_release(&p->log);
 }
 
-static void multipaxos_on_start(void *engine, const struct input *input, struct effects *fx)
+void multipaxos_on_start(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
     (void)input;
@@ -172,9 +180,9 @@ static bool multipaxos_takes(const struct multipaxos *p, const struct multipaxos
            (observes && message->kind == MESSAGE_ACCEPT);
 }
 
-static void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
-                                const struct multipaxos_message *message, struct blob *entry,
-                                struct effects *fx)
+void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
+                         const struct multipaxos_message *message, struct blob *entry,
+                         struct effects *fx)
 {
     uint16_t from = peer->node;
     switch ((enum multipaxos_kind)message->kind) {
@@ -219,26 +227,31 @@ static void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
     }
 }
 
-static void multipaxos_on_message(void *engine, const struct input *input, struct effects *fx)
+struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
+                                struct multipaxos_message *ret_message)
 {
-    struct multipaxos *p = engine;
-    struct multipaxos_message message;
     struct peer *peer = local_peer(&p->my, input->from);
     if (peer == NULL || !p->my.started ||
-        !head_decode(&multipaxos_messages, input->head, &message) ||
-        (multipaxos_is_owners(&message) && message.ballot.node != input->from) ||
-        (!ballot_is_zero(message.ballot) &&
-         configuration_place(p->my.config.configuration, message.ballot.node) < 0)) {
+        !head_decode(p->variant->messages, input->head, ret_message) ||
+        (multipaxos_is_owners(ret_message) && ret_message->ballot.node != input->from) ||
+        (!ballot_is_zero(ret_message->ballot) &&
+         configuration_place(p->my.config.configuration, ret_message->ballot.node) < 0)) {
         p->my.counters.dropped++;
-        return;
+        return NULL;
     }
-    multipaxos_heard(p, peer, &message);
-    if (!multipaxos_takes(p, &message))
-        return;
-    multipaxos_dispatch(p, peer, &message, input->entry, fx);
+    multipaxos_heard(p, peer, ret_message);
+    return multipaxos_takes(p, ret_message) ? peer : NULL;
 }
 
-static void multipaxos_settle(void *engine, struct effects *fx)
+static void multipaxos_on_message(void *engine, const struct input *input, struct effects *fx)
+{
+    struct multipaxos_message message;
+    struct peer *peer = multipaxos_receive(engine, input, &message);
+    if (peer != NULL)
+        multipaxos_dispatch(engine, peer, &message, input->entry, fx);
+}
+
+void multipaxos_settle(void *engine, struct effects *fx)
 {
     struct multipaxos *p = engine;
     multipaxos_pump_election(p, fx);
@@ -254,19 +267,19 @@ static void multipaxos_settle(void *engine, struct effects *fx)
     election_tell_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
 }
 
-static uint16_t multipaxos_proposer(const void *engine)
+uint16_t multipaxos_proposer(const void *engine)
 {
     const struct multipaxos *p = engine;
     return election_leader(&p->election, &p->my, multipaxos_ready(p));
 }
 
-static uint64_t multipaxos_wake(const void *engine)
+uint64_t multipaxos_wake(const void *engine)
 {
     const struct multipaxos *p = engine;
     return election_wake(&p->election, &p->my, &p->reads.lease);
 }
 
-static void multipaxos_status(const void *engine, struct engine_status *ret_status)
+void multipaxos_status(const void *engine, struct engine_status *ret_status)
 {
     const struct multipaxos *p = engine;
     election_status(&p->election, &p->my, multipaxos_ready(p), ret_status);

@@ -69,6 +69,7 @@ struct multipaxos_record {
     uint8_t flags;
     struct ballot ballot;    /* ENTRY and ACCEPT: vbal; HARD: promised */
     uint64_t delivered_upto; /* delivered when this was written */
+    uint64_t id;             /* not written, unless a variant has a use for it */
 };
 
 extern const struct head_format multipaxos_messages; /* of struct multipaxos_message */
@@ -87,8 +88,21 @@ struct multipaxos_acceptor {
     uint64_t unacked_slot; /* leader: the first not accepted, at the last tick */
 };
 
+struct multipaxos;
+
+/* What an engine that is built on this one (Fast Paxos) may have its own way. */
+struct multipaxos_variant {
+    const struct head_format *messages; /* multipaxos_messages, or a format that extends it */
+    const struct head_format *records;
+    /* Phase 1: `from` reports that it accepted `entry` in `vbal`. The cell keeps the report that
+     * counts. */
+    void (*report)(struct multipaxos *p, struct window_cell *cell, member_set from,
+                   struct ballot vbal, struct blob *entry);
+};
+
 struct multipaxos {
     struct local my;
+    const struct multipaxos_variant *variant;
     struct election election;
     struct read_index reads;
     struct missing missing;
@@ -123,10 +137,26 @@ struct multipaxos {
     uint64_t announced_upto; /* delivered_upto in the last ACCEPT or COMMIT */
 
     struct multipaxos_acceptor acceptors[MEMBERS_MAX]; /* by place */
-    struct window_cell cells[];                        /* of the log */
 };
 
 /* multipaxos.c */
+/* `p` and the cells (window_size) are zero; they and the variant last as long as the engine. */
+void multipaxos_setup(struct multipaxos *p, const struct engine_config *config,
+                      const struct multipaxos_variant *variant, struct window_cell *cells);
+void multipaxos_release(void *engine);
+/* Decodes a message and notes what it tells of its sender, which is returned. NULL: it is
+ * malformed, or not for this member. */
+struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
+                                struct multipaxos_message *ret_message);
+void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
+                         const struct multipaxos_message *message, struct blob *entry,
+                         struct effects *fx);
+void multipaxos_on_start(void *engine, const struct input *input, struct effects *fx);
+void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx);
+void multipaxos_settle(void *engine, struct effects *fx);
+uint16_t multipaxos_proposer(const void *engine);
+uint64_t multipaxos_wake(const void *engine);
+void multipaxos_status(const void *engine, struct engine_status *ret_status);
 bool multipaxos_leads(const struct multipaxos *p);
 /* Leading, and the barrier of this leadership is delivered. */
 bool multipaxos_ready(const struct multipaxos *p);
@@ -185,6 +215,9 @@ void multipaxos_pump_election(struct multipaxos *p, struct effects *fx);
 /* takeover.c */
 void multipaxos_prepare(struct multipaxos *p, struct effects *fx);
 void multipaxos_prepare_again(struct multipaxos *p, struct effects *fx);
+/* Keeps the report of the highest ballot. */
+void multipaxos_report(struct multipaxos *p, struct window_cell *cell, member_set from,
+                       struct ballot vbal, struct blob *entry);
 void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
                            const struct multipaxos_message *message, struct blob *entry,
                            struct effects *fx);

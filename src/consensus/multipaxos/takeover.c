@@ -44,9 +44,17 @@ void multipaxos_prepare_again(struct multipaxos *p, struct effects *fx)
             takeover_send_prepare(p, peer, fx);
 }
 
+void multipaxos_report(struct multipaxos *p, struct window_cell *cell, member_set from,
+                       struct ballot vbal, struct blob *entry)
+{
+    (void)from; /* all who accepted in one ballot accepted the same */
+    window_report(&p->log, cell, vbal, entry);
+}
+
 /* Takes one reported value in. False if it lies too far ahead: the page is asked for again. */
-static bool takeover_take_report(struct multipaxos *p, const struct multipaxos_message *page,
-                                 struct blob *entry, struct effects *fx)
+static bool takeover_take_report(struct multipaxos *p, member_set from,
+                                 const struct multipaxos_message *page, struct blob *entry,
+                                 struct effects *fx)
 {
     if (page->flags & FLAG_CHOSEN)
         return multipaxos_learn(p, page->slot, entry, fx);
@@ -57,7 +65,7 @@ static bool takeover_take_report(struct multipaxos *p, const struct multipaxos_m
     bool reach = window_reach(&p->log, page->slot);
     ensure(reach);
     struct window_cell *cell = window_claim(&p->log, page->slot);
-    window_report(&p->log, cell, page->vbal, entry);
+    p->variant->report(p, cell, from, page->vbal, entry);
     return true;
 }
 
@@ -95,7 +103,7 @@ void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
             peer->delivered_upto = page->slot;
         if (page->slot > p->log.delivered_upto)
             multipaxos_fetch(p, fx);
-    } else if (!takeover_take_report(p, page, entry, fx)) {
+    } else if (!takeover_take_report(p, bit, page, entry, fx)) {
         return;
     }
     acceptor->pages_upto = page->slot;
@@ -149,7 +157,7 @@ static struct blob *takeover_pick(const struct window_cell *cell)
     if (cell->chosen || !cell->reported)
         return cell->entry;
     int order = cell->accepted ? ballot_compare(cell->vbal, cell->reported_vbal) : -1;
-    return order >= 0 ? cell->entry : cell->reported_entry;
+    return order > 0 ? cell->entry : cell->reported_entry;
 }
 
 static void takeover_propose(struct multipaxos *p, struct effects *fx)

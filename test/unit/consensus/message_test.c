@@ -210,7 +210,7 @@ static void raft_records_and_marks_survive_the_round_trip(void **state)
 static void records_survive_the_round_trip(void **state)
 {
     (void)state;
-    struct multipaxos_record record = {0, FLAG_CHOSEN, {9, 3, BALLOT_CLASSIC}, 1000};
+    struct multipaxos_record record = {0, FLAG_CHOSEN, {9, 3, BALLOT_CLASSIC}, 1000, 0};
     uint8_t buffer[HEAD_SIZE_MAX];
     struct bytes head = head_encode(&multipaxos_records, &record, buffer);
     struct multipaxos_record back;
