@@ -245,9 +245,8 @@ static void host_role(struct explore *x, const struct effect *effect)
                     effect->ballot.node, effect->to);
     if (effect->role != ROLE_LEADER)
         return;
-    /* Multi-Paxos: members may lead in the same round, for a ballot names its owner. Elsewhere a
-     * round is a term, which has one leader. */
-    uint32_t owner = x->options.engine->id == engine_multipaxos.id ? effect->ballot.node : 0;
+    /* Where a ballot names its owner, several members may lead in the same round. */
+    uint32_t owner = x->options.engine->electors_meet ? 0 : effect->ballot.node;
     if (effect->ballot.round >= 1u << 16)
         host_item(x, ITEM_CUT, 0);
     else

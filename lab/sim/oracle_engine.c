@@ -8,11 +8,11 @@
 #include "base/hash.h"
 
 /* Where a round has one leader, the node in a ballot only says who that is, as far as it is known.
- * In Multi-Paxos two members may lead in the same round, one after the other, each with a ballot of
+ * Elsewhere two members may lead in the same round, one after the other, each with a ballot of
  * its own. */
 static struct ballot ballot_of(const struct member_watch *watch, struct ballot ballot)
 {
-    if (watch->engine == engine_multipaxos.id)
+    if (!engine_by_id(watch->engine)->electors_meet)
         return ballot;
     return (struct ballot){.round = ballot.round};
 }

@@ -44,7 +44,7 @@ static const struct options_spec spec = {
         "kept up for ten seconds. 1 is usual. One of rank 0 is a witness, for a small machine at a "
         "third\n"
         "site: it votes, and leads only if nobody else can.\n"
-        "engine says which consensus algorithm the cluster runs; with a NAME (multipaxos, raft) "
+        "engine says which consensus algorithm the cluster runs; with a NAME (synod help serve) "
         "it\n"
         "goes on with that one. quorum says which members must agree, and what that survives; "
         "with\n"

@@ -1,4 +1,4 @@
-/* Any bytes as what peers say to an engine: a sequence of messages, proposals and passing time. No
+/* Any bytes as what peers say to each engine: a sequence of messages, proposals and passing time. No
  * crash, every invariant holds after every step, and the effects stay within their bounds. */
 #include "consensus/engine.h"
 
@@ -20,6 +20,7 @@ static void *mem_libc(struct mem *mem, void *at, size_t size_old, size_t size_ne
 
 struct run {
     struct mem mem;
+    const struct engine_ops *ops;
     void *engine;
     struct effects *effects;
     uint64_t now;
@@ -28,10 +29,10 @@ struct run {
 static void step(struct run *run, struct input input)
 {
     input.now = run->now;
-    engine_step(&engine_multipaxos, run->engine, &input, run->effects);
+    engine_step(run->ops, run->engine, &input, run->effects);
     struct lsn durable = run->effects->lsn_last;
     effects_clear(run->effects);
-    engine_multipaxos.check(run->engine);
+    run->ops->check(run->engine);
     if (input.kind != INPUT_DURABLE && durable.value > 0)
         step(run, (struct input){.kind = INPUT_DURABLE, .lsn = durable});
 }
@@ -49,7 +50,7 @@ static void feed(struct run *run, struct reader *r)
     run->now += (uint64_t)body.size * 10000000;
     if ((what & 3) == 0)
         step(run, (struct input){.kind = INPUT_TIME});
-    else if ((what & 3) == 3 && engine_multipaxos.capacity(run->engine) > 0)
+    else if ((what & 3) == 3 && run->ops->capacity(run->engine) > 0)
         step(run, (struct input){.kind = INPUT_PROPOSE, .entry = entry});
     else
         step(run, (struct input){
@@ -57,7 +58,7 @@ static void feed(struct run *run, struct reader *r)
     blob_drop(entry);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void run_engine(const struct engine_ops *ops, struct bytes bytes)
 {
     struct configuration configuration = {.count = 3, .quorums = quorum_majority(3)};
     for (uint16_t i = 0; i < 3; i++)
@@ -71,17 +72,23 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                    .tail_slots = 16,
                                    .tail_bytes = 4096,
                                    .seed = 1};
-    struct run run = {.mem.resize = mem_libc, .now = 1};
-    run.engine = calloc(1, engine_multipaxos.size(&config));
+    struct run run = {.mem.resize = mem_libc, .ops = ops, .now = 1};
+    run.engine = calloc(1, ops->size(&config));
     run.effects = calloc(1, sizeof *run.effects);
-    engine_multipaxos.init(run.engine, &config);
+    ops->init(run.engine, &config);
     effects_init(run.effects, (struct lsn){0});
     step(&run, (struct input){.kind = INPUT_START});
-    struct reader r = reader_of(bytes_of(data, size));
+    struct reader r = reader_of(bytes);
     while (!r.failed && reader_left(&r) > 0)
         feed(&run, &r);
-    engine_multipaxos.release(run.engine);
+    ops->release(run.engine);
     free(run.engine);
     free(run.effects);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    for (size_t i = 0; engines_all[i] != NULL; i++)
+        run_engine(engines_all[i], bytes_of(data, size));
     return 0;
 }

@@ -129,9 +129,14 @@ const struct cluster_protocol *cluster_protocol_of(const struct cluster *c)
 {
     static const struct cluster_protocol unknown = {
         .oracle_size = 1, .sent = claims_nothing, .remembered = remembers_nothing};
-    if (c->options.ops == &engine_multipaxos)
-        return &cluster_multipaxos;
-    return c->options.ops == &engine_raft ? &cluster_raft : &unknown;
+    static const struct cluster_protocol *const known[] = {
+        &cluster_multipaxos,
+        &cluster_raft,
+    };
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
+        if (known[i]->ops == c->options.ops)
+            return known[i];
+    return &unknown;
 }
 
 static void network_trace(const struct cluster *c, uint32_t from, uint32_t to, struct bytes head)

@@ -55,18 +55,18 @@ static void the_last_member_keeps_all_that_it_has(const char *engine, uint64_t s
     cluster_free(c);
 }
 
-static void the_last_member_goes_on_by_either_engine(void **state)
+static void the_last_member_goes_on_by_every_engine(void **state)
 {
     (void)state;
-    the_last_member_keeps_all_that_it_has("raft", 0);
-    the_last_member_keeps_all_that_it_has("multipaxos", 0);
+    for (size_t i = 0; engines_all[i] != NULL; i++)
+        the_last_member_keeps_all_that_it_has(engines_all[i]->name, 0);
 }
 
 static void the_last_member_goes_on_from_a_snapshot(void **state)
 {
     (void)state;
-    the_last_member_keeps_all_that_it_has("raft", 20);
-    the_last_member_keeps_all_that_it_has("multipaxos", 20);
+    for (size_t i = 0; engines_all[i] != NULL; i++)
+        the_last_member_keeps_all_that_it_has(engines_all[i]->name, 20);
 }
 
 /* It had lost its disk, and could not get its vote back any more. */
@@ -95,7 +95,7 @@ static void a_member_without_a_vote_can_go_on_too(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_last_member_goes_on_by_either_engine),
+        cmocka_unit_test(the_last_member_goes_on_by_every_engine),
         cmocka_unit_test(the_last_member_goes_on_from_a_snapshot),
         cmocka_unit_test(a_member_without_a_vote_can_go_on_too),
     };

@@ -59,18 +59,21 @@ static struct cluster *begin(uint64_t seed, uint64_t snapshot_slots)
     return c;
 }
 
-static void the_log_goes_on_with_another_engine_and_back(void **state)
+static void the_log_goes_on_with_every_engine_and_back(void **state)
 {
     (void)state;
     struct cluster *c = begin(1, 0);
-    uint64_t began = cluster_now(c);
-    change(c, 1, "raft");
-    write_through(c, 1, 1);
-    assert_true(cluster_now(c) - began < 100 * MS); /* nobody waited for a timeout */
+    uint32_t era = 1;
+    for (; engines_all[era] != NULL; era++) {
+        uint64_t began = cluster_now(c);
+        change(c, 1, engines_all[era]->name);
+        write_through(c, 1, 1);
+        assert_true(cluster_now(c) - began < 100 * MS); /* nobody waited for a timeout */
+    }
     change(c, 2, "multipaxos");
     write_through(c, 0, 10);
     for (uint32_t i = 0; i < MEMBERS; i++)
-        expect_era(c, i, 3, "multipaxos");
+        expect_era(c, i, era + 1, "multipaxos");
     finish(c);
 }
 
@@ -78,10 +81,12 @@ static void who_asks_when_an_era_ends_is_answered_in_the_next(void **state)
 {
     (void)state;
     struct cluster *c = begin(6, 0);
+    size_t engine = 0;
     for (uint32_t i = 0; i < 40; i++) {
         uint64_t writes = cluster_acknowledged(c);
         uint64_t reads = cluster_reads(c);
-        cluster_change(c, i % MEMBERS, i % 2 == 0 ? "raft" : "multipaxos", 0);
+        engine = engines_all[engine + 1] == NULL ? 0 : engine + 1;
+        cluster_change(c, i % MEMBERS, engines_all[engine]->name, 0);
         for (uint32_t m = 0; m < MEMBERS; m++) {
             cluster_run(c, i * MS / 20);
             cluster_put(c, m);
@@ -636,7 +641,7 @@ static void who_only_learns_does_not_count(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_log_goes_on_with_another_engine_and_back),
+        cmocka_unit_test(the_log_goes_on_with_every_engine_and_back),
         cmocka_unit_test(who_asks_when_an_era_ends_is_answered_in_the_next),
         cmocka_unit_test(members_come_back_in_the_era_in_which_they_lost_their_power),
         cmocka_unit_test(who_slept_through_eras_learns_them_from_the_log),
