@@ -52,6 +52,22 @@ bool local_suffice(const struct local *my, member_set set)
     return local_phase1(my, set) && local_phase2(my, set);
 }
 
+uint64_t local_quorum_slot(const struct local *my, const uint64_t held[MEMBERS_MAX])
+{
+    uint32_t count = my->config.configuration->count;
+    uint64_t best = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (held[i] <= best)
+            continue;
+        member_set holders = 0;
+        for (uint32_t k = 0; k < count; k++)
+            holders |= (member_set)(held[k] >= held[i]) << k;
+        if (local_phase2(my, holders))
+            best = held[i];
+    }
+    return best;
+}
+
 void local_told(struct local *my, uint64_t upto)
 {
     if (upto > my->told_upto)

@@ -53,6 +53,8 @@ bool local_phase1(const struct local *my, member_set set);
 /* Could a member lead with these alone: be elected, and decide? Whoever could not only disturbs. */
 bool local_suffice(const struct local *my, member_set set);
 bool local_phase2(const struct local *my, member_set set);
+/* The highest slot that a phase 2 quorum holds, if each member, by place, holds all up to one. */
+uint64_t local_quorum_slot(const struct local *my, const uint64_t held[MEMBERS_MAX]);
 /* May this step do more bulk work? If not, `again` is set, and the step is continued at once. */
 bool local_may_add(struct local *my, const struct effects *fx);
 /* Counters and peers. */

@@ -62,8 +62,8 @@ static void enter_term(struct raft *p, uint64_t term)
     p->term = term;
     p->vote = NODE_NONE;
     p->term_leader = NODE_NONE;
-    p->verified = 0;
-    p->known_upto = 0;
+    p->history.verified = 0;
+    p->history.known_upto = 0;
 }
 
 /* A higher term exists: whoever led before does not any more. */
@@ -172,6 +172,12 @@ static bool supports_another(const struct raft *p, const struct peer *by)
            election_supports(&p->election, &p->my, p->vote);
 }
 
+bool raft_log_covered_by(const struct raft *p, uint64_t term, uint64_t slot)
+{
+    uint64_t own = term_log_last_term(&p->history);
+    return term != own ? term > own : slot >= p->log.last;
+}
+
 static bool covers(const struct raft *p, const struct raft_message *message)
 {
     return raft_log_covered_by(p, message->log_term, message->slot);
@@ -185,14 +191,15 @@ static bool yields(const struct raft *p, const struct peer *peer,
         return false;
     if (p->election.phase == PHASE_FOLLOWING)
         return true;
-    bool same = message->log_term == raft_log_last_term(p) && message->slot == p->log.last;
+    bool same =
+        message->log_term == term_log_last_term(&p->history) && message->slot == p->log.last;
     return !same || peer->node > p->my.config.self;
 }
 
 /* Could this member lead, with that log? Or did it hear a moment ago of somebody who does? */
 static bool keeps_log(const struct raft *p)
 {
-    return !raft_may_vote(p) || election_leader_is_fresh(&p->election, &p->my) ||
+    return !term_log_may_vote(&p->history) || election_leader_is_fresh(&p->election, &p->my) ||
            local_suffice(&p->my, peers_connected(&p->my));
 }
 
@@ -205,7 +212,7 @@ void raft_on_pre_vote(struct raft *p, struct peer *peer, const struct raft_messa
     reply.asked = message->term + 1;
     bool free_to = e->leader == peer->node ||
                    (!election_leader_is_fresh(e, &p->my) && !supports_another(p, peer));
-    if (raft_may_vote(p) && reply.asked > p->term && free_to && covers(p, message) &&
+    if (term_log_may_vote(&p->history) && reply.asked > p->term && free_to && covers(p, message) &&
         yields(p, peer, message)) {
         reply.flags |= RAFT_FLAG_GRANTED;
         if (e->phase == PHASE_PRE_CANDIDATE)
@@ -238,7 +245,7 @@ void raft_on_vote(struct raft *p, struct peer *peer, const struct raft_message *
                   struct effects *fx)
 {
     bool free_to = p->vote == NODE_NONE || p->vote == peer->node;
-    bool grant = raft_may_vote(p) && message->term == p->term && free_to &&
+    bool grant = term_log_may_vote(&p->history) && message->term == p->term && free_to &&
                  p->election.phase == PHASE_FOLLOWING && covers(p, message);
     if (grant && p->vote != peer->node) {
         p->vote = peer->node;
@@ -270,7 +277,7 @@ static void ask(struct raft *p, member_set whom, struct effects *fx)
     bool votes = p->election.phase == PHASE_CANDIDATE;
     struct raft_message message = raft_compose(p, votes ? RAFT_VOTE : RAFT_PRE_VOTE);
     message.slot = p->log.last;
-    message.log_term = raft_log_last_term(p);
+    message.log_term = term_log_last_term(&p->history);
     message.id = p->election.attempt;
     if (votes && p->ordered)
         message.flags |= RAFT_FLAG_TRANSFER;
@@ -299,8 +306,8 @@ static void stand(struct raft *p, struct effects *fx)
 
 static bool can_stand(const struct raft *p)
 {
-    return raft_may_vote(p) && p->term < HEAD_NUMBER_MAX && p->log.last < HEAD_NUMBER_MAX &&
-           p->log.last - p->log.delivered_upto < p->log.capacity;
+    return term_log_may_vote(&p->history) && p->term < HEAD_NUMBER_MAX &&
+           p->log.last < HEAD_NUMBER_MAX && p->log.last - p->log.delivered_upto < p->log.capacity;
 }
 
 static void campaign(struct raft *p, struct effects *fx)
@@ -375,7 +382,7 @@ void raft_on_forget(void *engine, const struct input *input, struct effects *fx)
     (void)input;
     (void)fx;
     p->my.nonvoting = true;
-    p->verified = 0;
+    p->history.verified = 0;
     raft_give_way(p);
 }
 

@@ -84,9 +84,10 @@ static uint64_t leader_backtrack(const struct raft *p, const struct peer *peer,
     uint64_t next = message->first;
     if (message->log_term != 0) {
         uint64_t at = message->slot - 1 < p->log.last ? message->slot - 1 : p->log.last;
-        while (at >= message->first && at > p->log.base && raft_log_term(p, at) > message->log_term)
+        while (at >= message->first && at > p->log.base &&
+               term_log_term(&p->history, at) > message->log_term)
             at--;
-        if (at >= message->first && raft_log_term(p, at) == message->log_term)
+        if (at >= message->first && term_log_term(&p->history, at) == message->log_term)
             next = at + 1;
     }
     if (next <= match)
@@ -116,54 +117,17 @@ void raft_on_reject(struct raft *p, struct peer *peer, const struct raft_message
     leader_probe_from(progress, leader_backtrack(p, peer, message));
 }
 
-/* This member's own acknowledgement, in the order in which it wrote. */
-static void leader_count_self(struct raft *p)
-{
-    if (p->self_acked < p->log.delivered_upto)
-        p->self_acked = p->log.delivered_upto;
-    while (p->self_acked < p->log.last) {
-        const struct window_cell *cell = window_find(&p->log, p->self_acked + 1);
-        ensure(cell != NULL);
-        if (cell->lsn.value > p->my.durable.value)
-            return;
-        p->self_acked++;
-    }
-}
-
-static uint64_t leader_match_of(const struct raft *p, uint32_t place)
-{
-    return place == p->my.place ? p->self_acked : p->progress[place].match;
-}
-
-static member_set leader_holders(const struct raft *p, uint64_t slot)
-{
-    member_set set = 0;
-    for (uint32_t i = 0; i < p->my.config.configuration->count; i++)
-        if (leader_match_of(p, i) >= slot)
-            set |= (member_set)1 << i;
-    return set;
-}
-
-/* The highest slot that a phase 2 quorum holds. */
-static uint64_t leader_quorum_slot(const struct raft *p)
-{
-    uint64_t best = 0;
-    for (uint32_t i = 0; i < p->my.config.configuration->count; i++) {
-        uint64_t slot = leader_match_of(p, i);
-        if (slot > best && local_phase2(&p->my, leader_holders(p, slot)))
-            best = slot;
-    }
-    return best;
-}
-
 void raft_pump_commit(struct raft *p)
 {
     if (!raft_leads(p))
         return;
-    leader_count_self(p);
-    uint64_t slot = leader_quorum_slot(p);
-    if (slot > p->commit && raft_log_term(p, slot) == p->term)
-        p->commit = slot;
+    uint64_t held[MEMBERS_MAX];
+    peers_each (peer, &p->my)
+        held[peer->place] = p->progress[peer->place].match;
+    held[p->my.place] = p->self_acked = term_log_durable(&p->history, p->self_acked);
+    uint64_t slot = local_quorum_slot(&p->my, held);
+    if (slot > p->history.commit && term_log_term(&p->history, slot) == p->term)
+        p->history.commit = slot;
 }
 
 void raft_fill_probe(const struct raft *p, const struct raft_progress *progress,
@@ -172,7 +136,7 @@ void raft_fill_probe(const struct raft *p, const struct raft_progress *progress,
     message->slot = progress->stream == RAFT_LAGGING ? p->log.base : progress->next - 1;
     if (message->slot < p->log.base)
         message->slot = p->log.base; /* it is told to fetch in this step */
-    message->prev_term = raft_log_term(p, message->slot);
+    message->prev_term = term_log_term(&p->history, message->slot);
 }
 
 void raft_peer_anew(struct raft *p, uint32_t place)
@@ -227,7 +191,7 @@ static void leader_send_append(const struct raft *p, const struct peer *peer, st
     struct raft_message message = raft_compose(p, RAFT_APPEND);
     message.slot = cell->slot;
     message.log_term = cell->term;
-    message.prev_term = raft_log_term(p, cell->slot - 1);
+    message.prev_term = term_log_term(&p->history, cell->slot - 1);
     raft_send(p, fx, peer->node, &message, cell->entry);
 }
 

@@ -25,28 +25,21 @@
 
 #define LOAN_BYTES_MAX (4u << 20) /* for one question; the next one says how far it came */
 
-/* From where its log may differ from this one. */
-static uint64_t loan_begin(const struct raft *p, const struct raft_message *question)
-{
-    bool continues =
-        question->slot >= p->log.base && raft_log_term(p, question->slot) == question->log_term;
-    return (continues ? question->slot : question->delivered_upto) + 1;
-}
-
 void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question, struct effects *fx)
 {
     struct raft_message message = raft_compose(p, RAFT_LEND);
     uint64_t bytes = 0;
     message.last = p->log.last;
-    message.last_term = raft_log_last_term(p);
-    message.slot = loan_begin(p, question);
+    message.last_term = term_log_last_term(&p->history);
+    message.slot = 1 + term_log_common(&p->history, question->slot, question->log_term,
+                                       question->delivered_upto);
     if (message.slot <= p->log.base)
         return; /* it fetches what is chosen before it asks again */
     for (; message.slot <= p->log.last && bytes < LOAN_BYTES_MAX && local_may_add(&p->my, fx);
          message.slot++) {
         const struct window_cell *cell = window_find(&p->log, message.slot);
         message.log_term = cell->term;
-        message.prev_term = raft_log_term(p, message.slot - 1);
+        message.prev_term = term_log_term(&p->history, message.slot - 1);
         raft_send(p, fx, to, &message, cell->entry);
         bytes += blob_bytes(cell->entry).size;
     }
@@ -56,17 +49,15 @@ void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question,
 static bool loan_take(struct raft *p, const struct raft_message *message, struct blob *entry,
                       struct effects *fx)
 {
-    if (message->slot <= p->verified) {
+    if (message->slot <= p->history.verified) {
         /* The leader of this term was told that something else is here, and may build on it. It
          * hears of a new term before it hears anything else from this member. */
         if (p->term >= HEAD_NUMBER_MAX)
             return false;
         raft_adopt_term(p, p->term + 1, fx);
     }
-    ensure(message->slot > p->verified);
-    if (message->slot <= p->log.last)
-        raft_log_truncate(p, message->slot);
-    if (!window_reach(&p->log, p->log.last + 1))
+    ensure(message->slot > p->history.verified);
+    if (!term_log_make_room(&p->history, message->slot))
         return false;
     raft_append(p, message->log_term, entry, fx);
     return true;
@@ -76,16 +67,17 @@ void raft_on_lend(struct raft *p, const struct raft_message *message, struct blo
                   struct effects *fx)
 {
     bool free_to = p->election.phase <= PHASE_PRE_CANDIDATE && p->election.leader == NODE_NONE &&
-                   raft_may_vote(p);
+                   term_log_may_vote(&p->history);
     bool better = raft_log_covered_by(p, message->last_term, message->last);
-    if (!free_to || !better || message->slot <= p->commit || message->slot > p->log.last + 1 ||
-        raft_log_term(p, message->slot - 1) != message->prev_term)
+    if (!free_to || !better || message->slot <= p->history.commit ||
+        message->slot > p->log.last + 1 ||
+        term_log_term(&p->history, message->slot - 1) != message->prev_term)
         return;
-    if (raft_log_term(p, message->slot) != message->log_term) {
+    if (term_log_term(&p->history, message->slot) != message->log_term) {
         if (!loan_take(p, message, entry, fx))
             return;
         election_retry(&p->election, &p->my, message->slot == message->last);
     }
     if (message->slot <= message->delivered_upto)
-        p->commit = message->slot;
+        p->history.commit = message->slot;
 }

@@ -1,5 +1,5 @@
 /* Heads: what the members of a Raft cluster write to each other and to their logs, as tables
- * (head.h); and the mark of a slot: its term, u64. */
+ * (head.h). */
 #include "consensus/raft/raft.h"
 
 /* By place in the table of fields. */
@@ -105,17 +105,3 @@ const struct head_format raft_records = {
     .kinds_count = 1,
     .size = sizeof(struct raft_record),
 };
-
-struct bytes raft_mark_encode(uint64_t term, uint8_t buffer[RAFT_MARK_SIZE])
-{
-    store_u64(buffer, term);
-    return bytes_of(buffer, RAFT_MARK_SIZE);
-}
-
-bool raft_mark_decode(struct bytes mark, uint64_t *ret_term)
-{
-    if (mark.size != RAFT_MARK_SIZE)
-        return false;
-    *ret_term = load_u64(mark.data);
-    return *ret_term > 0 && *ret_term <= HEAD_NUMBER_MAX;
-}

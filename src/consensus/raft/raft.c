@@ -18,16 +18,6 @@ bool raft_ready(const struct raft *p)
     return p->election.phase == PHASE_LEADING && p->log.delivered_upto >= p->barrier;
 }
 
-bool raft_may_vote(const struct raft *p)
-{
-    return !p->my.nonvoting && p->log.delivered_upto >= p->replay_upto;
-}
-
-bool raft_follows(const struct raft *p)
-{
-    return raft_may_vote(p) || (p->my.observes && p->log.delivered_upto >= p->replay_upto);
-}
-
 struct raft_message raft_compose(const struct raft *p, enum raft_kind kind)
 {
     return (struct raft_message){
@@ -70,7 +60,8 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
 
 struct read_index_view raft_reads(const struct raft *p)
 {
-    return (struct read_index_view){&p->my, &p->election, raft_ready(p), p->commit, read_send};
+    return (struct read_index_view){&p->my, &p->election, raft_ready(p), p->history.commit,
+                                    read_send};
 }
 
 static void raft_on_read(void *engine, const struct input *input, struct effects *fx)
@@ -84,7 +75,8 @@ static void read_receive(struct raft *p, struct peer *peer, const struct raft_me
                          struct effects *fx)
 {
     enum read_word word = (enum read_word)(message->kind - RAFT_READ_ROUND);
-    if (word == READ_ROUND && (!raft_follow(p, peer->node, message->term, fx) || !raft_may_vote(p)))
+    if (word == READ_ROUND &&
+        (!raft_follow(p, peer->node, message->term, fx) || !term_log_may_vote(&p->history)))
         return;
     if (word == READ_ACK && message->term != p->term)
         return;
@@ -113,7 +105,7 @@ static void raft_init(void *engine, const struct engine_config *config)
     election_init(&p->election, config);
     read_index_init(&p->reads, config);
     window_init(&p->log, &p->my.config, SPARE_SLOTS, p->cells);
-    p->commit = config->begin_slot;
+    term_log_init(&p->history, &p->my, &p->log);
     p->term = config->begin_round;
 }
 
@@ -131,11 +123,9 @@ static void raft_on_start(void *engine, const struct input *input, struct effect
         return;
     p->my.started = true;
     read_index_start(&p->reads, &p->my, fx->lsn_last.value);
-    /* What comes next continues what is delivered, and not the records that did not count. */
-    if (p->detached || p->restate)
-        raft_persist_hard(p, p->detached ? RAFT_FLAG_JUMP : 0, fx);
-    p->detached = false;
-    p->hole = false;
+    bool jump = term_log_start(&p->history);
+    if (jump || p->history.restate)
+        raft_persist_hard(p, jump ? RAFT_FLAG_JUMP : 0, fx);
     if (p->term > 0)
         read_lease_start(&p->reads.lease, local_alive(&p->my));
     raft_election_start(p, fx);
@@ -178,7 +168,7 @@ static void raft_dispatch(struct raft *p, struct peer *peer, const struct raft_m
         break;
     case RAFT_COMMIT:
         if (raft_follow(p, from, message->term, fx))
-            raft_learn_upto(p, message->delivered_upto);
+            term_log_learn(&p->history, message->delivered_upto);
         break;
     case RAFT_NACK: /* its term said it all */
         break;
@@ -226,7 +216,7 @@ static void raft_settle(void *engine, struct effects *fx)
     struct raft *p = engine;
     raft_pump_election(p, fx);
     raft_pump_commit(p);
-    raft_pump_deliveries(p, fx);
+    term_log_deliver(&p->history, fx);
     raft_pump_leader(p, fx);
     struct read_index_view view = raft_reads(p);
     read_index_pump(&p->reads, &view, fx);

@@ -1,8 +1,7 @@
 /* Raft, inside: the state that its files share, and what each file offers the others.
  *
  *     raft.c        the interface: dispatch of inputs, what ends every step, status
- *     message.c     what the heads of messages and records hold; marks
- *     log.c         the part of the log that is kept in memory
+ *     message.c     what the heads of messages and records hold
  *     follower.c    what a member takes from its leader: matching, truncation, acknowledgement
  *     election.c    who should lead: heartbeats, pre-votes, votes, stepping down
  *     loan.c        entries for a candidate whose log is behind, from who cannot lead
@@ -11,7 +10,7 @@
  *     check.c       every invariant that one member can see; its fingerprint
  *
  * What it shares with other engines stands in head.h, local.h, election.h, read_index.h,
- * missing.h and window.h.
+ * missing.h, window.h and term_log.h.
  *
  * The invariant behind all of it (Ongaro 2014): if two logs hold an entry of the same slot and
  * term, they are the same up to there; and the log of every leader holds all that was committed in
@@ -22,9 +21,7 @@
 #include "consensus/election.h"
 #include "consensus/missing.h"
 #include "consensus/read_index.h"
-#include "consensus/window.h"
-
-#define RAFT_MARK_SIZE 8
+#include "consensus/term_log.h"
 
 enum raft_kind {
     RAFT_BEAT = 1, /* everybody to everybody; a leader's is an empty append: slot, prev_term */
@@ -85,8 +82,6 @@ struct raft_record {
 
 extern const struct head_format raft_messages; /* of struct raft_message */
 extern const struct head_format raft_records;  /* of struct raft_record */
-struct bytes raft_mark_encode(uint64_t term, uint8_t buffer[RAFT_MARK_SIZE]);
-bool raft_mark_decode(struct bytes mark, uint64_t *ret_term);
 
 enum raft_stream {
     RAFT_PROBING, /* where its log meets ours is not known: one question at a time */
@@ -115,20 +110,12 @@ struct raft {
     uint64_t term;
     uint16_t vote; /* in this term */
 
-    struct window log; /* without gaps */
-    uint64_t commit;   /* known to be chosen, and here */
-
-    /* Replay. */
-    bool detached;        /* the records that come do not continue what is delivered */
-    bool hole;            /* because a snapshot that they build on is lost */
-    bool restate;         /* a snapshot was loaded at boot: write the hard state at the start */
-    uint64_t replay_upto; /* some record says that its writer had delivered, or held, so far */
+    struct window log;
+    struct term_log history; /* over that window */
 
     /* Follower. */
     uint16_t term_leader; /* whoever leads this term, once it is known */
-    uint64_t verified;    /* up to here this log is that of this term's leader */
-    uint64_t known_upto;  /* which has delivered so far */
-    uint64_t behind_upto; /* and has nothing up to here in memory; 0: it has what comes next */
+    uint64_t behind_upto; /* it has nothing up to here in memory; 0: it has what comes next */
 
     /* Candidate. */
     bool ordered; /* this candidacy was asked for by the leader */
@@ -148,10 +135,6 @@ struct raft {
 bool raft_leads(const struct raft *p);
 /* Leading, and an entry of this term is delivered. */
 bool raft_ready(const struct raft *p);
-/* Does this member know all that it ever acknowledged? Otherwise it learns, and has no vote. */
-bool raft_may_vote(const struct raft *p);
-/* Does its log become that of its leader? That of who stands in no quorum does as well. */
-bool raft_follows(const struct raft *p);
 /* A message from this member in its current state; term and delivered_upto are filled in. */
 struct raft_message raft_compose(const struct raft *p, enum raft_kind kind);
 /* At once, unless its own term is undeclared. */
@@ -161,20 +144,6 @@ void raft_send(const struct raft *p, struct effects *fx, uint16_t to,
 void raft_send_durable(struct effects *fx, uint16_t to, const struct raft_message *message);
 
 struct read_index_view raft_reads(const struct raft *p);
-
-/* log.c */
-/* The term of a slot in [base, last]; 0 for any other. */
-uint64_t raft_log_term(const struct raft *p, uint64_t slot);
-uint64_t raft_log_last_term(const struct raft *p);
-/* Is an entry (slot, term) as last one as good as this log's? The rule of every vote. */
-bool raft_log_covered_by(const struct raft *p, uint64_t term, uint64_t slot);
-/* The entry at last + 1. There is a place for it. */
-struct window_cell *raft_log_append(struct raft *p, uint64_t term, struct blob *entry);
-/* Everything from `slot` on goes; it is not delivered. */
-void raft_log_truncate(struct raft *p, uint64_t slot);
-/* Everything up to `slot` came with a snapshot; what follows it stays only if the log holds that
- * slot in that term. Returns whether it stayed. */
-bool raft_log_jump(struct raft *p, uint64_t slot, uint64_t term);
 
 /* follower.c */
 /* Appends and writes the record. */
@@ -186,10 +155,10 @@ void raft_on_probe(struct raft *p, struct peer *peer, const struct raft_message 
                    bool answer, struct effects *fx);
 void raft_on_behind(struct raft *p, struct peer *peer, const struct raft_message *message,
                     struct effects *fx);
-/* The leader of this term has delivered up to `upto`. */
-void raft_learn_upto(struct raft *p, uint64_t upto);
 
 /* election.c */
+/* Is an entry (slot, term) as last one as good as this log's? The rule of every vote. */
+bool raft_log_covered_by(const struct raft *p, uint64_t term, uint64_t slot);
 void raft_election_start(struct raft *p, struct effects *fx);
 struct lsn raft_persist_hard(struct raft *p, uint8_t flags, struct effects *fx);
 /* What every message tells about its sender; a higher term is adopted, unless it is only asked for
@@ -247,7 +216,6 @@ void raft_on_record(void *engine, const struct input *input, struct effects *fx)
 void raft_on_end(void *engine, const struct input *input, struct effects *fx);
 void raft_on_chosen(void *engine, const struct input *input, struct effects *fx);
 void raft_on_snapshot(void *engine, const struct input *input, struct effects *fx);
-void raft_pump_deliveries(struct raft *p, struct effects *fx);
 void raft_pump_fetch(struct raft *p, struct effects *fx);
 
 /* check.c */

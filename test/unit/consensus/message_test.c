@@ -197,14 +197,14 @@ static void raft_records_and_marks_survive_the_round_trip(void **state)
     assert_int_equal(back.delivered_upto, 1000);
     assert_false(head_decode(&raft_records, bytes_of(buffer, head.size + 1), &back));
     assert_false(head_decode(&raft_records, bytes_of(buffer, head.size - 1), &back));
-    uint8_t mark[RAFT_MARK_SIZE];
+    uint8_t mark[TERM_MARK_SIZE];
     uint64_t term;
-    assert_true(raft_mark_decode(raft_mark_encode(9, mark), &term));
+    assert_true(term_mark_decode(term_mark_encode(9, mark), &term));
     assert_int_equal(term, 9);
-    assert_false(raft_mark_decode(raft_mark_encode(0, mark), &term));
-    assert_false(raft_mark_decode(raft_mark_encode(HEAD_NUMBER_MAX + 1, mark), &term));
-    assert_false(raft_mark_decode(bytes_of(mark, 7), &term));
-    assert_true(RAFT_MARK_SIZE <= MARK_MAX);
+    assert_false(term_mark_decode(term_mark_encode(0, mark), &term));
+    assert_false(term_mark_decode(term_mark_encode(HEAD_NUMBER_MAX + 1, mark), &term));
+    assert_false(term_mark_decode(bytes_of(mark, 7), &term));
+    assert_true(TERM_MARK_SIZE <= MARK_MAX);
 }
 
 static void records_survive_the_round_trip(void **state)

@@ -73,7 +73,7 @@ static void only_a_better_log_is_taken_over(void **state)
     assert_int_equal(s->p->log.last, 3);
     solo_message(s, 2, loan(4, 2, 4, 2));
     assert_int_equal(s->p->log.last, 4);
-    assert_int_equal(s->p->commit, 0);
+    assert_int_equal(s->p->history.commit, 0);
     struct raft_message known = loan(4, 2, 4, 2);
     known.delivered_upto = 9;
     solo_message(s, 2, known); /* it is there, and its owner has delivered it by now */
@@ -94,15 +94,15 @@ static void what_is_known_to_be_chosen_stays(void **state)
         (struct raft_message){
             .kind = RAFT_PROBE, .term = 3, .slot = 2, .prev_term = 1, .delivered_upto = 2});
     solo_wait(s, A_WHILE);
-    assert_int_equal(s->p->commit, 2);
+    assert_int_equal(s->p->history.commit, 2);
     solo_message(s, 2, loan(2, 2, 3, 2));
     assert_int_equal(solo_count(s, EFFECT_CONFLICT), 0);
-    assert_int_equal(raft_log_term(s->p, 2), 1);
+    assert_int_equal(term_log_term(&s->p->history, 2), 1);
     struct raft_message behind = loan(3, 2, 3, 2);
     behind.prev_term = 2;
     solo_message(s, 2, behind);
     assert_int_equal(s->p->log.last, 3);
-    assert_int_equal(raft_log_term(s->p, 3), 1);
+    assert_int_equal(term_log_term(&s->p->history, 3), 1);
     solo_free(s);
 }
 
@@ -138,10 +138,10 @@ static void what_a_leader_counts_on_is_replaced_in_a_new_term(void **state)
     solo_wait(s, A_WHILE);
     assert_int_equal(s->p->term, 3);
     solo_message(s, 2, loan(3, 2, 3, 2));
-    assert_int_equal(raft_log_term(s->p, 3), 2);
+    assert_int_equal(term_log_term(&s->p->history, 3), 2);
     assert_int_equal(s->p->term, 4);
     solo_restart(s, s->host.log_count, 0, 0);
-    assert_int_equal(raft_log_term(s->p, 3), 2);
+    assert_int_equal(term_log_term(&s->p->history, 3), 2);
     assert_int_equal(s->p->term, 4);
     solo_free(s);
 }

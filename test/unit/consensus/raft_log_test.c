@@ -37,11 +37,11 @@ static void an_old_term_is_not_committed_by_counting(void **state)
     say(s, 3, RAFT_APPENDED, 2);
     say(s, 4, RAFT_APPENDED, 2);
     say(s, 5, RAFT_APPENDED, 2);
-    assert_int_equal(s->p->commit, 0);
+    assert_int_equal(s->p->history.commit, 0);
     say(s, 3, RAFT_APPENDED, 3);
-    assert_int_equal(s->p->commit, 0);
+    assert_int_equal(s->p->history.commit, 0);
     say(s, 4, RAFT_APPENDED, 3); /* and with it everything before it */
-    assert_int_equal(s->p->commit, 3);
+    assert_int_equal(s->p->history.commit, 3);
     assert_int_equal(solo_count(s, EFFECT_DELIVER), 3);
     solo_free(s);
 }
@@ -71,14 +71,14 @@ static void the_first_entry_that_differs_cuts_the_rest(void **state)
         solo_append(s, 2, 1, slot, 1, slot == 1 ? 0 : 1);
     solo_append(s, 3, 2, 3, 2, 1);
     assert_int_equal(s->p->log.last, 3);
-    assert_int_equal(raft_log_term(s->p, 2), 1);
-    assert_int_equal(raft_log_term(s->p, 3), 2);
+    assert_int_equal(term_log_term(&s->p->history, 2), 1);
+    assert_int_equal(term_log_term(&s->p->history, 3), 2);
     struct raft_message message;
     assert_true(solo_sent(s, 3, RAFT_APPENDED, &message));
     assert_int_equal(message.slot, 3);
     solo_restart(s, s->host.log_count, 0, 0); /* and so it is on the disk */
     assert_int_equal(s->p->log.last, 3);
-    assert_int_equal(raft_log_term(s->p, 3), 2);
+    assert_int_equal(term_log_term(&s->p->history, 3), 2);
     solo_free(s);
 }
 
@@ -92,12 +92,12 @@ static void another_entry_where_one_is_chosen_is_a_conflict(void **state)
         s, 2,
         (struct raft_message){
             .kind = RAFT_PROBE, .term = 1, .slot = 3, .prev_term = 1, .delivered_upto = 2});
-    assert_int_equal(s->p->commit, 2);
+    assert_int_equal(s->p->history.commit, 2);
     solo_append(s, 3, 2, 3, 2, 1);
     assert_int_equal(solo_count(s, EFFECT_CONFLICT), 0);
     solo_append(s, 3, 2, 2, 2, 1);
     assert_int_equal(solo_count(s, EFFECT_CONFLICT), 1);
-    assert_int_equal(raft_log_term(s->p, 2), 1);
+    assert_int_equal(term_log_term(&s->p->history, 2), 1);
     solo_free(s);
 }
 
@@ -145,12 +145,12 @@ static void a_commit_reaches_no_further_than_what_was_compared(void **state)
     for (uint64_t slot = 1; slot <= 3; slot++)
         solo_append(s, 2, 1, slot, 1, slot == 1 ? 0 : 1);
     solo_message(s, 3, (struct raft_message){.kind = RAFT_COMMIT, .term = 2, .delivered_upto = 3});
-    assert_int_equal(s->p->commit, 0);
+    assert_int_equal(s->p->history.commit, 0);
     solo_message(s, 3,
                  (struct raft_message){.kind = RAFT_PROBE, .term = 2, .slot = 1, .prev_term = 1});
-    assert_int_equal(s->p->commit, 1);
+    assert_int_equal(s->p->history.commit, 1);
     solo_append(s, 3, 2, 2, 2, 1);
-    assert_int_equal(s->p->commit, 2);
+    assert_int_equal(s->p->history.commit, 2);
     assert_int_equal(s->p->log.last, 2);
     solo_free(s);
 }
@@ -162,10 +162,10 @@ static void a_late_commit_takes_nothing_back(void **state)
     solo_append(s, 2, 1, 1, 1, 0);
     solo_append(s, 2, 1, 2, 1, 1);
     solo_message(s, 2, (struct raft_message){.kind = RAFT_COMMIT, .term = 1, .delivered_upto = 2});
-    assert_int_equal(s->p->commit, 2);
+    assert_int_equal(s->p->history.commit, 2);
     solo_message(s, 2, (struct raft_message){.kind = RAFT_COMMIT, .term = 1, .delivered_upto = 1});
     solo_follow(s, 3, 2); /* nor does a leader that does not know yet */
-    assert_int_equal(s->p->commit, 2);
+    assert_int_equal(s->p->history.commit, 2);
     assert_int_equal(s->p->log.delivered_upto, 2);
     solo_free(s);
 }
@@ -180,7 +180,7 @@ static void completions_are_named_by_record_and_not_by_slot_and_term(void **stat
     uint64_t first = window_find(&s->p->log, 1)->lsn.value;
     solo_append(s, 3, 2, 1, 2, 0);
     solo_append(s, 2, 3, 1, 1, 0); /* the first leader again, with its old entry */
-    assert_int_equal(raft_log_term(s->p, 1), 1);
+    assert_int_equal(term_log_term(&s->p->history, 1), 1);
     uint64_t again = window_find(&s->p->log, 1)->lsn.value;
     assert_true(again > first);
     uint32_t at = 0; /* the acknowledgement stands behind the new record */
@@ -195,8 +195,8 @@ static void completions_are_named_by_record_and_not_by_slot_and_term(void **stat
         solo_append(copy, 2, 3, 1, 1, 0);
         solo_restart(copy, kept, 0, 0);
         if (kept == s->host.log_count)
-            assert_int_equal(raft_log_term(copy->p, 1), 1);
-        assert_true(raft_may_vote(copy->p));
+            assert_int_equal(term_log_term(&copy->p->history, 1), 1);
+        assert_true(term_log_may_vote(&copy->p->history));
         solo_free(copy);
     }
     solo_free(s);
@@ -209,14 +209,14 @@ static void the_leader_counts_itself_only_when_durable(void **state)
     solo_follow(s, 2, 1);
     solo_lead(s);
     say(s, 2, RAFT_APPENDED, 1);
-    assert_int_equal(s->p->commit, 0);
+    assert_int_equal(s->p->history.commit, 0);
     solo_durable(s);
-    assert_int_equal(s->p->commit, 1);
+    assert_int_equal(s->p->history.commit, 1);
     propose(s); /* two others are enough, whatever the own disk does */
     say(s, 2, RAFT_APPENDED, 2);
-    assert_int_equal(s->p->commit, 1);
+    assert_int_equal(s->p->history.commit, 1);
     say(s, 3, RAFT_APPENDED, 2);
-    assert_int_equal(s->p->commit, 2);
+    assert_int_equal(s->p->history.commit, 2);
     solo_free(s);
 }
 
@@ -246,12 +246,12 @@ static void an_acknowledgement_of_an_earlier_term_does_not_count(void **state)
     solo_lead(s);
     solo_durable(s);
     solo_message(s, 3, (struct raft_message){.kind = RAFT_APPENDED, .term = 1, .slot = 2});
-    assert_int_equal(s->p->commit, 0);
+    assert_int_equal(s->p->history.commit, 0);
     say(s, 3, RAFT_APPENDED, 9); /* nor one of what was never sent */
-    assert_int_equal(s->p->commit, 0);
+    assert_int_equal(s->p->history.commit, 0);
     assert_int_equal(s->p->my.counters.dropped, 1);
     say(s, 3, RAFT_APPENDED, 2);
-    assert_int_equal(s->p->commit, 2);
+    assert_int_equal(s->p->history.commit, 2);
     solo_free(s);
 }
 

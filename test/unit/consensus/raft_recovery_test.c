@@ -13,14 +13,15 @@
 static void append_run(struct solo *s, uint64_t first, uint64_t last, uint64_t term)
 {
     for (uint64_t slot = first; slot <= last; slot++)
-        solo_append(s, 2, term, slot, term, slot == 1 ? 0 : raft_log_term(s->p, slot - 1));
+        solo_append(s, 2, term, slot, term,
+                    slot == 1 ? 0 : term_log_term(&s->p->history, slot - 1));
 }
 
 static void snapshot(struct solo *s, uint64_t slot, uint64_t term)
 {
-    uint8_t mark[RAFT_MARK_SIZE];
+    uint8_t mark[TERM_MARK_SIZE];
     solo_step(s, (struct input){
-                     .kind = INPUT_SNAPSHOT, .slot = slot, .head = raft_mark_encode(term, mark)});
+                     .kind = INPUT_SNAPSHOT, .slot = slot, .head = term_mark_encode(term, mark)});
 }
 
 static void chosen(struct solo *s, uint64_t slot, uint64_t term)
@@ -42,8 +43,8 @@ static void a_snapshot_keeps_what_continues_it(void **state)
     assert_int_equal(s->p->log.last, 5);
     solo_restart(s, s->host.log_count, 3, 1);
     assert_int_equal(s->p->log.last, 5);
-    assert_int_equal(raft_log_term(s->p, 3), 1);
-    assert_true(raft_may_vote(s->p));
+    assert_int_equal(term_log_term(&s->p->history, 3), 1);
+    assert_true(term_log_may_vote(&s->p->history));
     solo_free(s);
 }
 
@@ -55,12 +56,12 @@ static void a_snapshot_drops_what_does_not_continue_it(void **state)
     snapshot(s, 3, 2);
     assert_int_equal(s->p->log.delivered_upto, 3);
     assert_int_equal(s->p->log.last, 3);
-    assert_int_equal(raft_log_last_term(s->p), 2);
+    assert_int_equal(term_log_last_term(&s->p->history), 2);
     assert_int_equal(s->p->term, 2);
     append_run(s, 4, 5, 2);
     solo_restart(s, s->host.log_count, 3, 2);
     assert_int_equal(s->p->log.last, 5);
-    assert_int_equal(raft_log_last_term(s->p), 2);
+    assert_int_equal(term_log_last_term(&s->p->history), 2);
     solo_free(s);
 }
 
@@ -78,8 +79,8 @@ static void records_that_a_snapshot_overtook_do_not_continue_it(void **state)
     append_run(s, 4, 4, 2);
     solo_restart(s, s->host.log_count, 3, 2);
     assert_int_equal(s->p->log.last, 4);
-    assert_int_equal(raft_log_last_term(s->p), 2);
-    assert_true(raft_may_vote(s->p));
+    assert_int_equal(term_log_last_term(&s->p->history), 2);
+    assert_true(term_log_may_vote(&s->p->history));
     solo_free(s);
 }
 
@@ -128,7 +129,7 @@ static void a_lost_snapshot_leaves_a_hole(void **state)
     snapshot(s, 9, 1);
     append_run(s, 10, 11, 1);
     solo_restart(s, s->host.log_count, 0, 0);
-    assert_false(raft_may_vote(s->p));
+    assert_false(term_log_may_vote(&s->p->history));
     assert_int_equal(s->p->log.last, s->p->log.delivered_upto);
     struct raft_message reply;
     solo_message(s, 3,
@@ -138,12 +139,12 @@ static void a_lost_snapshot_leaves_a_hole(void **state)
     uint64_t first = s->p->log.delivered_upto + 1;
     for (uint64_t slot = first; slot <= 10; slot++)
         chosen(s, slot, 1);
-    assert_false(raft_may_vote(s->p));
+    assert_false(term_log_may_vote(&s->p->history));
     solo_restart(s, s->host.log_count, 0, 0); /* and it does not forget that it forgot */
-    assert_false(raft_may_vote(s->p));
+    assert_false(term_log_may_vote(&s->p->history));
     for (uint64_t slot = s->p->log.delivered_upto + 1; slot <= 11; slot++)
         chosen(s, slot, 1);
-    assert_true(raft_may_vote(s->p));
+    assert_true(term_log_may_vote(&s->p->history));
     solo_free(s);
 }
 
@@ -196,7 +197,7 @@ static void what_is_fetched_carries_its_term(void **state)
     chosen(s, 3, 4); /* another one: this log ends here */
     assert_int_equal(s->p->log.delivered_upto, 3);
     assert_int_equal(s->p->log.last, 3);
-    assert_int_equal(raft_log_last_term(s->p), 4);
+    assert_int_equal(term_log_last_term(&s->p->history), 4);
     assert_int_equal(s->p->term, 4);
     uint64_t dropped = s->p->my.counters.dropped;
     chosen(s, 9, 4);                                               /* a gap */
@@ -215,7 +216,7 @@ static void delivered_slots_carry_their_term_as_mark(void **state)
     chosen(s, 1, 6);
     for (uint32_t i = 0; i < s->fx->count; i++)
         if (s->fx->items[i].kind == EFFECT_DELIVER)
-            assert_true(raft_mark_decode(s->fx->items[i].head, &term));
+            assert_true(term_mark_decode(s->fx->items[i].head, &term));
     assert_int_equal(term, 6);
     solo_free(s);
 }
@@ -227,7 +228,7 @@ static void a_member_with_an_unreadable_record_has_no_say(void **state)
     append_run(s, 1, 3, 1);
     s->host.log[2].head_size = 2;
     solo_restart(s, s->host.log_count, 0, 0);
-    assert_false(raft_may_vote(s->p));
+    assert_false(term_log_may_vote(&s->p->history));
     solo_follow(s, 2, 1);
     solo_message(s, 2, (struct raft_message){.kind = RAFT_READ_ROUND, .term = 1, .id = 4});
     assert_int_equal(solo_count_sent(s, 2, RAFT_READ_ACK), 0);

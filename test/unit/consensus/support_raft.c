@@ -131,7 +131,7 @@ static void oracle_remembered(const struct cluster *c, uint32_t place)
 {
     const struct oracle *o = c->oracle;
     const struct raft *p = c->members[place].host.engine;
-    if (!raft_may_vote(p))
+    if (!term_log_may_vote(&p->history))
         return; /* it knows that it forgot */
     if (p->term < o->members[place].term)
         cluster_fail(c, "member %u forgot a term", place + 1);

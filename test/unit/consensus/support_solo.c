@@ -103,10 +103,10 @@ void solo_wait(struct solo *s, uint64_t duration)
 
 void solo_restart(struct solo *s, uint32_t count, uint64_t snapshot, uint64_t snapshot_term)
 {
-    uint8_t mark[RAFT_MARK_SIZE];
+    uint8_t mark[TERM_MARK_SIZE];
     engine_host_crash(&s->host, count > 0 ? s->host.log[count - 1].lsn : 0);
     s->host.snapshots_count = snapshot > 0 ? 1 : 0;
-    s->host.snapshots[0] = host_mark_of(snapshot, raft_mark_encode(snapshot_term, mark));
+    s->host.snapshots[0] = host_mark_of(snapshot, term_mark_encode(snapshot_term, mark));
     solo_boot(s);
 }
 

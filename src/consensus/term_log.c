@@ -1,0 +1,316 @@
+/* Replay rests on one rule: an ENTRY record replaces everything from its slot on. So the log at any
+ * record of the disk is what reading up to it builds, and each record says how far its writer had
+ * delivered by then: reading delivers the same slots with the same values, and the memory needed
+ * stays as small as it was.
+ *
+ * A snapshot may be ahead of the records, or of some of them: then what they build above it does
+ * not continue it, unless they bring the very entry that it ends with. Until then they are
+ * *detached* and count for nothing. Where the log begins anew behind a snapshot (JUMP), and that
+ * snapshot is lost, there is a hole: what lies behind it was acknowledged and cannot be kept, so
+ * the member has no vote until it has fetched as much again. */
+#include "consensus/term_log.h"
+
+#include "base/hash.h"
+
+void term_log_init(struct term_log *t, struct local *my, struct window *log)
+{
+    *t = (struct term_log){.my = my, .log = log, .commit = log->delivered_upto};
+}
+
+uint64_t term_log_term(const struct term_log *t, uint64_t slot)
+{
+    if (slot == t->log->base)
+        return t->log->base_term;
+    const struct window_cell *cell = window_find(t->log, slot);
+    return cell == NULL ? 0 : cell->term;
+}
+
+uint64_t term_log_last_term(const struct term_log *t)
+{
+    return term_log_term(t, t->log->last);
+}
+
+bool term_log_holds(const struct term_log *t, uint64_t slot, uint64_t term)
+{
+    return slot < t->log->base || (slot <= t->log->last && term_log_term(t, slot) == term);
+}
+
+uint64_t term_log_common(const struct term_log *t, uint64_t last, uint64_t term, uint64_t delivered)
+{
+    return last >= t->log->base && term_log_holds(t, last, term) ? last : delivered;
+}
+
+uint64_t term_log_durable(const struct term_log *t, uint64_t upto)
+{
+    if (upto < t->log->delivered_upto)
+        upto = t->log->delivered_upto;
+    while (upto < t->log->last && window_find(t->log, upto + 1)->lsn.value <= t->my->durable.value)
+        upto++;
+    return upto;
+}
+
+bool term_log_may_vote(const struct term_log *t)
+{
+    return !t->my->nonvoting && t->log->delivered_upto >= t->replay_upto;
+}
+
+bool term_log_follows(const struct term_log *t)
+{
+    return term_log_may_vote(t) || (t->my->observes && t->log->delivered_upto >= t->replay_upto);
+}
+
+void term_log_truncate(struct term_log *t, uint64_t slot)
+{
+    ensure(slot > t->commit);
+    window_cut(t->log, slot);
+    if (t->verified > t->log->last)
+        t->verified = t->log->last;
+}
+
+bool term_log_make_room(struct term_log *t, uint64_t slot)
+{
+    ensure(slot <= t->log->last + 1);
+    term_log_truncate(t, slot);
+    return window_reach(t->log, slot);
+}
+
+struct window_cell *term_log_append(struct term_log *t, uint64_t term, struct blob *entry)
+{
+    ensure(term >= term_log_last_term(t));
+    struct window_cell *cell = window_claim(t->log, t->log->last + 1);
+    cell->term = term;
+    window_store(t->log, cell, entry);
+    return cell;
+}
+
+void term_log_deliver(struct term_log *t, struct effects *fx)
+{
+    while (t->log->delivered_upto < t->commit) {
+        if (!local_may_add(t->my, fx))
+            return;
+        uint8_t buffer[TERM_MARK_SIZE];
+        struct window_cell *cell = window_find(t->log, t->log->delivered_upto + 1);
+        ensure(cell != NULL);
+        effects_deliver(fx, cell->slot, term_mark_encode(cell->term, buffer), cell->entry);
+        cell->chosen = true;
+        window_deliver(t->log);
+    }
+}
+
+/* --- What others say -------------------------------------------------------------------------- */
+
+void term_log_learn(struct term_log *t, uint64_t upto)
+{
+    local_told(t->my, upto);
+    if (upto > t->known_upto)
+        t->known_upto = upto;
+    uint64_t commit = t->known_upto < t->verified ? t->known_upto : t->verified;
+    if (commit > t->commit)
+        t->commit = commit;
+}
+
+void term_log_verify(struct term_log *t, uint64_t slot)
+{
+    if (slot > t->verified)
+        t->verified = slot;
+    term_log_learn(t, t->known_upto);
+}
+
+/* An entry that is settled here is another one there. Nobody correct says that, unless it leads no
+ * more and has not heard of it. */
+bool term_log_refuses(const struct term_log *t, uint64_t slot, struct effects *fx)
+{
+    bool settled = slot <= t->commit || slot <= t->verified;
+    if (slot <= t->verified || (settled && slot <= t->my->told_upto))
+        effects_conflict(fx, slot);
+    return settled;
+}
+
+bool term_log_chosen(struct term_log *t, uint64_t slot, uint64_t term)
+{
+    if (slot <= t->commit)
+        return false;
+    if (term_log_holds(t, slot, term)) {
+        t->commit = slot; /* the same entry, so the same log up to here */
+        return false;
+    }
+    /* Behind a gap, or not what was chosen: then nothing can be trusted to come before it. */
+    bool next = slot == t->commit + 1 && term >= term_log_term(t, t->commit);
+    if (!next)
+        t->my->counters.dropped++;
+    return next;
+}
+
+/* What follows a snapshot stays only if the log holds its slot in its term. True if it stayed. */
+static bool jump(struct term_log *t, uint64_t slot, uint64_t term)
+{
+    uint64_t own = term_log_term(t, slot);
+    bool keep = slot <= t->log->last && (slot <= t->commit || own == term);
+    if (!keep)
+        window_cut(t->log, t->log->delivered_upto + 1);
+    window_jump(t->log, slot);
+    t->log->base_term = keep ? own : term;
+    if (t->commit < slot)
+        t->commit = slot;
+    if (t->verified > t->log->last)
+        t->verified = t->log->last;
+    return keep;
+}
+
+bool term_log_snapshot(struct term_log *t, const struct input *input)
+{
+    bool anew = false;
+    if (input->slot > t->log->delivered_upto) {
+        uint64_t term = 0;
+        if (!term_mark_decode(input->head, &term) && input->slot > t->commit)
+            term_log_damaged(t); /* its log would continue nothing that is known */
+        anew = !jump(t, input->slot, term);
+    }
+    if (!t->my->started) {
+        t->restate = true; /* what was voted is not replayed yet */
+        /* Or all is: then what comes next continues the snapshot, and not the log. */
+        t->detached |= anew && t->my->durable.value != 0;
+    }
+    return anew;
+}
+
+/* --- Replay ----------------------------------------------------------------------------------- */
+
+void term_log_damaged(struct term_log *t)
+{
+    t->my->nonvoting = true;
+    t->verified = 0;
+    t->my->counters.dropped++;
+}
+
+static void must_reach(struct term_log *t, uint64_t slot)
+{
+    if (slot > t->replay_upto)
+        t->replay_upto = slot;
+}
+
+static void cut(struct term_log *t)
+{
+    if (t->log->last > t->commit)
+        term_log_truncate(t, t->commit + 1);
+}
+
+void term_log_replay_upto(struct term_log *t, uint64_t upto, struct effects *fx)
+{
+    must_reach(t, upto);
+    if (t->detached)
+        return;
+    if (upto > t->commit)
+        t->commit = upto < t->log->last ? upto : t->log->last;
+    term_log_deliver(t, fx);
+}
+
+void term_log_replay_entry(struct term_log *t, const struct input *input, uint64_t term)
+{
+    if (input->slot == 0 || input->slot > HEAD_NUMBER_MAX || term == 0) {
+        term_log_damaged(t);
+        return;
+    }
+    if (input->slot <= t->log->delivered_upto) {
+        /* In the snapshot. What came before it on the disk, above it, is replaced by it. */
+        cut(t);
+        t->detached = input->slot < t->log->delivered_upto ||
+                      term_log_term(t, t->log->delivered_upto) != term;
+        if (!t->detached)
+            t->hole = false;
+        return;
+    }
+    if (t->detached) {
+        if (t->hole)
+            must_reach(t, input->slot);
+        return;
+    }
+    if (input->slot <= t->commit || input->slot > t->log->last + 1) {
+        term_log_damaged(t);
+        return;
+    }
+    if (input->slot <= t->log->last)
+        term_log_truncate(t, input->slot);
+    if (term < term_log_last_term(t) || !window_reach(t->log, t->log->last + 1)) {
+        term_log_damaged(t);
+        return;
+    }
+    term_log_append(t, term, input->entry)->lsn = input->lsn;
+}
+
+void term_log_replay_jump(struct term_log *t, uint64_t slot)
+{
+    cut(t);
+    t->detached = slot != t->log->delivered_upto;
+    t->hole = slot > t->log->delivered_upto;
+    if (t->hole)
+        must_reach(t, slot);
+}
+
+bool term_log_start(struct term_log *t)
+{
+    bool anew = t->detached;
+    t->detached = t->hole = false;
+    return anew;
+}
+
+/* --- Marks, check and fingerprint ------------------------------------------------------------- */
+
+struct bytes term_mark_encode(uint64_t term, uint8_t buffer[TERM_MARK_SIZE])
+{
+    store_u64(buffer, term);
+    return bytes_of(buffer, TERM_MARK_SIZE);
+}
+
+bool term_mark_decode(struct bytes mark, uint64_t *ret_term)
+{
+    uint64_t term = mark.size == TERM_MARK_SIZE ? load_u64(mark.data) : 0;
+    *ret_term = term <= HEAD_NUMBER_MAX ? term : 0;
+    return *ret_term != 0;
+}
+
+/* Log matching, from inside: no gap, terms that never decrease, records in the order of the slots.
+ */
+void term_log_check(const struct term_log *t, uint64_t term_max)
+{
+    uint64_t term = t->log->base_term;
+    uint64_t lsn = 0;
+    window_check(t->log);
+    ensure(t->log->delivered_upto <= t->commit);
+    ensure(t->commit <= t->log->last);
+    ensure(t->log->last <= t->log->base + t->log->capacity);
+    ensure((t->log->base == 0) == (t->log->base_term == 0) || t->my->nonvoting);
+    for (uint64_t slot = t->log->base + 1; slot <= t->log->last; slot++) {
+        const struct window_cell *cell = window_find(t->log, slot);
+        ensure(cell != NULL);
+        ensure(cell->accepted);
+        ensure(cell->term >= term);
+        ensure(cell->lsn.value > lsn);
+        term = cell->term;
+        lsn = cell->lsn.value;
+    }
+    ensure(term <= term_max);
+    ensure(t->verified <= t->log->last);
+    if (t->my->started && !t->my->again)
+        ensure(t->log->delivered_upto == t->commit);
+}
+
+uint64_t term_log_fold(const struct term_log *t, uint64_t hash)
+{
+    hash =
+        hash_fold(hash, (uint64_t)t->restate << 2 | (uint64_t)t->detached << 1 | (uint64_t)t->hole);
+    hash = hash_fold(hash, t->replay_upto > t->log->delivered_upto ? t->replay_upto : 0);
+    hash = hash_fold(hash_fold(hash, t->verified), t->known_upto);
+    hash = hash_fold(hash, t->log->base);
+    hash = hash_fold(hash, t->log->base_term);
+    hash = hash_fold(hash, t->log->delivered_upto);
+    hash = hash_fold(hash, t->commit);
+    hash = hash_fold(hash, t->log->last);
+    for (uint64_t slot = t->log->base + 1; slot <= t->log->last; slot++) {
+        const struct window_cell *cell = window_find(t->log, slot);
+        hash = hash_fold(hash, cell->term);
+        hash = hash_bytes(hash, blob_bytes(cell->entry));
+        hash = local_fold_lsn(t->my, hash, cell->lsn);
+    }
+    return hash;
+}
