@@ -252,6 +252,7 @@ uint16_t engine_source(const struct engine_status *status, uint16_t after);
 
 extern const struct engine_ops engine_multipaxos;
 extern const struct engine_ops engine_raft;
+extern const struct engine_ops engine_zab;
 /* Decides one slot, and no other: single-decree Paxos. No log runs on it, so it is not among the
  * engines below. */
 extern const struct engine_ops engine_paxos;

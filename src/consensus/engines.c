@@ -7,6 +7,7 @@
 const struct engine_ops *const engines_all[] = {
     &engine_multipaxos,
     &engine_raft,
+    &engine_zab,
     NULL,
 };
 

@@ -24,15 +24,16 @@ static void a_single_member_leads_and_serves(void **state)
     const struct engine_ops *ops = *state;
     struct cluster *c = cluster_of(ops, 1, 1);
     elect(c);
+    uint64_t before = c->delivered_max; /* a barrier, in most engines */
     write_values(c, 100);
     cluster_read(c, 0);
     assert_int_equal(c->members[0].reads_ok, 1); /* confirmed at once */
     uint64_t delivered = c->delivered_max;
-    assert_int_equal(delivered, 101); /* and the barrier */
+    assert_int_equal(delivered, before + 100);
     cluster_crash(c, 0);
     cluster_restart(c, 0);
     cluster_run_until(c, cluster_converged, 1000 * MS);
-    assert_true(c->members[0].host.applied.slot > delivered);
+    assert_int_equal(c->members[0].host.applied.slot, delivered + before);
     cluster_free(c);
 }
 
@@ -344,6 +345,7 @@ static void reads_are_answered_by_every_member(void **state)
     struct cluster *c = cluster_of(ops, 5, 13);
     elect(c);
     write_values(c, 10);
+    uint64_t written = c->delivered_max;
     for (uint32_t i = 0; i < 5; i++) {
         cluster_read(c, i);
         cluster_read(c, i);
@@ -351,7 +353,7 @@ static void reads_are_answered_by_every_member(void **state)
     cluster_run_for(c, 20 * MS);
     for (uint32_t i = 0; i < 5; i++) {
         assert_int_equal(c->members[i].reads_ok, 2);
-        assert_true(c->members[i].read_slot_last >= 11);
+        assert_true(c->members[i].read_slot_last >= written);
     }
     cluster_free(c);
 }

@@ -132,6 +132,7 @@ const struct cluster_protocol *cluster_protocol_of(const struct cluster *c)
     static const struct cluster_protocol *const known[] = {
         &cluster_multipaxos,
         &cluster_raft,
+        &cluster_zab,
     };
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
         if (known[i]->ops == c->options.ops)

@@ -1,0 +1,216 @@
+/* Phase 1, discovery: a prospective leader closes all earlier epochs at a quorum, and takes the
+ * most recent history among them as the initial history of its own.
+ *
+ * Who stands is a matter of progress alone (election.h). As in ZooKeeper it is usually the member
+ * with the most recent history, so that none has to travel. Where that one reaches no quorum,
+ * another stands, and gets the history as in the paper. */
+#include "consensus/zab/zab.h"
+
+#define PAGE_BYTES (1u << 20) /* of a history that is pulled; or an eighth of the window */
+
+/* By currentEpoch first, then by the last zxid. */
+static bool more_recent(struct zab_summary a, struct zab_summary b)
+{
+    if (a.current != b.current)
+        return a.current > b.current;
+    return a.last_epoch != b.last_epoch ? a.last_epoch > b.last_epoch : a.last > b.last;
+}
+
+static struct zab_summary own_summary(const struct zab *z)
+{
+    return (struct zab_summary){z->current_epoch, term_log_last_term(&z->history), z->log.last, 0};
+}
+
+void zab_step_down(struct zab *z)
+{
+    z->my.counters.ballots_burned += z->election.phase == PHASE_CANDIDATE;
+    if (z->election.phase != PHASE_FOLLOWING)
+        election_back_off(&z->election, &z->my);
+    if (zab_leads(z))
+        election_hurry(&z->election, &z->my);
+    election_step_down(&z->election);
+    read_lease_drop(&z->reads.lease);
+    read_index_reset(&z->reads);
+    z->answered = 0;
+    z->source = NODE_NONE;
+    z->fetch_upto = z->pulled_upto = 0;
+}
+
+static void ask(const struct zab *z, uint16_t whom, struct effects *fx)
+{
+    struct zab_head head = {.slot = z->log.last, .session = z->election.attempt};
+    head.kind = z->election.phase == PHASE_CANDIDATE ? ZAB_NEWEPOCH : ZAB_LOOKING;
+    zab_send(z, whom, head, fx);
+}
+
+static void pull(const struct zab *z, struct effects *fx)
+{
+    uint64_t upto = z->pulled_upto > z->history.commit ? z->pulled_upto : z->history.commit;
+    zab_send(z, z->source, (struct zab_head){.kind = ZAB_PULL, .slot = upto + 1}, fx);
+}
+
+void zab_ask(struct zab *z, struct effects *fx)
+{
+    peers_each (peer, &z->my)
+        ask(z, peer->node, fx);
+    if (z->source != NODE_NONE)
+        pull(z, fx);
+}
+
+/* l.1.1: the new epoch is above every one that was heard of. */
+void zab_campaign(struct zab *z, bool unasked, struct effects *fx)
+{
+    uint64_t highest = z->accepted_epoch;
+    peers_each (peer, &z->my)
+        highest = z->epochs[peer->place] > highest ? z->epochs[peer->place] : highest;
+    if (z->election.phase != PHASE_PRE_CANDIDATE)
+        zab_step_down(z);
+    if (!term_log_may_vote(&z->history) || highest >= HEAD_NUMBER_MAX) {
+        election_wait_for_leader(&z->election, &z->my);
+    } else if (unasked) {
+        zab_accept_epoch(z, highest + 1, fx);
+        election_stand(&z->election, &z->my);
+        zab_ask(z, fx);
+    } else if (election_ask(&z->election, &z->my)) {
+        zab_ask(z, fx);
+    }
+}
+
+/* f.1.1. Of two that ask each other, the more recent one goes on, or the higher number. */
+static void on_looking(struct zab *z, const struct zab_message *m, struct effects *fx)
+{
+    struct election *e = &z->election;
+    uint16_t node = m->from->node;
+    bool bound = e->phase == PHASE_CANDIDATE || election_leader_is_fresh(e, &z->my) ||
+                 (z->promised_to != node && election_supports(e, &z->my, z->promised_to));
+    if (bound && e->leader != node)
+        return;
+    bool asks = e->phase == PHASE_PRE_CANDIDATE;
+    struct zab_summary theirs = zab_summary_of(&m->head);
+    bool better = more_recent(own_summary(z), theirs) ||
+                  (asks && z->my.config.self > node && !more_recent(theirs, own_summary(z)));
+    if (better && local_suffice(&z->my, peers_connected(&z->my))) {
+        if (asks)
+            ask(z, node, fx); /* it may still have had a leader when it was asked */
+        return;
+    }
+    if (asks)
+        zab_step_down(z);
+    election_yield(e, &z->my);
+    zab_send(z, node, (struct zab_head){.kind = ZAB_CEPOCH, .session = m->head.session}, fx);
+}
+
+/* f.1.2: an epoch is acknowledged to one member alone, so it has one leader at most. */
+static void on_new_epoch(struct zab *z, const struct zab_message *m, struct effects *fx)
+{
+    if (m->head.epoch > z->accepted_epoch) {
+        zab_accept_epoch(z, m->head.epoch, fx);
+        z->promised_to = m->from->node;
+    }
+    if (m->head.epoch != z->accepted_epoch)
+        return;
+    if (z->promised_to == m->from->node) {
+        election_support(&z->election, &z->my);
+        zab_send(z, m->from->node, (struct zab_head){.kind = ZAB_ACKEPOCH, .slot = z->log.last},
+                 fx);
+    } else if (z->election.phase == PHASE_CANDIDATE && z->my.config.self > m->from->node) {
+        zab_campaign(z, true, fx); /* both drew it, and neither may get a quorum */
+    }
+}
+
+static void on_pull(struct zab *z, const struct zab_message *m, struct effects *fx)
+{
+    struct zab_head head = {.kind = ZAB_HISTORY, .slot = m->head.slot};
+    uint64_t bytes = 0;
+    for (; head.flags == 0 && head.slot > z->log.base && head.slot <= z->log.last; head.slot++) {
+        bytes += blob_bytes(window_find(&z->log, head.slot)->entry).size;
+        if (bytes >= PAGE_BYTES || head.slot - m->head.slot == z->my.config.window_slots / 8 ||
+            !local_may_add(&z->my, fx))
+            head.flags = ZAB_FLAG_ANSWER;
+        zab_send(z, m->from->node, head, fx);
+    }
+}
+
+static void on_history(struct zab *z, const struct zab_message *m, struct effects *fx)
+{
+    if (m->head.slot <= z->pulled_upto || m->head.slot <= z->history.commit)
+        return;
+    if (!term_log_holds(&z->history, m->head.slot - 1, m->head.prev_epoch)) {
+        /* Behind a gap; or it contradicts what is committed, and so has nothing to add to that. */
+        if (m->head.slot - 1 == z->history.commit)
+            zab_lead(z, z->history.commit, fx);
+    } else if (zab_take(z, m, fx)) {
+        z->pulled_upto = m->head.slot;
+        z->election.deadline = z->my.now + z->my.config.election_ns;
+        if (m->head.flags & ZAB_FLAG_ANSWER)
+            pull(z, fx);
+    }
+}
+
+void zab_on_discovery(struct zab *z, const struct zab_message *m, struct effects *fx)
+{
+    enum phase phase = z->election.phase;
+    uint8_t kind = m->head.kind;
+    bool same = m->head.epoch == z->accepted_epoch;
+    if (kind == ZAB_LOOKING) {
+        on_looking(z, m, fx);
+    } else if (kind == ZAB_CEPOCH && phase == PHASE_PRE_CANDIDATE) {
+        z->answered |= m->head.session == z->election.attempt ? peer_bit(m->from) : 0;
+    } else if (kind == ZAB_NEWEPOCH) {
+        on_new_epoch(z, m, fx);
+    } else if (kind == ZAB_ACKEPOCH && same && phase == PHASE_CANDIDATE) {
+        z->answered |= peer_bit(m->from);
+        z->followers[m->from->place].summary = zab_summary_of(&m->head);
+    } else if (kind == ZAB_PULL && same) {
+        on_pull(z, m, fx);
+    } else if (kind == ZAB_HISTORY && same && m->from->node == z->source) {
+        on_history(z, m, fx);
+    }
+}
+
+/* l.1.2. Whatever any of the quorum has delivered comes first: a member that lost its disk has
+ * fetched again what it had acknowledged, but its currentEpoch does not say so. Returns whose
+ * history is to be pulled. */
+static uint16_t select_history(struct zab *z, struct effects *fx)
+{
+    struct zab_summary best = own_summary(z);
+    uint16_t owner = NODE_NONE;
+    peers_each (peer, &z->my) {
+        struct zab_summary s = z->followers[peer->place].summary;
+        if ((z->answered & peer_bit(peer)) == 0)
+            continue;
+        if (s.delivered_upto > z->fetch_upto)
+            z->fetch_upto = s.delivered_upto;
+        if (s.delivered_upto > z->history.commit && s.delivered_upto <= s.last &&
+            term_log_holds(&z->history, s.last, s.last_epoch))
+            z->history.commit = s.delivered_upto;
+        if (more_recent(s, best)) {
+            best = s;
+            owner = peer->node;
+        }
+    }
+    if (z->fetch_upto > z->history.commit)
+        return NODE_NONE;
+    if (best.last > z->history.commit && !term_log_holds(&z->history, best.last, best.last_epoch))
+        return owner;
+    zab_lead(z, best.last, fx);
+    return NODE_NONE;
+}
+
+void zab_pump_discovery(struct zab *z, struct effects *fx)
+{
+    if (z->election.phase == PHASE_PRE_CANDIDATE &&
+        local_suffice(&z->my, z->answered | z->my.self) &&
+        read_lease_lets(&z->reads.lease, z->my.now, z->my.config.self))
+        zab_campaign(z, true, fx);
+    bool closed = z->election.phase == PHASE_CANDIDATE &&
+                  !election_undeclared(&z->election, &z->my) &&
+                  local_phase1(&z->my, z->answered | z->my.self);
+    uint16_t source = closed ? select_history(z, fx) : NODE_NONE;
+    if (source == z->source)
+        return;
+    z->source = source;
+    z->pulled_upto = 0;
+    if (source != NODE_NONE)
+        pull(z, fx);
+}

@@ -1,0 +1,160 @@
+/* Phases 2 and 3 at the leader: synchronisation and broadcast. To each follower they are one
+ * stream,
+ *
+ *     DIFF ... DIFF  NEWLEADER  PROPOSE  PROPOSE ...
+ *
+ * so nothing can fall between the two, whenever it joins.
+ *
+ * Invariant (primary integrity): nothing is proposed until a quorum has accepted the initial
+ * history in this epoch, and all of it is delivered here. */
+#include "consensus/zab/zab.h"
+
+/* l.2.1, and l.3.3 for who comes later: a session begins where the two histories may differ. */
+static void synchronise(struct zab *z, struct zab_follower *f, struct zab_summary s)
+{
+    uint64_t upto = term_log_common(&z->history, s.last, s.last_epoch, s.delivered_upto);
+    if (f->session != 0 && upto < f->began_at)
+        return; /* the last one brought nothing: not again before the next heartbeat */
+    f->began_at = upto + 1;
+    f->sent_upto = upto < z->log.last ? upto : z->log.last; /* it may know a later epoch's */
+    f->session = ++f->sessions;
+    f->told = false;
+}
+
+void zab_lead(struct zab *z, uint64_t upto, struct effects *fx)
+{
+    z->election.phase = PHASE_TAKING_OVER;
+    election_lead(&z->election, &z->my);
+    z->initial_lsn = zab_accept_history(z, upto, fx);
+    z->initial_upto = z->log.last;
+    z->announced_upto = z->log.delivered_upto;
+    z->acked[z->my.place] = 0;
+    peers_each (peer, &z->my) {
+        struct zab_summary summary = z->followers[peer->place].summary;
+        z->followers[peer->place] = (struct zab_follower){0};
+        z->acked[peer->place] = 0;
+        if (z->answered & peer_bit(peer))
+            synchronise(z, &z->followers[peer->place], summary);
+        else
+            zab_ping(z, peer, fx);
+    }
+    z->answered = 0;
+}
+
+/* A leader's shows the follower what it has missed, so nothing is sent again on a timer. */
+void zab_ping(const struct zab *z, const struct peer *peer, struct effects *fx)
+{
+    const struct zab_follower *f = &z->followers[peer->place];
+    struct zab_head head = {.kind = ZAB_PING, .stamp = z->my.now, .echo = peer_echo(&z->my, peer)};
+    if (peer_hears(&z->my, peer) && term_log_may_vote(&z->history))
+        head.flags |= ZAB_FLAG_HEARS_YOU;
+    if (zab_leads(z) && f->session != 0) {
+        head.session = f->session;
+        head.slot = f->sent_upto;
+        if ((z->answered & peer_bit(peer)) == 0 || z->acked[peer->place] < f->sent_upto)
+            head.flags |= ZAB_FLAG_ANSWER;
+    }
+    zab_send(z, peer->node, head, fx);
+}
+
+void zab_on_follower(struct zab *z, const struct zab_message *m)
+{
+    uint32_t place = m->from->place;
+    struct zab_follower *f = &z->followers[place];
+    if (m->head.epoch != z->accepted_epoch)
+        return;
+    /* All that is under way behind a gap is refused: only the first refusal names this session. */
+    if (m->head.kind == ZAB_ACKEPOCH && (f->session == 0 || f->session == m->head.session))
+        synchronise(z, f, zab_summary_of(&m->head));
+    if (m->head.kind == ZAB_ACK && m->head.slot <= z->log.last) {
+        m->from->hears_us = true;
+        z->answered |= peer_bit(m->from);
+        if (m->head.slot > z->acked[place])
+            z->acked[place] = m->head.slot;
+    }
+}
+
+uint32_t zab_capacity(const void *engine)
+{
+    const struct zab *z = engine;
+    bool open = zab_established(z) && !election_leaving(&z->election, &z->my, &z->reads.lease);
+    return open ? window_left(&z->log, z->log.last + 1) : 0;
+}
+
+/* l.3.1 */
+void zab_on_propose(void *engine, const struct input *input, struct effects *fx)
+{
+    struct zab *z = engine;
+    if (zab_capacity(z) > 0 && zab_write(z, z->log.last + 1, z->current_epoch, input->entry, fx))
+        z->my.counters.proposals++;
+    else
+        effects_reject(fx, input->token, z->election.leader);
+}
+
+void zab_leader_tick(struct zab *z)
+{
+    member_set following = z->my.self;
+    peers_each (peer, &z->my) {
+        z->followers[peer->place].began_at = 0;
+        if (!peer_up(&z->my, peer))
+            z->followers[peer->place].session = 0;
+        if (peer_hears(&z->my, peer) && peer->hears_us &&
+            z->epochs[peer->place] == z->accepted_epoch)
+            following |= peer_bit(peer);
+    }
+    if (!election_leader_tick(&z->election, &z->my, following))
+        zab_step_down(z);
+}
+
+/* l.2.2 and l.3.2. An ACK vouches for the currentEpoch of its sender: so, unlike in Raft,
+ * transactions of earlier epochs are committed by counting, too. */
+static void commit(struct zab *z, struct effects *fx)
+{
+    if (z->initial_lsn.value <= z->my.durable.value) {
+        z->answered |= z->my.self;
+        z->acked[z->my.place] = term_log_durable(&z->history, z->acked[z->my.place]);
+    }
+    uint64_t slot = local_quorum_slot(&z->my, z->acked);
+    if (slot > z->history.commit)
+        z->history.commit = slot;
+    term_log_deliver(&z->history, fx);
+    local_told(&z->my, z->log.delivered_upto);
+    if (!zab_established(z) && local_phase2(&z->my, z->answered) &&
+        z->log.delivered_upto >= z->initial_upto)
+        z->election.phase = PHASE_LEADING;
+}
+
+static void stream(struct zab *z, uint16_t to, struct zab_follower *f, struct effects *fx)
+{
+    if (f->session != 0 && f->sent_upto < z->log.base) {
+        zab_send(z, to, (struct zab_head){.kind = ZAB_SNAP, .slot = z->log.base}, fx);
+        f->session = 0;
+    }
+    while (f->session != 0 && (!f->told || f->sent_upto < z->log.last) &&
+           local_may_add(&z->my, fx)) {
+        struct zab_head head = {.kind = ZAB_NEWLEADER, .slot = f->sent_upto, .session = f->session};
+        if (f->told || f->sent_upto < z->initial_upto) {
+            head.kind = f->told ? ZAB_PROPOSE : ZAB_DIFF;
+            head.slot = ++f->sent_upto;
+        }
+        f->told |= head.kind == ZAB_NEWLEADER;
+        zab_send(z, to, head, fx);
+    }
+}
+
+void zab_pump_leader(struct zab *z, struct effects *fx)
+{
+    commit(z, fx);
+    peers_each (peer, &z->my) {
+        uint32_t before = fx->count; /* every message says how far all is committed */
+        stream(z, peer->node, &z->followers[peer->place], fx);
+        if (fx->count == before && z->announced_upto < z->log.delivered_upto)
+            zab_send(z, peer->node, (struct zab_head){.kind = ZAB_COMMIT}, fx);
+    }
+    z->announced_upto = z->log.delivered_upto;
+    const struct peer *next = election_successor(&z->election, &z->my);
+    if (next != NULL && zab_established(z) && z->acked[next->place] == z->log.last) {
+        election_told_successor(&z->election, &z->my);
+        zab_send(z, next->node, (struct zab_head){.kind = ZAB_TRANSFER_NOW}, fx);
+    }
+}
