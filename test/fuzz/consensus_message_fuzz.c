@@ -1,5 +1,5 @@
-/* Any bytes as what peers say to each engine: a sequence of messages, proposals and passing time. No
- * crash, every invariant holds after every step, and the effects stay within their bounds. */
+/* Any bytes as what peers say to each engine: a sequence of messages, proposals and passing time.
+ * No crash, every invariant holds after every step, and the effects stay within their bounds. */
 #include "consensus/engine.h"
 
 #include <stdlib.h>
