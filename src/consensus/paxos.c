@@ -299,11 +299,12 @@ static void on_time(void *engine, const struct input *input, struct effects *fx)
     (void)input;
     if (wake(p) > p->my.now)
         return;
-    if (ballot_is_zero(p->ballot) || ballot_compare(p->ballot, p->promised) < 0)
+    if (ballot_is_zero(p->ballot) || ballot_compare(p->ballot, p->promised) < 0) {
+        p->attempts++;
         begin(p, fx);
-    else
+    } else {
         say_to_all(p, p->accepting ? ACCEPT : PREPARE, p->accepting ? p->proposal : NULL, fx);
-    p->attempts++;
+    }
     wait_a_while(p);
 }
 

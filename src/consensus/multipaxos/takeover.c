@@ -79,12 +79,10 @@ void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
     member_set bit = peer_bit(peer);
     if ((p->promises & bit) != 0)
         return;
-    if (page->from != acceptor->pages_upto) {
-        /* A page twice, or one in between is missing: then the rest is asked for again. */
-        if ((page->flags & FLAG_LAST) != 0 && page->from > acceptor->pages_upto)
-            takeover_send_prepare(p, peer, fx);
+    /* A page twice, or one in between is missing. The timer asks for the rest: a host whose disk is
+     * full drops the same page each time, and asking at once would never end. */
+    if (page->from != acceptor->pages_upto)
         return;
-    }
     peer->hears_us = true;
     p->election.deadline = p->my.now + p->my.config.election_ns;
     if (page->flags & FLAG_LAST) {
