@@ -4,6 +4,7 @@
  * Invariant: a client has at most one request under way, and a request that was cancelled
  * is never answered: its outcome stays unknown. */
 #include "base/panic.h"
+#include "replica/level.h"
 #include "sim/draw.h"
 #include "sim/run.h"
 #include "sim/workload_internal.h"
@@ -259,9 +260,8 @@ static void ask_era(struct ask *ask)
     struct replica_agreement now;
     uint32_t count = 0;
     if (ask->workload->options->old > 0 && prng_below(prng, 100) < 50) {
-        struct command command = {.kind = COMMAND_LEVEL, .level = {ERA_LEVEL}};
         request_init(&ask->request, on_other);
-        replica_submit(replica, &ask->request, &command);
+        on_other(&ask->request, level_reach(replica, ERA_LEVEL) ? STATUS_OK : STATUS_INVALID, NULL);
         return;
     }
     while (engines_all[count] != NULL)

@@ -95,6 +95,8 @@ static bool choose(const struct replica *r, const struct replica_change *change,
     }
     if (engine->id != next->engine && engine->level > next->level)
         next->level = engine->level;
+    if (!level_known(r, next->level, why))
+        return false;
     next->engine = engine->id;
     if (change->member != 0 && !choose_rank(change, &next->configuration)) {
         text_add(why, "there is no such member");

@@ -53,24 +53,21 @@ static void complain(struct replica *r, const char *what)
     replica_log(r, LOG_WARN, what, "");
 }
 
-bool level_reach(struct replica *r, const struct command *command)
+bool level_reach(struct replica *r, uint16_t level)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    bool raises = command->kind == COMMAND_LEVEL;
-    uint16_t level = raises ? command->level.level : command_level(command);
     if (level <= machine_era(r->machine)->level)
         return true;
-    /* Without a leader it may lag, and others may vote by now than it believes. */
-    if (r->leader == NODE_NONE)
-        return false;
     if (!level_known(r, level, &why)) {
         complain(r, line);
         return false;
     }
-    struct command raise = {.kind = COMMAND_LEVEL, .level = {level}};
-    if (!raises)
-        propose_internal(r, &raise);
+    /* By an era, which is refused if another came first: nobody gets a vote in between. */
+    struct era next = *machine_era(r->machine);
+    next.level = level;
+    struct command raise = members_propose(r, &next);
+    propose_internal(r, &raise);
     return true;
 }
 

@@ -174,7 +174,7 @@ void replica_submit(struct replica *r, struct request *request, const struct com
         status = STATUS_BUSY;
     if (status == STATUS_OK && !space_for(r, command_cost(command)))
         status = STATUS_NO_SPACE;
-    if (status == STATUS_OK && !level_reach(r, command)) {
+    if (status == STATUS_OK && !level_reach(r, command_level(command))) {
         request_finish(request, STATUS_OK, &(struct result){.refusal = REFUSAL_OLD_MEMBERS});
         return;
     }

@@ -206,10 +206,9 @@ uint16_t command_level(const struct command *command)
     case COMMAND_MEMBER:
     case COMMAND_ALARM:
     case COMMAND_DIGEST:
+    case COMMAND_ERA:
     case COMMAND_LEVEL:
         return 1;
-    case COMMAND_ERA:
-        return command->era.next->level;
     case COMMAND_USERS:
         return USERS_LEVEL;
     }

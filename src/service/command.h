@@ -28,7 +28,7 @@ enum command_kind {
     COMMAND_ALARM = 0x0303,
     COMMAND_DIGEST = 0x0304, /* a member states its digest at a slot */
     COMMAND_ERA = 0x0305,    /* other members, quorums or another algorithm from here on */
-    COMMAND_LEVEL = 0x0306,  /* all members know the commands of this level: they may follow */
+    COMMAND_LEVEL = 0x0306,  /* raises the level; only in older logs, now an ERA does */
     /* service 4: users */
     COMMAND_USERS = 0x0401,
 };

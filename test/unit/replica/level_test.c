@@ -27,10 +27,10 @@ static void write_through(struct cluster *c, uint32_t member, uint32_t count)
 
 static enum status raise(struct cluster *c, uint32_t member)
 {
-    cluster_raise(c, member, NEW);
-    for (int i = 0; i < 1000 && cluster_changed(c) == STATUS_BUSY; i++)
-        cluster_run(c, 10 * MS);
-    return cluster_changed(c);
+    if (!level_reach(cluster_replica(c, member), NEW))
+        return STATUS_MISMATCH;
+    cluster_run(c, 3 * SEC);
+    return cluster_era(c, member)->level == NEW ? STATUS_OK : STATUS_BUSY;
 }
 
 static void upgrade(struct cluster *c, uint32_t member)
@@ -83,27 +83,32 @@ static void nothing_new_is_said_before_every_voter_knows_it(void **state)
     finish(c);
 }
 
-/* Whoever goes back after that ends, and says why; with its own program it goes on. */
-/* It may lag, and not know who votes by now. */
-static void who_hears_no_leader_says_nothing_new(void **state)
+/* It is cut off with its proposal, while a member of the older version joins and gets its vote. */
+static void nothing_new_is_said_by_who_does_not_know_the_voters(void **state)
 {
     (void)state;
-    struct cluster *c = begin(5, 0);
-    for (uint32_t i = 0; i < 3; i++)
+    struct cluster *c = cluster_new_founded(5, 6, 5, 0);
+    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+    for (uint32_t i = 0; i < 5; i++)
         upgrade(c, i);
-    for (uint32_t i = 0; i < 2; i++) {
-        cluster_cut(c, i, 2, true);
-        cluster_cut(c, 2, i, true);
+    for (uint32_t i = 1; i < 6; i++) {
+        cluster_cut(c, i, 0, true);
+        cluster_cut(c, 0, i, true);
     }
-    cluster_run(c, 5 * SEC);
-    cluster_raise(c, 2, NEW);
-    assert_int_equal(cluster_changed(c), STATUS_MISMATCH);
+    assert_int_equal(raise(c, 0), STATUS_BUSY);
+    cluster_change_member(c, 1, MEMBER_ADD, 5);
+    cluster_run(c, SEC);
+    cluster_admit(c, 5);
+    cluster_run(c, 2 * SEC);
+    assert_true(cluster_votes(c, 5));
     cluster_heal(c);
-    cluster_run(c, 3 * SEC);
-    assert_int_equal(raise(c, 2), STATUS_OK);
+    write_through(c, 0, 1);
+    assert_int_equal(cluster_era(c, 0)->level, 1);
+    assert_true(cluster_votes(c, 5));
     finish(c);
 }
 
+/* Whoever goes back after that ends, and says why; with its own program it goes on. */
 static void go_back_too_late(uint64_t snapshot_slots)
 {
     struct cluster *c = begin(2, snapshot_slots);
@@ -140,7 +145,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_new_is_said_before_every_voter_knows_it),
-        cmocka_unit_test(who_hears_no_leader_says_nothing_new),
+        cmocka_unit_test(nothing_new_is_said_by_who_does_not_know_the_voters),
         cmocka_unit_test(who_knows_too_little_ends_where_the_log_says_so),
         cmocka_unit_test(who_knows_too_little_takes_no_snapshot),
     };

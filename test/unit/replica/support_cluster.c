@@ -482,12 +482,6 @@ void cluster_go_alone(struct cluster *c, uint32_t member)
     cluster_restart(c, member);
 }
 
-void cluster_raise(struct cluster *c, uint32_t member, uint16_t level)
-{
-    struct command command = {.kind = COMMAND_LEVEL, .level = {level}};
-    replica_submit(cluster_replica(c, member), next_change(c), &command);
-}
-
 void cluster_change_member(struct cluster *c, uint32_t via, enum member_verb verb, uint32_t whom)
 {
     const struct era *era = machine_era(replica_machine(cluster_replica(c, via)));

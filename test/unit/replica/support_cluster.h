@@ -85,8 +85,6 @@ void cluster_change(struct cluster *cluster, uint32_t member, const char *engine
 void cluster_install(struct cluster *cluster, uint32_t member, uint16_t level);
 /* It is stopped, and goes on without the others, who must be dead: then it is started as usual. */
 void cluster_go_alone(struct cluster *cluster, uint32_t member);
-/* A client wants what came with this level. */
-void cluster_raise(struct cluster *cluster, uint32_t member, uint16_t level);
 /* Only the first so many found the cluster; the others are spare machines. */
 struct cluster *cluster_new_founded(uint64_t seed, uint32_t members, uint32_t founders,
                                     uint64_t snapshot_slots);
