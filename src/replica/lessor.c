@@ -162,7 +162,7 @@ static void claim_if_due(struct replica *r, uint64_t now)
     if (in_office(r) || !replica_proposes(r) || now < r->lessor.claim_ns)
         return;
     r->lessor.claim_ns = now + r->config.election_ns;
-    if (r->role == ROLE_LEADER || vacant(r))
+    if (r->role == ROLE_LEADER || (r->leader == NODE_NONE && vacant(r)))
         lessor_claim(r);
 }
 

@@ -255,6 +255,10 @@ void propose_dispatch(struct replica *r)
     struct proposals *p = &r->proposals;
     if (!metadata_start_is_durable(r))
         return;
+    if (p->proposer != replica_proposer(r)) { /* no batch may overtake one that took the old way */
+        p->proposer = replica_proposer(r);
+        propose_resend(r);
+    }
     dispatch_forwarded(r);
     while (proposer_takes(r)) {
         struct batch *batch = first_unsent(r);
@@ -377,10 +381,10 @@ void propose_skip(struct replica *r, uint64_t sequence)
     }
 }
 
-/* What this member has proposed itself cannot get lost while it proposes; what it sent can. */
+/* What a leader has proposed cannot get lost while it leads; the batches of anybody else can. */
 static uint64_t resend_at(const struct replica *r, const struct batch *batch)
 {
-    if (!batch->sent || replica_proposes(r))
+    if (!batch->sent || r->role == ROLE_LEADER)
         return TIME_NEVER;
     return batch->sent_ns + r->proposals.resend_pause;
 }

@@ -167,23 +167,23 @@ static void effect_role(struct replica *r, const struct effect *fx)
 {
     bool moved =
         fx->role != r->role || fx->to != r->leader || ballot_compare(fx->ballot, r->ballot) != 0;
+    bool led = r->role == ROLE_LEADER; /* then leases keep their clocks, also in a new ballot */
     r->role = fx->role;
     r->leader = fx->to;
     r->ballot = fx->ballot;
     r->term = r->ballot.round > r->term ? r->ballot.round : r->term;
     if (r->booting || !moved)
         return;
-    if (r->leader == NODE_NONE) {
-        if (r->leaderless_since == 0)
-            r->leaderless_since = replica_clock(r);
-    } else {
+    if (r->leader != NODE_NONE) {
         r->leaderless_since = 0;
         log_leader(r);
+    } else if (r->leaderless_since == 0) {
+        r->leaderless_since = replica_clock(r);
     }
     propose_resend(r);
     lessor_ask_again(r);
     reads_retry(r);
-    if (r->role == ROLE_LEADER)
+    if (r->role == ROLE_LEADER && !led)
         lessor_claim(r);
 }
 
@@ -360,7 +360,7 @@ static void on_peer(void *owner, uint16_t node, bool up)
         standing_on_peer(r, place);
     }
     replica_step(r, (struct input){.kind = INPUT_PEER, .from = node, .up = up});
-    if (up && node == replica_proposer(r))
+    if (up && node == r->leader)
         propose_resend(r);
     if (up && node == lessor_node(r))
         lessor_ask_again(r);

@@ -32,7 +32,7 @@ static void status_peers(const struct replica *r, const struct engine_status *en
 
 uint16_t replica_speaker(const struct replica *r)
 {
-    bool by_design = r->role != ROLE_LEADER && replica_proposes(r);
+    bool by_design = r->leader == NODE_NONE && replica_proposes(r);
     return by_design ? lessor_node(r) : r->leader;
 }
 
