@@ -226,8 +226,8 @@ struct engine_ops {
      * that is stopped by the bound on effects goes on at once (local_may_add). */
     void (*settle)(void *engine, struct effects *fx);
     uint64_t (*wake)(const void *engine);
-    /* Where proposals are taken and reads are confirmed: at the leader; where there is no such
-     * role, here. NODE_NONE: nowhere yet. */
+    /* Where proposals are taken and reads are confirmed: at the leader, or here, if this member
+     * may propose without leading. NODE_NONE: nowhere yet. */
     uint16_t (*proposer)(const void *engine);
     /* How many proposals can be taken now; 0 unless it is the proposer. */
     uint32_t (*capacity)(const void *engine);
@@ -253,6 +253,7 @@ uint16_t engine_source(const struct engine_status *status, uint16_t after);
 extern const struct engine_ops engine_multipaxos;
 extern const struct engine_ops engine_raft;
 extern const struct engine_ops engine_zab;
+extern const struct engine_ops engine_fastpaxos;
 /* Decides one slot, and no other: single-decree Paxos. No log runs on it, so it is not among the
  * engines below. */
 extern const struct engine_ops engine_paxos;

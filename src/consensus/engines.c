@@ -1,14 +1,11 @@
-/* The engines there are, and the step that all have in common. doc/consensus.md says how to add
- * one. */
+/* The engines there are, and the step that all have in common. doc/adding-an-engine.md says how to
+ * add one. */
 #include "consensus/local.h"
 
 #include <stddef.h>
 
 const struct engine_ops *const engines_all[] = {
-    &engine_multipaxos,
-    &engine_raft,
-    &engine_zab,
-    NULL,
+    &engine_multipaxos, &engine_raft, &engine_zab, &engine_fastpaxos, NULL,
 };
 
 const struct engine_ops *engine_by_name(const char *name)

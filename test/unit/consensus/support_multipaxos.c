@@ -1,9 +1,10 @@
 /* What the messages of Multi-Paxos tell: in one ballot one value a slot, and everything that was
- * promised or accepted towards others is found after any crash. */
+ * promised or accepted towards others is found after any crash. Fast Paxos says the same,
+ * and more: one value a proposer in a slot and fast ballot, and one vote a member. */
 #include "consensus/support_cluster_internal.h"
 
 #include "base/hash.h"
-#include "consensus/multipaxos/multipaxos.h"
+#include "consensus/fastpaxos/fastpaxos.h"
 
 #define PROPOSED 16384
 
@@ -11,11 +12,13 @@ struct oracle {
     struct {
         uint64_t slot;
         struct ballot ballot;
+        uint64_t id; /* of the proposer in a fast round; else 0 */
         uint64_t value;
     } proposed[PROPOSED];
     struct {
         struct ballot promise_sent;                 /* the highest in a PROMISE or PREPARE */
         struct ballot accepted_sent[CLUSTER_SLOTS]; /* by slot, the highest in an ACCEPTED */
+        uint64_t voted[CLUSTER_SLOTS];              /* if that is a fast ballot: for whose value */
     } members[CLUSTER_MAX];
     uint64_t known[CLUSTER_SLOTS]; /* by slot, the value + 1 that a member knew to be chosen */
 };
@@ -31,10 +34,11 @@ static void oracle_proposed(struct cluster *c, const struct multipaxos_message *
         if (o->proposed[at].slot == 0) {
             o->proposed[at].slot = message->slot;
             o->proposed[at].ballot = message->ballot;
+            o->proposed[at].id = message->id;
             o->proposed[at].value = cluster_value_of(entry);
             return;
         }
-        if (o->proposed[at].slot == message->slot &&
+        if (o->proposed[at].slot == message->slot && o->proposed[at].id == message->id &&
             ballot_compare(o->proposed[at].ballot, message->ballot) == 0) {
             if (o->proposed[at].value != cluster_value_of(entry))
                 cluster_fail(c, "two values in slot %llu and one ballot",
@@ -105,7 +109,7 @@ static void oracle_sent(struct cluster *c, uint32_t from, uint16_t to, struct by
 {
     (void)to;
     struct multipaxos_message message;
-    if (!head_decode(&multipaxos_messages, head, &message))
+    if (!head_decode(c->options.ops->messages, head, &message))
         cluster_fail(c, "an engine sent a malformed message");
     if (message.kind == MESSAGE_ACCEPT)
         oracle_proposed(c, &message, entry);
@@ -116,5 +120,35 @@ const struct cluster_protocol cluster_multipaxos = {
     .ops = &engine_multipaxos,
     .oracle_size = sizeof(struct oracle),
     .sent = oracle_sent,
+    .remembered = oracle_remembered,
+};
+
+static void oracle_sent_fast(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+                             const struct blob *entry)
+{
+    struct oracle *o = c->oracle;
+    struct multipaxos_message message;
+    oracle_sent(c, from, to, head, entry);
+    (void)head_decode(&fastpaxos_messages, head, &message);
+    if (message.kind == MESSAGE_PROPOSE)
+        oracle_proposed(c, &message, entry);
+    if (message.kind != MESSAGE_VOTE || message.id == 0 || message.slot >= CLUSTER_SLOTS)
+        return;
+    struct ballot *accepted = &o->members[from].accepted_sent[message.slot];
+    uint64_t *voted = &o->members[from].voted[message.slot];
+    if (ballot_compare(message.ballot, o->members[from].promise_sent) < 0)
+        cluster_fail(c, "member %u votes below its promise", from + 1);
+    message.ballot.kind = BALLOT_FAST;
+    if (ballot_compare(message.ballot, *accepted) == 0 && *voted != message.id)
+        cluster_fail(c, "member %u votes twice in slot %llu", from + 1,
+                     (unsigned long long)message.slot);
+    raise_ballot(accepted, message.ballot);
+    *voted = message.id;
+}
+
+const struct cluster_protocol cluster_fastpaxos = {
+    .ops = &engine_fastpaxos,
+    .oracle_size = sizeof(struct oracle),
+    .sent = oracle_sent_fast,
     .remembered = oracle_remembered,
 };

@@ -133,6 +133,7 @@ const struct cluster_protocol *cluster_protocol_of(const struct cluster *c)
         &cluster_multipaxos,
         &cluster_raft,
         &cluster_zab,
+        &cluster_fastpaxos,
     };
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
         if (known[i]->ops == c->options.ops)

@@ -1,0 +1,76 @@
+/* Heads: what Fast Paxos says beyond the messages of Multi-Paxos, and its records (head.h). */
+#include "consensus/fastpaxos/fastpaxos.h"
+
+/* By place in the table of fields. */
+enum {
+    FIELD_ALL = 1 | 2 | 8,
+    FIELD_SLOT = 4,
+};
+
+static const struct head_field fields[] = {
+    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_message, ballot)},
+    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_message, delivered_upto)},
+    {"slot", HEAD_NUMBER, offsetof(struct multipaxos_message, slot)},
+    {"id", HEAD_ANY, offsetof(struct multipaxos_message, id)},
+};
+
+static const struct head_kind kinds[FASTPAXOS_KINDS] = {
+    [MESSAGE_ASK] = {"ASK", FIELD_ALL},
+    [MESSAGE_ANY] = {"ANY", FIELD_ALL | FIELD_SLOT},
+    [MESSAGE_PROPOSE] = {"PROPOSE", FIELD_ALL | FIELD_SLOT},
+    [MESSAGE_VOTE] = {"VOTE", FIELD_ALL | FIELD_SLOT},
+    [MESSAGE_CHOSEN] = {"CHOSEN", FIELD_ALL | FIELD_SLOT},
+};
+
+/* Nobody promises a fast ballot alone. */
+static bool plausible(const void *head)
+{
+    const struct multipaxos_message *message = head;
+    if (message->kind < MESSAGE_ASK)
+        return message->ballot.kind == BALLOT_CLASSIC || ballot_is_zero(message->ballot);
+    return message->ballot.kind == BALLOT_CLASSIC &&
+           (message->id != 0 || message->kind == MESSAGE_VOTE);
+}
+
+const struct head_format fastpaxos_messages = {
+    .extends = &multipaxos_messages,
+    .flags = {"fast"},
+    .fields = fields,
+    .kinds = kinds,
+    .kinds_count = FASTPAXOS_KINDS,
+    .heartbeat = MESSAGE_HEARTBEAT,
+    .size = sizeof(struct multipaxos_message),
+    .fast_ballots = true,
+    .plausible = plausible,
+};
+
+/* A fast vote says whose value it is for: in any log, one head stands for one value of a slot. */
+static const struct head_field record_fields[] = {
+    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_record, ballot)},
+    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_record, delivered_upto)},
+    {"id", HEAD_ANY, offsetof(struct multipaxos_record, id)},
+};
+
+static const struct head_kind record_kind = {"", 1 | 2 | 4};
+
+const struct head_format fastpaxos_records = {
+    .flags = {[5] = "chosen"},
+    .fields = record_fields,
+    .kinds = &record_kind,
+    .kinds_count = 1,
+    .size = sizeof(struct multipaxos_record),
+    .fast_ballots = true,
+};
+
+void fastpaxos_send(const struct fastpaxos *f, struct effects *fx, uint16_t to,
+                    struct multipaxos_message message, struct blob *entry)
+{
+    uint8_t buffer[HEAD_SIZE_MAX];
+    message.ballot = f->ballot;
+    message.delivered_upto = f->classic.log.delivered_upto;
+    struct bytes head = head_encode(&fastpaxos_messages, &message, buffer);
+    if (message.kind == MESSAGE_VOTE)
+        effects_send(fx, to, head, entry);
+    else
+        effects_send_early(fx, to, head, entry);
+}
