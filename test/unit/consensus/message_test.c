@@ -3,6 +3,7 @@
 #include "consensus/multipaxos/multipaxos.h"
 #include "consensus/raft/raft.h"
 #include "consensus/support_cluster.h"
+#include "consensus/zab/zab.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -316,6 +317,36 @@ static void raft_heads_stay_what_they_were(void **state)
     assert_bytes(head_encode(&raft_records, &record, buffer), "20ac02818002e807");
 }
 
+static void zab_heads_stay_what_they_were(void **state)
+{
+    (void)state;
+    static const char *const expected[ZAB_KINDS] = {NULL,
+                                                    "01a501020405070809",
+                                                    "02a5010203040507",
+                                                    "03a5010207",
+                                                    "04a50102",
+                                                    "05a5010203040507",
+                                                    "06a5010204",
+                                                    "07a50102040506",
+                                                    "08a5010204",
+                                                    "09a5010204050607",
+                                                    "0aa50102040507",
+                                                    "0ba5010204050607",
+                                                    "0ca5010204",
+                                                    "0da50102",
+                                                    "0ea50102",
+                                                    "0fa501020a0b0c",
+                                                    "10a501020a0b0c",
+                                                    "11a501020a0b0c",
+                                                    "12a501020a0b0c"};
+    uint8_t buffer[HEAD_SIZE_MAX];
+    struct zab_head head = {0, 0xa5, 1, 2, 3, 4,
+                            5, 6,    7, 8, 9, {.id = 10, .slot = 11, .lease = 12}};
+    assert_bytes(head_encode(&zab_records, &head, buffer), "a5010203");
+    for (head.kind = 1; head.kind < ZAB_KINDS; head.kind++)
+        assert_bytes(head_encode(&zab_messages, &head, buffer), expected[head.kind]);
+}
+
 static void ballots_are_ordered_by_round_then_node_then_kind(void **state)
 {
     (void)state;
@@ -401,6 +432,7 @@ int main(void)
         cmocka_unit_test(raft_records_and_marks_survive_the_round_trip),
         cmocka_unit_test(multipaxos_heads_stay_what_they_were),
         cmocka_unit_test(raft_heads_stay_what_they_were),
+        cmocka_unit_test(zab_heads_stay_what_they_were),
         cmocka_unit_test(ballots_are_ordered_by_round_then_node_then_kind),
         cmocka_unit_test(effects_keep_order_heads_and_entries),
         cmocka_unit_test(engines_are_found_by_name_and_by_id),

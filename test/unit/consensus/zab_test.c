@@ -1,0 +1,66 @@
+/* Zab against peers that say anything: well-formed messages with numbers near the member's own,
+ * which reach far more of it than random bytes do. Its invariants are checked after every step. */
+#include "base/support_effort.h"
+#include "consensus/support_scenario.h"
+#include "consensus/zab/zab.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+static uint64_t near(struct cluster *c, uint64_t number)
+{
+    return cluster_chance(c, 75) ? number
+                                 : cluster_random(c, number < 3 ? 0 : number - 3, number + 2);
+}
+
+static struct zab_head any_head(struct cluster *c, const struct zab *z)
+{
+    struct zab_head head = {.kind = (uint8_t)cluster_random(c, 1, ZAB_KINDS - 1)};
+    head.flags = cluster_chance(c, 20) ? (uint8_t)cluster_random(c, 0, 255) : ZAB_FLAG_HEARS_YOU;
+    head.epoch = near(c, z->accepted_epoch);
+    head.current = near(c, z->current_epoch);
+    head.delivered_upto = near(c, z->log.delivered_upto);
+    head.slot = near(c, z->log.last + cluster_random(c, 0, 1));
+    head.slot_epoch = near(c, z->current_epoch);
+    head.prev_epoch = near(c, term_log_last_term(&z->history));
+    head.session = near(c, head.kind == ZAB_CEPOCH ? z->election.attempt : 1);
+    return head;
+}
+
+static void no_message_breaks_an_invariant(void **state)
+{
+    static const enum input_kind others[] = {INPUT_TIME, INPUT_DURABLE, INPUT_PROPOSE, INPUT_READ};
+    uint32_t phases = 0;
+    bool pulled = false;
+    (void)state;
+    for (uint64_t seed = 1; seed <= effort(200); seed++) {
+        struct cluster *c = cluster_of(&engine_zab, 3, seed);
+        struct engine_host *host = &c->members[elect(c)].host;
+        struct zab *z = host->engine;
+        for (uint32_t step = 0; step < 5000; step++) {
+            uint8_t buffer[HEAD_SIZE_MAX];
+            struct zab_head head = any_head(c, z);
+            struct input input = {.now = z->my.now + 5 * MS, .lsn = host->fx->lsn_last};
+            input.kind = cluster_chance(c, 70) ? INPUT_MESSAGE : others[cluster_random(c, 0, 3)];
+            input.from = (uint16_t)cluster_random(c, 1, 3);
+            input.head = head_encode(&zab_messages, &head, buffer);
+            effects_clear(host->fx);
+            engine_step(&engine_zab, z, &input, host->fx);
+            engine_zab.check(z);
+            phases |= 1u << z->election.phase;
+            pulled |= z->pulled_upto != 0;
+        }
+        cluster_free(c);
+    }
+    assert_int_equal(phases, (2u << PHASE_LEADING) - 1);
+    assert_true(pulled);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(no_message_breaks_an_invariant)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
