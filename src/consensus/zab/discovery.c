@@ -179,7 +179,10 @@ static uint16_t select_history(struct zab *z, struct effects *fx)
         struct zab_summary s = z->followers[peer->place].summary;
         if ((z->answered & peer_bit(peer)) == 0)
             continue;
-        if (s.delivered_upto > z->fetch_upto)
+        /* More slots of earlier epochs cannot continue these: too many disks have forgotten, and
+         * that member will see the conflict when it is synchronised. */
+        if (s.delivered_upto > z->fetch_upto &&
+            s.last_epoch >= term_log_term(&z->history, z->history.commit))
             z->fetch_upto = s.delivered_upto;
         if (s.delivered_upto > z->history.commit && s.delivered_upto <= s.last &&
             term_log_holds(&z->history, s.last, s.last_epoch))

@@ -1,6 +1,5 @@
 /* Zab against peers that say anything: well-formed messages with numbers near the member's own,
  * which reach far more of it than random bytes do. Its invariants are checked after every step. */
-#include "base/support_effort.h"
 #include "consensus/support_scenario.h"
 #include "consensus/zab/zab.h"
 
@@ -36,7 +35,7 @@ static void no_message_breaks_an_invariant(void **state)
     uint32_t phases = 0;
     bool pulled = false;
     (void)state;
-    for (uint64_t seed = 1; seed <= effort(200); seed++) {
+    for (uint64_t seed = 1; seed <= 200; seed++) {
         struct cluster *c = cluster_of(&engine_zab, 3, seed);
         struct engine_host *host = &c->members[elect(c)].host;
         struct zab *z = host->engine;
@@ -59,8 +58,46 @@ static void no_message_breaks_an_invariant(void **state)
     assert_true(pulled);
 }
 
+static void say(struct cluster *c, uint32_t to, uint32_t from, struct zab_head head)
+{
+    uint8_t buffer[HEAD_SIZE_MAX];
+    cluster_inject(c, to, c->members[from].host.node, head_encode(&zab_messages, &head, buffer),
+                   NULL);
+}
+
+/* Too many disks have forgotten: a member has delivered more of epoch 1 than epoch 2 began with.
+ * That can never be fetched; only a leader can show it that it differs. */
+static void a_member_that_delivered_something_else_does_not_hold_up_discovery(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_of(&engine_zab, 3, 1);
+    uint32_t first = elect(c);
+    cluster_crash(c, first);
+    cluster_run_until(c, cluster_has_leader, 1000 * MS);
+    write_values(c, 2);
+    cluster_run_for(c, 10 * MS);
+    uint32_t second = (uint32_t)cluster_leader(c);
+    uint32_t third = other_than(c, first, second);
+    cluster_isolate(c, third, true);
+    say(c, third, second,
+        (struct zab_head){.kind = ZAB_TRANSFER_NOW, .flags = ZAB_FLAG_LEADING, .epoch = 2});
+    cluster_run_for(c, 10 * MS);
+    say(c, third, first,
+        (struct zab_head){.kind = ZAB_ACKEPOCH,
+                          .epoch = 3,
+                          .current = 1,
+                          .delivered_upto = 9,
+                          .slot = 9,
+                          .slot_epoch = 1});
+    assert_true(zab_leads(cluster_engine(c, third)));
+    cluster_free(c);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(no_message_breaks_an_invariant)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_message_breaks_an_invariant),
+        cmocka_unit_test(a_member_that_delivered_something_else_does_not_hold_up_discovery),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
