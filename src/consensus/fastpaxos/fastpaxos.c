@@ -14,8 +14,8 @@ static size_t fastpaxos_size(const struct engine_config *config)
 
 static void fastpaxos_init(void *engine, const struct engine_config *config)
 {
-    static const struct multipaxos_variant variant = {&fastpaxos_messages, &fastpaxos_records,
-                                                      fastpaxos_report};
+    static const struct multipaxos_variant variant = {
+        .messages = &fastpaxos_messages, .records = &fastpaxos_records, .report = fastpaxos_report};
     struct fastpaxos *f = memset(engine, 0, fastpaxos_size(config));
     multipaxos_setup(&f->classic, config, &variant, (void *)&f->tallies[config->window_slots]);
     f->voters = configuration_voters(config->configuration);

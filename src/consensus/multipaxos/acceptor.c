@@ -170,6 +170,12 @@ void multipaxos_on_accept(struct multipaxos *p, uint16_t from,
     if (!multipaxos_follow(p, from, message->ballot, fx))
         return;
     multipaxos_learn_upto(p, message->ballot, message->delivered_upto);
+    multipaxos_take(p, from, message, entry, fx);
+}
+
+void multipaxos_take(struct multipaxos *p, uint16_t from, const struct multipaxos_message *message,
+                     struct blob *entry, struct effects *fx)
+{
     bool same;
     if (acceptor_has(p, message, entry, &same)) {
         if (same)

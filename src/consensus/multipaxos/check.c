@@ -34,7 +34,7 @@ static void check_leader(const struct multipaxos *p)
     ensure(ballot_compare(p->ballot, p->promised) == 0);
     ensure(p->ballot.node == p->my.config.self);
     ensure(ballot_compare(p->ballot, p->recorded) <= 0);
-    if (p->election.phase == PHASE_CANDIDATE)
+    if (p->election.phase == PHASE_CANDIDATE || p->variant->shares_ballot)
         return;
     ensure(p->next_slot > p->log.delivered_upto);
     ensure(p->next_slot <= p->log.delivered_upto + p->my.config.window_slots + 1);

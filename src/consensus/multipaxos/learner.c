@@ -100,6 +100,8 @@ void multipaxos_pump_deliveries(struct multipaxos *p, struct effects *fx)
 void multipaxos_learn_upto(struct multipaxos *p, struct ballot ballot, uint64_t upto)
 {
     int order = ballot_compare(ballot, p->known_ballot);
+    if (p->variant->shares_ballot)
+        return;
     local_told(&p->my, upto);
     if (order < 0 || (order == 0 && upto <= p->known_upto))
         return;
@@ -121,7 +123,7 @@ bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, s
         return true;
     if (!window_fits(&p->log, slot))
         return false;
-    if (multipaxos_leads(p) && slot >= p->next_slot)
+    if (multipaxos_leads(p) && slot >= p->next_slot && !p->variant->shares_ballot)
         multipaxos_give_way(p); /* somebody else proposed this */
     bool reach = window_reach(&p->log, slot);
     ensure(reach);

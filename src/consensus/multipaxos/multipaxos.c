@@ -118,8 +118,9 @@ void multipaxos_setup(struct multipaxos *p, const struct engine_config *config,
 
 static void multipaxos_init(void *engine, const struct engine_config *config)
 {
-    static const struct multipaxos_variant plain = {&multipaxos_messages, &multipaxos_records,
-                                                    multipaxos_report};
+    static const struct multipaxos_variant plain = {.messages = &multipaxos_messages,
+                                                    .records = &multipaxos_records,
+                                                    .report = multipaxos_report};
     struct multipaxos *p = memset(engine, 0, multipaxos_size(config));
     multipaxos_setup(p, config, &plain, (void *)(p + 1));
 }

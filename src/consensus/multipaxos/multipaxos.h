@@ -90,7 +90,7 @@ struct multipaxos_acceptor {
 
 struct multipaxos;
 
-/* What an engine that is built on this one (Fast Paxos) may have its own way. */
+/* What an engine that is built on this one (Fast Paxos, Mencius) may have its own way. */
 struct multipaxos_variant {
     const struct head_format *messages; /* multipaxos_messages, or a format that extends it */
     const struct head_format *records;
@@ -98,6 +98,9 @@ struct multipaxos_variant {
      * counts. */
     void (*report)(struct multipaxos *p, struct window_cell *cell, member_set from,
                    struct ballot vbal, struct blob *entry);
+    /* Others propose in the leader's ballot, too. So it learns of slots that it has not proposed,
+     * and how far it has delivered says nothing about what was accepted in its ballot. */
+    bool shares_ballot;
 };
 
 struct multipaxos {
@@ -183,6 +186,9 @@ void multipaxos_on_prepare(struct multipaxos *p, uint16_t from,
 void multipaxos_on_accept(struct multipaxos *p, uint16_t from,
                           const struct multipaxos_message *message, struct blob *entry,
                           struct effects *fx);
+/* A proposal in the promised ballot: accepts it if there is room, and answers `from`. */
+void multipaxos_take(struct multipaxos *p, uint16_t from, const struct multipaxos_message *message,
+                     struct blob *entry, struct effects *fx);
 void multipaxos_nack(struct multipaxos *p, uint16_t to, struct effects *fx);
 void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx);
 void multipaxos_on_forget(void *engine, const struct input *input, struct effects *fx);
