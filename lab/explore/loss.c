@@ -113,7 +113,8 @@ void explore_recall(struct explore *x, uint32_t word)
 {
     struct explore_standing *standing = &x->image->standing;
     struct greeting recalled = greeting_of(word);
-    explore_host_input(x, (struct input){.kind = INPUT_RECALL, .ballot = recalled.ballot});
+    explore_host_input(
+        x, (struct input){.kind = INPUT_RECALL, .ballot = recalled.ballot, .slot = recalled.slot});
     standing->reach = (uint8_t)recalled.slot;
     memset(standing->words, 0, sizeof standing->words);
     standing->whole_lsn = explore_host_note(x, RECORD_HOST, 0);

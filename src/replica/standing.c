@@ -229,7 +229,8 @@ static void become_whole(struct replica *r, uint64_t reach)
 static void vote_again(struct replica *r, const struct recall *recall)
 {
     uint32_t era = r->era.number;
-    replica_step(r, (struct input){.kind = INPUT_RECALL, .ballot = recall->ballot});
+    replica_step(
+        r, (struct input){.kind = INPUT_RECALL, .ballot = recall->ballot, .slot = recall->slot});
     if (r->era.number != era)
         return; /* it has no vote there yet */
     become_whole(r, recall->slot);

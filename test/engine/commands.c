@@ -565,11 +565,15 @@ static bool do_recall(struct command *c)
         h->ops->status(h->members[i].host.engine, &status);
         if (ballot_compare(status.ballot, recall.ballot) > 0)
             recall.ballot = status.ballot;
+        if (status.next_slot > recall.slot + 1)
+            recall.slot = status.next_slot - 1;
         if (status.next_slot > h->members[which].host.applied.slot + 1)
             return wrong(c, "it has to fetch what the others have in their logs");
     }
-    if (c->wrong == NULL)
+    if (c->wrong == NULL) {
+        h->members[which].lost = false;
         host_step(h, which, recall);
+    }
     return true;
 }
 
