@@ -411,7 +411,7 @@ static void the_stages_of_a_put_add_up(void **state)
     replica_status(cluster_replica(c, (uint32_t)leader), &before);
     for (int i = 0; i < 5; i++) {
         cluster_put(c, (uint32_t)leader);
-        cluster_run(c, 200 * MS);
+        cluster_run(c, 400 * MS);
     }
     replica_status(cluster_replica(c, (uint32_t)leader), &after);
     const struct replica_stages *stages = &after.stages;

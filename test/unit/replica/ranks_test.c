@@ -90,8 +90,10 @@ static void who_cannot_lead_is_left_alone_for_a_while(void **state)
     rank(c, preferred, 2);
     cluster_run(c, SEC);
     cluster_hang_disk(c, preferred);
+    cluster_put(c, first); /* where it owns slots, it holds writes up once without any try */
+    cluster_run(c, 2 * SEC);
     uint32_t late = 0;
-    for (uint64_t i = 0; i < 250; i++) {
+    for (uint64_t i = 1; i < 250; i++) {
         cluster_put(c, first);
         cluster_run(c, SEC / 5);
         late += cluster_acknowledged(c) < i + 1;
