@@ -118,23 +118,50 @@ static void change_send(struct explore *x, struct change *c, uint32_t name)
         state->messages[state->count++] = name;
 }
 
+/* Where slots have owners, a no-op needs no quorum if it is on its owner's disk (or that disk is
+ * lost) and no disk has a command there. In a later era they may, from behind an earlier one's end.
+ */
+static bool skipped(const struct explore *x, const struct change *c, uint32_t slot)
+{
+    const uint8_t no_op = 1; /* value + 1 */
+    const struct configuration *era = explore_era_of(x, &c->ledger, slot);
+    if (x->options.engine->owner == NULL || c->ledger.chosen[slot] != no_op)
+        return false;
+    uint32_t owner = x->options.engine->owner(era, slot);
+    for (uint32_t i = 0; i < x->options.members; i++) {
+        const struct explore_component *component =
+            explore_component_at(x, c->state->components[i]);
+        uint8_t held = component->holds[slot];
+        if (held == no_op || held == HOLDS_SNAPSHOT)
+            continue;
+        if ((i == owner && component->standing.start == 0) || (held != 0 && era == &x->eras[0]))
+            return false;
+    }
+    return true;
+}
+
 /* Whoever delivers a slot first knows of a phase 2 quorum that has it. A disk that was lost counts
- * only for those that have not heard of the loss, or had heard of the quorum before. */
+ * only for those that have not heard of the loss, or had heard of the quorum before; and for
+ * those that may only have been told of it: where slots have owners, all but who suggested. */
 static bool counted(const struct explore *x, const struct change *c, uint32_t place, uint32_t slot,
                     uint32_t value)
 {
     const struct explore_state *state = c->state;
     const struct explore_standing *own =
         &explore_component_at(x, state->components[place])->standing;
+    const struct configuration *era = explore_era_of(x, &c->ledger, slot);
+    bool told = x->options.engine->owner != NULL &&
+                (value == 0 || x->options.engine->owner(era, slot) != place);
     member_set holders = 0;
     for (uint32_t i = 0; i < x->options.members; i++) {
         const struct explore_component *component = explore_component_at(x, state->components[i]);
         uint8_t held = component->holds[slot];
         if (held == value + 1 || held == HOLDS_SNAPSHOT ||
-            (i != place && own->met[i] != component->standing.start))
+            (i != place && own->met[i] != component->standing.start) ||
+            (told && component->standing.start > 0))
             holders |= (member_set)1 << i;
     }
-    return quorum_phase2(explore_quorums(x, &c->ledger, slot), holders);
+    return quorum_phase2(&era->quorums, holders) || skipped(x, c, slot);
 }
 
 /* Agreement: what was delivered at a slot once is delivered there by all, in every life. */
@@ -407,7 +434,7 @@ static bool change_recall(struct explore *x, struct change *c)
 static bool holds(struct explore *x, const struct change *c)
 {
     for (uint32_t slot = 1; slot <= c->ledger.highest; slot++) {
-        const struct quorum_system *quorums = explore_quorums(x, &c->ledger, slot);
+        const struct quorum_system *quorums = &explore_era_of(x, &c->ledger, slot)->quorums;
         uint8_t chosen = c->ledger.chosen[slot];
         member_set holders = 0;
         member_set without = 0;
@@ -423,7 +450,7 @@ static bool holds(struct explore *x, const struct change *c)
                 without |= (member_set)1 << i;
         }
         if (chosen == 0 || quorum_phase2(quorums, holders) ||
-            (lost && !quorum_phase1(quorums, without)))
+            (lost && !quorum_phase1(quorums, without)) || skipped(x, c, slot))
             continue;
         char value[24];
         explore_violate(x, "slot %u was delivered with %s, which no quorum has on its disks", slot,

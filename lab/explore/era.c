@@ -24,13 +24,13 @@ void explore_eras_init(struct explore *x)
     }
 }
 
-const struct quorum_system *explore_quorums(const struct explore *x,
-                                            const struct explore_ledger *ledger, uint32_t slot)
+const struct configuration *explore_era_of(const struct explore *x,
+                                           const struct explore_ledger *ledger, uint32_t slot)
 {
     uint32_t era = 0;
     for (uint32_t i = 1; i < slot; i++)
         era += ledger->chosen[i] == VALUE_END + era + 1;
-    return &x->eras[era].quorums;
+    return &x->eras[era];
 }
 
 void explore_era_end(struct explore *x)

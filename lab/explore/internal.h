@@ -407,8 +407,8 @@ void explore_host_serve(struct explore *x, uint32_t to, uint8_t slot);
 /* era.c */
 void explore_eras_init(struct explore *x);
 /* Whose word counts at that slot? */
-const struct quorum_system *explore_quorums(const struct explore *x,
-                                            const struct explore_ledger *ledger, uint32_t slot);
+const struct configuration *explore_era_of(const struct explore *x,
+                                           const struct explore_ledger *ledger, uint32_t slot);
 /* The member has delivered what ends its era. */
 void explore_era_end(struct explore *x);
 /* What is chosen is exchanged between members of any eras. An engine hears only its own: whoever is

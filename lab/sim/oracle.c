@@ -233,6 +233,7 @@ void oracle_member_down(struct oracle *o, uint32_t place, bool wiped)
     struct member_watch kept = {.released = watch->released,
                                 .promised = watch->promised,
                                 .promised_era = watch->promised_era};
+    engine_on_down(watch);
     if (wiped)
         kept = (struct member_watch){0};
     kept.oracle = o;

@@ -135,11 +135,33 @@ static void check_proposal(struct member_watch *watch, const struct effect *effe
         proposal = proposal->next;
     if (proposal == NULL) {
         proposal = arena_alloc(&o->arena, sizeof *proposal);
-        *proposal = (struct proposal){o->proposals[slot], head, entry};
+        bool owned = engine_by_id(watch->engine)->owner != NULL;
+        *proposal = (struct proposal){o->proposals[slot], head, entry, owned ? watch : NULL,
+                                      effect->lsn.value};
         o->proposals[slot] = proposal;
-    } else if (proposal->entry != entry && sim_oracle_on(o->sim, "proposal")) {
+        return;
+    }
+    proposal->only = NULL;
+    if (proposal->entry != entry && sim_oracle_on(o->sim, "proposal"))
         sim_violation(o->sim, "proposal", "member %u records another entry for slot %u",
                       watch->place + 1, slot);
+}
+
+/* Unlike a leader, the owner of a slot goes on in its ballot after a crash. What had reached
+ * neither its disk nor any other log by then was never proposed. */
+void engine_on_down(struct member_watch *watch)
+{
+    struct oracle *o = watch->oracle;
+    for (uint32_t slot = 0; slot < o->proposals_capacity; slot++) {
+        for (struct proposal **at = &o->proposals[slot]; *at != NULL;) {
+            struct proposal *proposal = *at;
+            if (proposal->only == watch && proposal->lsn > watch->durable)
+                *at = proposal->next;
+            else
+                at = &proposal->next;
+            if (proposal->only == watch)
+                proposal->only = NULL;
+        }
     }
 }
 

@@ -74,6 +74,9 @@ struct proposal {
     struct proposal *next;
     uint64_t head;
     uint64_t entry;
+    /* Where slots have owners: the one member that has recorded it so far, and in which record. */
+    const struct member_watch *only;
+    uint64_t lsn;
 };
 
 struct completion {
@@ -110,6 +113,7 @@ struct oracle {
 
 /* --- oracle_engine.c ------------------------------------------------------------------------- */
 
+void engine_on_down(struct member_watch *watch);
 void engine_on_recovered(struct member_watch *watch, uint64_t lsn_last);
 void engine_on_era(struct member_watch *watch, const struct era *era);
 void engine_on_input(struct member_watch *watch, const struct input *input);

@@ -69,7 +69,8 @@ enum input_kind {
     INPUT_FORGET,   /* this member has lost a part of what it promised and accepted: it learns, but
                      * neither votes nor leads. Also before START */
     INPUT_RECALL,   /* ballot: of what it has lost, no promise was above this, and no value accepted
-                     * that others could miss is behind what it has delivered: it votes again */
+                     * that others could miss is behind what it has delivered: it votes again.
+                     * slot: the last in the log of any voter that remembers */
     INPUT_KINDS,
 };
 
@@ -216,6 +217,9 @@ struct engine_ops {
     uint16_t level;   /* that a cluster needs to change to it (quorum/era.h); 0: any */
     /* A ballot names a round and not who leads in it, so any two phase 1 quorums must meet. */
     bool electors_meet;
+    /* The place of the only member that may put a command into the slot, and so needs no quorum to
+     * choose a no-op there. NULL: slots have no owners. */
+    uint32_t (*owner)(const struct configuration *configuration, uint64_t slot);
     size_t (*size)(const struct engine_config *config);
     void (*init)(void *engine, const struct engine_config *config);
     /* Drops every blob that it holds. */
@@ -253,6 +257,7 @@ uint16_t engine_source(const struct engine_status *status, uint16_t after);
 extern const struct engine_ops engine_multipaxos;
 extern const struct engine_ops engine_raft;
 extern const struct engine_ops engine_zab;
+extern const struct engine_ops engine_mencius;
 extern const struct engine_ops engine_fastpaxos;
 /* Decides one slot, and no other: single-decree Paxos. No log runs on it, so it is not among the
  * engines below. */

@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 const struct engine_ops *const engines_all[] = {
-    &engine_multipaxos, &engine_raft, &engine_zab, &engine_fastpaxos, NULL,
+    &engine_multipaxos, &engine_raft, &engine_zab, &engine_mencius, &engine_fastpaxos, NULL,
 };
 
 const struct engine_ops *engine_by_name(const char *name)

@@ -23,6 +23,7 @@ struct window_cell {
     struct lsn lsn; /* the record that says so */
     bool accepted;  /* `entry` is a value, and on its way to the disk */
     bool chosen;
+    bool skipped;                /* its owner: it has declared a no-op, which needs no quorum */
     bool reported;               /* candidate: somebody accepted something here: */
     struct ballot reported_vbal; /* in the highest ballot so far, */
     struct blob *reported_entry; /* this */

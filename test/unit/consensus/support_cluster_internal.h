@@ -60,6 +60,7 @@ struct cluster_protocol {
 extern const struct cluster_protocol cluster_multipaxos;
 extern const struct cluster_protocol cluster_raft;
 extern const struct cluster_protocol cluster_zab;
+extern const struct cluster_protocol cluster_mencius;
 extern const struct cluster_protocol cluster_fastpaxos;
 const struct cluster_protocol *cluster_protocol_of(const struct cluster *c);
 

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "consensus/fastpaxos/fastpaxos.h"
+#include "consensus/mencius/mencius.h"
 
 #define PROPOSED 16384
 
@@ -21,6 +22,7 @@ struct oracle {
         uint64_t voted[CLUSTER_SLOTS];              /* if that is a fast ballot: for whose value */
     } members[CLUSTER_MAX];
     uint64_t known[CLUSTER_SLOTS]; /* by slot, the value + 1 that a member knew to be chosen */
+    uint64_t owned[CLUSTER_SLOTS]; /* Mencius: the value + 1 that its owner suggested; 1: skipped */
 };
 
 /* M2: in one ballot, one value a slot; even over restarts of the proposer. */
@@ -115,6 +117,44 @@ static void oracle_sent(struct cluster *c, uint32_t from, uint16_t to, struct by
         oracle_proposed(c, &message, entry);
     oracle_claimed(c, from, &message);
 }
+
+static void oracle_owned(struct cluster *c, uint32_t from, uint64_t slot, uint64_t value)
+{
+    struct oracle *o = c->oracle;
+    if (mencius_owner(&c->configuration, slot) != from)
+        cluster_fail(c, "member %u does not own slot %llu", from + 1, (unsigned long long)slot);
+    if (o->owned[slot] != 0 && o->owned[slot] != value + 1)
+        cluster_fail(c, "member %u uses slot %llu twice", from + 1, (unsigned long long)slot);
+    o->owned[slot] = value + 1;
+}
+
+/* Mencius says the same, and more: in all its lives an owner suggests one command in a slot or
+ * skips it, and nobody speaks of any other command there. */
+static void oracle_sent_mencius(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+                                const struct blob *entry)
+{
+    const struct oracle *o = c->oracle;
+    struct multipaxos_message message;
+    oracle_sent(c, from, to, head, entry);
+    (void)head_decode(engine_mencius.messages, head, &message);
+    if (message.slot >= CLUSTER_SLOTS)
+        return;
+    if (message.kind == MENCIUS_SUGGEST)
+        oracle_proposed(c, &message, entry);
+    if (message.kind == MENCIUS_SKIP)
+        for (uint64_t slot = message.from; slot <= message.slot; slot++)
+            if (mencius_owner(&c->configuration, slot) == from)
+                oracle_owned(c, from, slot, 0);
+    if (entry != NULL && o->owned[message.slot] != cluster_value_of(entry) + 1)
+        oracle_owned(c, from, message.slot, cluster_value_of(entry));
+}
+
+const struct cluster_protocol cluster_mencius = {
+    .ops = &engine_mencius,
+    .oracle_size = sizeof(struct oracle),
+    .sent = oracle_sent_mencius,
+    .remembered = oracle_remembered,
+};
 
 const struct cluster_protocol cluster_multipaxos = {
     .ops = &engine_multipaxos,

@@ -130,10 +130,7 @@ const struct cluster_protocol *cluster_protocol_of(const struct cluster *c)
     static const struct cluster_protocol unknown = {
         .oracle_size = 1, .sent = claims_nothing, .remembered = remembers_nothing};
     static const struct cluster_protocol *const known[] = {
-        &cluster_multipaxos,
-        &cluster_raft,
-        &cluster_zab,
-        &cluster_fastpaxos,
+        &cluster_multipaxos, &cluster_raft, &cluster_zab, &cluster_mencius, &cluster_fastpaxos,
     };
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
         if (known[i]->ops == c->options.ops)

@@ -45,7 +45,8 @@ static struct explore_progress run(const struct explore_options *options,
  * states for a unit test: the nearest of them. */
 static struct explore_progress run_out(struct explore_options options)
 {
-    bool vast = options.engine == &engine_fastpaxos && options.members > 1;
+    bool vast = (options.engine == &engine_fastpaxos || options.engine == &engine_mencius) &&
+                options.members > 1;
     if (vast)
         options.states = 100000;
     return run(&options, vast ? EXPLORE_BOUNDED : EXPLORE_COMPLETE);

@@ -1,0 +1,396 @@
+/* Mencius behind the engine's interface: what its own messages say, what acceptors and learners do
+ * with them, and what ends every step. All other inputs go to Multi-Paxos. */
+#include "consensus/mencius/mencius.h"
+
+#include "base/hash.h"
+
+#include <string.h>
+
+/* --- Messages and records -------------------------------------------------------------------- */
+
+/* By place in the table of fields. */
+enum {
+    FIELD_ALL = 1 | 2,
+    FIELD_FROM = 4,
+    FIELD_SLOT = 8,
+    FIELD_CONNECTED = 16,
+};
+
+static const struct head_field fields[] = {
+    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_message, ballot)},
+    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_message, delivered_upto)},
+    {"from", HEAD_NUMBER, offsetof(struct multipaxos_message, from)},
+    {"slot", HEAD_NUMBER, offsetof(struct multipaxos_message, slot)},
+    {"connected", HEAD_ANY, offsetof(struct multipaxos_message, id)},
+};
+
+static const struct head_kind kinds[MENCIUS_KINDS] = {
+    [MENCIUS_SUGGEST] = {"SUGGEST", FIELD_ALL | FIELD_SLOT},
+    [MENCIUS_SKIP] = {"SKIP", FIELD_ALL | FIELD_FROM | FIELD_SLOT},
+    [MENCIUS_LEARN] = {"LEARN", FIELD_ALL | FIELD_SLOT},
+    [MENCIUS_REVOKED] = {"REVOKED", FIELD_ALL | FIELD_SLOT},
+    [MENCIUS_CLAIM] = {"CLAIM", FIELD_ALL | FIELD_CONNECTED},
+    [MENCIUS_TURN] = {"TURN", FIELD_ALL | FIELD_SLOT},
+};
+
+static const struct head_format messages = {
+    .extends = &multipaxos_messages,
+    .fields = fields,
+    .kinds = kinds,
+    .kinds_count = MENCIUS_KINDS,
+    .heartbeat = MESSAGE_HEARTBEAT,
+    .size = sizeof(struct multipaxos_message),
+};
+
+static const struct head_field record_fields[] = {
+    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_record, ballot)},
+    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_record, delivered_upto)},
+};
+
+static const struct head_kind record_kind = {"", FIELD_ALL};
+
+static const struct head_format records = {
+    .flags = {"forgotten", [5] = "chosen"},
+    .fields = record_fields,
+    .kinds = &record_kind,
+    .kinds_count = 1,
+    .size = sizeof(struct multipaxos_record),
+};
+
+struct multipaxos_message mencius_compose(const struct mencius *m, uint8_t kind, uint64_t slot)
+{
+    struct multipaxos_message message = multipaxos_compose(&m->paxos, (enum multipaxos_kind)kind);
+    message.slot = slot;
+    return message;
+}
+
+/* The leader of Multi-Paxos may forget what it proposed, for it never uses that ballot again. An
+ * owner that forgot a suggestion would skip the slot. */
+void mencius_send(const struct mencius *m, struct effects *fx, uint16_t to,
+                  const struct multipaxos_message *message, struct blob *entry)
+{
+    uint8_t buffer[HEAD_SIZE_MAX];
+    struct bytes head = head_encode(&messages, message, buffer);
+    ensure(!election_undeclared(&m->paxos.election, &m->paxos.my));
+    if (message->kind == MENCIUS_SUGGEST)
+        effects_send(fx, to, head, entry);
+    else
+        effects_send_early(fx, to, head, entry);
+}
+
+void mencius_enter_ballot(struct mencius *m)
+{
+    if (ballot_compare(m->ballot, m->paxos.promised) == 0)
+        return;
+    m->ballot = m->paxos.promised;
+    m->entered_ns = m->paxos.my.now;
+    m->index = m->durable_upto = 0;
+    m->followed = m->claimed = false;
+    memset(m->members, 0, sizeof m->members);
+}
+
+/* --- Acceptor and learner -------------------------------------------------------------------- */
+
+/* An ACCEPT in all but this: its sender does not lead. */
+static void on_suggest(struct multipaxos *p, uint16_t from,
+                       const struct multipaxos_message *message, struct blob *entry,
+                       struct effects *fx)
+{
+    int order = ballot_compare(message->ballot, p->promised);
+    if (order < 0 || !multipaxos_may_vote(p))
+        return;
+    if (order > 0) {
+        multipaxos_give_way(p);
+        p->promised = message->ballot;
+    }
+    multipaxos_take(p, from, message, entry, fx);
+}
+
+/* What there is no room for is told again. */
+static void on_skip(struct mencius *m, const struct peer *peer,
+                    const struct multipaxos_message *message, struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    uint64_t next = p->log.delivered_upto + 1;
+    uint64_t slot = mencius_slot_of(m, peer->place, message->from > next ? message->from : next);
+    while (slot <= message->slot && local_may_add(&p->my, fx) &&
+           multipaxos_learn(p, slot, NULL, fx))
+        slot += mencius_rotation(m);
+}
+
+/* A slot has one command at most, so it does not matter in which ballot it was accepted here. */
+static void on_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, struct effects *fx)
+{
+    const struct window_cell *cell = window_find(&p->log, slot);
+    if (entry == NULL && cell != NULL)
+        entry = cell->entry;
+    if (entry != NULL)
+        (void)multipaxos_learn(p, slot, entry, fx);
+}
+
+/* Could a correct member say this? */
+static bool entitled(const struct mencius *m, const struct peer *peer,
+                     const struct multipaxos_message *message)
+{
+    const struct multipaxos *p = &m->paxos;
+    if (message->kind == MENCIUS_TURN)
+        return message->ballot.node == peer->node;
+    if (message->kind != MENCIUS_SUGGEST && message->kind != MENCIUS_SKIP)
+        return true;
+    bool ours =
+        p->election.phase >= PHASE_CANDIDATE && ballot_compare(message->ballot, p->ballot) == 0;
+    return !ballot_is_zero(message->ballot) && (!ours || mencius_in_turn(m, message->slot)) &&
+           mencius_owner(p->my.config.configuration, message->slot) == peer->place;
+}
+
+static void mencius_on_message(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    struct multipaxos *p = &m->paxos;
+    struct multipaxos_message message;
+    struct peer *peer = multipaxos_receive(p, input, &message);
+    if (peer == NULL)
+        return;
+    if (!entitled(m, peer, &message))
+        p->my.counters.dropped++;
+    else if (message.kind == MENCIUS_SUGGEST)
+        on_suggest(p, peer->node, &message, input->entry, fx);
+    else if (message.kind == MESSAGE_ACCEPTED)
+        mencius_on_accepted(m, peer, &message, fx);
+    else if (message.kind == MENCIUS_SKIP)
+        on_skip(m, peer, &message, fx);
+    else if (message.kind == MENCIUS_LEARN)
+        on_learn(p, message.slot, input->entry, fx);
+    else if (message.kind == MENCIUS_REVOKED)
+        (void)multipaxos_learn(p, message.slot, NULL, fx);
+    else if (message.kind == MENCIUS_CLAIM)
+        mencius_on_claim(m, peer, &message, fx);
+    else if (message.kind == MENCIUS_TURN)
+        mencius_on_turn(m, peer->node, &message, fx);
+    else
+        multipaxos_dispatch(p, peer, &message, input->entry, fx);
+}
+
+/* --- A lost disk ----------------------------------------------------------------------------- */
+
+static void persist_forgotten(const struct mencius *m, struct effects *fx)
+{
+    uint8_t buffer[HEAD_SIZE_MAX];
+    struct multipaxos_record record = {.flags = MENCIUS_FLAG_FORGOTTEN};
+    if (m->paxos.my.started && m->forgotten_upto != 0)
+        effects_persist(fx, RECORD_HARD, m->forgotten_upto, head_encode(&records, &record, buffer),
+                        NULL);
+}
+
+static void mencius_on_forget(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    multipaxos_on_forget(engine, input, fx);
+    m->members[m->paxos.my.place].turn_from = m->index = 0;
+}
+
+/* Its vote comes back, and not yet its slots: a skip or a suggestion may be known only to somebody
+ * who was not asked. It had delivered less than a rotation beyond the logs of those who were, for
+ * one of those slots is theirs; and it used no slot more than a window beyond that. */
+static void mencius_on_recall(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    uint64_t upto = input->slot + mencius_rotation(m) + m->paxos.my.config.window_slots;
+    if (upto > m->forgotten_upto)
+        m->forgotten_upto = upto;
+    persist_forgotten(m, fx);
+    multipaxos_on_recall(engine, input, fx);
+}
+
+static void mencius_on_record(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    struct multipaxos_record record;
+    if (input->type == RECORD_HARD && head_decode(&records, input->head, &record) &&
+        record.flags == MENCIUS_FLAG_FORGOTTEN)
+        m->forgotten_upto = input->slot;
+    else
+        multipaxos_on_record(engine, input, fx);
+}
+
+static void mencius_on_snapshot(void *engine, const struct input *input, struct effects *fx)
+{
+    persist_forgotten(engine, fx);
+    multipaxos_on_snapshot(engine, input, fx);
+}
+
+static void mencius_on_start(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    multipaxos_on_start(engine, input, fx);
+    if (m->paxos.restate)
+        persist_forgotten(m, fx);
+}
+
+/* --- The step -------------------------------------------------------------------------------- */
+
+static size_t mencius_size(const struct engine_config *config)
+{
+    return sizeof(struct mencius) + window_size(config, 0);
+}
+
+static void mencius_init(void *engine, const struct engine_config *config)
+{
+    static const struct multipaxos_variant variant = {.messages = &messages,
+                                                      .records = &records,
+                                                      .report = multipaxos_report,
+                                                      .shares_ballot = true};
+    struct mencius *m = memset(engine, 0, mencius_size(config));
+    multipaxos_setup(&m->paxos, config, &variant, m->cells);
+}
+
+static void mencius_on_time(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    bool tick = m->paxos.my.now >= m->paxos.election.tick_at;
+    multipaxos_on_time(engine, input, fx);
+    if (!tick)
+        return;
+    mencius_owner_tick(m);
+    mencius_revocation_tick(m);
+}
+
+/* Reads. Others deliver slots before the leader does, but while it leads nobody gets past a slot of
+ * its own that it has not declared chosen. So every complete write lies below the first such slot.
+ */
+static void expose(struct mencius *m)
+{
+    struct multipaxos *p = &m->paxos;
+    uint64_t slot = mencius_slot_of(m, p->my.place, p->log.delivered_upto + 1);
+    while (window_find(&p->log, slot) != NULL && window_find(&p->log, slot)->chosen)
+        slot += mencius_rotation(m);
+    if (slot - 1 > p->log.delivered_upto && slot - 1 > p->reads.exposed_upto)
+        read_index_expose(&p->reads, slot - 1);
+}
+
+/* Nobody repeats what the leader had delivered before its ballot. */
+static void pump_fetch(struct mencius *m, struct effects *fx)
+{
+    if (m->followed || m->paxos.election.leader == NODE_NONE) {
+        multipaxos_pump_fetch(&m->paxos, fx);
+        return;
+    }
+    m->followed = true;
+    multipaxos_fetch(&m->paxos, fx);
+}
+
+static void mencius_settle(void *engine, struct effects *fx)
+{
+    struct mencius *m = engine;
+    struct multipaxos *p = &m->paxos;
+    struct read_index_view view = multipaxos_reads(p);
+    read_index_settle(&p->reads, &view, fx);
+    multipaxos_pump_election(p, fx);
+    mencius_enter_ballot(m);
+    mencius_pump_durable(m, fx);
+    multipaxos_pump_deliveries(p, fx);
+    multipaxos_pump_takeover(p, fx);
+    mencius_pump_barrier(m);
+    mencius_pump_index(m, fx);
+    mencius_pump_durable(m, fx);
+    multipaxos_pump_deliveries(p, fx);
+    peers_each (peer, &p->my)
+        mencius_pump_resend(m, peer, fx);
+    mencius_pump_claim(m, fx);
+    mencius_pump_leader(m, fx);
+    multipaxos_pump_pages(p, fx);
+    if (multipaxos_ready(p))
+        expose(m);
+    view = multipaxos_reads(p);
+    read_index_pump(&p->reads, &view, fx);
+    pump_fetch(m, fx);
+    p->my.again |= p->reads.count > 0 && read_index_unsettled(&p->reads, p->log.delivered_upto);
+    if (!mencius_revoking(m)) /* to clients, a moment without a leader is an outage */
+        election_tell_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
+}
+
+static uint16_t mencius_proposer(const void *engine)
+{
+    const struct mencius *m = engine;
+    uint16_t leader = multipaxos_proposer(engine);
+    return leader != NODE_NONE && mencius_has_turn(m) ? m->paxos.my.config.self : leader;
+}
+
+static void mencius_status(const void *engine, struct engine_status *ret_status)
+{
+    const struct mencius *m = engine;
+    multipaxos_status(engine, ret_status);
+    ret_status->next_slot = m->paxos.log.last + 1;
+}
+
+/* --- Check and fingerprint ------------------------------------------------------------------- */
+
+static void mencius_check(const void *engine)
+{
+    const struct mencius *m = engine;
+    const struct multipaxos *p = &m->paxos;
+    multipaxos_check(engine);
+    ensure(!p->my.started || ballot_compare(m->ballot, p->promised) == 0);
+    if (!mencius_has_turn(m))
+        return;
+    ensure(multipaxos_may_vote(p));
+    for (uint64_t slot = mencius_slot_of(m, p->my.place, p->log.delivered_upto + 1);
+         slot < m->index; slot += mencius_rotation(m)) {
+        if (!mencius_in_turn(m, slot))
+            continue;
+        const struct window_cell *cell = window_find(&p->log, slot);
+        ensure(cell != NULL);
+        ensure(cell->chosen || ballot_compare(cell->vbal, m->ballot) == 0);
+    }
+}
+
+static uint64_t mencius_fingerprint(const void *engine)
+{
+    const struct mencius *m = engine;
+    const struct multipaxos *p = &m->paxos;
+    uint64_t hash = hash_fold(multipaxos_fingerprint(engine), m->forgotten_upto);
+    hash = hash_fold(hash_fold(hash, m->index), m->durable_upto);
+    hash = hash_fold(hash, m->transfer_upto);
+    hash = hash_fold(hash,
+                     (uint64_t)m->followed << 2 | (uint64_t)m->claimed << 1 | mencius_revoking(m));
+    for (uint32_t i = 0; i < p->my.config.configuration->count; i++)
+        hash = hash_bytes(hash_fold(hash, m->barred_ticks[i]),
+                          bytes_of(&m->members[i], sizeof m->members[i]));
+    for (uint64_t slot = p->log.delivered_upto + 1; slot <= p->log.last; slot++) {
+        const struct window_cell *cell = window_find(&p->log, slot);
+        hash = hash_fold(hash, cell != NULL ? (uint64_t)cell->acks << 1 | cell->skipped : 0);
+    }
+    return hash;
+}
+
+const struct engine_ops engine_mencius = {
+    .name = "mencius",
+    .id = 4,
+    .level = 2,
+    .owner = mencius_owner,
+    .size = mencius_size,
+    .init = mencius_init,
+    .release = multipaxos_release,
+    .on = {[INPUT_RECORD] = mencius_on_record,
+           [INPUT_END] = multipaxos_on_end,
+           [INPUT_START] = mencius_on_start,
+           [INPUT_TIME] = mencius_on_time,
+           [INPUT_MESSAGE] = mencius_on_message,
+           [INPUT_PROPOSE] = mencius_on_propose,
+           [INPUT_READ] = multipaxos_on_read,
+           [INPUT_CHOSEN] = multipaxos_on_chosen,
+           [INPUT_SNAPSHOT] = mencius_on_snapshot,
+           [INPUT_PEER] = mencius_on_peer,
+           [INPUT_TRANSFER] = mencius_on_transfer,
+           [INPUT_FORGET] = mencius_on_forget,
+           [INPUT_RECALL] = mencius_on_recall},
+    .settle = mencius_settle,
+    .wake = multipaxos_wake,
+    .proposer = mencius_proposer,
+    .capacity = mencius_capacity,
+    .status = mencius_status,
+    .check = mencius_check,
+    .fingerprint = mencius_fingerprint,
+    .messages = &messages,
+    .records = &records,
+};

@@ -1,0 +1,297 @@
+/* An owner and its slots: phase 2. It suggests its commands (rule 1), skips what it has no command
+ * for as soon as somebody else waits for that (rule 2), and tells everybody what is chosen. The
+ * leader does the same, and proposes no-ops in the slots of those that have no turn.
+ *
+ * Invariant: nobody hears what an owner does with a slot, not even its own host, before that is on
+ * its disk; and it skips only slots of which its log has no record. */
+#include "consensus/mencius/mencius.h"
+
+/* A peer that gets no further is told again after 1, 2, 4 ... this many heartbeats. */
+#define RESEND_TICKS_MAX 16
+
+/* --- Whose slot it is ------------------------------------------------------------------------ */
+
+uint32_t mencius_owner(const struct configuration *configuration, uint64_t slot)
+{
+    member_set voters = configuration_voters(configuration);
+    ensure(voters != 0);
+    for (uint64_t before = (slot - 1) % (uint32_t)__builtin_popcountll(voters); before > 0;
+         before--)
+        voters &= voters - 1;
+    return (uint32_t)__builtin_ctzll(voters);
+}
+
+uint32_t mencius_rotation(const struct mencius *m)
+{
+    return (uint32_t)__builtin_popcountll(configuration_voters(m->paxos.my.config.configuration));
+}
+
+uint64_t mencius_slot_of(const struct mencius *m, uint32_t place, uint64_t slot)
+{
+    member_set voters = configuration_voters(m->paxos.my.config.configuration);
+    ensure(place < MEMBERS_MAX && voters != 0);
+    uint32_t count = (uint32_t)__builtin_popcountll(voters);
+    uint32_t before = (uint32_t)__builtin_popcountll(voters & (((member_set)1 << place) - 1));
+    return slot + (count + before - (slot - 1) % count) % count;
+}
+
+bool mencius_in_turn(const struct mencius *m, uint64_t slot)
+{
+    uint64_t from = m->members[mencius_owner(m->paxos.my.config.configuration, slot)].turn_from;
+    return from != 0 && slot >= from;
+}
+
+bool mencius_has_turn(const struct mencius *m)
+{
+    const struct multipaxos *p = &m->paxos;
+    bool resigned = m->ballot.node == p->my.config.self && !multipaxos_leads(p);
+    return m->index != 0 && !resigned;
+}
+
+void mencius_take_turn(struct mencius *m, uint64_t slot)
+{
+    ensure(slot > m->forgotten_upto);
+    m->members[m->paxos.my.place].turn_from = m->index = slot;
+    m->durable_upto = m->paxos.log.delivered_upto;
+}
+
+/* In one ballot a slot has one proposer: its owner, or else the leader. Is it this member? */
+static bool proposes(const struct mencius *m, uint64_t slot)
+{
+    const struct local *my = &m->paxos.my;
+    if (mencius_in_turn(m, slot))
+        return mencius_owner(my->config.configuration, slot) == my->place;
+    return multipaxos_leads(&m->paxos);
+}
+
+/* A rotation begins with the leader's slot, and one that has begun is completed. So the log comes
+ * to rest where nothing can be added without the leader, which reads rely on (mencius.c). */
+uint64_t mencius_horizon(const struct mencius *m)
+{
+    const struct multipaxos *p = &m->paxos;
+    int leader = configuration_place(p->my.config.configuration, m->ballot.node);
+    ensure(leader >= 0);
+    uint64_t last = p->log.last > p->barrier ? p->log.last : p->barrier;
+    return mencius_slot_of(m, (uint32_t)leader, last + 1) - 1;
+}
+
+/* --- Suggesting and skipping ----------------------------------------------------------------- */
+
+static struct window_cell *record(struct mencius *m, uint64_t slot, struct blob *entry,
+                                  struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    bool reach = window_reach(&p->log, slot);
+    ensure(reach);
+    struct window_cell *cell = window_claim(&p->log, slot);
+    cell->acks = 0;
+    if (ballot_compare(cell->vbal, m->ballot) != 0) /* else it did so before a restart */
+        multipaxos_accept(p, cell, m->ballot, entry, fx);
+    return cell;
+}
+
+static bool votes(const struct mencius *m, const struct peer *peer)
+{
+    return (configuration_voters(m->paxos.my.config.configuration) & peer_bit(peer)) != 0;
+}
+
+static void suggest(struct mencius *m, uint64_t slot, struct blob *entry, struct effects *fx)
+{
+    struct multipaxos_message message = mencius_compose(m, MENCIUS_SUGGEST, slot);
+    record(m, slot, entry, fx);
+    peers_each (peer, &m->paxos.my)
+        if (votes(m, peer))
+            mencius_send(m, fx, peer->node, &message, entry);
+}
+
+uint32_t mencius_capacity(const void *engine)
+{
+    const struct mencius *m = engine;
+    const struct multipaxos *p = &m->paxos;
+    if (!mencius_has_turn(m) || m->index <= mencius_horizon(m) ||
+        election_leaving(&p->election, &p->my, &p->reads.lease))
+        return 0;
+    uint32_t left = window_left(&p->log, mencius_slot_of(m, p->my.place, m->index));
+    return (left + mencius_rotation(m) - 1) / mencius_rotation(m);
+}
+
+/* Rule 1. (Rule 4 is the host's: in a new ballot it proposes again what is not applied yet.) */
+void mencius_on_propose(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    if (mencius_capacity(m) == 0) {
+        effects_reject(fx, input->token, m->paxos.election.leader);
+        return;
+    }
+    uint64_t slot = mencius_slot_of(m, m->paxos.my.place, m->index);
+    m->paxos.my.counters.proposals++;
+    m->index = slot + 1;
+    suggest(m, slot, input->entry, fx);
+}
+
+/* Rule 2. What the log has for the slot needs a quorum, even a no-op: that may be a revocation
+ * which took the place of a suggestion here, and failed. */
+static void fill(struct mencius *m, uint64_t slot, struct effects *fx)
+{
+    const struct window_cell *cell = window_find(&m->paxos.log, slot);
+    if (cell != NULL && cell->chosen)
+        return;
+    if (!mencius_in_turn(m, slot))
+        multipaxos_propose(&m->paxos, slot, NULL, fx);
+    else if (cell != NULL)
+        suggest(m, slot, cell->entry, fx);
+    else
+        record(m, slot, NULL, fx)->skipped = true;
+}
+
+void mencius_pump_index(struct mencius *m, struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    if (!mencius_has_turn(m))
+        return;
+    if (m->index <= p->log.delivered_upto)
+        m->index = p->log.delivered_upto + 1;
+    for (uint64_t horizon = mencius_horizon(m); m->index <= horizon; m->index++) {
+        if (!window_fits(&p->log, m->index) || !local_may_add(&p->my, fx))
+            return;
+        if (proposes(m, m->index))
+            fill(m, m->index, fx);
+    }
+}
+
+/* --- What is chosen -------------------------------------------------------------------------- */
+
+static void tell_chosen(const struct mencius *m, const struct peer *peer,
+                        const struct window_cell *cell, bool with_entry, struct effects *fx)
+{
+    uint8_t no_op = cell->skipped ? MENCIUS_SKIP : MENCIUS_REVOKED;
+    struct multipaxos_message message =
+        mencius_compose(m, cell->entry != NULL ? MENCIUS_LEARN : no_op, cell->slot);
+    message.from = cell->slot;
+    mencius_send(m, fx, peer->node, &message, with_entry ? cell->entry : NULL);
+}
+
+/* Who has no vote has taken no suggestion: it gets the entry now. */
+static void announce(const struct mencius *m, const struct window_cell *cell, struct effects *fx)
+{
+    peers_each (peer, &m->paxos.my)
+        tell_chosen(m, peer, cell, !votes(m, peer) || !peer->hears_us, fx);
+}
+
+static void count(struct mencius *m, struct window_cell *cell, struct effects *fx)
+{
+    const struct local *my = &m->paxos.my;
+    member_set own = cell->lsn.value <= my->durable.value ? my->self : 0;
+    if (cell->chosen || !local_phase2(my, cell->acks | own))
+        return;
+    cell->chosen = true;
+    announce(m, cell, fx);
+}
+
+void mencius_on_accepted(struct mencius *m, struct peer *peer,
+                         const struct multipaxos_message *message, struct effects *fx)
+{
+    struct window_cell *cell = window_find(&m->paxos.log, message->slot);
+    if (cell == NULL || !proposes(m, cell->slot) || ballot_compare(cell->vbal, m->ballot) != 0)
+        return;
+    if (ballot_compare(message->ballot, m->ballot) != 0)
+        return;
+    peer->hears_us = true;
+    cell->acks |= peer_bit(peer);
+    count(m, cell, fx);
+}
+
+static void announce_skips(struct mencius *m, struct multipaxos_message *skip, struct effects *fx)
+{
+    if (skip->from != 0)
+        peers_each (peer, &m->paxos.my)
+            mencius_send(m, fx, peer->node, skip, NULL);
+    skip->from = 0;
+}
+
+/* What has reached the own disk: a proposal has this member's vote, and a skip is chosen. Skips in
+ * a row leave as one range, which names both of its ends and so needs no order of messages. */
+void mencius_pump_durable(struct mencius *m, struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    struct multipaxos_message skip = mencius_compose(m, MENCIUS_SKIP, 0);
+    if (!mencius_has_turn(m))
+        return;
+    if (m->durable_upto < p->log.base)
+        m->durable_upto = p->log.base;
+    uint64_t end = m->index <= p->log.last ? m->index - 1 : p->log.last;
+    for (; m->durable_upto < end && local_may_add(&p->my, fx); m->durable_upto++) {
+        if (!proposes(m, m->durable_upto + 1))
+            continue;
+        struct window_cell *cell = window_find(&p->log, m->durable_upto + 1);
+        ensure(cell != NULL);
+        if (!cell->chosen && cell->lsn.value > p->my.durable.value)
+            break;
+        if (cell->skipped) {
+            cell->chosen = true;
+            skip.from = skip.from != 0 ? skip.from : cell->slot;
+            skip.slot = cell->slot;
+            continue;
+        }
+        announce_skips(m, &skip, fx);
+        if (cell->chosen && ballot_compare(cell->vbal, m->ballot) != 0)
+            announce(m, cell, fx); /* chosen in an earlier ballot */
+        count(m, cell, fx);
+    }
+    announce_skips(m, &skip, fx);
+}
+
+/* --- Telling again --------------------------------------------------------------------------- */
+
+void mencius_owner_tick(struct mencius *m)
+{
+    const struct multipaxos *p = &m->paxos;
+    for (uint32_t i = 0; mencius_has_turn(m) && i < p->my.config.configuration->count; i++) {
+        struct mencius_member *member = &m->members[i];
+        const struct peer *peer = &p->my.peers[i];
+        uint64_t upto = i == p->my.place ? p->log.delivered_upto : peer->delivered_upto;
+        if (upto != member->stuck_upto)
+            member->stuck_ticks = 0;
+        member->stuck_upto = upto;
+        if (upto >= mencius_horizon(m) || (i != p->my.place && !peer_up(&p->my, peer))) {
+            member->stuck_ticks = 0;
+            continue;
+        }
+        uint32_t ticks = member->stuck_ticks++;
+        bool due = (ticks & (ticks - 1)) == 0 || ticks % RESEND_TICKS_MAX == 0;
+        if (due && i != p->my.place && ticks * p->my.config.heartbeat_ns > 2 * peer->round_trip_ns)
+            member->resend_next = upto + 1;
+    }
+}
+
+static void resend(const struct mencius *m, const struct peer *peer, const struct window_cell *cell,
+                   struct effects *fx)
+{
+    bool lacks = (cell->acks & peer_bit(peer)) == 0;
+    uint8_t kind = mencius_in_turn(m, cell->slot) ? MENCIUS_SUGGEST : MESSAGE_ACCEPT;
+    struct multipaxos_message message = mencius_compose(m, kind, cell->slot);
+    if (cell->chosen)
+        tell_chosen(m, peer, cell, lacks, fx);
+    else if (lacks && votes(m, peer) && (kind == MESSAGE_ACCEPT || cell->slot <= m->durable_upto))
+        mencius_send(m, fx, peer->node, &message, cell->entry);
+}
+
+/* As far as the peer's window goes. What is delivered here, it fetches. */
+void mencius_pump_resend(struct mencius *m, const struct peer *peer, struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    uint64_t *next = &m->members[peer->place].resend_next;
+    if (*next == 0 || !mencius_has_turn(m))
+        return;
+    if (*next <= p->log.delivered_upto)
+        *next = p->log.delivered_upto + 1;
+    uint64_t end = peer->delivered_upto + p->my.config.window_slots;
+    for (; *next < m->index && *next <= end && *next <= p->log.last; ++*next) {
+        if (!local_may_add(&p->my, fx))
+            return;
+        const struct window_cell *cell = window_find(&p->log, *next);
+        if (cell != NULL && proposes(m, *next))
+            resend(m, peer, cell, fx);
+    }
+    *next = 0;
+}

@@ -1,0 +1,179 @@
+/* Revocation (rule 3): when the log waits for an owner that is gone, the leader takes a higher
+ * ballot. Phase 1 finds what the owner may have got chosen, and keeps acceptors from taking more of
+ * it; from then on the leader proposes no-ops in its slots. Only the leader revokes, so no two
+ * members outbid each other.
+ *
+ * One promise covers all slots, as in Multi-Paxos. So a new ballot takes everybody's turn, and
+ * whoever is well claims it again at once. A member without a turn forwards to the leader.
+ *
+ * Invariant: a turn begins behind all that the leader has found or proposed in its ballot, and
+ * lasts as long as the ballot. */
+#include "consensus/mencius/mencius.h"
+
+/* Who is heard and held the log up all the same has no turn for so many election timeouts. */
+#define BARRED_TIMEOUTS 30
+
+/* An election timeout, in heartbeats. */
+static uint32_t patience(const struct local *my)
+{
+    return (uint32_t)(my->config.election_ns / my->config.heartbeat_ns);
+}
+
+/* Phase 1 is over: no-ops complete the rotation, and the last of them is the barrier. */
+void mencius_pump_barrier(struct mencius *m)
+{
+    struct multipaxos *p = &m->paxos;
+    if (p->election.phase != PHASE_LEADING || p->barrier != 0)
+        return;
+    uint64_t last = p->takeover_next > m->forgotten_upto ? p->takeover_next : m->forgotten_upto;
+    p->barrier = mencius_slot_of(m, p->my.place, last + 1) - 1;
+    mencius_take_turn(m, p->barrier + 1);
+    m->index = p->takeover_next;
+}
+
+/* --- Getting a turn -------------------------------------------------------------------------- */
+
+static bool may_own(const struct mencius *m)
+{
+    const struct multipaxos *p = &m->paxos;
+    return multipaxos_may_vote(p) && !p->my.observes && p->log.delivered_upto >= m->forgotten_upto;
+}
+
+/* Once a heartbeat, unless its disk has not even taken the promise. An owner that misses a voter
+ * goes on saying so: the leader knows whether that one is there. */
+void mencius_pump_claim(struct mencius *m, struct effects *fx)
+{
+    const struct multipaxos *p = &m->paxos;
+    if (m->claimed || p->election.leader == NODE_NONE || !may_own(m) ||
+        p->election.ballot_lsn.value > p->my.durable.value)
+        return;
+    m->claimed = true;
+    struct multipaxos_message claim = mencius_compose(m, MENCIUS_CLAIM, 0);
+    claim.id = peers_connected(&p->my);
+    if (!mencius_has_turn(m) || (configuration_voters(p->my.config.configuration) & ~claim.id) != 0)
+        mencius_send(m, fx, p->election.leader, &claim, NULL);
+}
+
+/* Everybody waits for an owner: it has to keep up, and to reach every voter that is there. */
+void mencius_on_claim(struct mencius *m, struct peer *peer,
+                      const struct multipaxos_message *message, struct effects *fx)
+{
+    const struct multipaxos *p = &m->paxos;
+    struct mencius_member *member = &m->members[peer->place];
+    if (p->barrier == 0 || ballot_compare(message->ballot, m->ballot) != 0)
+        return;
+    peer->hears_us = true;
+    member_set there = peers_connected(&p->my) & configuration_voters(p->my.config.configuration);
+    bool reaches = (there & ~message->id & ~p->my.self) == 0;
+    bool keeps_up = peer->delivered_upto + p->my.config.window_slots / 2 >= p->log.delivered_upto;
+    member->unfit_ticks = reaches ? 0 : member->unfit_ticks + 1;
+    if (member->turn_from == 0 && reaches && keeps_up && m->barred_ticks[peer->place] == 0)
+        member->turn_from = m->index > p->barrier ? m->index : p->barrier + 1;
+    if (member->turn_from == 0)
+        return;
+    struct multipaxos_message turn = mencius_compose(m, MENCIUS_TURN, member->turn_from);
+    mencius_send(m, fx, peer->node, &turn, NULL);
+}
+
+void mencius_on_turn(struct mencius *m, uint16_t from, const struct multipaxos_message *message,
+                     struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    if (!multipaxos_follow(p, from, message->ballot, fx))
+        return;
+    mencius_enter_ballot(m);
+    if (mencius_has_turn(m) || !may_own(m))
+        return;
+    uint64_t next = p->log.delivered_upto + 1;
+    mencius_take_turn(m, message->slot > next ? message->slot : next);
+}
+
+/* --- Losing it ------------------------------------------------------------------------------- */
+
+void mencius_on_peer(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    const struct peer *peer = local_peer(&m->paxos.my, input->from);
+    multipaxos_on_peer(engine, input, fx);
+    if (peer == NULL)
+        return;
+    if (input->anew)
+        m->members[peer->place].unfit_ticks = patience(&m->paxos.my);
+    if (input->up && mencius_has_turn(m))
+        m->members[peer->place].resend_next = peer->delivered_upto + 1;
+}
+
+void mencius_revocation_tick(struct mencius *m)
+{
+    m->claimed = false;
+    peers_each (peer, &m->paxos.my)
+        if (m->barred_ticks[peer->place] > 0)
+            m->barred_ticks[peer->place]--;
+}
+
+/* Only when the log waits for the owner: while nobody writes, nobody is missed. */
+static void revoke_if_held_up(struct mencius *m, struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    uint64_t slot = p->log.delivered_upto + 1;
+    uint32_t owner = mencius_owner(p->my.config.configuration, slot);
+    if (slot > mencius_horizon(m) || owner == p->my.place || !mencius_in_turn(m, slot))
+        return;
+    const struct mencius_member *own = &m->members[p->my.place];
+    member_set connected = peers_connected(&p->my);
+    bool gone = (connected >> owner & 1) == 0 || m->members[owner].unfit_ticks >= patience(&p->my);
+    bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my);
+    if (overdue && !gone)
+        m->barred_ticks[owner] = BARRED_TIMEOUTS * patience(&p->my);
+    if ((gone || overdue) && local_suffice(&p->my, connected)) {
+        multipaxos_step_down(p);
+        multipaxos_prepare(p, fx);
+        mencius_enter_ballot(m);
+    } else if (overdue) {
+        multipaxos_give_way(p); /* to somebody who reaches a phase 1 quorum */
+    }
+}
+
+bool mencius_revoking(const struct mencius *m)
+{
+    const struct multipaxos *p = &m->paxos;
+    const struct election *e = &p->election;
+    if (e->told_leader != m->ballot.node || ballot_compare(e->told_ballot, m->ballot) >= 0 ||
+        local_passed(&p->my, m->entered_ns, p->my.config.election_ns))
+        return false;
+    if (e->told_role == ROLE_LEADER)
+        return e->phase >= PHASE_CANDIDATE && !multipaxos_ready(p);
+    return e->leader == NODE_NONE;
+}
+
+/* --- Handing over ---------------------------------------------------------------------------- */
+
+void mencius_on_transfer(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    m->transfer_upto = m->paxos.log.delivered_upto;
+    multipaxos_on_transfer(engine, input, fx);
+}
+
+/* The others go on suggesting, so there is no moment at which the successor has everything: its
+ * phase 1 finds what is under way. */
+static void hand_over(struct mencius *m, struct effects *fx)
+{
+    struct multipaxos *p = &m->paxos;
+    const struct peer *successor = election_successor(&p->election, &p->my);
+    if (successor == NULL || successor->delivered_upto + mencius_rotation(m) < m->transfer_upto)
+        return;
+    election_told_successor(&p->election, &p->my);
+    struct multipaxos_message order = mencius_compose(m, MESSAGE_TRANSFER_NOW, 0);
+    mencius_send(m, fx, successor->node, &order, NULL);
+}
+
+void mencius_pump_leader(struct mencius *m, struct effects *fx)
+{
+    if (!multipaxos_ready(&m->paxos) || m->paxos.my.again)
+        return;
+    if (m->paxos.election.transfer_to != NODE_NONE)
+        hand_over(m, fx);
+    else
+        revoke_if_held_up(m, fx);
+}
