@@ -30,13 +30,9 @@ static const struct users *call_users(const struct call *call)
 /* All answers that have only a header are the same on the wire. */
 static void on_changed(struct request *request, enum status status, const struct result *result)
 {
-    struct call *call = call_done(request, status);
+    struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
-    if (result->refusal != REFUSAL_NONE) {
-        call_refuse(call, result->refusal);
-        return;
-    }
     Etcdserverpb__AuthEnableResponse reply = ETCDSERVERPB__AUTH_ENABLE_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
     reply.header = &header;
@@ -235,12 +231,8 @@ static void authenticate(struct call *call);
 /* Tokens are signed with a secret that the first member that needs it gives the cluster. */
 static void on_secret(struct request *request, enum status status, const struct result *result)
 {
-    struct call *call = call_done(request, status);
-    if (call == NULL)
-        return;
-    if (result->refusal != REFUSAL_NONE)
-        call_refuse(call, result->refusal);
-    else
+    struct call *call = call_written(request, status, result);
+    if (call != NULL)
         authenticate(call);
 }
 

@@ -489,6 +489,8 @@ static enum refusal call_admit(struct call *call, const struct command *command)
 void call_submit(struct call *call, const struct command *command, request_done_fn done)
 {
     struct etcd_front *front = call_front(call);
+    if (call->finished)
+        return; /* given up while its password was hashed; the audit log is done with it */
     enum refusal refusal = call_admit(call, command);
     if (refusal != REFUSAL_NONE) {
         call_refuse(call, refusal);
@@ -547,5 +549,14 @@ struct call *call_done(struct request *request, enum status status)
         call_refuse(call, refusal);
     else
         return call;
+    return NULL;
+}
+
+struct call *call_written(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = call_done(request, status);
+    if (call == NULL || result->refusal == REFUSAL_NONE)
+        return call;
+    call_refuse(call, result->refusal);
     return NULL;
 }

@@ -115,6 +115,8 @@ bool call_read_holds(struct call *call);
 /* The call of a request; for done functions, which begin with:
  * `struct call *call = call_done(request, status)`, NULL if the call failed for that reason. */
 struct call *call_done(struct request *request, enum status status);
+/* The same for a write, which may also have been refused when it was applied. */
+struct call *call_written(struct request *request, enum status status, const struct result *result);
 /* CORRUPT if this member must not serve; NONE. */
 enum refusal call_standing(struct call *call);
 

@@ -9,17 +9,6 @@
 
 /* --- Put, DeleteRange, Compact ----------------------------------------------------------------*/
 
-/* The call of a write that was carried out; NULL if it was not, and the call has failed. */
-static struct call *call_written(struct request *request, enum status status,
-                                 const struct result *result)
-{
-    struct call *call = call_done(request, status);
-    if (call == NULL || result->refusal == REFUSAL_NONE)
-        return call;
-    call_refuse(call, result->refusal);
-    return NULL;
-}
-
 static void on_put(struct request *request, enum status status, const struct result *result)
 {
     struct call *call = call_written(request, status, result);

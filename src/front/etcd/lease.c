@@ -7,20 +7,9 @@
 
 /* --- Grant and revoke -------------------------------------------------------------------------*/
 
-/* The call of a write that was carried out; NULL if it failed or was refused. */
-static struct call *write_done(struct request *request, enum status status,
-                               const struct result *result)
-{
-    struct call *call = call_done(request, status);
-    if (call == NULL || result->refusal == REFUSAL_NONE)
-        return call;
-    call_refuse(call, result->refusal);
-    return NULL;
-}
-
 static void on_granted(struct request *request, enum status status, const struct result *result)
 {
-    struct call *call = write_done(request, status, result);
+    struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
     Etcdserverpb__LeaseGrantResponse reply = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
@@ -62,7 +51,7 @@ void call_lease_grant(struct call *call, struct bytes message)
 
 static void on_revoked(struct request *request, enum status status, const struct result *result)
 {
-    struct call *call = write_done(request, status, result);
+    struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
     Etcdserverpb__LeaseRevokeResponse reply = ETCDSERVERPB__LEASE_REVOKE_RESPONSE__INIT;

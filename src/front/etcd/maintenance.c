@@ -117,8 +117,7 @@ struct alarm_change {
 static void on_alarm_changed(struct request *request, enum status status,
                              const struct result *result)
 {
-    (void)result;
-    struct call *call = call_done(request, status);
+    struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
     const struct alarm_change *change = call->state;
@@ -128,7 +127,7 @@ static void on_alarm_changed(struct request *request, enum status status,
     member.memberid = change->alarm.member;
     member.alarm = (Etcdserverpb__AlarmType)change->alarm.kind;
     reply.alarms = members;
-    reply.n_alarms = change->activate || change->existed ? 1 : 0;
+    reply.n_alarms = (change->activate && change->alarm.kind != ALARM_NONE) || change->existed;
     alarm_reply(call, &reply);
 }
 
@@ -143,18 +142,48 @@ static bool alarm_exists(struct etcd_front *front, const struct alarm *alarm)
     return false;
 }
 
+static bool is_member(struct etcd_front *front, uint64_t id)
+{
+    uint32_t count;
+    arena_reset(&front->reply);
+    const struct command_member *members = replica_members(front->replica, &front->reply, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (members[i].id == id)
+            return true;
+    }
+    return false;
+}
+
+/* Members raise alarms by themselves, so the machine takes such a command without a sender. Whether
+ * a client has to name one is judged on a fresh state, as for the methods that method.h marks so.
+ */
+static void on_alarm_fresh(struct request *request, enum status status, const struct result *result)
+{
+    (void)result;
+    struct call *call = call_done(request, status);
+    if (call == NULL || !call_read_holds(call))
+        return;
+    struct etcd_front *front = call_front(call);
+    struct alarm_change *change = call->state;
+    uint64_t id = change->alarm.member;
+    struct command command = {
+        .kind = COMMAND_ALARM,
+        .alarm = {.activate = change->activate, .member = id, .alarm = change->alarm.kind}};
+    change->existed = alarm_exists(front, &change->alarm);
+    /* Every alarm is kept, and shown in every status: there must not be one for each number. */
+    if (change->activate && id != 0 && !is_member(front, id))
+        call_refuse(call, REFUSAL_MEMBER_NOT_FOUND);
+    else
+        call_submit(call, &command, on_alarm_changed);
+}
+
 static void alarm_change(struct call *call, const Etcdserverpb__AlarmRequest *request)
 {
     struct alarm_change *change = call_state(call, sizeof *change);
     change->activate = request->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
     change->alarm =
         (struct alarm){.member = request->memberid, .kind = (enum alarm_kind)request->alarm};
-    change->existed = alarm_exists(call_front(call), &change->alarm);
-    struct command command = {.kind = COMMAND_ALARM,
-                              .alarm = {.activate = change->activate,
-                                        .member = change->alarm.member,
-                                        .alarm = change->alarm.kind}};
-    call_submit(call, &command, on_alarm_changed);
+    call_read(call, on_alarm_fresh);
 }
 
 void call_alarm(struct call *call, struct bytes message)

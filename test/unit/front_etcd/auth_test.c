@@ -399,32 +399,54 @@ static void a_certificate_says_who_one_is_unless_there_is_a_token(void **state)
 }
 
 /* A member may have been cut off while the others decided that users have to say who they are. */
+static void assert_judged_on_a_fresh_state(struct rig *rig, const char *path,
+                                           const ProtobufCMessage *request)
+{
+    struct replica *replica = rig->replica;
+    struct principal root = {bytes_text("root"), UINT64_MAX};
+    struct command enable = {.kind = COMMAND_USERS, .who = &root, .users = {.verb = USERS_ENABLE}};
+    struct command disable = enable;
+    disable.users.verb = USERS_DISABLE;
+    fake_replica_apply(replica, &disable);
+    replica->hold = true;
+    struct exchange *exchange = rig_begin(rig, path, NULL, NULL);
+    rig_send(exchange, request);
+    rig_end(exchange);
+    rig_turn(rig);
+    fake_replica_apply(replica, &enable);
+    replica->hold = false;
+    fake_replica_release(replica);
+    rig_wait(rig, exchange);
+    rig_assert_failed(exchange, 3, "etcdserver: user name is empty");
+}
+
 static void who_changes_the_members_is_judged_on_a_fresh_state(void **state)
 {
     (void)state;
     struct guarded g = guarded_open(0);
-    struct replica *replica = g.rig->replica;
-    struct principal root = {bytes_text("root"), UINT64_MAX};
-    struct command enable = {.kind = COMMAND_USERS, .who = &root, .users = {.verb = USERS_ENABLE}};
-    struct command disable = enable;
     Etcdserverpb__MemberAddRequest add = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
     char *urls[] = {(char *)(uintptr_t) "http://127.0.0.1:2384"};
-    disable.users.verb = USERS_DISABLE;
     add.peerurls = urls;
     add.n_peerurls = 1;
-    fake_replica_apply(replica, &disable);
-    uint32_t members = replica->members_count;
-    replica->hold = true;
-    struct exchange *exchange = rig_begin(g.rig, "/etcdserverpb.Cluster/MemberAdd", NULL, NULL);
-    rig_send(exchange, &add.base);
-    rig_end(exchange);
-    rig_turn(g.rig);
-    fake_replica_apply(replica, &enable);
-    replica->hold = false;
-    fake_replica_release(replica);
-    rig_wait(g.rig, exchange);
-    rig_assert_failed(exchange, 3, "etcdserver: user name is empty");
-    assert_int_equal(replica->members_count, members);
+    uint32_t members = g.rig->replica->members_count;
+    assert_judged_on_a_fresh_state(g.rig, "/etcdserverpb.Cluster/MemberAdd", &add.base);
+    assert_int_equal(g.rig->replica->members_count, members);
+    guarded_close(&g);
+}
+
+static void only_root_raises_an_alarm(void **state)
+{
+    (void)state;
+    static const char path[] = "/etcdserverpb.Maintenance/Alarm";
+    struct guarded g = guarded_open(0);
+    Etcdserverpb__AlarmRequest raise = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    uint32_t count;
+    raise.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    raise.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    assert_denied(call_as(g.rig, g.u1, path, &raise.base));
+    assert_judged_on_a_fresh_state(g.rig, path, &raise.base);
+    (void)machine_alarms(replica_machine(g.rig->replica), &count);
+    assert_int_equal(count, 0);
     guarded_close(&g);
 }
 
@@ -440,6 +462,7 @@ int main(void)
         cmocka_unit_test(a_watch_outlives_its_token),
         cmocka_unit_test(a_certificate_says_who_one_is_unless_there_is_a_token),
         cmocka_unit_test(who_changes_the_members_is_judged_on_a_fresh_state),
+        cmocka_unit_test(only_root_raises_an_alarm),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

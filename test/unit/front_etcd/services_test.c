@@ -201,11 +201,17 @@ static void alarms_are_raised_listed_and_lowered(void **state)
     (void)state;
     struct rig *rig = rig_open();
     assert_int_equal(call_alarm(rig, 0, 0, 0), 0);
-    assert_int_equal(call_alarm(rig, 1, 3, 1), 1);
-    assert_int_equal(call_alarm(rig, 1, 4, 1), 1);
+    assert_int_equal(call_alarm(rig, 1, 0xb2, 1), 1);
+    assert_int_equal(call_alarm(rig, 1, 0, 1), 1);
     assert_int_equal(call_alarm(rig, 0, 0, 0), 2);
-    assert_int_equal(call_alarm(rig, 2, 3, 1), 1);
-    assert_int_equal(call_alarm(rig, 2, 3, 1), 0); /* it was not there any more */
+    assert_int_equal(call_alarm(rig, 2, 0xb2, 1), 1);
+    assert_int_equal(call_alarm(rig, 2, 0xb2, 1), 0); /* it was not there any more */
+    Etcdserverpb__AlarmRequest invented = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    invented.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    invented.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    invented.memberid = 3;
+    rig_assert_failed(rig_call(rig, MAINTENANCE "Alarm", &invented.base), 5,
+                      "etcdserver: member not found");
     assert_int_equal(call_alarm(rig, 0, 0, 0), 1);
     rig_close(rig);
 }
