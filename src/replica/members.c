@@ -683,6 +683,21 @@ static void remember(struct replica *r)
     mem_free(r->mem, now, sizeof *now);
 }
 
+/* An update of this member's addresses repeats its name and its addresses for clients as they were
+ * known when it was asked for, and may have been applied after newer ones. */
+static bool is_overwritten(const struct replica *r)
+{
+    const struct command_member own = members_own(r).member;
+    const struct command_member *told = entry_of(r, own.id);
+    if (!r->ready_told || told == NULL || members_outside(r))
+        return false;
+    bool same =
+        bytes_equal(told->name, own.name) && told->client_urls_count == own.client_urls_count;
+    for (uint32_t i = 0; same && i < own.client_urls_count; i++)
+        same = bytes_equal(told->client_urls[i], own.client_urls[i]);
+    return !same;
+}
+
 void members_tick(struct replica *r, uint64_t now)
 {
     struct members *m = &r->members;
@@ -691,6 +706,8 @@ void members_tick(struct replica *r, uint64_t now)
         m->told = changes;
         m->told_era = r->era.number;
         tell_world(r);
+        if (is_overwritten(r))
+            members_nudge(r);
         if (r->era.number > 1 && !m->remembers)
             remember(r);
     }

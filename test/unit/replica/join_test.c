@@ -60,6 +60,27 @@ static bool knows_name(struct cluster *c, const char *name)
     return false;
 }
 
+/* An update of its address repeats what was known of it when that was asked for: here, no name. */
+static void its_name_outlasts_an_update_that_overtakes_it(void **state)
+{
+    (void)state;
+    struct cluster *c = begin(3);
+    cluster_run(c, SEC);
+    uint32_t via = (uint32_t)(cluster_run_until_leader(c, SEC) + 1) % NEWCOMER;
+    for (uint32_t i = 0; i <= NEWCOMER; i++)
+        cluster_cut(c, via, i, i != via);
+    cluster_change_member(c, via, MEMBER_UPDATE, NEWCOMER);
+    cluster_admit(c, NEWCOMER);
+    cluster_run(c, 3 * SEC);
+    assert_true(knows_name(c, "m4"));
+    assert_int_equal(cluster_changed(c), STATUS_BUSY);
+    cluster_heal(c);
+    cluster_run(c, 5 * SEC);
+    assert_int_equal(cluster_changed(c), STATUS_OK);
+    assert_true(knows_name(c, "m4"));
+    finish(c);
+}
+
 /* The others write down that it is there and votes, on disks that take their time. What it hands to
  * the leader meanwhile, first of all its name, must not get lost. */
 static void it_is_heard_soon(void **state)
@@ -131,6 +152,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(it_votes_soon),
         cmocka_unit_test(it_is_heard_soon),
+        cmocka_unit_test(its_name_outlasts_an_update_that_overtakes_it),
         cmocka_unit_test(it_keeps_its_name),
         cmocka_unit_test(it_gets_no_address_of_another),
     };
