@@ -11,7 +11,10 @@
 bool verify_common_name(X509 *certificate, struct text *name)
 {
     X509_NAME *subject = X509_get_subject_name(certificate);
-    int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+    /* Of several the last counts, as for etcd and for the authorities that are written in Go. */
+    int at = -1;
+    for (int next; (next = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;)
+        at = next;
     unsigned char *utf8 = NULL;
     int size = at < 0 ? -1
                       : ASN1_STRING_to_UTF8(

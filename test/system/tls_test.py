@@ -157,6 +157,8 @@ def users(run, check, made, authority):
     check("who may not do everything", status == 1 and "permission denied" in output, output)
     status, output = command(run, run.binary, "put", "a", "3", "--endpoints", member.client_url)
     check("without one he has to say it", status == 1 and "user name is empty" in output, output)
+    status, output = as_user(authority.issue("both", "root/CN=alice"), "put", "b", "3")
+    check("of two common names the last counts", status == 1 and "permission denied" in output, output)
     check.equal("root ends that", as_user(root, "auth", "disable")[0], 0)
 
 
