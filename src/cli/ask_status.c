@@ -5,6 +5,14 @@
 
 #include <stdlib.h>
 
+const struct option targets_flags[] = {
+    {.group = "Flags",
+     .name = "cluster",
+     .kind = OPTION_BOOL,
+     .help = "ask all members that the cluster lists, not only the endpoints given"},
+    {.name = NULL},
+};
+
 struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *ret_count)
 {
     char error[400];
@@ -22,10 +30,10 @@ struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *r
     return endpoints;
 }
 
-struct target *targets_ask(struct session *session, const struct grpc_endpoint *endpoints,
-                           size_t count)
+struct target *targets_ask(struct session *session, const struct rpc_method *method,
+                           const struct grpc_endpoint *endpoints, size_t count)
 {
-    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT; /* it has no fields */
     struct target *targets = calloc(count + 1, sizeof *targets);
     if (targets == NULL)
         panic("out of memory");
@@ -37,13 +45,11 @@ struct target *targets_ask(struct session *session, const struct grpc_endpoint *
         target->endpoint = &endpoints[i];
         target->connection.endpoints = target->endpoint;
         target->connection.endpoints_count = 1;
+        target->connection.dial_timeout_ms = session->timeout_ms;
         rpc_init(&target->rpc);
         grpc_connection_open(&target->connection, &session->client);
-        if (!rpc_start(&target->rpc, &target->connection, &rpc_status, &request.base,
-                       session->timeout_ms)) {
-            target->rpc.done = true;
-            target->rpc.status.code = GRPC_UNAVAILABLE;
-        }
+        (void)rpc_start(&target->rpc, &target->connection, method, &request.base,
+                        session->timeout_ms);
     }
     for (size_t i = 0; i < count; i++)
         while (!targets[i].rpc.done)

@@ -6,6 +6,9 @@
 #include "cli/membership.h"
 #include "cli/session.h"
 
+/* --cluster */
+extern const struct option targets_flags[];
+
 struct target {
     const struct grpc_endpoint *endpoint; /* borrowed */
     struct grpc_connection connection;
@@ -15,10 +18,11 @@ struct target {
 
 /* Where the members take clients; those that say so. Free with free(). */
 struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *ret_count);
-/* Asks all endpoints, and waits until each has answered or will not. One target for each. */
-struct target *targets_ask(struct session *session, const struct grpc_endpoint *endpoints,
-                           size_t count);
-/* NULL: it did not answer; rpc.status says why. */
+/* Calls a method that takes an empty request at all endpoints, and waits until each has answered or
+ * will not. One target for each. */
+struct target *targets_ask(struct session *session, const struct rpc_method *method,
+                           const struct grpc_endpoint *endpoints, size_t count);
+/* To rpc_status. NULL: it did not answer; rpc.status says why. */
 const Etcdserverpb__StatusResponse *target_response(const struct target *target);
 void targets_free(struct session *session, struct target *targets, size_t count);
 

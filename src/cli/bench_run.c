@@ -277,8 +277,7 @@ static enum exit_code wait_for_lanes(struct bench *bench)
     }
     if (lanes_ready(bench) > 0)
         return EXIT_CODE_OK;
-    fprintf(stderr, "synod bench: cannot connect to %s: %s\n", bench->endpoints[0].text,
-            bench->lanes[0].connection.error);
+    fprintf(stderr, "synod bench: cannot connect to %s\n", bench->lanes[0].connection.error);
     return EXIT_CODE_UNREACHABLE;
 }
 

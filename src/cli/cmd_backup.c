@@ -152,6 +152,14 @@ int cmd_backup(int argc, char **argv)
     enum options_result result = options_parse(&options, &spec, argc, argv);
     if (result != OPTIONS_RUN)
         return options_exit_code(result);
+    /* A password that has to be typed is asked for once, not for each backup. */
+    struct login login;
+    char error[128];
+    if (login_read(&options, &login) != EXIT_CODE_OK ||
+        !options_set(&options, "password", login.password, error, sizeof error)) {
+        options_release(&options);
+        return EXIT_CODE_USAGE;
+    }
     int64_t every_ns = options_duration_ns(&options, "every");
     clock_gettime(CLOCK_MONOTONIC, &next);
     enum exit_code code = make(&options);

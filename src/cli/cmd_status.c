@@ -9,14 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const struct option flags[] = {
-    {.group = "Flags",
-     .name = "cluster",
-     .kind = OPTION_BOOL,
-     .help = "ask all members that the cluster lists, not only the endpoints given"},
-    {.name = NULL},
-};
-
 static const struct options_spec spec = {
     .command = "status",
     .summary = "show the members: who leads, how far each one is",
@@ -30,7 +22,7 @@ static const struct options_spec spec = {
     .examples = "  synod status\n"
                 "  synod status --cluster\n"
                 "  synod status --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 --json\n",
-    .tables = {flags, session_flags},
+    .tables = {targets_flags, session_flags},
 };
 
 struct survey {
@@ -50,10 +42,8 @@ static void ask_members(struct survey *survey)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     struct session *session = survey->session;
-    if (session_try(session, &rpc_member_list, &request.base) == EXIT_CODE_OK) {
-        survey->members = (Etcdserverpb__MemberListResponse *)session->rpc.response;
-        session->rpc.response = NULL;
-    }
+    if (session_try(session, &rpc_member_list, &request.base) == EXIT_CODE_OK)
+        survey->members = session_take_response(session);
 }
 
 static const Etcdserverpb__Member *member_of(const struct survey *survey, uint64_t id)
@@ -227,8 +217,9 @@ static enum exit_code status(struct session *session, const struct options *opti
         struct membership list = {survey.members->members, survey.members->n_members};
         survey.listed = members_endpoints(&list, &survey.targets_count);
     }
-    survey.targets = targets_ask(
-        session, survey.listed != NULL ? survey.listed : session->endpoints, survey.targets_count);
+    survey.targets = targets_ask(session, &rpc_status,
+                                 survey.listed != NULL ? survey.listed : session->endpoints,
+                                 survey.targets_count);
     evaluate(&survey);
     if (session->json)
         print_json(&survey);

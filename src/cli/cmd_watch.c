@@ -1,16 +1,11 @@
-/* synod watch: prints changes as they happen, until Ctrl-C.
- *
- * The stream is opened again after a failure, at the revision after the last one printed, so
- * nothing is printed twice or left out as long as the history reaches back that far. */
+/* synod watch: prints changes as they happen, until Ctrl-C. */
 #include "cli/commands.h"
 #include "cli/json.h"
 #include "cli/print.h"
 #include "cli/range.h"
+#include "cli/watcher.h"
 
 #include <inttypes.h>
-#include <signal.h>
-#include <string.h>
-#include <unistd.h>
 
 static const struct option flags[] = {
     {.group = "Watching",
@@ -47,21 +42,9 @@ static const struct options_spec spec = {
     .tables = {range_flags, flags, session_flags},
 };
 
-struct watcher {
-    struct session *session;
-    struct range range;
-    struct grpc_call call;
-    uv_signal_t interrupt;
-    int64_t revision; /* the next to see; 0: whatever comes */
-    int64_t count;    /* events still to print; 0: no end */
-    bool prev;
-    bool no_put;
-    bool no_delete;
-    bool answered; /* some server has taken the stream: from now on, failures are survived */
-    bool broken;   /* the stream ended: open another */
-    bool done;
-    enum exit_code code;
-    struct grpc_status status;
+struct printer {
+    bool json;
+    int64_t count; /* events still to print; 0: no end */
 };
 
 static void print_event_json(const Mvccpb__Event *event)
@@ -95,123 +78,39 @@ static void print_event(const Mvccpb__Event *event)
     putchar('\n');
 }
 
-static void print_events(struct watcher *watcher, const Etcdserverpb__WatchResponse *response)
+static bool print_events(void *owner, Mvccpb__Event *const *events, size_t count)
 {
-    for (size_t i = 0; i < response->n_events && !watcher->done; i++) {
-        const Mvccpb__Event *event = response->events[i];
-        if (event->kv == NULL)
-            continue;
-        if (watcher->session->json)
-            print_event_json(event);
+    struct printer *printer = owner;
+    for (size_t i = 0; i < count; i++) {
+        if (printer->json)
+            print_event_json(events[i]);
         else
-            print_event(event);
-        if (watcher->count > 0 && --watcher->count == 0)
-            watcher->done = true;
-        watcher->revision = event->kv->mod_revision + 1;
+            print_event(events[i]);
+        if (printer->count > 0 && --printer->count == 0)
+            return false;
     }
-    if (fflush(stdout) != 0)
-        watcher->done = true; /* whoever read our output is gone */
-}
-
-static void on_message(struct grpc_call *call, struct bytes message)
-{
-    struct watcher *watcher = call->owner;
-    Etcdserverpb__WatchResponse *response =
-        etcdserverpb__watch_response__unpack(NULL, message.size, message.data);
-    if (response == NULL)
-        return;
-    watcher->answered = true;
-    if (response->canceled) {
-        if (response->compact_revision != 0)
-            fprintf(stderr, "synod watch: the history before revision %" PRId64 " is gone\n",
-                    response->compact_revision);
-        else
-            fprintf(stderr, "synod watch: cancelled by the server: %s\n", response->cancel_reason);
-        watcher->code = EXIT_CODE_FAILED;
-        watcher->done = true;
-    }
-    /* Whatever happens after this moment is to be seen, even if the stream breaks before an event.
-     */
-    if (response->created && watcher->revision == 0 && response->header != NULL)
-        watcher->revision = response->header->revision + 1;
-    print_events(watcher, response);
-    etcdserverpb__watch_response__free_unpacked(response, NULL);
-}
-
-static void on_end(struct grpc_call *call, const struct grpc_status *status)
-{
-    struct watcher *watcher = call->owner;
-    watcher->broken = true;
-    watcher->status = *status;
-}
-
-static void on_interrupt(uv_signal_t *handle, int number)
-{
-    struct watcher *watcher = handle->data;
-    (void)number;
-    watcher->done = true;
-}
-
-static enum exit_code watcher_open(struct watcher *watcher, bool patient)
-{
-    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-    Etcdserverpb__WatchCreateRequest__FilterType filters[2];
-    if (watcher->no_put)
-        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
-    if (watcher->no_delete)
-        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
-    create.filters = filters;
-    create.key = watcher->range.key;
-    create.range_end = watcher->range.end;
-    create.start_revision = watcher->revision;
-    create.prev_kv = watcher->prev;
-    create.progress_notify = true; /* keeps `revision` ahead of compactions on a quiet key */
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &create;
-    watcher->broken = false;
-    grpc_call_begin(&watcher->call);
-    grpc_call_pack(&watcher->call, &request.base);
-    return session_stream(watcher->session, &watcher->call, rpc_watch_path, patient);
+    return fflush(stdout) == 0; /* or whoever read our output is gone */
 }
 
 static enum exit_code watch(struct session *session, const struct options *options)
 {
-    struct watcher watcher = {.session = session};
-    watcher.code = range_read(options, &watcher.range);
-    if (watcher.code != EXIT_CODE_OK)
-        return watcher.code;
-    watcher.revision = options_number(options, "rev");
-    watcher.count = options_number(options, "count");
-    watcher.prev = options_bool(options, "prev");
-    watcher.no_put = options_bool(options, "no-put");
-    watcher.no_delete = options_bool(options, "no-delete");
-    grpc_call_init(&watcher.call);
-    watcher.call.on_message = on_message;
-    watcher.call.on_end = on_end;
-    watcher.call.owner = &watcher;
-    uv_signal_init(&session->client.loop, &watcher.interrupt);
-    watcher.interrupt.data = &watcher;
-    uv_signal_start(&watcher.interrupt, on_interrupt, SIGINT);
-    uint64_t limit = uv_now(&session->client.loop) + session->timeout_ms;
-    watcher.code = watcher_open(&watcher, false);
-    while (!watcher.done && watcher.code == EXIT_CODE_OK) {
-        uv_run(&session->client.loop, UV_RUN_ONCE);
-        if (!watcher.answered && uv_now(&session->client.loop) > limit) {
-            fprintf(stderr, "synod %s: no answer within the timeout\n", session->command);
-            watcher.code = EXIT_CODE_UNREACHABLE;
-        }
-        if (!watcher.broken || watcher.done)
-            continue;
-        watcher.code = session_exit_code(&watcher.status);
-        if (watcher.code == EXIT_CODE_UNREACHABLE && watcher.answered)
-            watcher.code = watcher_open(&watcher, true);
-        else
-            session_print_error(session, &watcher.status);
-    }
-    grpc_call_release(&watcher.call);
-    session_close_handles(session);
-    return watcher.code;
+    struct printer printer = {session->json, options_number(options, "count")};
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchCreateRequest__FilterType filters[2];
+    struct range range;
+    enum exit_code code = range_read(options, &range);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (options_bool(options, "no-put"))
+        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+    if (options_bool(options, "no-delete"))
+        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
+    create.filters = filters;
+    create.key = range.key;
+    create.range_end = range.end;
+    create.start_revision = options_number(options, "rev");
+    create.prev_kv = options_bool(options, "prev");
+    return watcher_run(session, &create, print_events, &printer);
 }
 
 int cmd_watch(int argc, char **argv)

@@ -22,8 +22,11 @@ const struct subcommand commands[] = {
     {"role", "add and change roles, and which keys they may read and write", cmd_role},
     {"auth", "let the cluster ask its clients who they are, or no more", cmd_auth},
     {"compact", "forget the history before a revision", cmd_compact},
+    {"defrag", "have members give back the space that a compaction has freed", cmd_defrag},
+    {"alarm", "show the alarms of the cluster, or disarm them", cmd_alarm},
     {"snapshot", "save the whole database to a file, look at it, restore it", cmd_snapshot},
     {"backup", "save the database again and again, and keep the newest files", cmd_backup},
+    {"make-mirror", "copy keys to another cluster, and then every change of them", cmd_make_mirror},
     {"bench", "measure throughput and latency", cmd_bench},
     {"recover", "go on with one member when the others are lost for good", cmd_recover},
     {"journal", "read a member's log on disk", cmd_journal},
@@ -60,7 +63,7 @@ void commands_print_help(FILE *out)
     fprintf(out, "synod keeps critical state consistent on several machines; it speaks etcd's v3 "
                  "API.\n\nUsage:\n  synod COMMAND [flags]\n\nCommands:\n");
     for (const struct subcommand *c = commands; c->name != NULL; c++)
-        fprintf(out, "  %-10s %s\n", c->name, c->summary);
+        fprintf(out, "  %-12s %s\n", c->name, c->summary);
     fprintf(out,
             "\nBegin with:\n"
             "  synod demo                     a cluster of three, with a failure, explained\n"

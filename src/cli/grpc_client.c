@@ -51,8 +51,6 @@ bool grpc_endpoint_parse(const char *text, bool tls, struct grpc_endpoint *ret_e
 {
     char url[300];
     struct net_address address;
-    struct sockaddr_storage found[NET_ADDRESSES_MAX];
-    uint32_t count;
     complete_url(text, tls, url, sizeof url);
     const char *problem = net_address_parse(url, &address);
     if (problem != NULL) {
@@ -65,11 +63,6 @@ bool grpc_endpoint_parse(const char *text, bool tls, struct grpc_endpoint *ret_e
     net_address_text(&address, &plain);
     snprintf(ret_endpoint->authority, sizeof ret_endpoint->authority, "%s",
              address.local ? "localhost" : ret_endpoint->text);
-    if (net_address_resolve(&address, found, &count) != 0) {
-        snprintf(ret_error, error_capacity, "%s: its name is not known", ret_endpoint->text);
-        return false;
-    }
-    ret_endpoint->address = found[0];
     return true;
 }
 

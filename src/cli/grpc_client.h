@@ -30,11 +30,11 @@ struct grpc_endpoint {
     char text[280];      /* host:port, as the user gave it, without its scheme */
     char authority[280]; /* for the :authority header */
     struct net_address url;
-    struct sockaddr_storage address;
 };
 
-/* Reads "host:port", a URL or a bare "host" (port 2379) and resolves the name. Where the text does
- * not say whether TLS is spoken, `tls` does. Returns false with a message. */
+/* Reads "host:port", a URL or a bare "host" (port 2379); its name is looked up whenever it is
+ * dialled. Where the text does not say whether TLS is spoken, `tls` does. Returns false with a
+ * message. */
 bool grpc_endpoint_parse(const char *text, bool tls, struct grpc_endpoint *ret_endpoint,
                          char *ret_error, size_t error_capacity);
 
@@ -61,7 +61,7 @@ void grpc_client_init(struct grpc_client *client, const struct net_tls_config *t
 void grpc_client_release(struct grpc_client *client);
 
 enum grpc_connection_state {
-    GRPC_CONNECTING,
+    GRPC_CONNECTING, /* until the server has spoken; no call leaves before that */
     GRPC_READY,
     GRPC_CLOSING, /* the socket is on its way down; then WAITING, or CONNECTING at once */
     GRPC_WAITING, /* until retry_ms */
@@ -78,13 +78,15 @@ struct grpc_connection {
     void *owner;
     /* Told of every change to READY and away from it; may be NULL. */
     void (*on_state)(struct grpc_connection *connection);
-    uint32_t dial_timeout_ms; /* 0: 2 seconds */
+    /* How long an endpoint may take to speak; twice as long in each further round. 0: 2 seconds. */
+    uint64_t dial_timeout_ms;
 
     /* Read by anyone. */
     struct grpc_client *client;
     enum grpc_connection_state state;
-    char error[128];   /* why it last failed */
+    char error[256];   /* where it last failed, and why */
     uint64_t failures; /* in a row; 0 once it has said anything */
+    uint64_t refusals; /* of these, the last ones that more patience would not have helped */
 
     /* Private. */
     struct nghttp2_session *session;

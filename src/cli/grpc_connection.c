@@ -1,7 +1,10 @@
 /* gRPC connection: one connection at a time, its HTTP/2 session, and the way to the next.
  *
- *     CONNECTING --connected--> READY --failure--> CLOSING --> CONNECTING (the next endpoint)
+ *     CONNECTING --it speaks--> READY --failure--> CLOSING --> CONNECTING (the next endpoint)
  *          \------failure or dial timeout----------^     \--> WAITING (all failed lately) --^
+ *
+ * The kernel of a frozen server still accepts connections. So until the server has answered the
+ * preface of HTTP/2, calls are held back: they can then go to the next endpoint, writes included.
  *
  * The invariant: a session exists exactly in CONNECTING and READY, and it is never deleted while
  * nghttp2 is on the stack (in_session): a failure noticed there is carried out afterwards. */
@@ -19,6 +22,8 @@
 #define WINDOW_CONNECTION (16 << 20)
 #define KEEPALIVE_IDLE_MS 10000 /* silence, with calls open, after which a ping goes out */
 #define KEEPALIVE_WAIT_MS 5000
+#define DIAL_TIMEOUT_MS 2000
+#define DIAL_DOUBLINGS_MAX 4
 #define BACKOFF_MIN_MS 50
 #define BACKOFF_MAX_MS 1000
 
@@ -32,10 +37,8 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         call_on_last_frame(session, frame->hd.stream_id);
     if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0)
         connection->ping_ms = 0;
-    if (frame->hd.type == NGHTTP2_GOAWAY) {
-        connection->failing = true;
-        snprintf(connection->error, sizeof connection->error, "the server closed the connection");
-    }
+    if (frame->hd.type == NGHTTP2_GOAWAY)
+        connection_fail(connection, "the server closed the connection");
     return 0;
 }
 
@@ -96,6 +99,16 @@ static bool fill_out(struct grpc_connection *connection)
     return size >= 0;
 }
 
+static void write_out(struct grpc_connection *connection)
+{
+    uv_buf_t buffer = uv_buf_init((char *)connection->out, (unsigned)connection->out_size);
+    int waits = net_stream_write(&connection->stream, &buffer, 1, false);
+    if (waits < 0)
+        connection_fail(connection, net_loop_why(connection->stream.net, waits));
+    else if (waits == 0)
+        connection->out_size = 0;
+}
+
 void connection_flush(struct grpc_connection *connection)
 {
     while (connection->state == GRPC_READY && !connection->stream.writing) {
@@ -109,12 +122,7 @@ void connection_flush(struct grpc_connection *connection)
         }
         if (connection->out_size == 0)
             return;
-        uv_buf_t buffer = uv_buf_init((char *)connection->out, (unsigned)connection->out_size);
-        int waits = net_stream_write(&connection->stream, &buffer, 1, false);
-        if (waits < 0)
-            connection_fail(connection, net_loop_why(connection->stream.net, waits));
-        else if (waits == 0)
-            connection->out_size = 0;
+        write_out(connection);
     }
 }
 
@@ -130,11 +138,20 @@ static void on_lost(struct net_stream *stream, int error)
                                                            : net_loop_why(stream->net, error));
 }
 
+static void connection_ready(struct grpc_connection *connection)
+{
+    connection->state = GRPC_READY;
+    connection->failures = 0;
+    connection->refusals = 0;
+    connection_touch(connection);
+    if (connection->on_state != NULL)
+        connection->on_state(connection);
+}
+
 static void on_read(struct net_stream *stream, struct bytes bytes)
 {
     struct grpc_connection *connection = connection_of(stream);
     connection->read_ms = uv_now(&connection->client->loop);
-    connection->failures = 0; /* not at connecting: what accepts and closes is no server */
     connection->in_session = true;
     ssize_t taken = nghttp2_session_mem_recv(connection->session, bytes.data, bytes.size);
     connection->in_session = false;
@@ -142,6 +159,8 @@ static void on_read(struct net_stream *stream, struct bytes bytes)
         connection_fail(connection, "the server does not speak HTTP/2");
     else if (connection->failing)
         connection_fail(connection, connection->error);
+    else if (connection->state == GRPC_CONNECTING)
+        connection_ready(connection);
     else
         connection_touch(connection);
 }
@@ -151,11 +170,7 @@ static void on_connected(struct net_stream *stream)
     struct grpc_connection *connection = connection_of(stream);
     net_stream_tune(stream, KEEPALIVE_IDLE_MS / 1000);
     (void)net_stream_read(stream, true);
-    connection->state = GRPC_READY;
-    connection->read_ms = uv_now(&connection->client->loop);
-    connection_touch(connection);
-    if (connection->on_state != NULL)
-        connection->on_state(connection);
+    write_out(connection);
 }
 
 static void on_closed(struct net_stream *stream)
@@ -187,7 +202,14 @@ static void connection_dial(struct grpc_connection *connection)
 {
     struct grpc_client *client = connection->client;
     const struct grpc_endpoint *endpoint = &connection->endpoints[connection->endpoint];
-    uint32_t timeout = connection->dial_timeout_ms != 0 ? connection->dial_timeout_ms : 2000;
+    uint64_t timeout =
+        connection->dial_timeout_ms != 0 ? connection->dial_timeout_ms : DIAL_TIMEOUT_MS;
+    uint64_t rounds = connection->failures / connection->endpoints_count;
+    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+    uint32_t count;
+    bool known = net_address_resolve(&endpoint->url, found, &count) == 0;
+    struct net_tls *tls = endpoint->url.tls ? client_tls(client) : NULL;
+    timeout <<= rounds < DIAL_DOUBLINGS_MAX ? rounds : DIAL_DOUBLINGS_MAX;
     connection->state = GRPC_CONNECTING;
     connection->failing = false;
     connection->ping_ms = 0;
@@ -195,15 +217,17 @@ static void connection_dial(struct grpc_connection *connection)
     uv_update_time(&client->loop);
     connection->dial_deadline_ms = uv_now(&client->loop) + timeout;
     session_open(connection);
+    if (!fill_out(connection)) /* the preface, before there is any call */
+        panic("out of memory");
+    if (!known || (endpoint->url.tls && tls == NULL)) {
+        connection_fail(connection, known ? client->tls_problem : "its name is not known");
+        return;
+    }
     connection->stream_open = true;
-    int error = net_stream_connect(&connection->stream, &client->net, &endpoint->address, &events);
-    struct net_tls *tls = endpoint->url.tls ? client_tls(client) : NULL;
-    if (tls != NULL)
-        net_stream_secure(&connection->stream, tls, &endpoint->url, false);
+    int error = net_stream_connect(&connection->stream, &client->net, &endpoint->url, &found[0],
+                                   tls, &events);
     if (error != 0)
         connection_fail(connection, uv_strerror(error));
-    else if (endpoint->url.tls && tls == NULL)
-        connection_fail(connection, client->tls_problem);
 }
 
 static void session_close(struct grpc_connection *connection)
@@ -219,8 +243,12 @@ void connection_fail(struct grpc_connection *connection, const char *why)
 {
     if (connection->state != GRPC_CONNECTING && connection->state != GRPC_READY)
         return;
-    if (why != connection->error)
-        snprintf(connection->error, sizeof connection->error, "%s", why);
+    if (why != connection->error) {
+        struct text error = text_of(connection->error, sizeof connection->error);
+        text_add(&error, connection->endpoints[connection->endpoint].text);
+        text_add(&error, ": ");
+        text_add(&error, why);
+    }
     if (connection->in_session) {
         connection->failing = true;
         return;
@@ -228,14 +256,12 @@ void connection_fail(struct grpc_connection *connection, const char *why)
     bool was_ready = connection->state == GRPC_READY;
     connection->state = GRPC_CLOSING;
     connection->failures++;
+    connection->refusals++;
     session_close(connection);
     /* Calls begun from on_end are refused by now, so the list only shrinks. */
     while (!list_empty(&connection->calls)) {
         struct grpc_call *call = container_of(connection->calls.next, struct grpc_call, link);
-        char message[512];
-        snprintf(message, sizeof message, "%s: %s",
-                 connection->endpoints[connection->endpoint].text, connection->error);
-        call_end_with(call, GRPC_UNAVAILABLE, message);
+        call_end_with(call, GRPC_UNAVAILABLE, connection->error);
     }
     if (was_ready && connection->on_state != NULL)
         connection->on_state(connection);
@@ -244,7 +270,10 @@ void connection_fail(struct grpc_connection *connection, const char *why)
 void connection_tick(struct grpc_connection *connection, uint64_t now_ms)
 {
     if (connection->state == GRPC_CONNECTING && now_ms >= connection->dial_deadline_ms) {
-        connection_fail(connection, "connecting timed out");
+        connection_fail(connection, "it does not answer");
+        connection->refusals = 0;
+    } else if (connection->state == GRPC_CLOSING && !connection->stream_open) {
+        on_closed(&connection->stream); /* it failed before there was a socket */
     } else if (connection->state == GRPC_WAITING && now_ms >= connection->retry_ms) {
         connection_dial(connection);
     } else if (connection->state == GRPC_READY && !list_empty(&connection->calls)) {

@@ -59,7 +59,7 @@ enum exit_code login_read(const struct options *options, struct login *ret_login
         (void)options_complain(options->spec, "--user takes NAME or NAME:PASSWORD");
         return EXIT_CODE_USAGE;
     }
-    if (password[0] != '\0')
+    if (ret_login->password[0] == '\0')
         snprintf(ret_login->password, sizeof ret_login->password, "%s", password);
     snprintf(question, sizeof question, "Password of %s", ret_login->name);
     if (ret_login->password[0] != '\0' || password_read(question, ret_login->password))

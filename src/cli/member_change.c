@@ -170,7 +170,7 @@ static bool others_suffice(struct change *change, struct text *ret_why)
     size_t count;
     const struct membership *before = &change->before;
     struct grpc_endpoint *endpoints = members_endpoints(before, &count);
-    struct target *targets = targets_ask(change->session, endpoints, count);
+    struct target *targets = targets_ask(change->session, &rpc_status, endpoints, count);
     bool *up = calloc(before->count, sizeof *up);
     if (up == NULL)
         panic("out of memory");
@@ -290,9 +290,8 @@ static enum exit_code run(const struct verb *verb, struct change *change)
     if (code != EXIT_CODE_OK)
         return code;
     /* Kept over the next call, which would free it. */
-    ProtobufCMessage *kept = session->rpc.response;
     const Etcdserverpb__MemberListResponse *response = session_response(session);
-    session->rpc.response = NULL;
+    ProtobufCMessage *kept = session_take_response(session);
     change->before = (struct membership){response->members, response->n_members};
     code = find_member(change, verb->run == add);
     if (code == EXIT_CODE_OK)

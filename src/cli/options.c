@@ -206,17 +206,24 @@ void options_reset(struct options *options)
     }
 }
 
-enum options_result options_parse(struct options *options, const struct options_spec *spec,
-                                  int argc, char **argv)
+void options_init(struct options *options, const struct options_spec *spec)
 {
     *options = (struct options){.spec = spec, .values_count = tables_count(spec)};
     options->values = calloc(options->values_count + 1, sizeof *options->values);
-    options->arguments = calloc((size_t)(argc > 0 ? argc : 1), sizeof *options->arguments);
-    if (options->values == NULL || options->arguments == NULL)
+    if (options->values == NULL)
         panic("out of memory");
     for (size_t i = 0; i < options->values_count; i++)
         options->values[i].option = spec_option(spec, i);
     options_reset(options);
+}
+
+enum options_result options_parse(struct options *options, const struct options_spec *spec,
+                                  int argc, char **argv)
+{
+    options_init(options, spec);
+    options->arguments = calloc((size_t)(argc > 0 ? argc : 1), sizeof *options->arguments);
+    if (options->arguments == NULL)
+        panic("out of memory");
     enum options_result result = parse_words(options, argc, argv);
     if (result == OPTIONS_RUN)
         result = parse_env(options);

@@ -95,6 +95,8 @@ struct options {
     int arguments_count;
 };
 
+/* Options that have their defaults, whatever the environment says; to be released. */
+void options_init(struct options *options, const struct options_spec *spec);
 /* Parses argv[1..argc) (argv[0] is the command's own name). On anything but OPTIONS_RUN there is
  * nothing to release. The strings of argv and of the environment are borrowed. */
 enum options_result options_parse(struct options *options, const struct options_spec *spec,

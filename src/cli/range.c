@@ -33,25 +33,33 @@ static ProtobufCBinaryData data_of(const char *text, size_t size)
     return (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)text};
 }
 
+enum exit_code range_of_prefix(const struct options *options, const char *prefix,
+                               struct range *ret_range)
+{
+    size_t size = strlen(prefix);
+    if (size >= sizeof ret_range->space)
+        return usage_error(options, "KEY is too long");
+    ret_range->key = data_of(prefix, size == 0 ? 1 : size);
+    ret_range->end = (ProtobufCBinaryData){
+        prefix_end((const uint8_t *)prefix, size, ret_range->space), ret_range->space};
+    return EXIT_CODE_OK;
+}
+
 enum exit_code range_read(const struct options *options, struct range *ret_range)
 {
     const char *key = options->arguments[0];
-    size_t size = strlen(key);
     bool prefix = options_bool(options, "prefix");
     bool from_key = options_bool(options, "from-key");
     bool has_end = options->arguments_count == 2;
     if ((prefix ? 1 : 0) + (from_key ? 1 : 0) + (has_end ? 1 : 0) > 1)
         return usage_error(options, "use one of RANGE_END, --prefix and --from-key, not several");
-    if (size >= sizeof ret_range->space)
-        return usage_error(options, "KEY is too long");
-    ret_range->key = size == 0 && (prefix || from_key) ? data_of("", 1) : data_of(key, size);
-    ret_range->end = data_of("", 0);
-    if (has_end)
-        ret_range->end = data_of(options->arguments[1], strlen(options->arguments[1]));
-    else if (from_key)
+    enum exit_code code = range_of_prefix(options, key, ret_range);
+    if (from_key) {
         ret_range->end = data_of("", 1);
-    else if (prefix)
-        ret_range->end = (ProtobufCBinaryData){
-            prefix_end((const uint8_t *)key, size, ret_range->space), ret_range->space};
-    return EXIT_CODE_OK;
+    } else if (!prefix) {
+        const char *end = has_end ? options->arguments[1] : "";
+        ret_range->key = data_of(key, strlen(key));
+        ret_range->end = data_of(end, strlen(end));
+    }
+    return code;
 }

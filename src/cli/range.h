@@ -14,6 +14,9 @@ struct range {
 
 /* The flags --prefix and --from-key, for the tables of a command. */
 extern const struct option range_flags[];
+/* All keys that begin with `prefix`, which is borrowed. */
+enum exit_code range_of_prefix(const struct options *options, const char *prefix,
+                               struct range *ret_range);
 /* Fills the range from the first two arguments. */
 enum exit_code range_read(const struct options *options, struct range *ret_range);
 /* The end of the range of all keys that begin with `key`, written to ret_end, which has room for

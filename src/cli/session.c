@@ -6,6 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* How long a silent endpoint is waited for at first, where there is another. */
+#define PATIENCE_MS 250
+
 const struct option session_flags[] = {
     {.group = "Connection",
      .name = "endpoints",
@@ -43,6 +46,7 @@ const struct option session_flags[] = {
      .kind = OPTION_DURATION,
      .preset = "5s",
      .env = "SYNOD_TIMEOUT",
+     .env_other = "ETCDCTL_COMMAND_TIMEOUT",
      .minimum = 1000000,
      .maximum = INT64_C(3600000000000),
      .help = "how long to wait for an answer"},
@@ -91,11 +95,17 @@ const char rpc_watch_path[] = "/etcdserverpb.Watch/Watch";
 const char rpc_lease_keep_alive_path[] = "/etcdserverpb.Lease/LeaseKeepAlive";
 const char rpc_snapshot_path[] = "/etcdserverpb.Maintenance/Snapshot";
 
+static void rpc_forget(struct rpc *rpc)
+{
+    if (rpc->response != NULL)
+        protobuf_c_message_free_unpacked(rpc->response, NULL);
+    rpc->response = NULL;
+}
+
 static void on_rpc_message(struct grpc_call *call, struct bytes message)
 {
     struct rpc *rpc = call->owner;
-    if (rpc->response != NULL)
-        protobuf_c_message_free_unpacked(rpc->response, NULL);
+    rpc_forget(rpc);
     rpc->response =
         protobuf_c_message_unpack(rpc->method->response, NULL, message.size, message.data);
 }
@@ -124,23 +134,31 @@ void rpc_init(struct rpc *rpc)
 void rpc_release(struct rpc *rpc)
 {
     grpc_call_release(&rpc->call);
-    if (rpc->response != NULL)
-        protobuf_c_message_free_unpacked(rpc->response, NULL);
-    rpc->response = NULL;
+    rpc_forget(rpc);
+}
+
+/* Ends a call that has found no connection. */
+static void rpc_unsent(struct rpc *rpc, const struct grpc_connection *connection)
+{
+    rpc_forget(rpc);
+    rpc->done = true;
+    rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
+    memcpy(rpc->status.message, connection->error, sizeof connection->error);
 }
 
 bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
                const ProtobufCMessage *request, uint64_t timeout_ms)
 {
-    if (rpc->response != NULL)
-        protobuf_c_message_free_unpacked(rpc->response, NULL);
-    rpc->response = NULL;
+    rpc_forget(rpc);
     rpc->method = method;
     rpc->done = false;
     rpc->started_ns = uv_hrtime();
     grpc_call_begin(&rpc->call);
     grpc_call_pack(&rpc->call, request);
-    return grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false);
+    if (grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false))
+        return true;
+    rpc_unsent(rpc, connection);
+    return false;
 }
 
 static const char *file_of(const struct options *options, const char *flag)
@@ -210,6 +228,8 @@ enum exit_code session_open(struct session *session, const struct options *optio
     rpc_init(&session->rpc);
     session->connection.endpoints = session->endpoints;
     session->connection.endpoints_count = session->endpoints_count;
+    session->connection.dial_timeout_ms =
+        session->endpoints_count > 1 ? PATIENCE_MS : session->timeout_ms;
     grpc_connection_open(&session->connection, &session->client);
     return EXIT_CODE_OK;
 }
@@ -253,33 +273,24 @@ static enum exit_code outcome_of(const struct rpc_method *method, const struct g
                : session_exit_code(status);
 }
 
-/* Runs the loop until the connection takes calls, or the deadline. */
-static bool wait_for_connection(struct session *session, uint64_t deadline_ms)
+/* Runs the loop until an endpoint has spoken. False, with the status in session->rpc, at the
+ * deadline or, unless it is patient, when all of them have refused. */
+static bool wait_for_connection(struct session *session, uint64_t deadline_ms, bool patient)
 {
-    for (;;) {
-        enum grpc_connection_state state = session->connection.state;
-        if (state == GRPC_CONNECTING || state == GRPC_READY)
-            return true;
-        if (uv_now(&session->client.loop) >= deadline_ms)
+    struct grpc_connection *connection = &session->connection;
+    uv_run(&session->client.loop, UV_RUN_NOWAIT); /* it may have ended since the last call */
+    while (connection->state != GRPC_READY) {
+        bool late = uv_now(&session->client.loop) >= deadline_ms;
+        if (late || (!patient && connection->refusals >= session->endpoints_count)) {
+            if (connection->failures == 0)
+                grpc_connection_rotate(connection, "it does not answer");
+            rpc_unsent(&session->rpc, connection);
+            connection->refusals = 0;
             return false;
+        }
         uv_run(&session->client.loop, UV_RUN_ONCE);
     }
-}
-
-static void try_once(struct session *session, const struct rpc_method *method,
-                     const ProtobufCMessage *request, uint64_t deadline_ms)
-{
-    struct rpc *rpc = &session->rpc;
-    uint64_t now = uv_now(&session->client.loop);
-    if (!wait_for_connection(session, deadline_ms) || now >= deadline_ms ||
-        !rpc_start(rpc, &session->connection, method, request, deadline_ms - now)) {
-        rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
-        snprintf(rpc->status.message, sizeof rpc->status.message, "cannot connect: %s",
-                 session->connection.error);
-        return;
-    }
-    while (!rpc->done)
-        uv_run(&session->client.loop, UV_RUN_ONCE);
+    return true;
 }
 
 static enum exit_code try_endpoints(struct session *session, const struct rpc_method *method,
@@ -289,7 +300,13 @@ static enum exit_code try_endpoints(struct session *session, const struct rpc_me
     uint64_t deadline = uv_now(&session->client.loop) + session->timeout_ms;
     struct grpc_status *status = &session->rpc.status;
     for (size_t attempt = 0; attempt < session->endpoints_count; attempt++) {
-        try_once(session, method, request, deadline);
+        if (!wait_for_connection(session, deadline, false))
+            break;
+        uint64_t now = uv_now(&session->client.loop);
+        (void)rpc_start(&session->rpc, &session->connection, method, request,
+                        now < deadline ? deadline - now : 1);
+        while (!session->rpc.done)
+            uv_run(&session->client.loop, UV_RUN_ONCE);
         if (status->code != GRPC_UNAVAILABLE || (status->sent && method->find_out != NULL))
             break;
         /* A failed connection has moved on already; an answer "unavailable" leaves it to us. */
@@ -339,6 +356,13 @@ const void *session_response(const struct session *session)
     return session->rpc.response;
 }
 
+void *session_take_response(struct session *session)
+{
+    void *response = session->rpc.response;
+    session->rpc.response = NULL;
+    return response;
+}
+
 enum exit_code session_call(struct session *session, const struct rpc_method *method,
                             const ProtobufCMessage *request)
 {
@@ -360,25 +384,15 @@ enum exit_code session_stream(struct session *session, struct grpc_call *call, c
 {
     uv_update_time(&session->client.loop);
     uint64_t deadline = uv_now(&session->client.loop) + session->timeout_ms;
-    while (session->connection.state != GRPC_READY) {
-        if ((!patient && session->connection.failures >= session->endpoints_count) ||
-            uv_now(&session->client.loop) >= deadline)
-            break;
-        uv_run(&session->client.loop, UV_RUN_ONCE);
+    enum exit_code code = wait_for_connection(session, deadline, patient) ? session_login(session)
+                                                                          : EXIT_CODE_UNREACHABLE;
+    if (code == EXIT_CODE_OK && !grpc_call_start(call, &session->connection, path, 0, true)) {
+        rpc_unsent(&session->rpc, &session->connection);
+        code = EXIT_CODE_UNREACHABLE;
     }
-    enum exit_code code =
-        session->connection.state == GRPC_READY ? session_login(session) : EXIT_CODE_OK;
-    if (code != EXIT_CODE_OK) {
+    if (code != EXIT_CODE_OK)
         session_print_error(session, &session->rpc.status);
-        return code;
-    }
-    if (session->connection.state != GRPC_READY ||
-        !grpc_call_start(call, &session->connection, path, 0, true)) {
-        fprintf(stderr, "synod %s: cannot connect: %s\n", session->command,
-                session->connection.error);
-        return EXIT_CODE_UNREACHABLE;
-    }
-    return EXIT_CODE_OK;
+    return code;
 }
 
 static void close_foreign(uv_handle_t *handle, void *argument)

@@ -45,7 +45,7 @@ struct rpc {
 
 void rpc_init(struct rpc *rpc);
 void rpc_release(struct rpc *rpc);
-/* Returns false if the connection is down; `done` tells when it ended. */
+/* `done` tells when it has ended: at once, and false is returned, if the connection is down. */
 bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
                const ProtobufCMessage *request, uint64_t timeout_ms);
 
@@ -61,7 +61,7 @@ struct session {
     struct rpc rpc;
 };
 
-/* Resolves endpoints and begins to connect. Returns EXIT_CODE_OK, or another after a message, with
+/* Reads the endpoints and begins to connect. Returns EXIT_CODE_OK, or another after a message, with
  * nothing to release. */
 enum exit_code session_open(struct session *session, const struct options *options);
 void session_release(struct session *session);
@@ -77,6 +77,8 @@ enum exit_code session_try(struct session *session, const struct rpc_method *met
                            const ProtobufCMessage *request);
 /* The method's response message, NULL after a failure. */
 const void *session_response(const struct session *session);
+/* The same to keep over further calls; the caller frees it. */
+void *session_take_response(struct session *session);
 /* Starts a stream on the session's connection, waiting for that first: until every endpoint has
  * failed once or, if it is patient, for the whole timeout. Prints a message if it cannot. */
 enum exit_code session_stream(struct session *session, struct grpc_call *call, const char *path,

@@ -22,7 +22,7 @@ struct secure {
 };
 
 /* secure.c */
-/* A connection that begins now, as the files are now; `to` as in net_stream_secure. */
+/* A connection that begins now, as the files are now; `to` is NULL if it was accepted. */
 SSL *secure_begin(struct net_tls *tls, const struct net_address *to);
 void secure_attach(struct net_stream *stream, SSL *ssl);
 void secure_release(struct net_stream *stream);

@@ -78,9 +78,12 @@ static void on_connected(uv_connect_t *request, int status)
 }
 
 int net_stream_connect(struct net_stream *stream, struct net_loop *net,
-                       const struct sockaddr_storage *to, const struct net_events *events)
+                       const struct net_address *address, const struct sockaddr_storage *to,
+                       struct net_tls *tls, const struct net_events *events)
 {
     stream_open(stream, net, to->ss_family == AF_UNIX, events);
+    if (address->tls)
+        secure_attach(stream, secure_begin(tls, address));
     uv_connect_t *connect = &stream->request.connect;
     connect->data = stream;
     if (to->ss_family != AF_UNIX)
@@ -98,10 +101,9 @@ void net_stream_detached(struct net_stream *stream, struct net_loop *net,
     stream->detached = true;
 }
 
-void net_stream_secure(struct net_stream *stream, struct net_tls *tls, const struct net_address *to,
-                       bool plain_too)
+void net_stream_secure(struct net_stream *stream, struct net_tls *tls, bool plain_too)
 {
-    secure_attach(stream, secure_begin(tls, to));
+    secure_attach(stream, secure_begin(tls, NULL));
     stream->secure->plain_too = plain_too;
 }
 

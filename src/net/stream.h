@@ -72,17 +72,17 @@ const char *net_loop_why(const struct net_loop *net, int error);
  * libuv's number of an error. */
 int net_stream_accept(struct net_stream *stream, struct net_loop *net, uv_stream_t *listener,
                       const struct net_events *events);
+/* `to` is one of the places that `address` stands for. If that says so, TLS is spoken before
+ * anything else, by `tls`, and the certificate of the other side must be for it. */
 int net_stream_connect(struct net_stream *stream, struct net_loop *net,
-                       const struct sockaddr_storage *to, const struct net_events *events);
+                       const struct net_address *address, const struct sockaddr_storage *to,
+                       struct net_tls *tls, const struct net_events *events);
 void net_stream_detached(struct net_stream *stream, struct net_loop *net,
                          const struct net_events *events);
 
-/* Right after one of these: TLS is spoken before anything else, and the owner hears nothing of
- * that. `to`: the address that the certificate of the other side must be for; NULL for a stream
- * that was accepted. Of those, whoever does not begin with TLS is heard all the same if
- * `plain_too`. */
-void net_stream_secure(struct net_stream *stream, struct net_tls *tls, const struct net_address *to,
-                       bool plain_too);
+/* Right after it was accepted: TLS is spoken before anything else, and the owner hears nothing of
+ * that. Whoever does not begin with TLS is heard all the same if `plain_too`. */
+void net_stream_secure(struct net_stream *stream, struct net_tls *tls, bool plain_too);
 /* The common name of the certificate by which the other side has proved who it is; false: it did
  * not have to, or has none. From its first `read` on. */
 bool net_stream_name(const struct net_stream *stream, struct text *name);

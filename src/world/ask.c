@@ -126,9 +126,8 @@ static void ask_next(struct asking *ask)
     uv_update_time(&ask->loop);
     uv_timer_start(&ask->timer, ask_timer, ask_left_ms(ask) / (ask->count - ask->tried), 0);
     ask->tried++;
-    int error = net_stream_connect(&ask->stream, &ask->net, to, &ask_events);
-    if (ask->address.tls)
-        net_stream_secure(&ask->stream, ask->tls, &ask->address, false);
+    int error =
+        net_stream_connect(&ask->stream, &ask->net, &ask->address, to, ask->tls, &ask_events);
     if (error != 0)
         ask_lost(&ask->stream, error);
 }

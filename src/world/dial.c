@@ -248,9 +248,8 @@ static void dial_connect(struct peer *peer)
     peer->state = DIAL_CONNECTING;
     peer_hold(peer);
     uv_timer_start(&peer->timer, dial_timer, DIAL_PATIENCE_MS, 0);
-    int error = net_stream_connect(&peer->stream, &peer->real->net, address, &dial_events);
-    if (peer->address.tls)
-        net_stream_secure(&peer->stream, peer->real->tls_connect, &peer->address, false);
+    int error = net_stream_connect(&peer->stream, &peer->real->net, &peer->address, address,
+                                   peer->real->tls_connect, &dial_events);
     if (error != 0)
         dial_fail(peer, "cannot connect", error);
 }

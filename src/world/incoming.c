@@ -384,7 +384,7 @@ void incoming_accept(struct real_world *real, struct listener *listener)
     int error = net_stream_accept(&incoming->stream, &real->net, &listener->handle.stream,
                                   &incoming_events);
     if (listener->tls)
-        net_stream_secure(&incoming->stream, real->tls_accept, NULL, listener->plain);
+        net_stream_secure(&incoming->stream, real->tls_accept, listener->plain);
     if (error != 0 || net_stream_read(&incoming->stream, true) != 0) {
         incoming_close(incoming, NULL);
         return;

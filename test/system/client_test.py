@@ -5,6 +5,8 @@
  - Who changes the members is told why it is refused, and what to do.
  - Who writes without a quorum learns that the outcome is unknown, and how to find out; who reads, that
    nothing was read; who reaches nobody, that nothing was written. The exit status tells them apart.
+ - An endpoint that is frozen or has no name is passed over, by writes as well.
+ - Alarms are shown and disarmed; a mirror has what its source has, through the death of a member.
 """
 import json
 import re
@@ -13,6 +15,7 @@ import subprocess
 import sys
 
 import cluster
+import etcd_api as api
 
 
 def shell(run, command, seconds=60):
@@ -107,6 +110,72 @@ def no_quorum(run, check):
           f"{status}: {output}")
 
 
+def next_endpoint(run, check):
+    good, frozen = (run.cluster(size=1, name=name).start().members[0] for name in ("good", "frozen"))
+    frozen.send(signal.SIGSTOP)
+    for bad, why in ((frozen.endpoint, "it does not answer"), ("nobody.invalid:2379", "its name is not known")):
+        for command in ("put a 1", "watch a --rev 1 --count 1"):
+            status, output = shell(run, f"ETCDCTL_ENDPOINTS={bad},{good.endpoint} {run.binary} {command}")
+            check(f"{command} goes past an endpoint if {why}", status == 0, output)
+        status, output = shell(run, f"ETCDCTL_COMMAND_TIMEOUT=200ms {run.binary} put a 1 --endpoints {bad}", 4)
+        check("with no other, nothing was written", status == 4 and f"{bad}: {why}" in output, output)
+    status, output = shell(run, f"{run.binary} defrag --endpoints {good.endpoint},nobody.invalid")
+    check("defrag says who is done", status == 1 and f"{good.endpoint} is defragmented" in output, output)
+    frozen.send(signal.SIGCONT)
+    check.equal("the frozen one has got no write", shell(
+        run, f"ETCDCTL_ENDPOINTS={good.endpoint} SYNOD_ENDPOINTS={frozen.endpoint} {run.binary} get a")[0], 3)
+
+
+def alarms(run, check):
+    member = run.cluster(size=1, name="alarms").start().members[0]
+    number = member.status(20).header.member_id
+    member.api.Alarm(api.AlarmRequest(action=1, memberID=number, alarm=1), timeout=20)
+    for command, wanted, part in (("put a 1", 1, "space exceeded"), ("alarm list", 0, f"NOSPACE at member {number:x}"),
+                                  ("alarm list --json", 0, '"alarm":"NOSPACE"'), ("alarm raise", 2, "list or disarm"),
+                                  ("defrag --cluster", 0, "is defragmented"), ("alarm disarm", 0, "disarmed"),
+                                  ("alarm list", 0, "no alarms"), ("put a 1", 0, "a set")):
+        status, output = shell(run, f"{run.binary} {command} --endpoints {member.endpoint}")
+        check(command, status == wanted and part in output, f"{status}: {output}")
+
+
+def mirror(run, check):
+    source = run.cluster(size=3, name="source").start()
+    one, copy = source.members[2], run.cluster(size=1, name="copy").start().members[0]
+
+    def put(*keys, value=b"v"):
+        one.api.Txn(api.TxnRequest(success=[{"request_put": {"key": key, "value": value}} for key in keys]), timeout=30)
+
+    def pairs(member, key, end):
+        return member.api.Range(api.RangeRequest(key=key, range_end=end), timeout=30).kvs
+
+    def mirrored(what):
+        wanted = [(b"new/" + pair.key[2:], pair.value) for pair in pairs(one, b"a/", b"a0")]
+        cluster.wait_until(what, lambda: [(pair.key, pair.value) for pair in pairs(copy, b"\0", b"\0")] == wanted)
+        check(what, process.poll() is None)
+    for hundred in range(12):
+        put(b"outside", *(b"a/%d.%d" % (hundred, i) for i in range(100)))
+    for key in (b"a/large", b"a/larger"):
+        put(key, value=bytes(900000))
+    command = [run.binary, "make-mirror", "--prefix=a/", "--endpoints", ",".join(source.endpoints)]
+    status, output = shell(run, " ".join([*command, one.endpoint, "--dest-prefix=a/a/"]))
+    check("a mirror of its own copies is refused", status == 2 and "must not overlap" in output, output)
+    command += [copy.endpoint, "--dest-prefix=new/"]
+    process = run.spawn(command, stdout=subprocess.PIPE, text=True)
+    mirrored("the keys are copied")
+    source.members[0].kill()
+    one.api.DeleteRange(api.DeleteRangeRequest(key=b"a/1", range_end=b"a/5"), timeout=30)
+    put(b"a/x", b"a/y", b"outside")
+    mirrored("changes follow when a member has died")
+    process.terminate()
+    further = process.communicate(timeout=30)[0].split()[-2:]
+    one.api.DeleteRange(api.DeleteRangeRequest(key=b"a/large"), timeout=30)
+    process = run.spawn([*command, *further], stdout=subprocess.DEVNULL)
+    mirrored("it goes on where it was stopped")
+    x, y = pairs(copy, b"new/x", b"new/z")
+    check.equal("one revision arrives as one, and once", (x.mod_revision, x.version), (y.mod_revision, 1))
+    process.kill()
+
+
 def engines(run, check):
     """Far apart, a put is slower by what the distances say; nearby it is not."""
     told = subprocess.run([run.binary, "bench", "engines", "--engines", "multipaxos", "--json",
@@ -122,7 +191,7 @@ def engines(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for part in (demonstration, members, no_quorum, engines):
+    for part in (demonstration, members, no_quorum, next_endpoint, alarms, mirror, engines):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()

@@ -16,6 +16,8 @@ import cluster
 import etcd_api as api
 
 SECRETS = {"root": "rOOt-pa55", "app": "aPP-pa55", "new": "nEW-pa55"}
+shown = {*SECRETS.values()}  # and every token and key that a member has got
+errors = []
 
 
 class Shell:
@@ -29,6 +31,7 @@ class Shell:
         who = ["--user", f"{user}:{SECRETS.get(user, 'wrong')}"] if user else []
         done = subprocess.run([self.run.binary, *arguments, *who, "--endpoints", ",".join(endpoints)],
                               input=stdin, capture_output=True, text=True, timeout=60, check=False)
+        errors.append(done.stderr)
         return done.returncode, done.stdout + done.stderr
 
 
@@ -67,6 +70,7 @@ def check_rights(check, shell):
               shell("get", "--prefix", "", user="root", at=at)[0] == 0)
     check("members are for root", refused(shell("member", "remove", "m3", "--force", user="app"),
                                           "permission denied"))
+    check("a password behind the name comes first", shell("get", "app/x", "--password=old", user="app")[0] == 0)
     check("the status is for users", shell("status", user="app")[0] == 0)
 
 
@@ -77,11 +81,13 @@ def token_of(member, name):
 
 def get_with(member, token, key=b"app/x"):
     """The code of the answer."""
+    shown.add(token)
     try:
         member.api.Range(api.RangeRequest(key=key), metadata=(("token", token),), timeout=20,
                          wait_for_ready=True)
         return "OK"
     except grpc.RpcError as error:
+        errors.append(error.details())
         return error.code().name
 
 
@@ -123,7 +129,9 @@ def check_revocation(check, shell, made):
 
 def check_silence(check, made):
     said = "".join(open(m.log_path, encoding="utf-8", errors="replace").read() for m in made.members)
-    check("no secret in a log", not any(s in said for s in [*SECRETS.values(), "$2b$", "$2a$"]))
+    said += "".join(cluster.http_get(m.client_url + "/metrics", 20)[1] for m in made.members)
+    check.equal("no secret in a log, a metric or an error",
+                [s for s in [*shown, "$2b$", "$2a$"] if s and s in said + "".join(errors)], [])
 
 
 # --- JSON Web Tokens ------------------------------------------------------------------------------
@@ -159,6 +167,8 @@ def check_jwt(check, run):
     check.equal("what a member signs", (own["username"], 0 < own["exp"] - time.time() <= 60),
                 ("app", True))
     check("and takes", shell("put", "app/x", "1", user="app")[0] == 0)
+    shown.add(secret.decode())
+    check_silence(check, made)
     made.stop()
 
 
@@ -193,7 +203,7 @@ def check_audit(check, run):
 
 def test(run):
     check = cluster.Checks()
-    made = run.cluster()
+    made = run.cluster(extra=["--log-level=debug", "--audit-log=all"])
     made.start()
     shell = Shell(run, made)
     make_users(shell)

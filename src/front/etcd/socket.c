@@ -348,7 +348,7 @@ void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct
     io_handle_opened(io);
     int error = net_stream_accept(&socket->stream, &io->net, listener, &events);
     if (tls != NULL)
-        net_stream_secure(&socket->stream, tls, NULL, plain_too);
+        net_stream_secure(&socket->stream, tls, plain_too);
     if (error != 0 || net_stream_read(&socket->stream, true) != 0) {
         front_socket_close(socket);
         return;

@@ -114,7 +114,7 @@ static void where_nobody_listens_the_stream_is_lost(void **state)
     pair->listening = false;
     (void)uv_run(&pair->loop, UV_RUN_DEFAULT);
     pair->client.closed = false;
-    assert_int_equal(net_stream_connect(&pair->client.stream, &pair->net, &at, &side_events), 0);
+    pair_dial(pair, &at);
     PAIR_UNTIL(pair, pair->client.lost != 0);
     assert_int_equal(pair->client.lost, UV_ECONNREFUSED);
     assert_false(pair->client.there);

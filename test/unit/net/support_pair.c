@@ -90,7 +90,7 @@ static void on_connection(uv_stream_t *listener, int status)
     side->closed = false;
     assert_int_equal(net_stream_accept(&side->stream, &pair->net, listener, &side_events), 0);
     if (pair->server_tls != NULL)
-        net_stream_secure(&side->stream, pair->server_tls, NULL, pair->plain_too);
+        net_stream_secure(&side->stream, pair->server_tls, pair->plain_too);
     assert_int_equal(net_stream_read(&side->stream, true), 0);
     side->there = true;
 }
@@ -115,12 +115,12 @@ struct sockaddr_storage pair_listen(struct pair *pair, bool local)
 
 void pair_dial(struct pair *pair, const struct sockaddr_storage *to)
 {
-    static const struct net_address address = {.host = "127.0.0.1"};
+    const struct net_address address = {.host = "127.0.0.1", .tls = pair->client_tls != NULL};
     struct side *side = &pair->client;
     side->closed = false;
-    assert_int_equal(net_stream_connect(&side->stream, &pair->net, to, &side_events), 0);
-    if (pair->client_tls != NULL)
-        net_stream_secure(&side->stream, pair->client_tls, &address, false);
+    assert_int_equal(
+        net_stream_connect(&side->stream, &pair->net, &address, to, pair->client_tls, &side_events),
+        0);
 }
 
 void pair_connect(struct pair *pair, const struct sockaddr_storage *to)

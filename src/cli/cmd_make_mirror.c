@@ -1,0 +1,286 @@
+/* synod make-mirror: copies keys to another cluster as they are at one revision, then every later
+ * change.
+ *
+ * Invariant: one transaction is under way at a time, and one whose outcome is unknown ends the
+ * mirror. If it were sent again, the first one might still be applied later, on top of newer
+ * changes. */
+#include "base/arena.h"
+#include "cli/commands.h"
+#include "cli/json.h"
+#include "cli/range.h"
+#include "cli/watcher.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define TXN_OPS_MAX 128                     /* what members take unless told otherwise, */
+#define TXN_BYTES_MAX ((size_t)1024 * 1024) /* and well within it */
+#define PAGE_KEYS 1024     /* etcd counts all that remains for each page, so they should be few; */
+#define PAGE_KEYS_LARGE 16 /* but an answer has a limit */
+
+static const struct option flags[] = {
+    {.group = "Mirror",
+     .name = "prefix",
+     .kind = OPTION_STRING,
+     .hint = "KEY",
+     .help = "only keys that begin with this"},
+    {.name = "dest-prefix",
+     .kind = OPTION_STRING,
+     .hint = "KEY",
+     .help = "at the destination they begin with this instead"},
+    {.name = "no-dest-prefix", .kind = OPTION_BOOL, .help = "or with nothing instead"},
+    {.name = "rev",
+     .kind = OPTION_NUMBER,
+     .maximum = INT64_MAX,
+     .hint = "REVISION",
+     .help = "copy nothing first: go on with the changes from this revision"},
+    {.group = "The destination",
+     .name = "dest-cacert",
+     .kind = OPTION_STRING,
+     .hint = "FILE",
+     .help = "as --cacert"},
+    {.name = "dest-cert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cert"},
+    {.name = "dest-key", .kind = OPTION_STRING, .hint = "FILE", .help = "as --key"},
+    {.name = "dest-user",
+     .kind = OPTION_STRING,
+     .env = "SYNOD_DEST_USER",
+     .hint = "NAME[:PASSWORD]",
+     .help = "as --user"},
+    {.name = "dest-password",
+     .kind = OPTION_STRING,
+     .env = "SYNOD_DEST_PASSWORD",
+     .hint = "TEXT",
+     .help = "as --password"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "make-mirror",
+    .summary = "copy keys to another cluster, and then every change of them",
+    .arguments = "DESTINATION[,...]",
+    .description = "The source is --endpoints; either side may be an etcd. Changes arrive in "
+                   "order, those of one\n"
+                   "revision together (up to 128 keys or 1 MiB). Revisions, leases and users are "
+                   "not copied, and\n"
+                   "keys that only the destination has stay. Runs until Ctrl-C, or until a write "
+                   "fails; then it\n"
+                   "prints the --rev with which to go on.\n" SESSION_EXIT_HELP,
+    .examples = "  synod make-mirror 10.1.0.1:2379,10.1.0.2:2379,10.1.0.3:2379\n"
+                "  synod make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix dublin/config/\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .tables = {flags, session_flags},
+};
+
+struct mirror {
+    struct session *source;
+    struct session destination;
+    struct range range;
+    const char *prefix;     /* of the keys at the source, */
+    const char *prefix_new; /* and what takes its place */
+    enum exit_code code;    /* of the first call that failed; nothing is written after it */
+    uint64_t written;       /* puts and deletions */
+    struct arena arena;     /* holds the transaction that is being gathered: */
+    Etcdserverpb__RequestOp *operations[TXN_OPS_MAX];
+    size_t count;
+    size_t bytes;
+};
+
+/* --- Writing ----------------------------------------------------------------------------------*/
+
+static void mirror_commit(struct mirror *mirror)
+{
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    txn.success = mirror->operations;
+    txn.n_success = mirror->count;
+    if (mirror->code == EXIT_CODE_OK && mirror->count > 0)
+        mirror->code = session_call(&mirror->destination, &rpc_txn, &txn.base);
+    if (mirror->code == EXIT_CODE_OK)
+        mirror->written += mirror->count;
+    mirror->count = 0;
+    mirror->bytes = 0;
+    arena_reset(&mirror->arena);
+}
+
+/* Borrows the value until the next commit. */
+static void mirror_add(struct mirror *mirror, const Mvccpb__KeyValue *pair, bool deleted)
+{
+    struct arena *arena = &mirror->arena;
+    size_t cut = strlen(mirror->prefix);
+    size_t added = strlen(mirror->prefix_new);
+    if (pair->key.len < cut || pair->key.len - cut + added == 0)
+        return; /* there is no empty key */
+    ProtobufCBinaryData key = {.len = pair->key.len - cut + added};
+    if (mirror->count == TXN_OPS_MAX || mirror->bytes + key.len + pair->value.len > TXN_BYTES_MAX)
+        mirror_commit(mirror);
+    key.data = arena_alloc(arena, key.len);
+    memcpy(key.data, mirror->prefix_new, added);
+    memcpy(key.data + added, pair->key.data + cut, key.len - added);
+    Etcdserverpb__RequestOp *operation = arena_alloc(arena, sizeof *operation);
+    etcdserverpb__request_op__init(operation);
+    if (deleted) {
+        operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        operation->request_delete_range =
+            arena_alloc(arena, sizeof(Etcdserverpb__DeleteRangeRequest));
+        etcdserverpb__delete_range_request__init(operation->request_delete_range);
+        operation->request_delete_range->key = key;
+    } else {
+        operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        operation->request_put = arena_alloc(arena, sizeof(Etcdserverpb__PutRequest));
+        etcdserverpb__put_request__init(operation->request_put);
+        operation->request_put->key = key;
+        operation->request_put->value = pair->value;
+    }
+    mirror->operations[mirror->count++] = operation;
+    mirror->bytes += key.len + pair->value.len;
+}
+
+/* --- Reading ----------------------------------------------------------------------------------*/
+
+/* Copies all keys, page by page; returns the revision at which they were read. */
+static int64_t mirror_copy(struct mirror *mirror)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    struct buffer next;
+    buffer_init(&next, cli_mem(), INT32_MAX);
+    request.key = mirror->range.key;
+    request.range_end = mirror->range.end;
+    request.limit = PAGE_KEYS;
+    while (mirror->code == EXIT_CODE_OK) {
+        if (session_try(mirror->source, &rpc_range, &request.base) != EXIT_CODE_OK) {
+            request.limit = PAGE_KEYS_LARGE;
+            mirror->code = session_call(mirror->source, &rpc_range, &request.base);
+        }
+        if (mirror->code != EXIT_CODE_OK)
+            break;
+        const Etcdserverpb__RangeResponse *page = session_response(mirror->source);
+        if (request.revision == 0 && page->header != NULL)
+            request.revision = page->header->revision;
+        for (size_t i = 0; i < page->n_kvs; i++)
+            mirror_add(mirror, page->kvs[i], false);
+        mirror_commit(mirror);
+        if (!page->more || page->n_kvs == 0)
+            break;
+        buffer_clear(&next);
+        buffer_append(&next, bytes_pb(page->kvs[page->n_kvs - 1]->key));
+        buffer_u8(&next, 0);
+        request.key = (ProtobufCBinaryData){next.size, next.data};
+    }
+    buffer_release(&next);
+    return request.revision;
+}
+
+static bool on_events(void *owner, Mvccpb__Event *const *events, size_t count)
+{
+    struct mirror *mirror = owner;
+    for (size_t i = 0; i < count; i++)
+        mirror_add(mirror, events[i]->kv, events[i]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
+    mirror_commit(mirror);
+    return mirror->code == EXIT_CODE_OK;
+}
+
+/* --- The command ------------------------------------------------------------------------------*/
+
+static void mirror_report(const struct mirror *mirror, const char *what_next, int64_t revision)
+{
+    if (mirror->source->json) {
+        struct json json = json_of(stdout);
+        json_object_begin(&json, NULL);
+        json_u64(&json, "written", mirror->written);
+        json_i64(&json, "next_revision", revision);
+        json_object_end(&json);
+        json_line(&json);
+    } else {
+        printf("%" PRIu64 " keys written; %s %" PRId64 "\n", mirror->written, what_next, revision);
+    }
+    fflush(stdout);
+}
+
+/* Within one cluster, a mirror that writes where it reads would copy its own copies for ever. */
+static enum exit_code mirror_check(struct mirror *mirror, const struct options *options)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    struct session *sides[] = {mirror->source, &mirror->destination};
+    uint64_t ids[2];
+    for (size_t i = 0; i < 2; i++) {
+        enum exit_code code = session_call(sides[i], &rpc_member_list, &request.base);
+        if (code != EXIT_CODE_OK)
+            return code;
+        const Etcdserverpb__MemberListResponse *list = session_response(sides[i]);
+        ids[i] = list->header != NULL ? list->header->cluster_id : i;
+    }
+    size_t shorter = strnlen(mirror->prefix, strlen(mirror->prefix_new));
+    if (ids[0] == ids[1] && memcmp(mirror->prefix, mirror->prefix_new, shorter) == 0)
+        return usage_error(options, "source and destination have the same cluster id: --prefix and "
+                                    "--dest-prefix must not overlap");
+    return EXIT_CODE_OK;
+}
+
+static enum exit_code mirror_run(struct mirror *mirror, const struct options *options)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    create.key = mirror->range.key;
+    create.range_end = mirror->range.end;
+    create.start_revision = options_number(options, "rev");
+    mirror->code = mirror_check(mirror, options);
+    if (create.start_revision == 0)
+        create.start_revision = mirror_copy(mirror) + 1;
+    if (mirror->code != EXIT_CODE_OK)
+        return mirror->code;
+    mirror_report(mirror, "following the changes from revision", create.start_revision);
+    enum exit_code code = watcher_run(mirror->source, &create, on_events, mirror);
+    mirror_report(mirror, "to go on: --rev", create.start_revision);
+    return code != EXIT_CODE_OK ? code : mirror->code;
+}
+
+/* A session by the flags that begin with "dest-". What proves who we are at the source, by flag or
+ * by variable, is never shown to the destination. */
+static enum exit_code destination_open(struct session *session, const struct options *options)
+{
+    static const struct options_spec plain = {.command = "make-mirror", .tables = {session_flags}};
+    struct options theirs;
+    char error[256];
+    options_init(&theirs, &plain);
+    bool good =
+        options_set(&theirs, "endpoints", options->arguments[0], error, sizeof error) &&
+        options_set(&theirs, "timeout", options_text(options, "timeout"), error, sizeof error);
+    static const char *const names[] = {"dest-cacert", "dest-cert", "dest-key", "dest-user",
+                                        "dest-password"};
+    for (size_t i = 0; good && i < sizeof names / sizeof names[0]; i++)
+        good = options_set(&theirs, names[i] + strlen("dest-"), options_string(options, names[i]),
+                           error, sizeof error);
+    enum exit_code code = EXIT_CODE_USAGE;
+    if (good)
+        code = session_open(session, &theirs);
+    else
+        (void)options_complain(options->spec, "DESTINATION: %s", error);
+    session->command = "make-mirror: the destination";
+    options_release(&theirs);
+    return code;
+}
+
+static enum exit_code make_mirror(struct session *source, const struct options *options)
+{
+    struct mirror mirror = {.source = source, .prefix = options_string(options, "prefix")};
+    bool replaced = options_given(options, "dest-prefix");
+    bool dropped = options_bool(options, "no-dest-prefix");
+    if (replaced && dropped)
+        return usage_error(options, "use --dest-prefix or --no-dest-prefix, not both");
+    mirror.prefix_new =
+        replaced || dropped ? options_string(options, "dest-prefix") : mirror.prefix;
+    enum exit_code code = range_of_prefix(options, mirror.prefix, &mirror.range);
+    if (code == EXIT_CODE_OK)
+        code = destination_open(&mirror.destination, options);
+    if (code != EXIT_CODE_OK)
+        return code;
+    arena_init(&mirror.arena, cli_mem());
+    code = mirror_run(&mirror, options);
+    arena_release(&mirror.arena);
+    session_release(&mirror.destination);
+    return code;
+}
+
+int cmd_make_mirror(int argc, char **argv)
+{
+    return session_command(&spec, argc, argv, make_mirror);
+}
