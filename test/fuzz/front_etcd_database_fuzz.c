@@ -3,7 +3,7 @@
  * Raw bytes seldom have the right checksum in their first page. So most inputs are the pages behind
  * a good beginning, and get the numbers that pages have to bear. */
 #include "base/panic.h"
-#include "front/etcd/database.h"
+#include "front/etcd/database_users.h"
 
 #include "front_etcd/support_replica.c" /* NOLINT(bugprone-suspicious-include) */
 
@@ -19,6 +19,10 @@ static void restore(struct bytes bytes)
     if (database_open(bytes, false, &error, &database) != STATUS_OK)
         return;
     (void)database_status(&database, &error, &status);
+    struct users users;
+    users_init(&users, fake_mem());
+    (void)database_users(&database, &users, &error);
+    users_release(&users);
     struct store *store = store_new(fake_mem());
     if (database_restore(&database, &change, store, &error) == STATUS_OK) {
         struct buffer saved;
@@ -45,15 +49,24 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct buffer file;
-    struct bolt_bucket buckets[3] = {{"key", 4}, {"lease", 5}, {"meta", 6}};
-    uint64_t pages = BOLT_HEAD_PAGES + (size - 1 + BOLT_PAGE - 1) / BOLT_PAGE;
+    /* Of the keys, or of the users; the first byte also says which of them has the first page. */
+    static const char *const names[2][3] = {{"key", "lease", "meta"},
+                                            {"auth", "authRoles", "authUsers"}};
+    struct bolt_bucket buckets[3];
+    for (unsigned i = 0; i < 3; i++)
+        buckets[i] =
+            (struct bolt_bucket){names[data[0] % 2][i], BOLT_HEAD_PAGES + (i + data[0]) % 3};
+    uint64_t pages = BOLT_HEAD_PAGES + 3 + size / BOLT_PAGE;
     buffer_init(&file, fake_mem(), SIZE_MAX / 2);
     bolt_head(&file, fake_mem(), buckets, 3, pages);
     buffer_append(&file, bytes_of(data + 1, size - 1));
-    while (file.size < pages * BOLT_PAGE)
-        buffer_u8(&file, 0);
-    for (uint64_t i = BOLT_HEAD_PAGES; i < pages; i++)
+    size_t given = file.size;
+    memset(buffer_extend(&file, pages * BOLT_PAGE - given), 0, pages * BOLT_PAGE - given);
+    for (uint64_t i = BOLT_HEAD_PAGES; i < pages; i++) {
         store_u64(file.data + i * BOLT_PAGE, i);
+        if (i * BOLT_PAGE >= given)
+            file.data[i * BOLT_PAGE + 8] = 2; /* an empty leaf */
+    }
     restore(buffer_bytes(&file));
     buffer_release(&file);
     return 0;

@@ -1,9 +1,15 @@
-/* Fuzz: any bytes as a token, as JSON of a request, and as a message that becomes JSON. */
+/* Fuzz: any bytes as a token of either kind, as the claims of a JWT that is well signed, as JSON of
+ * a request, and as a message that becomes JSON. */
 #include "front/etcd/json_message.h"
+#include "front/etcd/jwt.h"
 #include "front/etcd/token.h"
 
 #include <etcd_rpc.pb-c.h>
+#include <openssl/hmac.h>
 #include <stdlib.h>
+#include <unistd.h>
+
+static const char secret[] = "what JSON Web Tokens are signed with";
 
 static void *fuzz_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
 {
@@ -33,6 +39,41 @@ static void json_through(struct bytes input, struct buffer *message, struct buff
     buffer_clear(json);
 }
 
+static struct jwt *jwt_of_secret(void)
+{
+    char path[] = "/tmp/synod-fuzz-XXXXXX";
+    char why[128];
+    struct text error = text_of(why, sizeof why);
+    int file = mkstemp(path);
+    if (write(file, secret, sizeof secret - 1) < 0 || close(file) != 0)
+        abort();
+    struct jwt *jwt =
+        jwt_open(&(struct jwt_config){.method = "HS256", .private_file = path}, &error);
+    (void)unlink(path);
+    return jwt;
+}
+
+static void jwt_through(struct bytes input, struct buffer *room, struct buffer *text)
+{
+    static struct jwt *jwt;
+    const uint64_t now_s = 1000;
+    struct jwt_claims claims;
+    uint8_t signature[32];
+    if (jwt == NULL)
+        jwt = jwt_of_secret();
+    if (jwt_verify(jwt, input, now_s, room, &claims))
+        abort(); /* nobody has signed it */
+    base64url_encode(bytes_text("{\"alg\":\"HS256\"}"), text);
+    buffer_u8(text, '.');
+    base64url_encode(input, text);
+    (void)HMAC(EVP_sha256(), secret, sizeof secret - 1, text->data, text->size, signature, NULL);
+    buffer_u8(text, '.');
+    base64url_encode(bytes_of(signature, sizeof signature), text);
+    if (jwt_verify(jwt, buffer_bytes(text), now_s, room, &claims) && claims.expires_s < now_s)
+        abort();
+    buffer_clear(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -45,6 +86,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buffer_init(&room, &mem, 1 << 24);
     buffer_init(&text, &mem, 1 << 24);
     json_through(input, &room, &text);
+    jwt_through(input, &room, &text);
     if (token_verify(bytes_text("secret"), input, &room, &claims))
         abort(); /* nobody has signed it */
     base64url_encode(input, &text);

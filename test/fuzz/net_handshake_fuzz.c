@@ -1,12 +1,16 @@
 /* Fuzz target: what a stranger sends instead of a handshake, to a listener that takes both TLS and
  * plain bytes. The first byte says in pieces of which size. Whatever it is, the stream is lost or
- * waits, its owner hears only what was said plainly, and nothing stays behind. */
-#include "net/stream.h"
-#include "net/tls.h"
+ * waits, its owner hears only what was said plainly, and nothing stays behind.
+ *
+ * Certificates are reached in two ways. In TLS 1.2 they travel unencrypted, and one of the seeds
+ * has a client's. And the input is read as one that an authority has vouched for, whose name would
+ * be a user's. */
+#include "net/secure.h"
 
 #include "base/list.h"
 #include "base/panic.h"
 
+#include <openssl/err.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,6 +85,18 @@ static struct net_tls *tls_of(bool asks)
     return tls;
 }
 
+/* A name is whole, or it is none. */
+static void read_name(const uint8_t *data, size_t size)
+{
+    char room[16];
+    struct text name = text_of(room, sizeof room);
+    X509 *certificate = d2i_X509(NULL, &data, (long)size);
+    if (certificate != NULL && verify_common_name(certificate, &name))
+        ensure(name.size > 0 && strlen(room) == name.size && !name.truncated);
+    X509_free(certificate);
+    ERR_clear_error();
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct net_events events = {
@@ -96,6 +112,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (size < 2 || size > 60000)
         return 0;
+    read_name(data, size);
     size_t used = memory.used;
     size_t piece = data[0] == 0 ? size : data[0];
     data++;
@@ -106,7 +123,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     subject.over = false;
     const struct net_passage passage = {.descriptor = ends[0], .local = true};
     ensure(net_stream_enter(&subject.stream, &net, &passage, &events) == 0);
-    net_stream_secure(&subject.stream, tls, NULL, true);
+    net_stream_secure(&subject.stream, tls, true);
     ensure(net_stream_read(&subject.stream, true) == 0);
     for (size_t at = 0; at < size && !subject.over; at += piece) {
         size_t part = size - at < piece ? size - at : piece;
