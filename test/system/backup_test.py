@@ -2,19 +2,22 @@
 """Backups, both ways: what Synod saves, a real etcd is started from, and the other way round, with every
 revision, version and lease as it was. Members that get different backups make no cluster, damaged files
 are refused, and `synod backup` keeps the newest.
+
+With --current: a million keys move in from a current etcd and out again, each way in less than 20 seconds.
 """
 import json
 import os
 import queue
+import resource
 import shutil
 import subprocess
-import sys
 import time
 
 import grpc
 
 import cluster
 import etcd_api as api
+import foreign
 
 ALL = {"key": b"\0", "range_end": b"\0"}
 
@@ -96,40 +99,41 @@ def restore(run, made, path, *flags, only=None):
              *(["--engine", run.engine] if run.engine else []), *flags)
 
 
-def to_etcd(run, check, source, since, path):
+def to_etcd(run, check, path, server, utility):
     """A real etcd that begins with what Synod saved."""
-    made = run.cluster(1, name="etcd", server=[shutil.which("etcd")])
+    made = run.cluster(1, name="etcd", server=server)
     member = made.members[0]
     ours = json.loads(tool(run, run.binary, "snapshot", "status", path, "--json"))
-    theirs = json.loads(tool(run, "etcdctl", "snapshot", "status", path, "--write-out=json"))
-    check.equal("etcdctl and synod say the same of the file", ours, theirs)
-    tool(run, "etcdctl", "snapshot", "restore", path, "--name", member.name, "--data-dir", member.data,
+    theirs = json.loads(tool(run, *utility, "snapshot", "status", path, "--write-out=json"))
+    if theirs.pop("version", None) is not None:  # a current one counts live keys, not the pairs of all buckets
+        del ours["totalKey"], theirs["totalKey"]
+    check.equal("etcd's tool and synod say the same of the file", ours, theirs)
+    tool(run, *utility, "snapshot", "restore", path, "--name", member.name, "--data-dir", member.data,
          "--initial-cluster", f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url)
-    made.start()
-    check.equal("a real etcd goes on with all that synod had", difference(state(member, since), state(source, since)), "")
+    made.start(300)
     return member
 
 
-def to_synod(run, check, source, path):
-    """And back, with many more keys, into three members."""
-    count = cluster.by_level(500, 20000, 1000000)
+def fill(source, count):
     for begin in range(0, count, 100):
         puts = [api.RequestOp(request_put=api.PutRequest(key=b"more%d" % i, value=b"v" * 100))
                 for i in range(begin, begin + 100)]
         source.api.Txn(api.TxnRequest(success=puts), timeout=60)
+
+
+def to_synod(run, check, source, path):
+    """And back, with many more keys, into three members."""
+    fill(source, cluster.by_level(500, 20000, 100000))
     since = source.api.Range(api.RangeRequest(key=b"key5"), timeout=20).header.revision - 20
     tool(run, "etcdctl", "--endpoints", source.endpoint, "snapshot", "save", path)
     made = run.cluster(3, name="restored")
-    began = time.monotonic()
-    restore(run, made, path, only=made.members[:1])
-    seconds = time.monotonic() - began
-    restore(run, made, path, only=made.members[1:])
+    restore(run, made, path)
     made.start()
     check.equal("a cluster of synod goes on with all that etcd had",
                 difference(state(made.members[1], since), state(source, since)), "")
     put = made.members[2].api.Put(api.PutRequest(key=b"after", value=b"1"), timeout=20, wait_for_ready=True)
     check.equal("the next revision follows", put.header.revision, state(source, since)[0] + 1)
-    return made, f"{count} keys restored in {seconds:.1f} s"
+    return made
 
 
 def strangers(run, check, made, path):
@@ -197,16 +201,55 @@ def test(run):
     source = made.members[0]
     since = write(source, 3000)
     tool(run, run.binary, "snapshot", "save", "ours.db", "--endpoints", source.endpoint)
-    etcd = to_etcd(run, check, source, since, os.path.join(run.folder, "ours.db"))
+    etcd = to_etcd(run, check, "ours.db", [shutil.which("etcd")], ["etcdctl"])
+    check.equal("a real etcd goes on with all that synod had", difference(state(etcd, since), state(source, since)), "")
     theirs = os.path.join(run.folder, "theirs.db")
-    restored, took = to_synod(run, check, etcd, theirs)
+    restored = to_synod(run, check, etcd, theirs)
     strangers(run, check, restored, theirs)
     again_and_again(run, check, restored)
     refusals(run, check, theirs)
     passwords(check, restored.members[1])
-    cluster.say(took)
+    check.finish()
+
+
+def million(run):
+    check = cluster.Checks()
+    server, utility = foreign.etcd(), foreign.etcdutl()
+    source = run.cluster(1, name="source", server=server).start().members[0]
+    made = run.cluster(1, name="synod")
+    ours = made.members[0]
+
+    def processor():
+        return (sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) +
+                (cluster.cpu_seconds(ours.process.pid) if ours.alive() else 0))
+
+    def timed(what, work):
+        began, used = time.monotonic(), processor()
+        work()
+        seconds = time.monotonic() - began
+        check(f"{what} in {seconds:.1f} s, with {processor() - used:.1f} s of processor time", seconds < 20)
+
+    def summary(member):
+        """The hash is of every version of every key."""
+        return (member.api.Range(api.RangeRequest(**ALL, count_only=True), timeout=120).count,
+                member.api.HashKV(api.HashKVRequest(), timeout=120).hash, member.status(20).header.revision,
+                etcdctl(member, "user", "get", "alice", "--detail"))
+    write(source, 300)
+    fill(source, 1000000)
+    etcdctl(source, "snapshot", "save", "theirs.db")
+    wanted = summary(source)
+    source.kill()
+    timed("restored", lambda: restore(run, made, "theirs.db"))
+    timed("started", made.start)
+    timed("saved", lambda: tool(run, run.binary, "snapshot", "save", "ours.db", "--endpoints", ours.endpoint))
+    back = to_etcd(run, check, "ours.db", server, utility)
+    check.equal("etcd has again what it had", summary(back), wanted)
+    passwords(check, back)
     check.finish()
 
 
 if __name__ == "__main__":
-    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--current", action="store_true", help=f"a million keys of etcd {foreign.ETCD}")
+    arguments = parser.parse_args()
+    cluster.main(million if arguments.current else test, arguments)

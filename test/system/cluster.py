@@ -39,6 +39,10 @@ class Failure(Exception):
     """What was expected did not happen; the text says it all."""
 
 
+class Unavailable(Exception):
+    """Something that the test needs cannot be had here: a compiler, or a package out of a registry."""
+
+
 def say(text):
     print(text, flush=True)
 
@@ -155,7 +159,8 @@ class Member:
         """Its StatusResponse, or None. A channel whose calls fail at once is not given the time to connect
         again: being patient is."""
         try:
-            return self.api.Status(api.StatusRequest(), timeout=timeout, wait_for_ready=patient)
+            return self.api.Status(api.StatusRequest(), timeout=timeout, wait_for_ready=patient,
+                                   metadata=self.cluster.metadata)
         except grpc.RpcError:
             return None
 
@@ -178,6 +183,7 @@ class Cluster:
         self.server = server  # the command of another system than the run's
         self.proxy = FaultProxy(run) if proxied else None
         self.extra = list(extra)
+        self.metadata = ()  # who asks for the status of members, once users are enabled
         self.token = f"{name}-{os.getpid()}"
         self.folder = os.path.join(run.folder, name)
         os.makedirs(self.folder, exist_ok=True)
@@ -428,7 +434,7 @@ def parser(description):
 
 
 def main(test, arguments):
-    """Runs test(run); exit status 0 only if it returned."""
+    """Runs test(run); exit status 0 only if it returned, or had to be skipped."""
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     run = Run(arguments)
     failed = True
@@ -440,6 +446,9 @@ def main(test, arguments):
         + "".join(f" --{setting}" for setting in run.settings) + f", seed {arguments.seed}")
     try:
         test(run)
+        failed = False
+    except Unavailable as missing:
+        say("SKIPPED: " + " ".join(str(missing).split()))
         failed = False
     except Failure as failure:
         say(f"FAILED: {failure}")

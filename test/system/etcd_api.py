@@ -58,6 +58,8 @@ MemberAddRequest: peerURLs=1*s isLearner=2t
 MemberAddResponse: header=1@ResponseHeader member=2@Member members=3*@Member
 MemberRemoveRequest: ID=1u
 MemberRemoveResponse: header=1@ResponseHeader members=2*@Member
+MemberUpdateRequest: ID=1u peerURLs=2*s
+MemberPromoteRequest: ID=1u
 AlarmRequest: action=1e memberID=2u alarm=3e
 AlarmMember: memberID=1u alarm=2e
 AlarmResponse: header=1@ResponseHeader alarms=2*@AlarmMember
@@ -79,6 +81,9 @@ AuthEnableResponse: header=1@ResponseHeader
 AuthenticateRequest: name=1s password=2s
 AuthenticateResponse: header=1@ResponseHeader token=2s
 AuthDisableRequest:
+AuthStatusRequest:
+AuthStatusResponse: header=1@ResponseHeader enabled=2t authRevision=3u
+AuthUserChangePasswordRequest: name=1s password=2s
 AuthUserAddRequest: name=1s password=2s
 AuthUserGetRequest: name=1s
 AuthUserGetResponse: header=1@ResponseHeader roles=2*s
@@ -128,6 +133,10 @@ METHODS = {
                   "unary_unary"),
     "MemberRemove": ("etcdserverpb.Cluster/MemberRemove", "MemberRemoveRequest", "MemberRemoveResponse",
                      "unary_unary"),
+    "MemberUpdate": ("etcdserverpb.Cluster/MemberUpdate", "MemberUpdateRequest", "MemberListResponse",
+                     "unary_unary"),
+    "MemberPromote": ("etcdserverpb.Cluster/MemberPromote", "MemberPromoteRequest", "MemberListResponse",
+                      "unary_unary"),
     "Alarm": ("etcdserverpb.Maintenance/Alarm", "AlarmRequest", "AlarmResponse", "unary_unary"),
     "Status": ("etcdserverpb.Maintenance/Status", "StatusRequest", "StatusResponse", "unary_unary"),
     "Defragment": ("etcdserverpb.Maintenance/Defragment", "DefragmentRequest", "DefragmentResponse",
@@ -153,7 +162,8 @@ for method, answer in (("AuthDisable", None), ("UserAdd", None), ("UserGet", "Au
                        ("UserGrantRole", None), ("UserRevokeRole", None), ("RoleAdd", None),
                        ("RoleGet", "AuthRoleGetResponse"), ("RoleList", "AuthRoleListResponse"),
                        ("RoleDelete", None), ("RoleGrantPermission", None),
-                       ("RoleRevokePermission", None)):
+                       ("RoleRevokePermission", None), ("UserChangePassword", None),
+                       ("AuthStatus", "AuthStatusResponse")):
     request = method if method.startswith("Auth") else "Auth" + method
     METHODS[method] = (f"etcdserverpb.Auth/{method}", f"{request}Request",
                        answer or "AuthEnableResponse", "unary_unary")

@@ -1,0 +1,75 @@
+"""Other people's programs that Debian does not have: a current etcd, and etcd's clients in several languages.
+
+Each is fetched from the registry of its language and built in build/foreign/, where it stays for the next
+run. What cannot be fetched is `Unavailable`, which a test reports and skips; what was fetched and does not
+build is a failure. Every function returns the command that runs the program.
+"""
+import os
+import shutil
+import subprocess
+
+import cluster
+
+SOURCES = os.path.join(cluster.ROOT, "test/system/foreign")
+ETCD = "v3.7.4"
+ETCDCTL_3_5 = "v3.5.36"
+
+
+def make(name, tools, fetch, build="true"):
+    """Runs two shell commands in a folder with a copy of foreign/NAME, if there is one; returns the folder."""
+    for tool in tools:
+        if not shutil.which(tool):
+            raise cluster.Unavailable(f"{tool} is not installed")
+    folder = os.path.join(cluster.ROOT, "build/foreign", name)
+    os.makedirs(folder, exist_ok=True)
+    if os.path.isdir(os.path.join(SOURCES, name)):
+        shutil.copytree(os.path.join(SOURCES, name), folder, dirs_exist_ok=True)
+    for command, problem in ((fetch, cluster.Unavailable), (build, cluster.Failure)):
+        done = subprocess.run(command, shell=True, cwd=folder, text=True, check=False,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        if done.returncode != 0:
+            raise problem(f"`{command}` failed: {done.stdout.strip()[-1500:]}")
+    return folder
+
+
+def go_program(name, module, version, package=None):
+    """Not by `go install`, which refuses etcd's modules for their replace directives."""
+    module = f"go.etcd.io/etcd/{module}/v3"
+    folder = make(name, ["go"], f"(test -f go.mod || go mod init foreign) && go get {module}@{version}",
+                  f"go build -buildvcs=false -ldflags=-s -o {name} {package or module}")
+    return [os.path.join(folder, name)]
+
+
+def etcd():
+    return go_program("etcd", "server", ETCD)
+
+
+def etcdutl():
+    return go_program("etcdutl", "etcdutl", ETCD)
+
+
+def etcdctl_3_5():
+    return go_program("etcdctl", "etcdctl", ETCDCTL_3_5)
+
+
+def go_client():
+    return go_program("go", "client", ETCD, ".")
+
+
+def python_client():
+    return ["/usr/bin/python3", os.path.join(SOURCES, "python/client.py")]
+
+
+def java_client():
+    folder = make("java", ["mvn", "javac"], "mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib",
+                  "javac -cp 'lib/*' Rounds.java")
+    return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{folder}/lib/*", "Rounds"]
+
+
+def node_client():
+    folder = make("node", ["npm", "node"], "npm install --no-audit --no-fund --ignore-scripts")
+    return ["node", os.path.join(folder, "client.js")]
+
+
+def rust_client():
+    return [os.path.join(make("rust", ["cargo", "protoc"], "cargo fetch", "cargo build"), "target/debug/client")]
