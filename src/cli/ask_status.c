@@ -45,7 +45,7 @@ struct target *targets_ask(struct session *session, const struct rpc_method *met
         target->endpoint = &endpoints[i];
         target->connection.endpoints = target->endpoint;
         target->connection.endpoints_count = 1;
-        target->connection.dial_timeout_ms = session->timeout_ms;
+        target->connection.dial_timeout_ms = session->timeout_ms / 2;
         rpc_init(&target->rpc);
         grpc_connection_open(&target->connection, &session->client);
         (void)rpc_start(&target->rpc, &target->connection, method, &request.base,

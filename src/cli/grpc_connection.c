@@ -270,7 +270,8 @@ void connection_fail(struct grpc_connection *connection, const char *why)
 void connection_tick(struct grpc_connection *connection, uint64_t now_ms)
 {
     if (connection->state == GRPC_CONNECTING && now_ms >= connection->dial_deadline_ms) {
-        connection_fail(connection, "it does not answer");
+        connection_fail(connection, connection->stream.answered ? "it does not answer"
+                                                                : "connecting timed out");
         connection->refusals = 0;
     } else if (connection->state == GRPC_CLOSING && !connection->stream_open) {
         on_closed(&connection->stream); /* it failed before there was a socket */
