@@ -5,6 +5,10 @@
 #include <string.h>
 
 #define OUTPUT_MAX ((size_t)4 * 1024 * 1024)
+/* A client may send requests ahead of their answers. Past these limits the connection ends with the
+ * answer that is under way, and HTTP has the client send the others again. */
+#define AHEAD_INPUT_MAX ((size_t)HTTP_HEAD_MAX)
+#define AHEAD_OUTPUT_MAX ((size_t)256 * 1024)
 #define TYPE_TEXT "text/plain; charset=utf-8"
 #define TYPE_JSON "application/json"
 #define TYPE_METRICS "text/plain; version=0.0.4; charset=utf-8"
@@ -154,6 +158,8 @@ static void on_read(struct request *request, enum status status, const struct re
 {
     struct http_session *session = container_of(request, struct http_session, request);
     (void)result;
+    /* The input has moved if more was appended to it. */
+    (void)http_parse(buffer_bytes(&session->input), &session->head, &session->head_size);
     http_health_answer(session, &session->head, status);
     session_done(session);
     session_continue(session);
@@ -227,6 +233,20 @@ static void session_post(struct http_session *session, struct bytes body)
     }
 }
 
+/* The answer may take hours: the memory of the request is given back now. */
+static void session_keep_ahead(struct http_session *session)
+{
+    struct buffer input = session->input;
+    size_t ahead = input.size - session->head_size;
+    buffer_init(&session->input, input.mem, input.limit);
+    if (ahead > AHEAD_INPUT_MAX)
+        session->ended = true;
+    else if (ahead > 0)
+        buffer_append(&session->input, bytes_of(input.data + session->head_size, ahead));
+    session->head_size = 0;
+    buffer_release(&input);
+}
+
 /* False: the body is not all there. */
 static bool session_take_body(struct http_session *session)
 {
@@ -248,8 +268,8 @@ static bool session_take_body(struct http_session *session)
     if (parsed == HTTP_PARSED_REQUEST) {
         session_post(session, body);
         buffer_release(&session->body);
-        buffer_consume(&session->input, session->head_size); /* the answer may take hours */
-        session->head_size = 0;
+        if (session->waiting)
+            session_keep_ahead(session);
         (void)session_hold(session);
     } else {
         session->ended = true;
@@ -303,7 +323,8 @@ static bool session_next(struct http_session *session)
                  memcmp(path.data, "/v3", 3) == 0 &&
                  bytes_equal(session->head.method, bytes_text("POST"));
     /* Other bodies are not read, so what follows a request with one cannot be understood. */
-    session->ended = !session->head.keep_alive || (session->head.has_body && !posts);
+    session->ended = !session->head.keep_alive || (session->head.has_body && !posts) ||
+                     session->output.size > AHEAD_OUTPUT_MAX;
     if (posts && !session_take_body(session)) {
         session->ended = false;
         return false;
@@ -326,6 +347,8 @@ static void session_continue(struct http_session *session)
 
 bool http_session_receive(struct http_session *session, struct bytes bytes)
 {
+    if (session->waiting && session->input.size + bytes.size > session->head_size + AHEAD_INPUT_MAX)
+        session->ended = true;
     if (session->ended)
         return true; /* the rest of a conversation that is over */
     buffer_append(&session->input, bytes);

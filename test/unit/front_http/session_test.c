@@ -143,6 +143,23 @@ static void pages_that_wait_keep_the_order_of_requests(void **state)
     page_close(page);
 }
 
+static void little_is_kept_behind_a_page_that_waits(void **state)
+{
+    (void)state;
+    static const uint8_t junk[HTTP_HEAD_MAX];
+    struct page *page = page_open();
+    page->replica->hold = true;
+    (void)page_get(page, "/health");
+    assert_true(
+        http_session_receive(page->session, bytes_of(junk, sizeof junk))); /* the head moves */
+    assert_false(http_session_ended(page->session));
+    assert_true(http_session_receive(page->session, bytes_of(junk, 1)));
+    assert_true(http_session_ended(page->session));
+    fake_replica_release(page->replica);
+    assert_non_null(strstr(page_output(page), "\"health\":\"true\""));
+    page_close(page);
+}
+
 static void a_session_that_is_freed_forgets_its_read(void **state)
 {
     (void)state;
@@ -232,6 +249,7 @@ int main(void)
         cmocka_unit_test(alarms_make_a_member_unhealthy_unless_excluded),
         cmocka_unit_test(pages_that_wait_keep_the_order_of_requests),
         cmocka_unit_test(a_session_that_is_freed_forgets_its_read),
+        cmocka_unit_test(little_is_kept_behind_a_page_that_waits),
         cmocka_unit_test(only_get_is_allowed_and_only_known_paths_exist),
         cmocka_unit_test(nonsense_ends_the_conversation),
         cmocka_unit_test(an_endless_head_ends_the_conversation),
