@@ -144,6 +144,11 @@ static enum refusal authorize_hanging(const struct authority *authority,
 {
     const struct lease_writer writer = {id, authority->users->revision,
                                         users_find(authority->users, who->name)};
+    if (authority->judged != NULL) {
+        if (map_get(authority->judged, (uint64_t)id) != NULL)
+            return REFUSAL_NONE; /* or the transaction would have been refused there */
+        map_put(authority->judged, (uint64_t)id, authority->judged);
+    }
     if (authority->writers == NULL)
         return authorize_lease(authority, who, id, PERMISSION_WRITE);
     struct lease_writer *last = &authority->writers[(uint64_t)id % LEASE_WRITERS];
@@ -208,6 +213,19 @@ static enum refusal authorize_txn(const struct authority *authority, const struc
     return refusal;
 }
 
+/* The keys of a lease are gone through once, however many puts name it. */
+static enum refusal authorize_whole_txn(const struct authority *authority,
+                                        const struct command *command)
+{
+    struct map judged;
+    struct authority once = *authority;
+    map_init(&judged, authority->users->mem);
+    once.judged = &judged;
+    enum refusal refusal = authorize_txn(&once, command->who, &command->txn);
+    map_release(&judged);
+    return refusal;
+}
+
 enum refusal authorize_command(const struct authority *authority, const struct command *command)
 {
     const struct principal *who = command->who;
@@ -217,10 +235,11 @@ enum refusal authorize_command(const struct authority *authority, const struct c
     switch (command->kind) {
     case COMMAND_PUT:
     case COMMAND_DELETE:
-    case COMMAND_TXN: /* even an empty one */
     case COMMAND_RANGE:
+        return authorize_operation(authority, who, command);
+    case COMMAND_TXN: /* even an empty one */
         refusal = authorize_user(authority, who);
-        return refusal == REFUSAL_NONE ? authorize_operation(authority, who, command) : refusal;
+        return refusal == REFUSAL_NONE ? authorize_whole_txn(authority, command) : refusal;
     case COMMAND_LEASE_GRANT:
         return authorize_user(authority, who);
     case COMMAND_LEASE_REVOKE:

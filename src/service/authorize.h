@@ -8,6 +8,7 @@
 #ifndef SYNOD_SERVICE_AUTHORIZE_H
 #define SYNOD_SERVICE_AUTHORIZE_H
 
+#include "base/map.h"
 #include "service/command.h"
 #include "service/users.h"
 
@@ -28,6 +29,7 @@ struct authority {
     const struct store *store;
     struct arena *arena;          /* for as long as the question takes */
     struct lease_writer *writers; /* LEASE_WRITERS, by lease, of whoever applies; NULL: none */
+    struct map *judged; /* the leases of the transaction so far; NULL but for authorize.c itself */
 };
 
 /* Any user. */

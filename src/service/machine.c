@@ -274,7 +274,7 @@ static void apply_command(struct machine *machine, const struct command *command
 static enum refusal authorize(struct machine *machine, const struct command *command)
 {
     const struct authority authority = {&machine->users, machine->store, &machine->scratch,
-                                        machine->lease_writers};
+                                        machine->lease_writers, NULL};
     return authorize_command(&authority, command);
 }
 
