@@ -14,6 +14,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -152,6 +153,12 @@ int cmd_backup(int argc, char **argv)
     enum options_result result = options_parse(&options, &spec, argc, argv);
     if (result != OPTIONS_RUN)
         return options_exit_code(result);
+    const char *directory = options.arguments[0];
+    if ((mkdir(directory, 0700) != 0 && errno != EEXIST) || access(directory, W_OK | X_OK) != 0) {
+        fprintf(stderr, "synod backup: %s: %s\n", directory, strerror(errno));
+        options_release(&options);
+        return EXIT_CODE_FAILED;
+    }
     /* A password that has to be typed is asked for once, not for each backup. */
     struct login login;
     char error[128];

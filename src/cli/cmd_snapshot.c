@@ -55,7 +55,9 @@ static const struct option flags[] = {
     {.name = "mark-compacted",
      .kind = OPTION_BOOL,
      .help = "let all history count as compacted, so that whoever watches reads anew"},
-    {.name = "skip-hash-check", .kind = OPTION_BOOL, .help = "take a file whose checksum is wrong"},
+    {.name = "skip-hash-check",
+     .kind = OPTION_BOOL,
+     .help = "take a file whose checksum is wrong or missing"},
     {.name = NULL},
 };
 
@@ -142,7 +144,7 @@ static enum exit_code show_status(const char *path, const struct database *datab
     printf("revision  %" PRId64 "\nentries   %" PRIu64 "\nsize      %s\nhash      %08" PRIx32
            "\nchecksum  %s\n",
            status.revision, status.pairs, size, status.hash,
-           database->summed ? "right" : "none: copied out of a data directory");
+           database->summed ? "right" : "none: cut short, or copied out of a data directory");
     return EXIT_CODE_OK;
 }
 
@@ -180,6 +182,8 @@ static enum exit_code restore(const struct database *database, const struct opti
         fprintf(stderr, "synod snapshot: %s\n", why);
         return EXIT_CODE_FAILED;
     }
+    if (request.change.bump > 0 && !request.change.mark_compacted)
+        fputs("Without --mark-compacted, clients that watch are not told to read anew.\n", stderr);
     printf("%s has %" PRIu64 " keys and %" PRIu64 " leases of revision %" PRId64
            ". Start its member:\n"
            "synod serve --name %s --data-dir %s ...\n",
@@ -191,6 +195,10 @@ static enum exit_code restore(const struct database *database, const struct opti
 static enum exit_code with_database(const struct options *options, const struct database *database)
 {
     const char *verb = options->arguments[0];
+    if (!database->summed && strcmp(verb, "status") != 0 &&
+        !options_bool(options, "skip-hash-check"))
+        return complain(options->arguments[1], "has no checksum: it was cut short, or is an etcd's "
+                                               "own file, which needs --skip-hash-check");
     if (strcmp(verb, "restore") == 0)
         return restore(database, options);
     if (strcmp(verb, "verify") == 0)

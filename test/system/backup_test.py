@@ -125,7 +125,9 @@ def to_synod(run, check, source, path):
     """And back, with many more keys, into three members."""
     fill(source, cluster.by_level(500, 20000, 100000))
     since = source.api.Range(api.RangeRequest(key=b"key5"), timeout=20).header.revision - 20
-    tool(run, "etcdctl", "--endpoints", source.endpoint, "snapshot", "save", path)
+    etcdctl(source, "role", "grant-permission", "reader", "read", "z", "a")  # of nothing: it is left behind
+    etcdctl(source, "snapshot", "save", path)
+    etcdctl(source, "role", "revoke-permission", "reader", "z", "a")
     made = run.cluster(3, name="restored")
     restore(run, made, path)
     made.start()
@@ -162,6 +164,10 @@ def refusals(run, check, path):
         file.write(bytes([byte[0] ^ 1]))
     said = tool(run, run.binary, "snapshot", "restore", path, "--data-dir", "nothing", fails=True)
     check("a damaged backup is refused", "its checksum is another one" in said, said)
+    for cut, why in ((1, "not whole"), (31, "has no checksum")):
+        os.truncate(path, os.path.getsize(path) - cut)
+        said = tool(run, run.binary, "snapshot", "verify", path, fails=True)
+        check("also when its end is cut off", why in said, said)
     check("and leaves nothing behind", not os.path.exists(os.path.join(run.folder, "nothing")))
 
 
@@ -182,7 +188,6 @@ def passwords(check, member):
 
 def again_and_again(run, check, made):
     folder = os.path.join(run.folder, "backups")
-    os.makedirs(folder)
     process = run.spawn([run.binary, "backup", folder, "--every", "1s", "--keep", "2", "--endpoints",
                          made.members[1].endpoint], stdout=subprocess.PIPE, text=True)
     lines = [process.stdout.readline() for _ in range(4)]

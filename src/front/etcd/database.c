@@ -22,7 +22,7 @@ static bool sum_matches(struct bytes bytes, struct database *database)
         return false;
     memcpy(database->sum, sum, size);
     database->summed = has_sum;
-    return !has_sum || memcmp(sum, bytes.data + body, size) == 0;
+    return has_sum ? memcmp(sum, bytes.data + body, size) == 0 : bytes.size % 512 == 0;
 }
 
 enum status database_open(struct bytes bytes, bool unchecked, struct text *error,

@@ -4,6 +4,9 @@
 
 #include <etcd_auth.pb-c.h>
 
+/* More changes of users than a cluster makes after its backup. */
+#define REVISION_LEAP UINT64_C(1000000000)
+
 static struct bytes packed(struct arena *arena, const ProtobufCMessage *message)
 {
     size_t size = protobuf_c_message_get_packed_size(message);
@@ -53,6 +56,13 @@ static bool apply(struct users *users, struct users_change change)
            users_apply(users, &change) == REFUSAL_NONE;
 }
 
+/* etcd 3.4 keeps permissions for such ranges, which allow nothing. */
+static bool is_empty(const struct key_range *range)
+{
+    return range->end.size > 0 && !bytes_equal(range->end, bytes_of("", 1)) &&
+           bytes_compare(range->end, range->key) <= 0;
+}
+
 static bool read_role(struct users *users, struct arena *arena, struct bytes value)
 {
     const Authpb__Role *role = message_unfold(arena, &authpb__role__descriptor, value);
@@ -64,7 +74,8 @@ static bool read_role(struct users *users, struct arena *arena, struct bytes val
         struct permission permission = {
             .range = {message_bytes(found->key), message_bytes(found->range_end)},
             .kind = (uint32_t)found->permtype};
-        if (!apply(users, (struct users_change){.verb = ROLES_GRANT,
+        if (!is_empty(&permission.range) &&
+            !apply(users, (struct users_change){.verb = ROLES_GRANT,
                                                 .name = message_bytes(role->name),
                                                 .permission = permission}))
             return false;
@@ -121,7 +132,7 @@ static bool read_auth(const struct database *database, struct users *users)
         return !pairs.failed;
     while (bolt_next(&pairs, &key, &value)) {
         if (bytes_equal(key, bytes_text("authEnabled")))
-            enabled = value.size == 1 && value.data[0] == 1;
+            enabled = value.size != 1 || value.data[0] != 0; /* in doubt, they are */
         if (bytes_equal(key, bytes_text("authRevision")) && value.size == 8)
             revision = database_u64(value.data);
     }
@@ -129,7 +140,9 @@ static bool read_auth(const struct database *database, struct users *users)
     if (revision > users->revision)
         users->revision = revision;
     /* A file does not say since when each is who he is. So a token that was given for another state
-     * of users is worth nothing. */
+     * of users is worth nothing, be that an earlier one or a later one. */
+    if (users->users_count > 0)
+        good &= !__builtin_add_overflow(users->revision, REVISION_LEAP, &users->revision);
     for (uint32_t i = 0; i < users->users_count; i++)
         users->users[i].since = users->revision;
     return good && !pairs.failed;

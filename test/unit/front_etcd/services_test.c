@@ -362,8 +362,8 @@ static void what_was_proved_before_a_backup_counts_as_little_behind_it(void **st
     users_init(&users, fake_mem());
     assert_int_equal(database_open(buffer_bytes(&file), false, &error, &database), STATUS_OK);
     assert_int_equal(database_users(&database, &users, &error), STATUS_OK);
-    assert_int_equal(users.revision, before->revision);
-    assert_true(users.users[0].since >= before->users[0].since);
+    users_apply_name(rig, USERS_PASSWORD); /* nor does one that was given after the backup */
+    assert_true(users.users[0].since > before->revision);
     users_release(&users);
     buffer_release(&file);
     rig_close(rig);
