@@ -79,8 +79,10 @@ static int complain_unknown(const char *typed)
     for (const struct subcommand *c = commands; c->name != NULL; c++)
         names[count++] = c->name;
     const char *near = nearest_name(typed, names, count);
-    fprintf(stderr, "synod: unknown command \"%s\"", typed);
-    if (near != NULL)
+    fprintf(stderr, "synod: unknown command \"%.*s\"", (int)strcspn(typed, "="), typed);
+    if (typed[0] == '-')
+        fprintf(stderr, " (flags come after the command: synod COMMAND [flags])");
+    else if (near != NULL)
         fprintf(stderr, " (did you mean \"%s\"?)", near);
     fprintf(stderr, "\nRun 'synod help' for the list.\n");
     return 2;

@@ -114,8 +114,9 @@ static void print_added(const struct change *change, const Etcdserverpb__Member 
         print_change(change->who, "added", added->id, after);
         printf("\nStart it on its machine, without data:\n\n");
         serve_command_print(&command, stdout);
+        printf("\nIts data goes to ./%s.etcd unless you add --data-dir.\n", change->who);
         if (added->n_peerurls > 0 && strncmp(added->peerurls[0], "https://", 8) == 0)
-            printf("\nand with certificates, by the flags for TLS that the other members have.\n");
+            printf("It needs certificates, by the flags for TLS that the other members have.\n");
         if (added->islearner)
             printf("\nIt has no vote until: synod member promote %s\n", change->who);
     }
@@ -200,7 +201,10 @@ static enum exit_code remove_member(struct change *change)
     }
     Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     request.id = change->member->id;
-    return carry_out(change, &rpc_member_remove, &request.base, "removed");
+    enum exit_code code = carry_out(change, &rpc_member_remove, &request.base, "removed");
+    if (code == EXIT_CODE_OK && why.size > 0 && !change->session->json)
+        printf("But %s\n", room);
+    return code;
 }
 
 /* --- rank -------------------------------------------------------------------------------------*/

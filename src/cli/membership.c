@@ -125,11 +125,11 @@ bool membership_can_lose(const struct membership *list, const Etcdserverpb__Memb
         there += list->members[i] != member && !list->members[i]->islearner && up[i];
     if (left == 0)
         text_add(ret_why, "no other member has a vote");
-    if (left == 0 || there >= needed)
+    if (there == left)
         return left > 0;
     text_add(ret_why, "of the ");
     add_count(ret_why, left, "member");
-    text_add(ret_why, " that would be left, ");
+    text_add(ret_why, there < needed ? " that would be left, " : " that are left, ");
     text_u64(ret_why, needed);
     text_add(ret_why, " must be up, and these are not:");
     for (size_t i = 0; i < list->count; i++) {
@@ -138,7 +138,8 @@ bool membership_can_lose(const struct membership *list, const Etcdserverpb__Memb
         text_add(ret_why, " ");
         member_label(list->members[i], ret_why);
     }
-    return false;
+    text_add(ret_why, there == needed ? "; no other may fail" : "");
+    return there >= needed;
 }
 
 /* --- How a new member is started --------------------------------------------------------------*/

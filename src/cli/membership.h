@@ -27,7 +27,7 @@ void membership_describe(const struct membership *list, struct text *out);
 void json_members(struct json *json, const char *key, const struct membership *list);
 
 /* Could the others decide without this member? up[i] says whether members[i] can vote now. If not,
- * says why. */
+ * says why; if so, who of them is down, or nothing. */
 bool membership_can_lose(const struct membership *list, const Etcdserverpb__Member *member,
                          const bool *up, struct text *ret_why);
 

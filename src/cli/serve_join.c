@@ -64,6 +64,11 @@ bool join_cluster(const struct options *options, struct identity *wanted, struct
     char line[400];
     struct text why = text_of(line, sizeof line);
     bool exists = strcmp(options_string(options, "initial-cluster-state"), "existing") == 0;
+    if (exists && tls == NULL && strncmp(self_of(wanted)->peer_urls[0], "https://", 8) == 0) {
+        text_add(error, "an https address needs --peer-cert-file and --peer-key-file: give this "
+                        "member the flags for TLS that the others have");
+        return false;
+    }
     for (int tries = 0; tries < (exists ? TRIES_EXISTING : 1); tries++) {
         if (ask_all(wanted, mem, tls, &why))
             return true;

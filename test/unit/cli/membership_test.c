@@ -94,11 +94,16 @@ static void nobody_leaves_who_is_needed(void **state)
     const struct membership *list = &cluster.list;
     bool up[MEMBERS] = {true, true, true, true, false};
     assert_true(membership_can_lose(list, &cluster.members[0], up, &why));
+    assert_string_equal(
+        room,
+        "of the 3 members that are left, 2 must be up, and these are not: a5; no other may fail");
+    text_cut(&why, 0);
     assert_true(membership_can_lose(list, &cluster.members[4], up, &why));
+    assert_string_equal(room, "");
     up[1] = false;
     assert_true(membership_can_lose(list, &cluster.members[3], up, &why)); /* it has no vote */
     assert_true(membership_can_lose(list, &cluster.members[1], up, &why)); /* it is down anyway */
-    assert_string_equal(room, "");
+    text_cut(&why, 0);
     assert_false(membership_can_lose(list, &cluster.members[0], up, &why));
     assert_string_equal(room, "of the 3 members that would be left, 2 must be up, and these are "
                               "not: m2 a5");
