@@ -98,6 +98,10 @@ static bool read_log_flags(struct server *s, struct real_world_config *config)
     }
     if (!found)
         return complain(s, "--log-level must be debug, info, warn or error");
+    if (config->log_level > LOG_INFO &&
+        strcmp(options_string(&s->options, "audit-log"), "none") != 0)
+        return complain(s,
+                        "--audit-log needs --log-level info or debug, or its lines are left out");
     if (strcmp(format, "json") != 0 && strcmp(format, "console") != 0)
         return complain(s, "--log-format must be json or console");
     config->log_format = strcmp(format, "json") == 0 ? LOG_JSON : LOG_CONSOLE;
@@ -396,6 +400,8 @@ static bool open_front(struct server *s)
 {
     const struct options *o = &s->options;
     uint32_t threads = (uint32_t)options_number(o, "front-threads");
+    size_t pages_urls;
+    (void)options_list(o, "listen-metrics-urls", &pages_urls);
     if (!serve_token_open(o, &s->jwt, &s->error))
         return false;
     struct etcd_front_config config = {
@@ -405,6 +411,7 @@ static bool open_front(struct server *s)
         .mem = s->mem,
         .listen_urls = s->listen_urls,
         .listen_urls_count = s->listen_urls_count,
+        .pages_urls_count = (uint32_t)pages_urls,
         .tls = s->tls.clients,
         .members_tls = s->tls.members_in,
         .request_bytes_max = (uint64_t)options_number(o, "max-request-bytes"),

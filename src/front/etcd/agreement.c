@@ -1,4 +1,5 @@
 /* The service synod.Cluster: how the cluster agrees, and changing that. */
+#include "front/etcd/audit.h"
 #include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
@@ -48,6 +49,23 @@ static void on_changed(struct request *request, enum status status, const struct
         call_read(call, on_fresh);
 }
 
+static void audit_change(struct call *call, const struct replica_change *change)
+{
+    char room[1024];
+    struct text fields = text_of(room, sizeof room);
+    text_add(&fields, ",\"engine\":");
+    text_json(&fields, bytes_text(change->engine));
+    text_add(&fields, ",\"quorums\":");
+    text_json(&fields, bytes_text(change->quorums));
+    if (change->member != 0) {
+        text_add(&fields, ",\"member\":\"");
+        text_hex(&fields, change->member);
+        text_add(&fields, "\",\"rank\":");
+        text_u64(&fields, change->rank);
+    }
+    audit_fields(call, &fields);
+}
+
 void call_change(struct call *call, struct bytes message)
 {
     const Synod__ChangeRequest *request =
@@ -66,6 +84,7 @@ void call_change(struct call *call, struct bytes message)
     char room[1024];
     struct text why = text_of(room, sizeof room);
     text_add(&why, "synod: ");
+    audit_change(call, &change);
     call_ask(call, on_changed);
     if (!replica_change(call_front(call)->replica, &call->request, &change, &why))
         call_fail_text(call, GRPC_INVALID_ARGUMENT, room);

@@ -38,20 +38,25 @@ static void add_range(struct text *fields, const struct key_range *range)
         add_text(fields, "range_end", range->end);
 }
 
-/* The first keys that a transaction may write. */
+struct writes {
+    uint32_t count;
+    uint32_t ranges; /* of them, deletions of more than one key */
+};
+
+/* Names the first keys that a transaction may write, and counts all. */
 static void add_keys(struct text *fields, const struct command *commands, uint32_t count,
-                     uint32_t *left)
+                     struct writes *writes)
 {
-    for (uint32_t i = 0; *left > 0 && i < count; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         const struct command *command = &commands[i];
+        writes->ranges += command->kind == COMMAND_DELETE && command->delete.range.end.size > 0;
         if (command->kind == COMMAND_TXN) {
-            add_keys(fields, command->txn.success, command->txn.success_count, left);
-            add_keys(fields, command->txn.failure, command->txn.failure_count, left);
-        } else if (command->kind != COMMAND_RANGE) {
-            text_add(fields, *left == KEYS_MAX ? "" : ",");
+            add_keys(fields, command->txn.success, command->txn.success_count, writes);
+            add_keys(fields, command->txn.failure, command->txn.failure_count, writes);
+        } else if (command->kind != COMMAND_RANGE && writes->count++ < KEYS_MAX) {
+            text_add(fields, writes->count == 1 ? "" : ",");
             add_value(fields,
                       command->kind == COMMAND_PUT ? command->put.key : command->delete.range.key);
-            --*left;
         }
     }
 }
@@ -69,15 +74,18 @@ static void add_users(struct text *fields, const struct users_change *change)
 
 static void describe(struct text *fields, const struct command *command)
 {
-    uint32_t left = KEYS_MAX;
+    struct writes writes = {0};
     if (command->kind == COMMAND_PUT) {
         add_text(fields, "key", command->put.key);
     } else if (command->kind == COMMAND_DELETE) {
         add_range(fields, &command->delete.range);
     } else if (command->kind == COMMAND_TXN) {
         text_add(fields, ",\"keys\":[");
-        add_keys(fields, command, 1, &left);
-        text_add(fields, "]");
+        add_keys(fields, command, 1, &writes);
+        text_add(fields, "],\"writes\":");
+        text_u64(fields, writes.count);
+        text_add(fields, ",\"range_deletions\":");
+        text_u64(fields, writes.ranges);
     } else if (command->kind == COMMAND_COMPACT) {
         text_add(fields, ",\"revision\":");
         text_i64(fields, command->compact.revision);
@@ -136,6 +144,8 @@ void audit_end(struct call *call, enum grpc_code code)
         mem_free(front->mem, call->audit, strlen(call->audit) + 1);
         call->audit = NULL;
     }
-    add_text(&line, "outcome", bytes_text(grpc_code_name(code)));
+    /* A change is not called back when its client leaves, or nobody waits for it any longer. */
+    bool open = code == GRPC_CANCELED || code == GRPC_DEADLINE_EXCEEDED || code == GRPC_UNAVAILABLE;
+    add_text(&line, "outcome", bytes_text(open ? "InDoubt" : grpc_code_name(code)));
     front_log(front, LOG_INFO, "audit", room);
 }

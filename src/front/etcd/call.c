@@ -7,10 +7,12 @@
 #include "front/etcd/admit.h"
 #include "front/etcd/answer.h"
 #include "front/etcd/audit.h"
+#include "front/etcd/fields.h"
 #include "front/etcd/message.h"
 
 #include <string.h>
 
+#define MESSAGE_SMALL ((size_t)8 * 1024)
 #define POSTING_KEPT ((size_t)1024 * 1024)
 /* So little is not kept back, */
 #define OUTPUT_TINY ((size_t)1024)
@@ -165,6 +167,15 @@ static void call_put_off(struct call *call, struct bytes message)
     call_read(call, on_fresh);
 }
 
+/* Whoever fills the budget for input with requests that never end must not shut out small ones that
+ * are complete: these have as much again. */
+static bool has_room_for(const struct etcd_front *front, size_t size)
+{
+    uint64_t held = atomic_load_explicit(&front->input_bytes, memory_order_relaxed);
+    return size <= CALL_ROOM || !front_input_full(front) ||
+           (size <= MESSAGE_SMALL && held / 2 <= front->config.input_bytes_max);
+}
+
 void call_message(struct call *call, struct bytes message)
 {
     if (call->finished)
@@ -175,7 +186,7 @@ void call_message(struct call *call, struct bytes message)
         return;
     }
     call->message_size = message.size;
-    if (message.size > CALL_ROOM && front_input_full(call_front(call)))
+    if (!has_room_for(call_front(call), message.size))
         call_fail(call, failure_too_many_requests);
     else if (call_method(call)->fresh)
         call_put_off(call, message);
@@ -266,9 +277,29 @@ bool call_understands(struct call *call, enum status decoded)
     return decoded == STATUS_OK;
 }
 
+/* Decoded, such a name or password would end there, and be another one. */
+static bool has_text_with_nul(const ProtobufCMessageDescriptor *descriptor, struct bytes message)
+{
+    struct reader r = reader_of(message);
+    struct field_seen seen;
+    while (field_next(&r, &seen)) {
+        const ProtobufCFieldDescriptor *field =
+            protobuf_c_message_descriptor_get_field(descriptor, (unsigned)seen.number);
+        if (field != NULL && field->type == PROTOBUF_C_TYPE_STRING && seen.content.size > 0 &&
+            memchr(seen.content.data, 0, seen.content.size) != NULL)
+            return true;
+    }
+    return false;
+}
+
 void *call_decode(struct call *call, const ProtobufCMessageDescriptor *descriptor,
                   struct bytes message)
 {
+    if (has_text_with_nul(descriptor, message)) {
+        call_fail_text(call, GRPC_INVALID_ARGUMENT,
+                       "synod: a name or password has a NUL byte in it");
+        return NULL;
+    }
     void *decoded = message_unfold(&call_front(call)->arena, descriptor, message);
     (void)call_understands(call, decoded != NULL ? STATUS_OK : STATUS_INVALID);
     return decoded;
@@ -483,7 +514,9 @@ static enum refusal call_admit(struct call *call, const struct command *command)
     refusal = access_command(call, command);
     if (refusal == REFUSAL_NONE && answer_too_large(front, command))
         return REFUSAL_READS_TOO_MUCH;
-    return refusal == REFUSAL_TOKEN_INVALID ? refusal : REFUSAL_NONE;
+    /* Who is nobody gets no room in the log. */
+    return refusal == REFUSAL_TOKEN_INVALID || refusal == REFUSAL_USER_EMPTY ? refusal
+                                                                             : REFUSAL_NONE;
 }
 
 void call_submit(struct call *call, const struct command *command, request_done_fn done)
@@ -491,13 +524,13 @@ void call_submit(struct call *call, const struct command *command, request_done_
     struct etcd_front *front = call_front(call);
     if (call->finished)
         return; /* given up while its password was hashed; the audit log is done with it */
+    audit_command(call, command);
     enum refusal refusal = call_admit(call, command);
     if (refusal != REFUSAL_NONE) {
         call_refuse(call, refusal);
         return;
     }
     call->written = true;
-    audit_command(call, command);
     call_ask(call, done);
     replica_submit(front->replica, &call->request, command);
 }

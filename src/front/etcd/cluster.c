@@ -220,9 +220,11 @@ static void change_members(struct call *call, const struct member_change *change
     struct membership *state = call_state(call, sizeof *state);
     char room[400];
     struct text fields = text_of(room, sizeof room);
-    text_add(&fields, ",\"member\":\"");
-    text_hex(&fields, change->id);
-    text_add(&fields, "\"");
+    if (change->id != 0) {
+        text_add(&fields, ",\"member\":\"");
+        text_hex(&fields, change->id);
+        text_add(&fields, "\"");
+    }
     if (change->peer_urls_count > 0) {
         text_add(&fields, ",\"url\":");
         text_json(&fields, change->peer_urls[0]);

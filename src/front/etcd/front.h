@@ -37,7 +37,8 @@ struct etcd_front_config {
      * may be spoken too. */
     const char *const *listen_urls;
     uint32_t listen_urls_count;
-    struct net_tls *tls;               /* for https; borrowed; NULL: none */
+    uint32_t pages_urls_count; /* the last so many of them show health and metrics, and no API */
+    struct net_tls *tls;       /* for https; borrowed; NULL: none */
     const struct net_tls *members_tls; /* only to tell when its certificate ends; or NULL */
     /* Zero means the default that is named. */
     uint64_t request_bytes_max;    /* of a write; 1.5 MiB */

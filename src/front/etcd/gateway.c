@@ -159,6 +159,26 @@ static struct gateway *gateway_of(struct front_socket *socket)
     return gateway;
 }
 
+/* Three bytes of JSON can become two hundred of memory, before anybody is asked who he is. Keys and
+ * values, being base64, have none of these signs. */
+static bool has_too_many_values(struct bytes body)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < body.size; i++)
+        count += body.data[i] == '{' || body.data[i] == '[' || body.data[i] == ',';
+    return count > 65536;
+}
+
+/* Without the piece of the text that the parser quotes: it may be a password. */
+static void add_syntax_error(struct text *error, const json_error_t *where)
+{
+    const char *quote = strstr(where->text, " near ");
+    size_t size = quote != NULL ? (size_t)(quote - where->text) : strlen(where->text);
+    text_bytes(error, bytes_of(where->text, size));
+    text_add(error, " at byte ");
+    text_i64(error, where->position);
+}
+
 /* The messages of the body, framed; a call that is no stream has one, and that may be left out. */
 static bool read_body(struct bytes body, const ProtobufCMessageDescriptor *type, bool several,
                       struct buffer *out, struct text *error)
@@ -178,7 +198,7 @@ static bool read_body(struct bytes body, const ProtobufCMessageDescriptor *type,
         buffer_append(out, bytes_of(head, sizeof head));
         bool good = value != NULL && json_to_message(value, type, out, error);
         if (value == NULL)
-            text_add(error, where.text);
+            add_syntax_error(error, &where);
         size_t used = body.size == 0 ? 0 : (size_t)where.position;
         json_decref(value);
         if (!good || out->failed || (++messages > 1 && !several))
@@ -223,7 +243,7 @@ bool gateway_post(void *owner, const struct http_request *request, struct bytes 
     const struct route *route = route_find(request->path);
     char why[256];
     struct text error = text_of(why, sizeof why);
-    if (route == NULL)
+    if (route == NULL || socket->pages_only)
         return false;
     struct gateway *gateway = gateway_of(socket);
     const ProtobufCMethodDescriptor *method =
@@ -233,7 +253,9 @@ bool gateway_post(void *owner, const struct http_request *request, struct bytes 
     bool several = route->service == WATCH || strcmp(route->method, "LeaseKeepAlive") == 0;
     gateway->type = method->output;
     timer_clear(&socket->io->timers, &socket->timer); /* the call has its own limits */
-    if (read_body(body, method->input, several, &messages, &error))
+    if (has_too_many_values(body))
+        refuse(gateway, GRPC_INVALID_ARGUMENT, "etcdserver: request is too large");
+    else if (read_body(body, method->input, several, &messages, &error))
         begin(gateway, route, request->authorization, buffer_bytes(&messages));
     else
         refuse(gateway, GRPC_INVALID_ARGUMENT, why);

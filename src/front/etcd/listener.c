@@ -10,6 +10,7 @@ struct front_listener {
     struct etcd_front *front;
     struct net_address address;
     bool open;
+    bool pages_only;
     bool plain; /* is spoken there; */
     bool tls;   /* is spoken there */
     union net_handle handle;
@@ -20,7 +21,7 @@ static void on_connection(uv_stream_t *stream, int status)
     struct front_listener *listener = stream->data;
     struct net_tls *tls = listener->tls ? listener->front->config.tls : NULL;
     if (status == 0)
-        front_socket_accept(listener->front, stream, tls, listener->plain);
+        front_socket_accept(listener->front, stream, tls, listener->plain, listener->pages_only);
 }
 
 /* The listener that an earlier URL has made at the same place: the two differ in http and https. */
@@ -46,6 +47,8 @@ static const char *listener_open(struct front_listener *listener, const char *ur
     if (listener->address.tls && listener->front->config.tls == NULL)
         return "TLS needs --cert-file and --key-file, or --auto-tls";
     struct front_listener *there = listener_there(listener);
+    if (there != NULL && there->pages_only != listener->pages_only)
+        return "it is an address for clients, who get the metrics there too";
     if (there != NULL) {
         there->plain |= !listener->address.tls;
         there->tls |= listener->address.tls;
@@ -67,6 +70,7 @@ enum status front_listeners_open(struct etcd_front *front, struct text *error)
     for (uint32_t i = 0; i < count; i++) {
         const char *url = front->config.listen_urls[i];
         front->listeners[i].front = front;
+        front->listeners[i].pages_only = i + front->config.pages_urls_count >= count;
         const char *problem = listener_open(&front->listeners[i], url);
         if (problem == NULL)
             continue;

@@ -34,7 +34,8 @@ static void write_certificates(const struct etcd_front *front, struct buffer *ou
     static const char *const labels[] = {"for=\"clients\"", "for=\"members\""};
     if (used[0] == NULL && used[1] == NULL)
         return;
-    metric_head(out, METRIC_GAUGE, name, "When this member's certificates end.");
+    metric_head(out, METRIC_GAUGE, name,
+                "When this member's certificates end, or their authorities.");
     for (size_t i = 0; i < 2; i++) {
         if (used[i] != NULL)
             metric_sample(out, name, labels[i], (double)net_tls_expires(used[i]));

@@ -3,13 +3,16 @@
 #include "front/etcd/password.h"
 
 #include "front/etcd/call.h"
+#include "front/etcd/session.h"
 
 #include <crypt.h>
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <string.h>
 
-#define WAITING_MAX 256U
+#define WAITING_MAX 1024U
+#define WAITING_OF_HOST_MAX 256U
+#define WAITING_OF_CONNECTION_MAX 128U
 #define RUNNING_MAX 4U
 #define SALT_SIZE 16
 #define PREFIX_SIZE ((size_t)4) /* "$2b$" */
@@ -20,6 +23,7 @@ struct password_job {
     struct etcd_front *front;
     struct call *call; /* NULL: nobody wants to know any more */
     password_done_fn done;
+    uint32_t turn; /* those that wait are in this order */
     unsigned cost;
     bool compares;
     bool good;
@@ -103,12 +107,31 @@ void passwords_go_on(struct etcd_front *front)
     }
 }
 
+/* The more of its connection wait already, and then of its host, the later it is a call's turn.
+ * False: too many. */
+static bool turn_of(struct passwords *passwords, const struct call *call, uint32_t *ret_turn)
+{
+    const struct front_session *own = call->stream.session;
+    uint32_t of_connection = 0;
+    uint32_t of_host = 0;
+    list_each (at, &passwords->waiting) {
+        const struct front_session *other =
+            container_of(at, struct password_job, waiting)->call->stream.session;
+        of_connection += other == own;
+        of_host += strcmp(other->remote, own->remote) == 0;
+    }
+    *ret_turn = of_connection * WAITING_OF_HOST_MAX + of_host;
+    return passwords->waiting_count < WAITING_MAX && of_host < WAITING_OF_HOST_MAX &&
+           of_connection < WAITING_OF_CONNECTION_MAX;
+}
+
 static struct password_job *job_begin(struct call *call, const char *password,
                                       password_done_fn done)
 {
     struct etcd_front *front = call_front(call);
     struct passwords *passwords = &front->passwords;
-    if (passwords->waiting_count >= WAITING_MAX)
+    uint32_t turn;
+    if (!turn_of(passwords, call, &turn))
         return NULL;
     struct password_job *job = mem_zero(front->mem, sizeof *job);
     job->front = front;
@@ -116,7 +139,12 @@ static struct password_job *job_begin(struct call *call, const char *password,
     job->done = done;
     job->cost = front->config.bcrypt_cost;
     memcpy(job->password, password, strnlen(password, PASSWORD_MAX));
-    list_push(&passwords->waiting, &job->waiting);
+    job->turn = turn;
+    struct list *later = passwords->waiting.next;
+    while (later != &passwords->waiting &&
+           container_of(later, struct password_job, waiting)->turn <= turn)
+        later = later->next;
+    list_push(later, &job->waiting); /* in front of it */
     passwords->waiting_count++;
     front_wake(front); /* it begins when the turn ends */
     return job;

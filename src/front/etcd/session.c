@@ -247,10 +247,8 @@ struct front_session *front_session_open_plain(struct front_socket *socket, stru
     session->holds = 1;
     list_init(&session->streams);
     list_init(&session->crowded);
-    if (socket->io->front->config.audit != AUDIT_NONE) {
-        struct text remote = text_of(session->remote, sizeof session->remote);
-        net_stream_peer(&socket->stream, &remote);
-    }
+    struct text remote = text_of(session->remote, sizeof session->remote);
+    net_stream_peer(&socket->stream, &remote);
     return session;
 }
 

@@ -19,7 +19,7 @@ struct front_session {
      * client is that user, unless it shows a token. Set before the first stream, and kept as long
      * as the session. */
     struct bytes certified;
-    char remote[64]; /* its address, if there is an audit log */
+    char remote[64]; /* its address */
     struct list streams;
     struct list crowded; /* the core's: calls that wait until more of the output was taken */
     uint32_t holds;      /* the socket's, and one for each call that the core has not released */

@@ -159,7 +159,7 @@ static void receive_unknown(struct front_socket *socket, struct bytes bytes)
             front_socket_close(socket);
             return;
         }
-        if (socket_move(socket, bytes))
+        if (!socket->pages_only && socket_move(socket, bytes))
             return;
         socket->session = front_session_open(socket);
     } else {
@@ -335,7 +335,7 @@ static void socket_refuse(struct io_thread *io, uv_stream_t *listener)
 }
 
 void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct net_tls *tls,
-                         bool plain_too)
+                         bool plain_too, bool pages_only)
 {
     struct io_thread *io = &front->core;
     if (io->stopping || front_connections(front) >= front->config.connections_max + PROBES_MAX) {
@@ -344,6 +344,7 @@ void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct
     }
     struct front_socket *socket = socket_new(io);
     atomic_fetch_add_explicit(&front->connections, 1, memory_order_relaxed);
+    socket->pages_only = pages_only;
     stat_add(&io->stats.connections_accepted, 1);
     io_handle_opened(io);
     int error = net_stream_accept(&socket->stream, &io->net, listener, &events);

@@ -20,7 +20,8 @@ struct front_socket {
     struct timer timer; /* handshake, idling without a call, a write that goes nowhere */
     uint8_t sniffed_size;
     uint8_t sniffed[4];
-    bool moved; /* another I/O thread has the connection now */
+    bool moved;      /* another I/O thread has the connection now */
+    bool pages_only; /* it may make no calls */
     bool closing;
     bool ending; /* close when everything is written */
     struct front_session *session;
@@ -32,7 +33,7 @@ struct front_socket {
 /* `tls`: it is spoken there; NULL: it is not. Others are heard there all the same if `plain_too`.
  */
 void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct net_tls *tls,
-                         bool plain_too);
+                         bool plain_too, bool pages_only);
 /* A socket without a descriptor, and the other end of it: appends what it has written, which is
  * under way until then. */
 struct front_socket *front_socket_detached(struct io_thread *io);

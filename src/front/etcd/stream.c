@@ -87,11 +87,18 @@ static void input_count(struct stream *stream, size_t more, size_t less)
         (void)front_hold(stream_io(stream)->front, more, less);
 }
 
+/* A token of the usual size is part of what every call costs: it is neither counted, nor refused
+ * when others have used up the budget. */
+static size_t token_weight(size_t size)
+{
+    return size > 1024 ? size : 0;
+}
+
 static void token_release(struct stream *stream)
 {
     if (stream->token.data != NULL)
         OPENSSL_cleanse(stream->token.data, stream->token.capacity);
-    input_count(stream, 0, stream->token.size);
+    input_count(stream, 0, token_weight(stream->token.size));
     buffer_release(&stream->token);
 }
 
@@ -197,7 +204,7 @@ static void header_token(struct stream *stream, struct bytes value)
     size_t size = sizeof bearer - 1;
     if (value.size > size && memcmp(value.data, bearer, size) == 0)
         value = bytes_of(value.data + size, value.size - size);
-    input_count(stream, value.size, stream->token.size);
+    input_count(stream, token_weight(value.size), token_weight(stream->token.size));
     buffer_clear(&stream->token);
     buffer_append(&stream->token, value);
 }
@@ -267,6 +274,10 @@ void stream_begin(struct stream *stream)
         begin_page(stream);
         return;
     }
+    if (stream->session->socket->pages_only) {
+        fail_http(stream, "404");
+        return;
+    }
     if (stream->post && !stream->grpc && stream->session->socket->stream.secure != NULL) {
         /* Over TLS a client is offered HTTP/2 without knowing what it is for: this one goes on with
          * HTTP/1.1 by itself. */
@@ -290,7 +301,7 @@ void stream_begin(struct stream *stream)
         stream_fail(stream, failure_stopped);
         return;
     }
-    if (stream->token.size > 0 && front_input_full(stream_io(stream)->front)) {
+    if (token_weight(stream->token.size) > 0 && front_input_full(stream_io(stream)->front)) {
         stream_fail(stream, failure_too_many_requests);
         token_release(stream);
         return;

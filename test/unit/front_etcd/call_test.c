@@ -525,6 +525,14 @@ static void requests_that_wait_are_held_up_to_a_limit(void **state)
         assert_false(exchanges[0]->closed);
         rig_assert_failed(exchanges[3], 8, "etcdserver: too many requests");
         rig->replica->hold = false;
+        /* A small one is not shut out meanwhile, with a token or without. */
+        Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+        struct exchange *small = rig_begin(rig, PUT, "token", "t");
+        put.key = (ProtobufCBinaryData){1000, key};
+        rig_send(small, &put.base);
+        rig_end(small);
+        rig_wait(rig, small);
+        assert_int_equal(small->grpc_status, 0);
         fake_replica_release(rig->replica);
         rig_turn(rig);
         assert_int_equal(exchanges[0]->grpc_status, 0);
