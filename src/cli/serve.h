@@ -50,6 +50,7 @@ struct serve_tls {
     struct net_tls *members_in;  /* who come to us, */
     struct net_tls *members_out; /* and whom we go to */
     struct own_files own[2];     /* for clients, for members */
+    int64_t told[2];             /* of the same: what the log said last about their ends */
     uv_timer_t timer;
 };
 

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#define DAY_MS ((uint64_t)24 * 60 * 60 * 1000)
+#define LOOK_MS 2000 /* so often the files are looked at, whether anybody connects or not */
 #define DAY_S ((int64_t)24 * 60 * 60)
 #define HOSTS_MAX 16
 #define SOON_DAYS 30 /* a certificate that ends within these is worth a word each day */
@@ -78,29 +78,37 @@ static void on_renewed(void *owner, const char *certificate, const char *problem
                    line);
 }
 
-static void warn_of_end(struct real_world *real, const struct net_tls *tls, const char *whom)
+/* `told`: the days left at the last warning, rounded away from zero. */
+static void warn_of_end(struct real_world *real, struct net_tls *tls, const char *whom,
+                        int64_t *told)
 {
-    int64_t left = tls == NULL ? INT64_MAX : net_tls_expires(tls) - (int64_t)time(NULL);
+    if (tls == NULL)
+        return;
+    net_tls_refresh(tls);
+    int64_t left = net_tls_expires(tls) - (int64_t)time(NULL);
     char line[256];
     struct text fields = text_of(line, sizeof line);
-    if (left >= SOON_DAYS * DAY_S)
+    int64_t days = left / DAY_S + (left > 0 ? 1 : -1);
+    if (days > SOON_DAYS || days == *told)
         return;
+    *told = days;
     log_field_text(&fields, "for", whom);
     text_add(&fields, ",\"days-left\":");
     text_i64(&fields, left / DAY_S);
     real_world_log(real, left > 0 ? LOG_WARN : LOG_ERROR, "cli/serve",
-                   left > 0 ? "a certificate ends soon: put a new one in its place; it is noticed "
+                   left > 0 ? "a certificate ends soon, or its authority: put a new one in its "
+                              "place; it is noticed "
                               "without a restart"
                             : "a certificate has ended, and is refused by others: put a new one in "
                               "its place",
                    line);
 }
 
-static void on_day(uv_timer_t *timer)
+static void on_look(uv_timer_t *timer)
 {
-    const struct serve_tls *tls = timer->data;
-    warn_of_end(tls->real, tls->clients, "clients");
-    warn_of_end(tls->real, tls->members_in, "members");
+    struct serve_tls *tls = timer->data;
+    warn_of_end(tls->real, tls->clients, "clients", &tls->told[0]);
+    warn_of_end(tls->real, tls->members_in, "members", &tls->told[1]);
 }
 
 /* --- Certificates of our own making -----------------------------------------------------------*/
@@ -167,6 +175,10 @@ static bool check(const struct flags *flags, const struct net_tls_config *config
         complain(error, flags->names, " and ");
         return complain(error, flags->hosts, " exclude each other");
     }
+    if (flags == &peer_flags && config->trusts_all && config->asks)
+        return complain(error, flags->automatic,
+                        " makes certificates that nobody can check: use --peer-cert-file with the "
+                        "flags that check them");
     if (restricted && !config->asks)
         return complain(error, flags->asks,
                         " is needed: else nobody is asked for the certificate "
@@ -175,6 +187,22 @@ static bool check(const struct flags *flags, const struct net_tls_config *config
         return complain(error, flags->certificate,
                         " is needed where others must have certificates");
     return true;
+}
+
+/* No error: that is how a running cluster moves to TLS. */
+static void warn_of_plain(const struct serve_tls *tls, const struct flags *flags)
+{
+    size_t count;
+    const char *const *urls = options_list(tls->options, flags->listen, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct net_address address;
+        char line[512];
+        struct text fields = text_of(line, sizeof line);
+        log_field_text(&fields, flags->listen, urls[i]);
+        if (net_address_parse(urls[i], &address) == NULL && !address.tls)
+            real_world_log(tls->real, LOG_WARN, "cli/serve",
+                           "nobody is asked for a certificate at an address without TLS", line);
+    }
 }
 
 /* False: they are wrong. Where they ask for no TLS there is no certificate in `ret_config`. */
@@ -206,6 +234,8 @@ static bool read_flags(const struct serve_tls *tls, const struct flags *flags,
         ret_config->key = own->key;
         ret_config->trusts_all = true;
     }
+    if (ret_config->asks)
+        warn_of_plain(tls, flags);
     return check(flags, ret_config, error);
 }
 
@@ -242,7 +272,7 @@ bool serve_tls_open(struct serve_tls *tls, uv_loop_t *loop, struct text *error)
     real_world_set_tls(tls->real, tls->members_in, tls->members_out);
     uv_timer_init(loop, &tls->timer);
     tls->timer.data = tls;
-    uv_timer_start(&tls->timer, on_day, 0, DAY_MS);
+    uv_timer_start(&tls->timer, on_look, 0, LOOK_MS);
     uv_unref((uv_handle_t *)&tls->timer);
     return true;
 }

@@ -1,5 +1,7 @@
 #include "net/secure.h"
 
+#include "base/panic.h"
+
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <string.h>
@@ -19,13 +21,14 @@ struct stamp {
 /* What was read of the files. */
 struct contents {
     SSL_CTX *context;
-    X509_CRL *revoked;
     int64_t expires;
 };
 
 struct net_tls {
     struct net_tls_config config;
     struct contents contents;
+    STACK_OF(X509_CRL) *
+        revoked;                /* apart: no trouble with other files may hold back a revocation */
     struct stamp stamps[FILES]; /* of what was read last, good or not */
 };
 
@@ -57,7 +60,6 @@ static bool read_own(const struct net_tls_config *config, struct contents *conte
                      struct text *error)
 {
     SSL_CTX *context = contents->context;
-    struct tm ends;
     if (config->certificate == NULL)
         return true;
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
@@ -68,8 +70,6 @@ static bool read_own(const struct net_tls_config *config, struct contents *conte
                         ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH
                             ? "it is the key of another certificate"
                             : "there is no key in it that can be read (PEM, without a passphrase)");
-    if (ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context)), &ends) == 1)
-        contents->expires = timegm(&ends);
     return true;
 }
 
@@ -85,22 +85,71 @@ static bool read_trusted(const struct net_tls_config *config, SSL_CTX *context, 
     return true;
 }
 
-static bool read_revoked(const struct net_tls_config *config, struct contents *contents,
-                         struct text *error)
+/* Each authority has a list of its own. False: there is none, or one is damaged. */
+static bool read_lists(BIO *file, STACK_OF(X509_CRL) * lists)
 {
-    if (config->revoked == NULL)
+    X509_CRL *list;
+    ERR_clear_error();
+    while ((list = PEM_read_bio_X509_CRL(file, NULL, no_passphrase, NULL)) != NULL)
+        if (sk_X509_CRL_push(lists, list) <= 0)
+            panic("out of memory");
+    if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
+        return false;
+    if (sk_X509_CRL_num(lists) > 0)
         return true;
-    BIO *file = BIO_new_file(config->revoked, "rb");
-    if (file == NULL)
-        return complain(error, config->revoked, "it cannot be read");
-    contents->revoked = PEM_read_bio_X509_CRL(file, NULL, NULL, NULL);
-    if (contents->revoked == NULL && BIO_reset(file) == 0) {
-        ERR_clear_error();
-        contents->revoked = d2i_X509_CRL_bio(file, NULL);
+    int size = BIO_tell(file);
+    (void)BIO_reset(file);
+    while ((list = d2i_X509_CRL_bio(file, NULL)) != NULL) {
+        if (sk_X509_CRL_push(lists, list) <= 0)
+            panic("out of memory");
+        if (BIO_tell(file) == size)
+            return true;
     }
+    return false;
+}
+
+/* Replaces the lists in use, if the file is good. */
+static bool read_revoked(struct net_tls *tls, struct text *error)
+{
+    const char *path = tls->config.revoked;
+    if (path == NULL)
+        return true;
+    BIO *file = BIO_new_file(path, "rb");
+    if (file == NULL)
+        return complain(error, path, "it cannot be read");
+    STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
+    bool good = read_lists(file, lists);
     (void)BIO_free(file);
-    return contents->revoked != NULL ||
-           complain(error, config->revoked, "there is no list of revoked certificates in it");
+    ERR_clear_error();
+    sk_X509_CRL_pop_free(good ? tls->revoked : lists, X509_CRL_free);
+    if (good)
+        tls->revoked = lists;
+    return good || complain(error, path,
+                            "there is no list of revoked certificates in it, or a damaged one");
+}
+
+/* When the first ends of our certificate and those that vouch for it, as far as they are known
+ * here. */
+static int64_t chain_end(SSL_CTX *context)
+{
+    int64_t first = INT64_MAX;
+    STACK_OF(X509) *given = NULL;
+    X509_STORE_CTX *search = X509_STORE_CTX_new();
+    (void)SSL_CTX_get0_chain_certs(context, &given);
+    if (search == NULL || X509_STORE_CTX_init(search, SSL_CTX_get_cert_store(context),
+                                              SSL_CTX_get0_certificate(context), given) != 1)
+        panic("out of memory");
+    (void)X509_verify_cert(search); /* whatever it says, it leaves the chain that it has found */
+    const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(search);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        struct tm ends;
+        if (ASN1_TIME_to_tm(X509_get0_notAfter(sk_X509_value(chain, i)), &ends) == 1 &&
+            timegm(&ends) < first)
+            first = timegm(&ends);
+    }
+    X509_STORE_CTX_free(search);
+    ERR_clear_error();
+    return first;
 }
 
 /* --- Rules ------------------------------------------------------------------------------------*/
@@ -216,7 +265,6 @@ static void set_manners(const struct net_tls_config *config, SSL_CTX *context)
 static void contents_release(struct contents *contents)
 {
     SSL_CTX_free(contents->context);
-    X509_CRL_free(contents->revoked);
     *contents = (struct contents){0};
 }
 
@@ -234,8 +282,9 @@ static bool contents_read(struct net_tls *tls, struct contents *contents, struct
     set_manners(config, contents->context);
     bool good = set_versions(config, contents->context, error) &&
                 set_suites(config, contents->context, error) && read_own(config, contents, error) &&
-                (!checks || read_trusted(config, contents->context, error)) &&
-                read_revoked(config, contents, error);
+                (!checks || read_trusted(config, contents->context, error));
+    if (good && config->certificate != NULL)
+        contents->expires = chain_end(contents->context);
     if (!good)
         contents_release(contents);
     return good;
@@ -258,23 +307,38 @@ static void look(const struct net_tls_config *config, struct stamp stamps[FILES]
     }
 }
 
-SSL_CTX *tls_context(struct net_tls *tls)
+static bool contents_renew(struct net_tls *tls, struct text *error)
+{
+    struct contents contents;
+    int64_t now = time(NULL);
+    if (!contents_read(tls, &contents, error))
+        return false;
+    if (contents.expires < now && tls->contents.expires >= now) {
+        contents_release(&contents);
+        return complain(error, tls->config.certificate, "it has expired, or its authority has");
+    }
+    contents_release(&tls->contents);
+    tls->contents = contents;
+    return true;
+}
+
+void net_tls_refresh(struct net_tls *tls)
 {
     struct stamp stamps[FILES];
-    struct contents contents;
     char room[512];
     struct text problem = text_of(room, sizeof room);
     look(&tls->config, stamps);
     if (memcmp(stamps, tls->stamps, sizeof stamps) == 0)
-        return tls->contents.context;
+        return;
     memcpy(tls->stamps, stamps, sizeof stamps);
-    bool good = contents_read(tls, &contents, &problem);
-    if (good) {
-        contents_release(&tls->contents);
-        tls->contents = contents;
-    }
+    bool good = read_revoked(tls, &problem) && contents_renew(tls, &problem);
     if (tls->config.on_renewed != NULL)
         tls->config.on_renewed(tls->config.owner, tls->config.certificate, good ? NULL : room);
+}
+
+SSL_CTX *tls_context(struct net_tls *tls)
+{
+    net_tls_refresh(tls);
     return tls->contents.context;
 }
 
@@ -284,11 +348,11 @@ enum status net_tls_open(const struct net_tls_config *config, struct text *error
     struct net_tls *tls = mem_zero(config->mem, sizeof *tls);
     tls->config = *config;
     look(config, tls->stamps);
-    if (contents_read(tls, &tls->contents, error)) {
+    if (contents_read(tls, &tls->contents, error) && read_revoked(tls, error)) {
         *ret_tls = tls;
         return STATUS_OK;
     }
-    mem_free(config->mem, tls, sizeof *tls);
+    net_tls_close(tls);
     return STATUS_INVALID;
 }
 
@@ -297,6 +361,7 @@ void net_tls_close(struct net_tls *tls)
     if (tls == NULL)
         return;
     contents_release(&tls->contents);
+    sk_X509_CRL_pop_free(tls->revoked, X509_CRL_free);
     mem_free(tls->config.mem, tls, sizeof *tls);
 }
 
@@ -318,6 +383,10 @@ const struct net_tls_config *tls_config_of(const SSL *ssl)
 bool tls_is_revoked(const SSL *ssl, X509 *certificate)
 {
     X509_REVOKED *entry;
-    X509_CRL *revoked = tls_of(ssl)->contents.revoked;
-    return revoked != NULL && X509_CRL_get0_by_cert(revoked, &entry, certificate) == 1;
+    const STACK_OF(X509_CRL) *lists = tls_of(ssl)->revoked;
+    for (int i = 0; i < sk_X509_CRL_num(lists); i++) {
+        if (X509_CRL_get0_by_cert(sk_X509_CRL_value(lists, i), &entry, certificate) == 1)
+            return true;
+    }
+    return false;
 }

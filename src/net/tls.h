@@ -20,7 +20,7 @@ struct net_tls_config {
     const char *certificate;
     const char *key;
     const char *trusted; /* authorities; NULL: those of the system */
-    const char *revoked; /* a list of certificates that count no more, PEM or DER; NULL: none */
+    const char *revoked; /* lists of certificates that count no more, PEM or DER; NULL: none */
     bool asks;           /* whoever comes in must have a certificate of a trusted authority */
     bool trusts_all;     /* whoever answers is believed: no protection but against listeners */
     /* If any are given, the certificate of the other side must have one of them: as its common
@@ -46,7 +46,10 @@ enum status net_tls_open(const struct net_tls_config *config, struct text *error
                          struct net_tls **ret_tls) MUST_CHECK;
 /* Connections that it began may live on. Harmless with NULL. */
 void net_tls_close(struct net_tls *tls);
-/* When our certificate ends, in seconds since 1970; 0: we have none. */
+/* Reads the files anew if they have changed, as each new connection does. */
+void net_tls_refresh(struct net_tls *tls);
+/* When our certificate ends, or an authority of it if that is sooner; in seconds since 1970; 0: we
+ * have none. */
 int64_t net_tls_expires(const struct net_tls *tls);
 
 /* Makes a certificate that vouches for itself, for these hosts and so many days, and its key, in

@@ -14,6 +14,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import time
 
 import grpc
 
@@ -36,7 +37,7 @@ class Authority:
     def __init__(self, folder, name):
         self.folder = folder
         self.path = self.file(name)
-        openssl("req", "-x509", *self.fresh_key(name), "-subj", f"/CN={name}", "-days", "30",
+        openssl("req", "-x509", *self.fresh_key(name), "-subj", f"/CN={name}", "-days", "90",
                 "-out", self.path)
         self.key = self.path.replace(".pem", ".key")
 
@@ -58,7 +59,7 @@ class Authority:
         return ["--cert", self.file(file), "--key", self.file(file, "key")]
 
     def revoke(self, file):
-        """A list with this one on it."""
+        """Appends a list with this one on it to the file of all lists."""
         config = self.file("revoke", "cnf")
         with open(config, "w", encoding="ascii") as out:
             out.write(f"[ca]\ndefault_ca=a\n[a]\ndatabase={self.file('index', 'txt')}\n"
@@ -66,7 +67,8 @@ class Authority:
         open(self.file("index", "txt"), "w", encoding="ascii").close()
         signer = ["-config", config, "-cert", self.path, "-keyfile", self.key]
         openssl("ca", *signer, "-revoke", self.file(file))
-        openssl("ca", *signer, "-gencrl", "-out", self.file("list"))
+        with open(self.file("list"), "a", encoding="ascii") as out:
+            out.write(openssl("ca", *signer, "-gencrl"))
         return self.file("list")
 
 
@@ -184,7 +186,7 @@ def refused(run, check, made, authority, foreign):
           status == 4 and "its certificate is refused" in output, f"{status}: {output}")
 
 
-def renewed(check, made, authority):
+def renewed(run, check, made, authority):
     member = next(m for m in made.members if m.alive())
     page = cluster.http_get(member.client_url + "/metrics")[1]
     ends = [float(re.search(EXPIRY % whom, page).group(1)) for whom in ("clients", "members")]
@@ -195,6 +197,17 @@ def renewed(check, made, authority):
                        lambda: common_name(member, authority, "alice") == "newer", 10)
     page = cluster.http_get(member.client_url + "/metrics")[1]
     check("the metrics follow", float(re.search(EXPIRY % "clients", page).group(1)) > ends[0])
+    authority.issue("front", "expired", days=-1)
+    check.equal("an expired one does not take its place", common_name(member, authority, "alice"), "newer")
+    authority.revoke("alice")
+    status, output = command(run, run.binary, "get", "a", "--endpoints", https(member), "--cacert", authority.path,
+                             "--cert", authority.file("alice"), "--key", authority.file("alice", "key"))
+    check("nor hold back a revocation", status == 4 and "revoked" in output, output)
+    authority.issue("front", days=365)
+    check("the end of the authority counts too", cluster.wait_until(
+        "90 days", lambda: 89 < (float(re.search(EXPIRY % "clients", cluster.http_get(
+            member.client_url + "/metrics", 30)[1]).group(1)) - time.time()) / 86400 <= 90))
+    check("the log warns of the address without TLS", "nobody is asked for a certificate" in member.log_tail(10000))
 
 
 def impostor(run, check, authority, foreign):
@@ -257,6 +270,10 @@ def automatic(run, check):
     check("and are not believed unless one says so",
           status == 4 and "its certificate is refused" in output, f"{status}: {output}")
     made.stop()
+    for flags, why in ((["--peer-auto-tls", "--peer-client-cert-auth"], "nobody can check"),
+                       (["--audit-log=all", "--log-level=warn"], "--audit-log needs")):
+        status, output = command(run, *run.server, *made.members[0].flags(), *flags)
+        check(f"{' with '.join(flags)} is refused", status in (1, 2) and why in output, f"{status}: {output}")
 
 
 def no_secrets(run, check):
@@ -281,6 +298,8 @@ def test(run):
     authority.issue("front")
     authority.issue("peer")
     authority.issue("revoked")
+    foreign.issue("other")
+    foreign.revoke("other")  # the list that counts is not the first
     made = run.cluster(size=3, extra=[
         "--cert-file", authority.file("front"), "--key-file", authority.file("front", "key"),
         "--trusted-ca-file", authority.path, "--client-cert-auth",
@@ -290,7 +309,7 @@ def test(run):
     clients(run, check, made, authority)
     users(run, check, made, authority)
     refused(run, check, made, authority, foreign)
-    renewed(check, made, authority)
+    renewed(run, check, made, authority)
     made.stop()
     impostor(run, check, authority, foreign)
     moved(run, check, authority)
