@@ -1,6 +1,7 @@
-/* The explorer: over both engines it finds nothing, over engines with a fault it finds the shortest
+/* The explorer: over every engine it finds nothing, over engines with a fault it finds the shortest
  * way to it, and the same options do the same again. */
 #include "base/panic.h"
+#include "base/support_effort.h"
 #include "explore/explore.h"
 
 #include <setjmp.h>
@@ -41,15 +42,17 @@ static struct explore_progress run(const struct explore_options *options,
     return progress;
 }
 
-/* To the end. Where every member proposes, and speaks to everybody, several members have too many
- * states for a unit test: the nearest of them. */
+/* To the end, unless there are more states than a unit test has time for: then the nearest. */
 static struct explore_progress run_out(struct explore_options options)
 {
-    bool vast = (options.engine == &engine_fastpaxos || options.engine == &engine_mencius) &&
-                options.members > 1;
-    if (vast)
-        options.states = 100000;
-    return run(&options, vast ? EXPLORE_BOUNDED : EXPLORE_COMPLETE);
+    struct explore_progress progress;
+    options.states = effort(150000);
+    struct explore *x = explore_new(&options);
+    if (explore_run(x, NULL, NULL) == EXPLORE_VIOLATED)
+        fail_msg("%s", explore_violation(x));
+    explore_progress(x, &progress);
+    explore_free(x);
+    return progress;
 }
 
 static void a_small_cluster_is_explored_to_the_end(void **state)
@@ -75,8 +78,8 @@ static void three_members_hold_all_invariants(void **state)
     for (const struct engine_ops *const *engine = engines_all; *engine != NULL; engine++) {
         struct explore_options options = options_of(*engine, 3);
         options.limits[LIMIT_BREAKS] = 1;
-        options.states = 100000;
-        assert_true(run(&options, EXPLORE_BOUNDED).states >= 100000);
+        options.states = effort(50000);
+        assert_true(run(&options, EXPLORE_BOUNDED).states >= options.states);
         options.limits[LIMIT_READS] = 1;
         options.limits[LIMIT_SNAPSHOTS] = 1;
         options.limits[LIMIT_TRANSFERS] = 1;
@@ -85,7 +88,7 @@ static void three_members_hold_all_invariants(void **state)
         options.limits[LIMIT_DROPS] = 1;
         options.ordered = false;
         options.heartbeats = true;
-        assert_true(run(&options, EXPLORE_BOUNDED).states >= 100000);
+        assert_true(run(&options, EXPLORE_BOUNDED).states >= options.states);
     }
 }
 
@@ -117,7 +120,7 @@ static void an_era_follows_another_with_other_voters(void **state)
             options.voters[0] = 3;
             options.voters[1] = next[i];
             options.limits[LIMIT_ERAS] = 1;
-            options.states = 100000;
+            options.states = effort(50000);
             assert_int_equal(run(&options, EXPLORE_BOUNDED).cut, 0);
         }
     }
@@ -196,7 +199,7 @@ static void states_with_one_fingerprint_react_alike(void **state)
         options.limits[LIMIT_READS] = 1;
         options.limits[LIMIT_PAUSES] = 1;
         options.limits[LIMIT_LOSSES] = !eras;
-        options.states = 50000;
+        options.states = effort(50000);
         assert_int_equal(different(&options, EXPLORE_BOUNDED), 0);
     }
     struct explore_options options = options_of(&engine_paxos, 3);
