@@ -205,6 +205,7 @@ struct engine_status {
     struct ballot ballot;    /* the highest promised */
     uint64_t delivered_upto; /* delivered up to here */
     uint64_t next_slot; /* leader: the next one to propose at; else one past the last accepted */
+    bool forgot; /* after replay: the records did not give back all that this member had said */
     struct engine_counters counters;
     uint32_t peers_count;
     struct engine_peer peers[MEMBERS_MAX];

@@ -85,6 +85,7 @@ bool local_may_add(struct local *my, const struct effects *fx)
 
 void local_status(const struct local *my, struct engine_status *ret_status)
 {
+    ret_status->forgot = my->nonvoting;
     ret_status->counters = my->counters;
     ret_status->peers_count = 0;
     peers_each (peer, my)

@@ -7,7 +7,8 @@
  * not continue it, unless they bring the very entry that it ends with. Until then they are
  * *detached* and count for nothing. Where the log begins anew behind a snapshot (JUMP), and that
  * snapshot is lost, there is a hole: what lies behind it was acknowledged and cannot be kept, so
- * the member has no vote until it has fetched as much again. */
+ * the member has no vote until it has fetched as much again. Only this replay sees the hole, so
+ * the host is told (engine_status.forgot), which remembers it and tells the others. */
 #include "consensus/term_log.h"
 
 #include "base/hash.h"
@@ -152,8 +153,8 @@ static bool jump(struct term_log *t, uint64_t slot, uint64_t term)
     t->log->base_term = keep ? own : term;
     if (t->commit < slot)
         t->commit = slot;
-    if (t->verified > t->log->last)
-        t->verified = t->log->last;
+    if (!keep)
+        t->verified = 0; /* the leader that it was compared with may be deposed */
     return keep;
 }
 

@@ -157,7 +157,7 @@ static void log_era(const struct replica *r)
     text_add(&fields, r->ops->name);
     text_add(&fields, "\",\"voters\":");
     text_u64(&fields, (uint64_t)__builtin_popcountll(configuration_voters(&r->era.configuration)));
-    replica_log(r, LOG_INFO, "the cluster has changed its members, quorums or engine", line);
+    replica_log(r, LOG_INFO, "the cluster has changed its members, quorums, engine or level", line);
 }
 
 void eras_enter(struct replica *r, bool delivered)

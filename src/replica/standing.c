@@ -659,6 +659,10 @@ void standing_begin(struct replica *r)
         r->metadata.standing = fresh && founds ? STANDING_NEW : STANDING_LOST;
     r->metadata.founded |= !founds || r->era.number > 1;
     outlive_vote(r);
+    struct engine_status engine;
+    r->ops->status(r->engine, &engine);
+    if (engine.forgot)
+        metadata_lose(r);
     if (r->config.alone) { /* what it has forgotten, nobody remembers */
         r->metadata.standing = STANDING_WHOLE;
         r->metadata.founded = true;

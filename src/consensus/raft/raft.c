@@ -243,6 +243,7 @@ static void raft_status(const void *engine, struct engine_status *ret_status)
     ret_status->ballot = raft_ballot(p);
     ret_status->delivered_upto = p->log.delivered_upto;
     ret_status->next_slot = p->log.last + 1;
+    ret_status->forgot |= p->history.hole;
 }
 
 const struct engine_ops engine_raft = {

@@ -217,6 +217,7 @@ static void zab_status(const void *engine, struct engine_status *ret_status)
     ret_status->ballot = ballot_of(z);
     ret_status->delivered_upto = z->log.delivered_upto;
     ret_status->next_slot = z->log.last + 1;
+    ret_status->forgot |= z->history.hole;
 }
 
 static void zab_check(const void *engine)

@@ -176,6 +176,40 @@ static void who_votes_before_it_has_the_data_is_counted_on_later(void **state)
     assert_true(behind);
 }
 
+/* 2 gets a snapshot, acknowledges a write behind it, and loses the snapshot. Either its log still
+ * has the write, or it says that it has lost data: also after the next start. */
+static void nobody_relies_on_a_log_with_a_hole(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_with(35, 3, 20, 0);
+    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+    cluster_set_value_size(c, 4000);
+    for (int i = 0; i < 300; i++) {
+        if (i == 30)
+            cluster_crash(c, 2, false);
+        puts_through(c, 0, i < 30 ? 1 : 4);
+    }
+    cluster_restart(c, 2);
+    cluster_run(c, 5 * SEC);
+    cluster_crash(c, 1, false);
+    puts_through(c, 0, 1);
+    uint64_t acknowledged = cluster_slot(c, 0);
+    cluster_crash(c, 0, false);
+    cluster_crash(c, 2, false);
+    assert_true(cluster_damage_snapshot(c, 2));
+    for (int start = 0; start < 2; start++) {
+        struct engine_status status;
+        cluster_crash(c, 2, false);
+        cluster_restart(c, 2);
+        cluster_run(c, SEC);
+        cluster_replica(c, 2)->ops->status(cluster_replica(c, 2)->engine, &status);
+        assert_true(status.next_slot > acknowledged || !cluster_votes(c, 2));
+    }
+    cluster_restart(c, 0);
+    cluster_restart(c, 1);
+    end(c);
+}
+
 static void what_was_said_before_the_loss_is_not_heard_after_it(void **state)
 {
     (void)state;
@@ -382,6 +416,7 @@ int main(void)
         cmocka_unit_test(a_vote_comes_back_by_the_log_where_somebody_is_gone),
         cmocka_unit_test(a_disk_whose_vote_the_log_gave_away_has_none),
         cmocka_unit_test(who_votes_before_it_has_the_data_is_counted_on_later),
+        cmocka_unit_test(nobody_relies_on_a_log_with_a_hole),
         cmocka_unit_test(what_was_said_before_the_loss_is_not_heard_after_it),
         cmocka_unit_test(a_disk_that_was_put_back_is_noticed_and_no_write_is_invented),
         cmocka_unit_test(a_copy_of_a_running_disk_is_noticed_by_its_length),
