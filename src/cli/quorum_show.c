@@ -4,6 +4,7 @@
 
 #include "cli/json.h"
 #include "cli/print.h"
+#include "consensus/engine.h"
 
 #include "quorum/quorum_text.h"
 
@@ -27,7 +28,7 @@ struct explanation {
     char text[1024];
     struct tolerance writing;  /* the leader is not among those that fail */
     struct tolerance electing; /* it is: another has to be elected, and to write */
-    bool raft;
+    bool electors_meet;
 };
 
 static struct tolerance tolerance_of(const struct quorum_system *system, uint32_t members,
@@ -55,7 +56,7 @@ static struct explanation explain(const struct quorum_system *system, const stru
     struct explanation explanation = {
         .writing = tolerance_of(system, voters->count, false),
         .electing = tolerance_of(system, voters->count, true),
-        .raft = quorum_phase1_meets(system, voters->count),
+        .electors_meet = quorum_phase1_meets(system, voters->count),
     };
     struct text text = text_of(explanation.text, sizeof explanation.text);
     quorum_text_print(system, voters->names, voters->count, &text);
@@ -113,9 +114,9 @@ static void print_comparison(const struct explanation *const *systems, size_t co
     table_cell(&table, "  if the leader is among them");
     for (size_t i = 0; i < count; i++)
         add_tolerance(&table, &systems[i]->electing);
-    table_cell(&table, "Can be used with Raft");
+    table_cell(&table, "Can be used with every engine");
     for (size_t i = 0; i < count; i++)
-        table_cell(&table, "%s", systems[i]->raft ? "yes" : "no");
+        table_cell(&table, "%s", systems[i]->electors_meet ? "yes" : "no");
     table_print(&table, stdout);
     table_release(&table);
 }
@@ -146,8 +147,10 @@ static void print_notes(const struct explanation *e, const struct explanation *m
         printf("A write may be acknowledged when only %" PRIu32 " disk%s it: if %s lost for good, "
                "so is the write.\n",
                copies, copies == 1 ? " has" : "s have", copies == 1 ? "that is" : "these are");
-    if (!e->raft)
-        printf("Raft could elect two leaders in the same term; Multi-Paxos can use it.\n");
+    for (size_t i = 0; !e->electors_meet && engines_all[i] != NULL; i++)
+        if (engines_all[i]->electors_meet)
+            printf("The engine %s refuses it: it could elect two leaders at once.\n",
+                   engines_all[i]->name);
 }
 
 static void print_json_system(struct json *json, const char *key, const struct explanation *e,
@@ -161,7 +164,7 @@ static void print_json_system(struct json *json, const char *key, const struct e
     json_u64(json, "may_fail_while_leader_lives_at_best", e->writing.best);
     json_u64(json, "may_fail_with_leader", e->electing.any);
     json_u64(json, "may_fail_with_leader_at_best", e->electing.best);
-    json_bool(json, "raft", e->raft);
+    json_bool(json, "raft", e->electors_meet);
     json_object_end(json);
 }
 
