@@ -95,6 +95,7 @@ class Upgrade:
         self.install(two, "old")
         self.install(two, "new")
         self.command("member", "engine", "multipaxos")
+        self.command("member", "engine", "zab", refused="older version")
         if NEWS:
             self.command(*NEWS, refused="older version")
         self.install(three, "new")
