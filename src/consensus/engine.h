@@ -184,7 +184,6 @@ struct engine_config {
 };
 
 struct engine_counters {
-    uint64_t proposals;      /* entries proposed by this member since start */
     uint64_t elections;      /* candidacies */
     uint64_t leader_changes; /* seen */
     uint64_t ballots_burned; /* ballots that were drawn and did not lead */

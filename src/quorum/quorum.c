@@ -110,41 +110,6 @@ struct quorum_system quorum_grid(const uint64_t *rows, uint32_t rows_count)
     return system;
 }
 
-/* A copy of a node of a system whose nodes were moved up by `offset`. */
-static struct quorum_node quorum_moved(const struct quorum_node *node, uint32_t offset)
-{
-    struct quorum_node moved = *node;
-    if (moved.kind == QUORUM_CHILDREN)
-        moved.child_first = (uint16_t)(moved.child_first + offset);
-    return moved;
-}
-
-bool quorum_joint(const struct quorum_system *a, const struct quorum_system *b,
-                  struct quorum_system *ret_joint)
-{
-    /* Children are consecutive, so each pair of roots is copied side by side in front. */
-    enum {
-        ROOTS = 6
-    };
-    if (ROOTS + a->count + b->count > QUORUM_NODES_MAX)
-        return false;
-    uint32_t a_at = ROOTS;
-    uint32_t b_at = ROOTS + (uint32_t)a->count;
-    struct quorum_system joint = {0};
-    joint.phase1 = quorum_add(&joint, quorum_children(2, 2, 2));
-    joint.phase2 = quorum_add(&joint, quorum_children(4, 2, 2));
-    quorum_add(&joint, quorum_moved(&a->nodes[a->phase1], a_at));
-    quorum_add(&joint, quorum_moved(&b->nodes[b->phase1], b_at));
-    quorum_add(&joint, quorum_moved(&a->nodes[a->phase2], a_at));
-    quorum_add(&joint, quorum_moved(&b->nodes[b->phase2], b_at));
-    for (uint32_t i = 0; i < a->count; i++)
-        quorum_add(&joint, quorum_moved(&a->nodes[i], a_at));
-    for (uint32_t i = 0; i < b->count; i++)
-        quorum_add(&joint, quorum_moved(&b->nodes[i], b_at));
-    *ret_joint = joint;
-    return true;
-}
-
 static uint32_t quorum_weight(const struct quorum_node *node, uint64_t set)
 {
     uint32_t weight = 0;

@@ -3,7 +3,7 @@
  * Every rule of every engine is one line over two of them: Q1 (phase 1: election, takeover) and Q2
  * (phase 2: a value is chosen). Invariant: for every set S, not both Q1(S) and Q2(all but
  * S); quorum_system_valid() checks it before a configuration is used (Flexible Paxos, Howard et al.
- * 2016). Specifications are trees, so that majority, weighted, hierarchical, grid and joint systems
+ * 2016). Specifications are trees, so that majority, weighted, hierarchical and grid systems
  * are the same data type. */
 #ifndef SYNOD_QUORUM_QUORUM_H
 #define SYNOD_QUORUM_QUORUM_H
@@ -50,9 +50,6 @@ struct quorum_system quorum_weighted(uint32_t members, const uint8_t *weights);
 struct quorum_system quorum_hierarchical(const uint64_t *groups, uint32_t groups_count);
 /* Q1 = some full row, Q2 = one member of each row; row i is the set rows[i]. */
 struct quorum_system quorum_grid(const uint64_t *rows, uint32_t rows_count);
-/* Both systems must agree: joint configurations. Returns false if it does not fit. */
-bool quorum_joint(const struct quorum_system *a, const struct quorum_system *b,
-                  struct quorum_system *ret_joint);
 /* The same system over other places: whoever was at place i is at places[i]. */
 struct quorum_system quorum_placed(const struct quorum_system *system, const uint8_t *places);
 

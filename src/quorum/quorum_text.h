@@ -19,7 +19,7 @@
 bool quorum_text_parse(const char *line, const char *const *names, uint32_t members,
                        struct quorum_system *ret_system, struct text *error);
 /* Adds the line to `text`. False, and nothing is added, if a valid system is none of the four
- * kinds: grids and joint systems have no text. */
+ * kinds: grids have no text. */
 bool quorum_text_print(const struct quorum_system *system, const char *const *names,
                        uint32_t members, struct text *text);
 /* Adds the names of a set of members, with a separator between them. */

@@ -71,13 +71,11 @@ void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct by
     if (head.size > 0)
         memcpy(held->head, head.data, head.size);
     list_push(&r->gate.held, &held->link);
-    r->gate.held_count++;
 }
 
 static void gate_release(struct replica *r, struct held_message *held)
 {
     list_remove(&held->link);
-    r->gate.held_count--;
     blob_drop(held->entry);
     mem_free(r->mem, held, sizeof *held + held->head_size);
 }

@@ -10,7 +10,6 @@ struct replica;
 
 struct gate {
     struct list held; /* in order; the lsn they wait for never falls */
-    uint64_t held_count;
 };
 
 /* What an engine says: `kind` is MESSAGE_ENGINE or MESSAGE_FOUNDING. */

@@ -28,7 +28,6 @@ struct key_range {
 
 bool key_range_single(const struct key_range *range);
 bool key_range_contains(const struct key_range *range, struct bytes key);
-bool key_range_overlap(const struct key_range *a, const struct key_range *b);
 
 enum sort_order {
     SORT_NONE,

@@ -5,11 +5,6 @@
 #include "store/range.h"
 #include "store/store_internal.h"
 
-uint64_t range_walk_keys(const struct store *store, const struct key_range *range)
-{
-    return store_count(store, range);
-}
-
 bool range_walk_possible(const struct range_query *query)
 {
     return query->target == SORT_KEY && query->order != SORT_DESCEND;

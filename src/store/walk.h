@@ -23,8 +23,6 @@ struct range_walk {
     bool done;
 };
 
-/* Keys of the range that live now: two descents of the tree. */
-uint64_t range_walk_keys(const struct store *store, const struct key_range *range);
 /* Whether the query can be walked: in the order of keys, from the first on. */
 bool range_walk_possible(const struct range_query *query);
 /* Begins a walk at the query's revision or the current one. Borrows the query's keys for as long as

@@ -85,7 +85,6 @@ void fastpaxos_propose(struct fastpaxos *f, struct blob *entry, struct effects *
     struct multipaxos_message message = {
         .kind = MESSAGE_PROPOSE, .slot = free_slot(f), .id = f->id};
     ensure(f->member.proposes);
-    my->counters.proposals++;
     peers_each (peer, my)
         if ((f->voters & peer_bit(peer)) != 0)
             fastpaxos_send(f, fx, peer->node, message, entry);

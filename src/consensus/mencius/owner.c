@@ -124,7 +124,6 @@ void mencius_on_propose(void *engine, const struct input *input, struct effects 
         return;
     }
     uint64_t slot = mencius_slot_of(m, m->paxos.my.place, m->index);
-    m->paxos.my.counters.proposals++;
     m->index = slot + 1;
     suggest(m, slot, input->entry, fx);
 }

@@ -63,7 +63,6 @@ void multipaxos_on_propose(void *engine, const struct input *input, struct effec
         effects_reject(fx, input->token, p->election.leader);
         return;
     }
-    p->my.counters.proposals++;
     multipaxos_propose(p, p->next_slot++, input->entry, fx);
 }
 

@@ -49,7 +49,6 @@ void raft_on_propose(void *engine, const struct input *input, struct effects *fx
         effects_reject(fx, input->token, p->election.leader);
         return;
     }
-    p->my.counters.proposals++;
     raft_append(p, p->term, input->entry, fx);
 }
 

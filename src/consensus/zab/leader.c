@@ -85,9 +85,7 @@ uint32_t zab_capacity(const void *engine)
 void zab_on_propose(void *engine, const struct input *input, struct effects *fx)
 {
     struct zab *z = engine;
-    if (zab_capacity(z) > 0 && zab_write(z, z->log.last + 1, z->current_epoch, input->entry, fx))
-        z->my.counters.proposals++;
-    else
+    if (zab_capacity(z) == 0 || !zab_write(z, z->log.last + 1, z->current_epoch, input->entry, fx))
         effects_reject(fx, input->token, z->election.leader);
 }
 

@@ -103,38 +103,6 @@ static void grid_is_a_row_against_one_of_each_row(void **state)
     assert_true(quorum_system_valid(&system, 8));
 }
 
-static void joint_systems_need_both(void **state)
-{
-    (void)state;
-    const uint64_t rows[2] = {0x03, 0x0c};
-    const uint8_t weights[5] = {3, 1, 1, 1, 1};
-    struct quorum_system parts[4] = {quorum_majority(3), quorum_flexible(5, 4, 2),
-                                     quorum_grid(rows, 2), quorum_weighted(5, weights)};
-    for (uint32_t a = 0; a < 4; a++)
-        for (uint32_t b = 0; b < 4; b++) {
-            struct quorum_system joint;
-            assert_true(quorum_joint(&parts[a], &parts[b], &joint));
-            for (uint64_t set = 0; set < 32; set++) {
-                assert_int_equal(quorum_phase1(&joint, set),
-                                 quorum_phase1(&parts[a], set) && quorum_phase1(&parts[b], set));
-                assert_int_equal(quorum_phase2(&joint, set),
-                                 quorum_phase2(&parts[a], set) && quorum_phase2(&parts[b], set));
-            }
-            assert_true(quorum_system_valid(&joint, 5));
-        }
-}
-
-static void a_joint_system_that_does_not_fit_is_refused(void **state)
-{
-    (void)state;
-    uint64_t rows[13];
-    for (uint32_t i = 0; i < 13; i++)
-        rows[i] = 1ull << i;
-    struct quorum_system grid = quorum_grid(rows, 13);
-    struct quorum_system joint;
-    assert_false(quorum_joint(&grid, &grid, &joint));
-}
-
 /* Well formed, and otherwise anything: two roots over four flat nodes. */
 static struct quorum_system random_tree(struct prng *prng, uint32_t n)
 {
@@ -246,8 +214,6 @@ int main(void)
         cmocka_unit_test(weighted_is_more_than_half_of_the_weight),
         cmocka_unit_test(hierarchical_is_a_majority_of_majorities),
         cmocka_unit_test(grid_is_a_row_against_one_of_each_row),
-        cmocka_unit_test(joint_systems_need_both),
-        cmocka_unit_test(a_joint_system_that_does_not_fit_is_refused),
         cmocka_unit_test(validity_is_what_brute_force_says),
         cmocka_unit_test(malformed_trees_are_refused),
         cmocka_unit_test(large_flat_systems_are_proved_by_counting),

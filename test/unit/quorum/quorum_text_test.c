@@ -156,9 +156,7 @@ static void other_systems_have_no_text(void **state)
     struct quorum_system majority = quorum_majority(4);
     struct quorum_system few = quorum_majority(3); /* of 4: the last has no vote */
     struct quorum_system groups = quorum_hierarchical(overlapping, 3);
-    struct quorum_system joint;
-    assert_true(quorum_joint(&majority, &grid, &joint));
-    const struct quorum_system *const systems[] = {&grid, &few, &groups, &joint};
+    const struct quorum_system *const systems[] = {&grid, &few, &groups};
     for (size_t i = 0; i < sizeof systems / sizeof systems[0]; i++) {
         char line[64];
         struct text text = text_of(line, sizeof line);
