@@ -79,6 +79,11 @@ static bool decide(const struct configuration *configuration, uint32_t machines)
            quorum_phase2(&configuration->quorums, set);
 }
 
+bool member_decides_alone(const struct sim_member *m, const struct era *era)
+{
+    return decide(&era->configuration, 1u << m->place);
+}
+
 /* Until a new era has an entry, it needs the quorums of the old one as well. */
 bool machines_decide(const struct sim *sim, uint32_t machines)
 {

@@ -85,6 +85,7 @@ struct sim_member {
     struct member_queue queues[DISK_QUEUES];
     struct identity identity;
     member_set absent;       /* founders that it is told to begin without */
+    bool sovereign;          /* its disk may be in an era in which it decides without any other */
     bool told_to_join;       /* it ended, and said that it is to come anew with an empty disk */
     bool alone;              /* it gives the others up (replica_config) */
     uint16_t level;          /* what its program knows; 0: all that there is */
@@ -214,6 +215,7 @@ uint64_t regions_delay_ns(const struct sim_options *options, uint32_t from, uint
 uint32_t sim_founders(const struct sim *sim);
 void churn_init(struct sim *sim);
 void churn_on_era(struct sim *sim, const struct era *era);
+bool member_decides_alone(const struct sim_member *m, const struct era *era);
 /* Could these machines (a bit each) decide, whatever the others do? */
 bool machines_decide(const struct sim *sim, uint32_t machines);
 /* Do any two quorums meet among them, so that whoever has lost its data gets its vote back? */

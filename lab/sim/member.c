@@ -96,6 +96,7 @@ static void on_era(void *owner, const struct era *era)
     const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
     m->sim->engines[era->number % SIM_ERAS] = era->engine;
     churn_on_era(m->sim, era);
+    m->sovereign |= member_decides_alone(m, era);
     if (era->number > m->sim->result->eras)
         m->sim->result->eras = era->number;
     sim_trace(m->sim, m->place, "era", era->number, era->engine);
@@ -609,6 +610,8 @@ void member_note(struct sim_member *m)
     if (journal_durable(r->journal) < r->metadata.lsn)
         return;
     m->founded |= r->metadata.founded;
+    if (journal_durable(r->journal) == journal_last(r->journal))
+        m->sovereign = member_decides_alone(m, &r->era);
     m->start = r->metadata.start;
     if (r->metadata.standing == STANDING_LOST || met_by_all(m))
         m->aged = false;

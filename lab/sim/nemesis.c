@@ -281,7 +281,7 @@ static bool remembered(const struct sim *sim, const struct sim_member *m)
 
 /* What people do with the disk of a member that is down: it is empty (and the old one turns up
  * again, perhaps), or another member's, or what it was some time ago. The last is noticed by
- * whoever has seen more of that member: so all must have. */
+ * whoever has seen more of that member: so all must have, and it must need them to decide. */
 static void replace_disk(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
@@ -289,7 +289,7 @@ static void replace_disk(struct sim *sim)
     uint32_t others = machines_voting(sim) & ~(1u << m->place);
     if (m->spare || m->left)
         return;
-    if (o->restore > 0 && m->born && !m->lost && m->state != MEMBER_BOOTING &&
+    if (o->restore > 0 && m->born && !m->lost && m->state != MEMBER_BOOTING && !m->sovereign &&
         draw_percent(prng_of(sim), 5)) {
         disk_copy(&m->backup, &m->disk);
         m->backup_life = m->life;

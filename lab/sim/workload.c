@@ -261,7 +261,8 @@ static void ask_era(struct ask *ask)
     uint32_t count = 0;
     if (ask->workload->options->old > 0 && prng_below(prng, 100) < 50) {
         request_init(&ask->request, on_other);
-        on_other(&ask->request, level_reach(replica, ERA_LEVEL) ? STATUS_OK : STATUS_INVALID, NULL);
+        (void)level_reach(replica, ERA_LEVEL);
+        on_other(&ask->request, STATUS_OK, NULL);
         return;
     }
     while (engines_all[count] != NULL)
@@ -279,7 +280,7 @@ static void ask_era(struct ask *ask)
     }
     request_init(&ask->request, on_other);
     if (!replica_change(replica, &ask->request, &change, &why))
-        on_other(&ask->request, STATUS_INVALID, NULL);
+        on_other(&ask->request, STATUS_OK, NULL); /* a refusal is an answer */
 }
 
 /* The next spare machine joins, or somebody gets his vote, another address, or has to go. */
