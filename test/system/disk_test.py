@@ -22,6 +22,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 import grpc
@@ -129,8 +130,11 @@ FAULTS = {
 class Bulk(Client):
     """A client that fills the log."""
 
+    held = threading.Lock()
+
     def step(self):
-        self.perform(Operation(self.put(self.random.choice(KEYS), padding=BULK)), timeout=5)
+        with self.held:
+            self.perform(Operation(self.put(self.random.choice(KEYS), padding=BULK)), timeout=5)
 
 
 def fill_and_empty(made, disks, victims, role, prober):
@@ -142,8 +146,9 @@ def fill_and_empty(made, disks, victims, role, prober):
         return all(word in victim.log_tail(1 << 30)[said[victim]:] for victim in victims)
     said = {victim: len(victim.log_tail(1 << 30)) for victim in victims}
     others = [m for m in made.members if m not in victims]
-    for victim in victims:
-        disks[victim.name].fill_up()
+    with Bulk.held:  # or the last one may get a segment that the others lack, and never need another
+        for victim in victims:
+            disks[victim.name].fill_up()
     cluster.wait_until("members whose disks are full refuse writes", lambda: all_say(FULL), 300)
     decide = 2 * len(others) > len(made.members)
     if decide:
