@@ -452,10 +452,12 @@ void standing_on_greet(struct replica *r, int place, const struct message *m)
 
 /* --- Time ------------------------------------------------------------------------------------ */
 
-/* Who has to be asked (again)? Without a vote everybody is, until it is there. */
+/* Who has to be asked (again)? Without a vote everybody is, until it is there. And so is a voter
+ * that has none: it says only once that it has it back. */
 static member_set wanted(const struct replica *r)
 {
-    return r->metadata.standing == STANDING_WHOLE ? others(r) & ~ready(r) : others(r);
+    member_set lost = told(r, STANDING_LOST) & configuration_voters(&r->era.configuration);
+    return r->metadata.standing == STANDING_WHOLE ? others(r) & (~ready(r) | lost) : others(r);
 }
 
 static const char *complaint(const struct replica *r, member_set *ret_whom)

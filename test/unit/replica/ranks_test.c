@@ -103,6 +103,30 @@ static void who_cannot_lead_is_left_alone_for_a_while(void **state)
     end(c);
 }
 
+/* It says once that it has its vote back, and the leader does not hear that. */
+static void who_got_its_vote_back_unheard_leads_again(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(34, 3);
+    uint32_t first = (uint32_t)leader(c);
+    uint32_t preferred = (first + 1) % 3;
+    rank(c, preferred, 2);
+    cluster_run(c, SEC);
+    cluster_wipe(c, preferred);
+    cluster_admit(c, preferred);
+    for (int i = 0; !cluster_votes(c, preferred); i++) {
+        assert_true(i < 1000000);
+        cluster_run(c, SEC / 100000);
+    }
+    cluster_cut(c, preferred, first, true);
+    cluster_run(c, SEC / 20);
+    cluster_heal(c);
+    cluster_run(c, 15 * SEC);
+    assert_int_equal(cluster_era(c, first)->number, 2); /* none was needed to give it a vote */
+    assert_int_equal(leader(c), preferred);
+    end(c);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -110,6 +134,7 @@ int main(void)
         cmocka_unit_test(who_has_the_highest_rank_leads_when_it_has_kept_up),
         cmocka_unit_test(a_witness_hands_over_at_once),
         cmocka_unit_test(who_cannot_lead_is_left_alone_for_a_while),
+        cmocka_unit_test(who_got_its_vote_back_unheard_leads_again),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);
