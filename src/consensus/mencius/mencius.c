@@ -85,6 +85,7 @@ void mencius_enter_ballot(struct mencius *m)
     m->ballot = m->paxos.promised;
     m->entered_ns = m->paxos.my.now;
     m->index = m->durable_upto = 0;
+    m->lost = 0;
     m->followed = m->claimed = false;
     memset(m->members, 0, sizeof m->members);
 }
@@ -113,19 +114,25 @@ static void on_skip(struct mencius *m, const struct peer *peer,
     struct multipaxos *p = &m->paxos;
     uint64_t next = p->log.delivered_upto + 1;
     uint64_t slot = mencius_slot_of(m, peer->place, message->from > next ? message->from : next);
-    while (slot <= message->slot && local_may_add(&p->my, fx) &&
-           multipaxos_learn(p, slot, NULL, fx))
+    while (slot <= message->slot && local_may_add(&p->my, fx) && mencius_learn(m, slot, NULL, fx))
         slot += mencius_rotation(m);
 }
 
 /* A slot has one command at most, so it does not matter in which ballot it was accepted here. */
-static void on_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, struct effects *fx)
+static void on_learn(struct mencius *m, uint64_t slot, struct blob *entry, struct effects *fx)
 {
-    const struct window_cell *cell = window_find(&p->log, slot);
+    const struct window_cell *cell = window_find(&m->paxos.log, slot);
     if (entry == NULL && cell != NULL)
         entry = cell->entry;
     if (entry != NULL)
-        (void)multipaxos_learn(p, slot, entry, fx);
+        (void)mencius_learn(m, slot, entry, fx);
+}
+
+static void mencius_on_chosen(void *engine, const struct input *input, struct effects *fx)
+{
+    struct mencius *m = engine;
+    (void)mencius_learn(m, input->slot, input->entry, fx);
+    m->paxos.missing.arriving = true;
 }
 
 /* Could a correct member say this? */
@@ -160,9 +167,9 @@ static void mencius_on_message(void *engine, const struct input *input, struct e
     else if (message.kind == MENCIUS_SKIP)
         on_skip(m, peer, &message, fx);
     else if (message.kind == MENCIUS_LEARN)
-        on_learn(p, message.slot, input->entry, fx);
+        on_learn(m, message.slot, input->entry, fx);
     else if (message.kind == MENCIUS_REVOKED)
-        (void)multipaxos_learn(p, message.slot, NULL, fx);
+        (void)mencius_learn(m, message.slot, NULL, fx);
     else if (message.kind == MENCIUS_CLAIM)
         mencius_on_claim(m, peer, &message, fx);
     else if (message.kind == MENCIUS_TURN)
@@ -350,7 +357,7 @@ static uint64_t mencius_fingerprint(const void *engine)
     const struct multipaxos *p = &m->paxos;
     uint64_t hash = hash_fold(multipaxos_fingerprint(engine), m->forgotten_upto);
     hash = hash_fold(hash_fold(hash, m->index), m->durable_upto);
-    hash = hash_fold(hash, m->transfer_upto);
+    hash = hash_fold(hash_fold(hash, m->transfer_upto), m->lost);
     hash = hash_fold(hash,
                      (uint64_t)m->followed << 2 | (uint64_t)m->claimed << 1 | mencius_revoking(m));
     for (uint32_t i = 0; i < p->my.config.configuration->count; i++)
@@ -378,7 +385,7 @@ const struct engine_ops engine_mencius = {
            [INPUT_MESSAGE] = mencius_on_message,
            [INPUT_PROPOSE] = mencius_on_propose,
            [INPUT_READ] = multipaxos_on_read,
-           [INPUT_CHOSEN] = multipaxos_on_chosen,
+           [INPUT_CHOSEN] = mencius_on_chosen,
            [INPUT_SNAPSHOT] = mencius_on_snapshot,
            [INPUT_PEER] = mencius_on_peer,
            [INPUT_TRANSFER] = mencius_on_transfer,

@@ -34,7 +34,7 @@ enum mencius_kind {
  * slept blames nobody for it. */
 struct mencius_member {
     uint64_t turn_from;   /* it proposes in its slots from here on; 0: in none, the leader does */
-    uint32_t unfit_ticks; /* leader: it says for so long that it misses somebody who is there */
+    uint32_t unfit_ticks; /* leader: grows while it says that it misses somebody who is there */
     uint32_t stuck_ticks; /* it has something to deliver for so long, */
     uint64_t stuck_upto;  /* and stays here */
     uint64_t resend_next; /* it is told everything again from here; 0: not */
@@ -51,6 +51,7 @@ struct mencius {
     uint64_t entered_ns;
     uint64_t index;        /* the paper's I: it has done its part in all slots below; 0: has none */
     uint64_t durable_upto; /* and that is on its disk up to here */
+    member_set lost;       /* leader: they have lost their disks while they had a turn */
     bool followed;         /* it has heard the leader */
     bool claimed;          /* it has asked for its turn since the last heartbeat */
     struct mencius_member members[MEMBERS_MAX]; /* by place, this one included */
@@ -86,6 +87,8 @@ uint32_t mencius_capacity(const void *engine);
 void mencius_on_propose(void *engine, const struct input *input, struct effects *fx);
 void mencius_on_accepted(struct mencius *m, struct peer *peer,
                          const struct multipaxos_message *message, struct effects *fx);
+/* Another member says what is chosen. False if the slot is too far ahead. */
+bool mencius_learn(struct mencius *m, uint64_t slot, struct blob *entry, struct effects *fx);
 void mencius_owner_tick(struct mencius *m);
 void mencius_pump_index(struct mencius *m, struct effects *fx);
 void mencius_pump_durable(struct mencius *m, struct effects *fx);

@@ -177,6 +177,17 @@ static void announce(const struct mencius *m, const struct window_cell *cell, st
         tell_chosen(m, peer, cell, !votes(m, peer) || !peer->hears_us, fx);
 }
 
+/* The others wait to hear it from the proposer of the slot, however that one comes to know. */
+bool mencius_learn(struct mencius *m, uint64_t slot, struct blob *entry, struct effects *fx)
+{
+    const struct window_cell *cell = window_find(&m->paxos.log, slot);
+    bool open = cell != NULL && !cell->chosen && mencius_has_turn(m) && proposes(m, slot);
+    bool learned = multipaxos_learn(&m->paxos, slot, entry, fx);
+    if (open && learned)
+        announce(m, cell, fx);
+    return learned;
+}
+
 static void count(struct mencius *m, struct window_cell *cell, struct effects *fx)
 {
     const struct local *my = &m->paxos.my;

@@ -10,7 +10,7 @@
  * lasts as long as the ballot. */
 #include "consensus/mencius/mencius.h"
 
-/* Who is heard and held the log up all the same has no turn for so many election timeouts. */
+/* Who made everybody wait until it was revoked has no turn for so many election timeouts. */
 #define BARRED_TIMEOUTS 30
 
 /* An election timeout, in heartbeats. */
@@ -66,7 +66,10 @@ void mencius_on_claim(struct mencius *m, struct peer *peer,
     member_set there = peers_connected(&p->my) & configuration_voters(p->my.config.configuration);
     bool reaches = (there & ~message->id & ~p->my.self) == 0;
     bool keeps_up = peer->delivered_upto + p->my.config.window_slots / 2 >= p->log.delivered_upto;
-    member->unfit_ticks = reaches ? 0 : member->unfit_ticks + 1;
+    if (reaches)
+        member->unfit_ticks = 0;
+    else if (member->unfit_ticks <= patience(&p->my))
+        member->unfit_ticks += 2; /* each tick takes one off */
     if (member->turn_from == 0 && reaches && keeps_up && m->barred_ticks[peer->place] == 0)
         member->turn_from = m->index > p->barrier ? m->index : p->barrier + 1;
     if (member->turn_from == 0)
@@ -97,8 +100,8 @@ void mencius_on_peer(void *engine, const struct input *input, struct effects *fx
     multipaxos_on_peer(engine, input, fx);
     if (peer == NULL)
         return;
-    if (input->anew)
-        m->members[peer->place].unfit_ticks = patience(&m->paxos.my);
+    if (input->anew && m->members[peer->place].turn_from != 0)
+        m->lost |= peer_bit(peer);
     if (input->up && mencius_has_turn(m))
         m->members[peer->place].resend_next = peer->delivered_upto + 1;
 }
@@ -106,9 +109,12 @@ void mencius_on_peer(void *engine, const struct input *input, struct effects *fx
 void mencius_revocation_tick(struct mencius *m)
 {
     m->claimed = false;
-    peers_each (peer, &m->paxos.my)
+    peers_each (peer, &m->paxos.my) {
         if (m->barred_ticks[peer->place] > 0)
             m->barred_ticks[peer->place]--;
+        if (m->members[peer->place].unfit_ticks > 0)
+            m->members[peer->place].unfit_ticks--;
+    }
 }
 
 /* Only when the log waits for the owner: while nobody writes, nobody is missed. */
@@ -121,11 +127,14 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
         return;
     const struct mencius_member *own = &m->members[p->my.place];
     member_set connected = peers_connected(&p->my);
-    bool gone = (connected >> owner & 1) == 0 || m->members[owner].unfit_ticks >= patience(&p->my);
+    bool gone = ((connected & ~m->lost) >> owner & 1) == 0 ||
+                m->members[owner].unfit_ticks >= patience(&p->my);
     bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my);
-    if (overdue && !gone)
-        m->barred_ticks[owner] = BARRED_TIMEOUTS * patience(&p->my);
     if ((gone || overdue) && local_suffice(&p->my, connected)) {
+        /* If the owner has delivered the slot, it is this member that lags. */
+        bool waited = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my) / 2;
+        if (waited && p->my.peers[owner].delivered_upto < slot)
+            m->barred_ticks[owner] = BARRED_TIMEOUTS * patience(&p->my);
         multipaxos_step_down(p);
         multipaxos_prepare(p, fx);
         mencius_enter_ballot(m);
@@ -172,7 +181,8 @@ void mencius_pump_leader(struct mencius *m, struct effects *fx)
 {
     if (!multipaxos_ready(&m->paxos) || m->paxos.my.again)
         return;
-    if (m->paxos.election.transfer_to != NODE_NONE)
+    const struct peer *successor = local_peer(&m->paxos.my, m->paxos.election.transfer_to);
+    if (successor != NULL && peer_up(&m->paxos.my, successor))
         hand_over(m, fx);
     else
         revoke_if_held_up(m, fx);

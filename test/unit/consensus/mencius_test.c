@@ -97,6 +97,9 @@ static void a_silent_owner_holds_all_up_for_an_election_timeout(void **state)
     struct cluster *c = equidistant(3, quorum_majority(3));
     cluster_pause(c, 1, true);
     assert_in_range(delays(c, 2, 2), 90, 120);
+    cluster_pause(c, 1, false);
+    cluster_run_for(c, 5000 * MS);
+    assert_int_equal(turns(c), 1 | 4); /* so that it cannot do so again soon */
     cluster_free(c);
 }
 
