@@ -153,7 +153,6 @@ static void other_systems_have_no_text(void **state)
     const uint64_t rows[] = {0x3, 0xc};
     const uint64_t overlapping[] = {0x3, 0x6, 0xc};
     struct quorum_system grid = quorum_grid(rows, 2);
-    struct quorum_system majority = quorum_majority(4);
     struct quorum_system few = quorum_majority(3); /* of 4: the last has no vote */
     struct quorum_system groups = quorum_hierarchical(overlapping, 3);
     const struct quorum_system *const systems[] = {&grid, &few, &groups};
