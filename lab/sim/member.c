@@ -588,6 +588,10 @@ void member_restore(struct sim_member *m)
 
 void member_mistake(struct sim_member *m, const struct sim_member *other)
 {
+    if (other == m || !other->born) { /* what it gets is empty */
+        member_wipe(m);
+        return;
+    }
     sim_trace(m->sim, m->place, "takes the disk of", other->place + 1, 0);
     lose(m);
     m->mistaken = true;

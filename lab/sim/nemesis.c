@@ -455,17 +455,33 @@ static void heal_all(struct sim *sim)
     heal_links(sim, NO_HUB);
 }
 
+static uint32_t machines_healed(const struct sim *sim)
+{
+    uint32_t healed = 0;
+    for (uint32_t i = 0; i < sim->options.members; i++)
+        healed |= (uint32_t)sim->members[i].healed << i;
+    return healed;
+}
+
 /* The member says so itself, without a turn of its own. */
 static uint64_t slot_of(const struct sim_member *m)
 {
     return m->state == MEMBER_UP ? machine_slot(replica_machine(m->replica)) : 0;
 }
 
+/* A learner that knows none of the healed voters yet, and so takes no link from them. */
+static bool unacquainted(const struct sim_member *m)
+{
+    uint32_t voting = machines_voting(m->sim);
+    return m->state == MEMBER_UP && (voting >> m->place & 1) == 0 &&
+           (m->peers & voting & machines_healed(m->sim)) == 0;
+}
+
 /* Once all are healed, those that lost their disks have to come back as well. */
 static bool counts(const struct sim_member *m)
 {
     bool all = m->sim->nemesis.phase > PHASE_LIVENESS;
-    return m->healed && member_belongs(m) && !(all ? m->halted : member_gone(m));
+    return m->healed && member_belongs(m) && !(all ? m->halted : member_gone(m) || unacquainted(m));
 }
 
 /* What holds the phase up, for people. */
@@ -552,9 +568,7 @@ static bool all_reached(struct sim *sim, uint64_t slot)
  * it, as long as they hear each other. */
 static bool all_vote(struct sim *sim)
 {
-    uint32_t healed = 0;
-    for (uint32_t i = 0; i < sim->options.members; i++)
-        healed |= (uint32_t)sim->members[i].healed << i;
+    uint32_t healed = machines_healed(sim);
     bool all = sim->nemesis.phase > PHASE_LIVENESS;
     if (!all && (sim->nemesis.star || !machines_decide(sim, healed & machines_whole(sim))))
         return true;
