@@ -261,15 +261,23 @@ def tcp_socket(sock=None):
     return made
 
 
-def process_of(pids, connection):
+def socket_inodes():
+    """By local and remote address. Slow to read: once for all connections that wait, or their dialers
+    give up and dial again faster than they are told apart."""
+    with open("/proc/net/tcp", encoding="ascii") as table:
+        return {(f[1], f[2]): f[9] for f in map(str.split, table)}
+
+
+def process_of(pids, inodes, connection):
     """The name in `pids` ({pid: name}) whose process holds the other end; None: not found yet."""
     try:
         here, there = connection.near.getsockname()[1], connection.near.getpeername()[1]
     except OSError:
         return None
     wanted = (f"0100007F:{there:04X}", f"0100007F:{here:04X}")
-    with open("/proc/net/tcp", encoding="ascii") as table:
-        inode = next((f[9] for f in map(str.split, table) if (f[1], f[2]) == wanted), "0")
+    inode = inodes.get(wanted, "0")
+    if inode == "0":
+        return None
     for pid, name in reversed(pids.items()):
         try:
             for entry in os.scandir(f"/proc/{pid}/fd"):
@@ -414,8 +422,8 @@ class Proxy:
         if listener.dialer is not None:
             made.named(listener.dialer)
 
-    def identify(self, connection, now):
-        name = process_of(self.pids, connection)
+    def identify(self, connection, inodes, now):
+        name = process_of(self.pids, inodes, connection)
         if name is not None:
             connection.named(name)
         elif now > connection.until:
@@ -425,9 +433,11 @@ class Proxy:
     def turn(self):
         """Moves what can be moved; returns how long to wait for sockets."""
         now, next_time = time.monotonic(), NOWHERE
+        inodes = None
         for one in list(self.connections):
             if one.to_far is None:
-                self.identify(one, now)
+                inodes = inodes or socket_inodes()
+                self.identify(one, inodes, now)
                 if one.to_far is None:
                     next_time = min(next_time, now + 0.01)
                     continue
