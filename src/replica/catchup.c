@@ -100,6 +100,13 @@ void catchup_from(struct replica *r, uint16_t from, uint64_t slot)
     fetch_ask(r);
 }
 
+void catchup_offered(struct replica *r, uint16_t from)
+{
+    const struct catchup *c = &r->catchup;
+    if (!c->fetch.active && (c->in_vain == NODE_NONE || r->world->ops->random(r->world) % 3 == 0))
+        catchup_from(r, from, machine_slot(r->machine) + 1);
+}
+
 void catchup_reaches(struct replica *r, uint16_t node)
 {
     const struct fetch *f = &r->catchup.fetch;

@@ -57,6 +57,10 @@ void catchup_init(struct replica *r);
 void catchup_start(struct replica *r, uint64_t slot);
 /* or this peer. */
 void catchup_from(struct replica *r, uint16_t from, uint64_t slot);
+/* That peer shows that it is ahead. After a question in vain chance decides whether it is asked:
+ * heartbeats keep their order, and the first may always be of one that does not hear this member.
+ */
+void catchup_offered(struct replica *r, uint16_t from);
 /* There is a way to that peer now: it is asked, if nothing has come of the last question yet. */
 void catchup_reaches(struct replica *r, uint16_t node);
 void catchup_on_message(struct replica *r, uint16_t from, const struct message *message,

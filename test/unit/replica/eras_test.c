@@ -1,5 +1,6 @@
 /* The log passes from one engine to the next, whatever happens to members meanwhile. */
 #include "consensus/local.h"
+#include "replica/catchup.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
 
@@ -195,6 +196,31 @@ static void who_lost_its_way_into_an_era_has_no_vote_there(void **state)
     assert_true(cluster_votes(c, 2));
     write_through(c, 2, 10);
     finish(c);
+}
+
+/* It hears both others, and the one that always speaks first does not hear it. */
+static void who_is_an_era_behind_finds_one_that_answers(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        struct cluster *c = begin(seed, 0);
+        uint32_t deaf = (uint32_t)(seed % 2);
+        cluster_transfer(c, (uint32_t)cluster_run_until_leader(c, SEC), 1 - deaf);
+        cluster_run(c, SEC);
+        cluster_cut(c, 2, deaf, true);
+        cluster_cut(c, 1 - deaf, 2, true);
+        change(c, 0, "raft");
+        cluster_run(c, 2 * SEC);
+        cluster_cut(c, 1 - deaf, 2, false);
+        for (int i = 0; i < 20000 && cluster_era(c, 2)->number == 1; i++) {
+            catchup_offered(cluster_replica(c, 2), (uint16_t)(1 + deaf));
+            catchup_offered(cluster_replica(c, 2), (uint16_t)(2 - deaf));
+            cluster_run(c, SEC / 1000);
+        }
+        expect_era(c, 2, 2, "raft");
+        cluster_heal(c);
+        finish(c);
+    }
 }
 
 /* --- Members --------------------------------------------------------------------------------- */
@@ -647,6 +673,7 @@ int main(void)
         cmocka_unit_test(who_slept_through_eras_learns_them_from_the_log),
         cmocka_unit_test(who_slept_through_eras_gets_a_snapshot_of_the_last),
         cmocka_unit_test(of_two_changes_of_one_era_the_first_counts),
+        cmocka_unit_test(who_is_an_era_behind_finds_one_that_answers),
         cmocka_unit_test(who_lost_its_way_into_an_era_has_no_vote_there),
         cmocka_unit_test(who_joins_keeps_its_name),
         cmocka_unit_test(a_change_of_engine_by_one_who_lags_keeps_the_members),
