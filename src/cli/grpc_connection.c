@@ -256,7 +256,7 @@ void connection_fail(struct grpc_connection *connection, const char *why)
     bool was_ready = connection->state == GRPC_READY;
     connection->state = GRPC_CLOSING;
     connection->failures++;
-    connection->refusals++;
+    connection->refusals += !was_ready;
     session_close(connection);
     /* Calls begun from on_end are refused by now, so the list only shrinks. */
     while (!list_empty(&connection->calls)) {

@@ -162,10 +162,13 @@ def mirror(run, check):
     command += [copy.endpoint, "--dest-prefix=new/"]
     process = run.spawn(command, stdout=subprocess.PIPE, text=True)
     mirrored("the keys are copied")
+    process.stdout.readline()  # no write is under way any more
+    copy.kill()
+    copy.cluster.start()
     source.members[0].kill()
     one.api.DeleteRange(api.DeleteRangeRequest(key=b"a/1", range_end=b"a/5"), timeout=30)
     put(b"a/x", b"a/y", b"outside")
-    mirrored("changes follow when a member has died")
+    mirrored("changes follow when a member of each side has died")
     process.terminate()
     further = process.communicate(timeout=30)[0].split()[-2:]
     one.api.DeleteRange(api.DeleteRangeRequest(key=b"a/large"), timeout=30)
