@@ -232,7 +232,8 @@ static void begin(struct gateway *gateway, const struct route *route, struct byt
     if (authorization.size > 0)
         header(stream, "authorization", authorization);
     stream_begin(stream);
-    stream_data(stream, messages);
+    if (messages.size > 0)
+        stream_data(stream, messages);
     if (route->service != WATCH) /* it goes on for as long as the client listens */
         stream_half_close(stream);
 }
