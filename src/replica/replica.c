@@ -443,7 +443,7 @@ static void stall_tick(struct replica *r, uint64_t now)
     } else if (now - r->durable_ns >= patience && r->role == ROLE_LEADER &&
                r->era.configuration.count > 1 && transfer_request(r) == NULL) {
         r->durable_ns = now;
-        replica_log(r, LOG_WARN, "this member's disk takes nothing: it hands the leadership over",
+        replica_log(r, LOG_WARN, "this member's disk is stuck, or it was paused: it hands over",
                     "");
         replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = ranks_heir(r)});
     }

@@ -195,16 +195,21 @@ static void renumber(struct replica *r, uint64_t seen)
     ask(r, others(r));
 }
 
-/* A part of what this member said is missing here, as it hears from a peer. */
-static void lose(struct replica *r, int place, uint64_t seen)
+static void say_lost(const struct replica *r, member_set witness)
 {
     const char *what = r->metadata.lives_count < 2
                            ? "the cluster exists, and this member's data directory is new"
                            : "this member's data directory is older than what another one has seen "
                              "of it";
-    say(r, LOG_WARN, what, place < 0 ? 0 : (member_set)1 << place);
+    say(r, LOG_WARN, what, witness);
     say(r, LOG_WARN,
         "it learns what is missing from the others, and has no vote until they give it back", 0);
+}
+
+/* A part of what this member said is missing here, as it hears from a peer. */
+static void lose(struct replica *r, int place, uint64_t seen)
+{
+    say_lost(r, place < 0 ? 0 : (member_set)1 << place);
     r->metadata.standing = STANDING_LOST;
     r->greetings.joined = false;
     renumber(r, seen);
@@ -478,7 +483,12 @@ static const char *complaint(const struct replica *r, member_set *ret_whom)
     if (new && !quorum_phase2(&r->era.configuration.quorums, present))
         return "a cluster begins with more than half of its members: start some of those that "
                "--initial-cluster-without names";
-    if (!new && !recall_possible(&r->era.configuration, r->greetings.of))
+    if (new &&replica_clock(r) < r->greetings.found_ns + COMPLAINT_NS)
+        return NULL;
+    if (new)
+        return "this member is new, and so are the others that it hears, but one of them waits for "
+               "somebody: see their logs, and give all the same --initial-cluster-without";
+    if (!recall_possible(&r->era.configuration, r->greetings.of))
         return "so many members have lost their data that none of them can vote again; what is "
                "left can still be read and saved: see doc/operations/disks.md";
     return NULL;
@@ -659,6 +669,8 @@ void standing_begin(struct replica *r)
     bool founds = identity_founds(r->config.identity);
     if (r->metadata.standing == STANDING_NONE)
         r->metadata.standing = fresh && founds ? STANDING_NEW : STANDING_LOST;
+    if (r->metadata.standing == STANDING_LOST && journal_last(r->journal) == 0)
+        say_lost(r, 0);
     r->metadata.founded |= !founds || r->era.number > 1;
     outlive_vote(r);
     struct engine_status engine;

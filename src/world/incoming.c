@@ -252,7 +252,7 @@ static void incoming_asked(struct incoming *incoming, struct bytes input)
     if (answered && !incoming->closing)
         incoming_reply(incoming, buffer_bytes(&answer));
     else if (!incoming->closing)
-        incoming_refuse(incoming, "there is no answer to its question");
+        incoming_close(incoming, "no answer"); /* as at every first start; who asked says so */
     buffer_release(&answer);
 }
 

@@ -15,7 +15,7 @@
 #include "world/real.h"
 
 #define RECEIVE_SIZE ((size_t)128 * 1024)
-#define REASON_SIZE 160
+#define REASON_SIZE 256
 #define NO_TLS                                                                                     \
     "TLS is spoken at this address, and this member has no certificate for that: give "            \
     "--peer-cert-file and --peer-key-file"

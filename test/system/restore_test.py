@@ -309,6 +309,7 @@ def founder_of_one(run, check):
     check("who began alone does not begin again", says(m1, "start it with an empty data directory"), m1.log_tail())
     join_anew(made, m1)
     check.equal("and comes back as it says", get(m1, b"k")[1], b"kept")
+    check("with a warning", says(m1, "data directory is new"))
     made.stop()
 
 
