@@ -95,16 +95,14 @@ void catchup_from(struct replica *r, uint16_t from, uint64_t slot)
     ensure(slot > machine_slot(r->machine));
     if (from == NODE_NONE || c->fetch.active || replica_clock(r) < c->retry_ns)
         return;
+    /* Timers and heartbeats keep their order, so whoever is named first after a timeout may always
+     * be one that does not hear this member. Chance lets the others have a turn. */
+    if (c->timed_out && r->world->ops->random(r->world) % 2 == 0)
+        return;
+    c->timed_out = false;
     c->in_vain = from;
     c->fetch = (struct fetch){.active = true, .from = from, .id = c->id_next++, .slot = slot};
     fetch_ask(r);
-}
-
-void catchup_offered(struct replica *r, uint16_t from)
-{
-    const struct catchup *c = &r->catchup;
-    if (!c->fetch.active && (c->in_vain == NODE_NONE || r->world->ops->random(r->world) % 3 == 0))
-        catchup_from(r, from, machine_slot(r->machine) + 1);
 }
 
 void catchup_reaches(struct replica *r, uint16_t node)
@@ -485,6 +483,7 @@ void catchup_tick(struct replica *r, uint64_t now)
     if (!f->active || f->installing || now < f->deadline)
         return;
     if (f->receiver == NULL || f->retried) {
+        r->catchup.timed_out = true;
         fetch_end(r);
         return;
     }

@@ -44,6 +44,7 @@ struct catchup {
     struct fetch fetch;
     uint64_t id_next;
     uint64_t retry_ns; /* nothing is fetched before: the last snapshot was of no use */
+    bool timed_out;    /* the last question got no answer at all */
     uint16_t in_vain;  /* who was asked last, if nothing came of it */
     struct serve serves[MEMBERS_MAX]; /* one for each member that has asked */
     uint64_t log_from;                /* entries of the log are handed out from this slot on, */
@@ -57,10 +58,6 @@ void catchup_init(struct replica *r);
 void catchup_start(struct replica *r, uint64_t slot);
 /* or this peer. */
 void catchup_from(struct replica *r, uint16_t from, uint64_t slot);
-/* That peer shows that it is ahead. After a question in vain chance decides whether it is asked:
- * heartbeats keep their order, and the first may always be of one that does not hear this member.
- */
-void catchup_offered(struct replica *r, uint16_t from);
 /* There is a way to that peer now: it is asked, if nothing has come of the last question yet. */
 void catchup_reaches(struct replica *r, uint16_t node);
 void catchup_on_message(struct replica *r, uint16_t from, const struct message *message,

@@ -213,8 +213,8 @@ static void who_is_an_era_behind_finds_one_that_answers(void **state)
         cluster_run(c, 2 * SEC);
         cluster_cut(c, 1 - deaf, 2, false);
         for (int i = 0; i < 20000 && cluster_era(c, 2)->number == 1; i++) {
-            catchup_offered(cluster_replica(c, 2), (uint16_t)(1 + deaf));
-            catchup_offered(cluster_replica(c, 2), (uint16_t)(2 - deaf));
+            catchup_from(cluster_replica(c, 2), (uint16_t)(1 + deaf), cluster_slot(c, 2) + 1);
+            catchup_from(cluster_replica(c, 2), (uint16_t)(2 - deaf), cluster_slot(c, 2) + 1);
             cluster_run(c, SEC / 1000);
         }
         expect_era(c, 2, 2, "raft");
