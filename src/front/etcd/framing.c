@@ -23,7 +23,8 @@ bool framing_partial(const struct framing *framing)
 static struct bytes take(struct bytes *input, size_t size)
 {
     struct bytes taken = bytes_of(input->data, size);
-    input->data += size;
+    if (size > 0) /* an empty body has no data at all */
+        input->data += size;
     input->size -= size;
     return taken;
 }
