@@ -95,11 +95,11 @@ void catchup_from(struct replica *r, uint16_t from, uint64_t slot)
     ensure(slot > machine_slot(r->machine));
     if (from == NODE_NONE || c->fetch.active || replica_clock(r) < c->retry_ns)
         return;
-    /* Timers and heartbeats keep their order, so whoever is named first after a timeout may always
-     * be one that does not hear this member. Chance lets the others have a turn. */
-    if (c->timed_out && r->world->ops->random(r->world) % 2 == 0)
+    /* Timers and heartbeats keep their order, so whoever is named first after a failure may always
+     * be the one that cannot help. Chance lets the others have a turn. */
+    if (c->failed && r->world->ops->random(r->world) % 2 == 0)
         return;
-    c->timed_out = false;
+    c->failed = false;
     c->in_vain = from;
     c->fetch = (struct fetch){.active = true, .from = from, .id = c->id_next++, .slot = slot};
     fetch_ask(r);
@@ -225,6 +225,7 @@ static void on_received(void *owner, enum status status, const struct snapshot_i
     }
     replica_log(r, LOG_WARN, "a received snapshot was not usable; trying again", "");
     r->catchup.retry_ns = replica_clock(r) + RETRY_NS;
+    r->catchup.failed = true;
 }
 
 /* Reading it back takes a while for a large state: a piece at a time, between turns. */
@@ -483,7 +484,7 @@ void catchup_tick(struct replica *r, uint64_t now)
     if (!f->active || f->installing || now < f->deadline)
         return;
     if (f->receiver == NULL || f->retried) {
-        r->catchup.timed_out = true;
+        r->catchup.failed = true;
         fetch_end(r);
         return;
     }

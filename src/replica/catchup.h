@@ -44,7 +44,7 @@ struct catchup {
     struct fetch fetch;
     uint64_t id_next;
     uint64_t retry_ns; /* nothing is fetched before: the last snapshot was of no use */
-    bool timed_out;    /* the last question got no answer at all */
+    bool failed;       /* the last question got no answer, or a snapshot that is damaged */
     uint16_t in_vain;  /* who was asked last, if nothing came of it */
     struct serve serves[MEMBERS_MAX]; /* one for each member that has asked */
     uint64_t log_from;                /* entries of the log are handed out from this slot on, */
