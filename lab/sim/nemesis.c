@@ -273,7 +273,7 @@ static bool remembered(const struct sim *sim, const struct sim_member *m)
 {
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *other = &sim->members[i];
-        if (other != m && !member_gone(other))
+        if (other != m && other->founded && !member_gone(other))
             return true;
     }
     return false;
