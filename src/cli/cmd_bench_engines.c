@@ -55,9 +55,8 @@ static const struct options_spec spec = {
     .command = "bench engines",
     .summary = "compare the consensus algorithms",
     .description =
-        "Starts a cluster for each engine, measures it, and kills its leader (or, where none "
-        "leads,\n"
-        "the member that ends leases); then the same with members that are far apart.\n"
+        "Starts a cluster for each engine, measures it, and kills its leader, which is the\n"
+        "first member; then the same with members that are far apart.\n"
         "\n"
         "  VIA m1, ...   median time of a put through this member while nobody else writes\n"
         "  ALL AT ONCE   the same while one client writes through each member\n"
@@ -223,11 +222,23 @@ static bool open_doors(struct race *race)
             show_failed(&race->demo, "cannot start the links: %s", strerror(errno)));
 }
 
+/* Lines can only be compared if the same member leads in all: the first. */
+static bool lead_from_first(struct demo *demo, struct demo_member *leader)
+{
+    Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    if (leader == NULL)
+        return false;
+    request.targetid = demo->members[0].id;
+    return probe_call(demo, leader, &rpc_move_leader, &request.base, 10000) ||
+           show_failed(demo, "%s: %s does not hand the leadership over", demo->engine,
+                       leader->name);
+}
+
 static bool measure(struct race *race, struct result *result)
 {
     struct demo *demo = &race->demo;
     if (!cluster_make_directory(demo, "") || (race->far && !open_doors(race)) ||
-        !cluster_ports_free(demo) || step_start(demo) == NULL)
+        !cluster_ports_free(demo) || !lead_from_first(demo, step_start(demo)))
         return false;
     uint64_t longest = race->far ? spread(race) : 0;
     demo->writer.timeout_ms += 5 * longest;
