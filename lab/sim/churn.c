@@ -152,12 +152,14 @@ static void admit(struct sim *sim, struct sim_member *m)
 }
 
 /* All that it was told of when it came have left before it learned anything; or all whom it knows
- * have while it was away without a vote, and can teach it nothing: it comes anew, as it says. */
+ * have while it was away without a vote, and can teach it nothing: it comes anew, as it says. So
+ * does one that got a copy of its disk from before all that are there now. */
 static bool forlorn(const struct sim *sim, const struct sim_member *m)
 {
     uint32_t voting = machines_voting(sim);
     uint32_t there = 0;
-    if (m->place < sim_founders(sim) || !member_works(m) || !member_belongs(m) ||
+    bool restored = m->aged && sim->nemesis.phase > PHASE_LIVENESS && voting != 1u << m->place;
+    if ((m->place < sim_founders(sim) && !restored) || !member_works(m) || !member_belongs(m) ||
         (m->peers & voting) != 0)
         return false;
     for (uint32_t i = 0; i < sim->options.members; i++) {
@@ -167,7 +169,7 @@ static bool forlorn(const struct sim *sim, const struct sim_member *m)
         there |= (uint32_t)ahead << i;
     }
     return machine_slot(replica_machine(m->replica)) == 0 ||
-           ((voting >> m->place & 1) == 0 && (m->peers & there) == 0);
+           (((voting >> m->place & 1) == 0 || restored) && (m->peers & there) == 0);
 }
 
 void churn_tick(struct sim *sim)
