@@ -1,6 +1,6 @@
 /* The durability gate: the few lines on which the safety of every engine rests. A message that
  * claims something about this member's disk waits here until the journal says that the last record
- * written before the message is durable. replica.c opens it (on_durable). Invariant: messages leave
+ * written before the message is durable. life.c opens it (on_durable). Invariant: messages leave
  * in the order in which they came, and none leaves before its record. */
 #include "replica/internal.h"
 

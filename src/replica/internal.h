@@ -1,7 +1,9 @@
 /* The replica to itself. Its parts are below, each with a header and a state of its own, which only
  * its own file touches (script/lint layers); the others call its functions.
  *
- *     replica.c    boot, the step, effects, the turn of the loop, the timer
+ *     replica.c    the step, effects, the turn of the loop, the timer
+ *     life.c       opening from snapshot and log, starting, closing
+ *     handover.c   handing the leadership over: when asked, when stopping, when the disk hangs
  *     request.c    requests in their lists: answered, cancelled, run out
  *     members.c    who belongs to the cluster, and changing it
  *     votes.c      votes that the log gives without being asked
@@ -131,6 +133,8 @@ struct replica {
 void replica_show_installed(const struct replica *r);
 uint64_t replica_clock(const struct replica *r);
 void replica_step(struct replica *r, struct input input);
+/* Sends off what was collected. Called once a turn of the loop, and after the timer. */
+void replica_turn(struct replica *r);
 void replica_send(struct replica *r, uint16_t to, const struct message *message,
                   struct blob *payload);
 /* Says from which start of this member the message is. */
@@ -148,6 +152,13 @@ void replica_listen(struct replica *r);
 bool replica_disk_lags(const struct replica *r);
 /* Why nothing can be asked of this member now; OK if it can. */
 enum status replica_serving(const struct replica *r);
+
+/* handover.c */
+void handover_tick(struct replica *r, uint64_t now);
+/* When handover_tick() has a deadline to look at; TIME_NEVER if none. */
+uint64_t handover_wake(const struct replica *r);
+/* Answers a waiting request for a transfer with STOPPED. */
+void handover_cancel(struct replica *r);
 
 /* request.c */
 void request_finish(struct request *request, enum status status, const struct result *result);

@@ -1,4 +1,4 @@
-/* The replica's centre: boot, the one place where the engine is stepped and its effects are
+/* The replica's centre: the one place where the engine is stepped and its effects are
  * executed, the turn of the loop, and the timer.
  *
  * Invariant: the engine is stepped from one place, effects are executed in their order, and
@@ -7,14 +7,9 @@
 #include "replica/internal.h"
 
 #include "base/panic.h"
-#include "journal/damaged.h"
 
 #include <string.h>
 
-#define REQUEST_TIMEOUT_NS (5 * SECOND) /* and two election timeouts, as etcd's clients expect */
-#define HANG_NS SECOND /* a sync that takes less is slow, however short the election timeout is */
-#define SEGMENT_BYTES_DEFAULT (UINT64_C(16) * 1024 * 1024)
-#define RECORD_BYTES_DEFAULT (UINT64_C(8) * 1024 * 1024)
 #define STORE_WORK_BUDGET 2000
 #define STEPS_A_TURN_MAX 64
 
@@ -156,11 +151,6 @@ static void log_leader(struct replica *r)
     text_add(&fields, "\",\"term\":");
     text_u64(&fields, r->ballot.round);
     replica_log(r, LOG_INFO, r->role == ROLE_LEADER ? "became leader" : "found a leader", line);
-}
-
-static struct request *transfer_request(const struct replica *r)
-{
-    return list_empty(&r->transfers) ? NULL : container_of(r->transfers.next, struct request, link);
 }
 
 static void effect_role(struct replica *r, const struct effect *fx)
@@ -366,24 +356,6 @@ static void on_peer(void *owner, uint16_t node, bool up)
         lessor_ask_again(r);
 }
 
-static void on_durable(void *owner, uint64_t lsn)
-{
-    struct replica *r = owner;
-    if (r->failed)
-        return;
-    gate_open(r, lsn);
-    standing_on_durable(r);
-    replica_step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {lsn}});
-    snapshots_on_durable(r, lsn);
-    catchup_on_durable(r, lsn);
-}
-
-static void on_journal_failure(void *owner, enum status status, const char *what)
-{
-    (void)status;
-    replica_fail(owner, what);
-}
-
 static void on_unknown(void *owner, uint16_t node)
 {
     members_on_unknown(owner, node);
@@ -401,54 +373,6 @@ static bool on_question(void *owner, struct bytes question, struct buffer *answe
 
 /* --- The turn -------------------------------------------------------------------------------- */
 
-/* It is done when the log names another lessor: then that one leads, and has written. The engine
- * gives a transfer up after an election timeout; as long again clients are served, then it is told
- * anew. */
-static void transfer_tick(struct replica *r, uint64_t now)
-{
-    struct request *request = transfer_request(r);
-    uint16_t lessor = lessor_node(r);
-    if (request == NULL)
-        return;
-    if (lessor_round(r) > r->transfer_round && lessor != r->config.identity->self) {
-        request_finish(request, lessor == r->transfer_node ? STATUS_OK : STATUS_NOT_LEADER, NULL);
-    } else if (now >= request->deadline) {
-        request_finish(request, STATUS_TIMEOUT, NULL);
-    } else if (r->role == ROLE_LEADER && now >= r->transfer_again_ns) {
-        r->transfer_again_ns = now + 2 * r->config.election_ns;
-        replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = r->transfer_node});
-    }
-}
-
-static void stop_tick(struct replica *r, uint64_t now)
-{
-    bool handed_over = r->role != ROLE_LEADER && replica_proposer(r) != NODE_NONE;
-    if (r->stopped == NULL || r->stop_deadline == 0 || (!handed_over && now < r->stop_deadline))
-        return;
-    r->stop_deadline = 0;
-    r->stopped(r->stop_owner);
-}
-
-/* A leader whose disk hangs or is full holds everybody back, but its heartbeats do not: it hands
- * over, unless somebody has said to whom. There is no timer of its own, for a leader wakes with
- * every heartbeat. */
-static void stall_tick(struct replica *r, uint64_t now)
-{
-    uint64_t durable = journal_durable(r->journal);
-    uint64_t patience = r->config.election_ns > HANG_NS ? r->config.election_ns : HANG_NS;
-    bool idle = durable == journal_last(r->journal) && !journal_starves(r->journal);
-    if (durable != r->durable_seen || idle) {
-        r->durable_seen = durable;
-        r->durable_ns = now;
-    } else if (now - r->durable_ns >= patience && r->role == ROLE_LEADER &&
-               r->era.configuration.count > 1 && transfer_request(r) == NULL) {
-        r->durable_ns = now;
-        replica_log(r, LOG_WARN, "this member's disk is stuck, or it was paused: it hands over",
-                    "");
-        replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = ranks_heir(r)});
-    }
-}
-
 static uint64_t earlier(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -465,22 +389,17 @@ static void arm(struct replica *r)
     wake = earlier(wake, catchup_wake(r));
     wake = earlier(wake, snapshots_wake(r));
     wake = earlier(wake, space_wake(r));
+    wake = earlier(wake, handover_wake(r));
     if (r->store_work)
         wake = earlier(wake, replica_clock(r) + MILLISECOND);
-    if (transfer_request(r) != NULL)
-        wake = earlier(wake, transfer_request(r)->deadline);
-    if (r->stopped != NULL && r->stop_deadline != 0)
-        wake = earlier(wake, r->stop_deadline);
     if (wake != r->armed) {
         r->armed = wake;
         r->world->ops->arm(r->world, wake);
     }
 }
 
-/* Sends off what was collected. Called once a turn of the loop, and after the timer. */
-static void on_turn(void *owner)
+void replica_turn(struct replica *r)
 {
-    struct replica *r = owner;
     if (!r->started || r->failed)
         return;
     uint64_t now = replica_clock(r);
@@ -493,9 +412,7 @@ static void on_turn(void *owner)
     propose_dispatch(r);
     catchup_turn(r);
     journal_flush(r->journal);
-    transfer_tick(r, now);
-    stop_tick(r, now);
-    stall_tick(r, now);
+    handover_tick(r, now);
     snapshots_tick(r);
     space_tick(r, now);
     if (r->store_work)
@@ -503,6 +420,11 @@ static void on_turn(void *owner)
     snapshots_consider(r);
     if (!r->failed)
         arm(r);
+}
+
+static void on_turn(void *owner)
+{
+    replica_turn(owner);
 }
 
 static void on_timer(void *owner)
@@ -515,7 +437,7 @@ static void on_timer(void *owner)
     propose_expire(r, now);
     reads_expire(r, now);
     catchup_tick(r, now);
-    on_turn(r);
+    replica_turn(r);
 }
 
 struct world_events replica_events(struct replica *r)
@@ -577,224 +499,4 @@ void replica_listen(struct replica *r)
                                     .on_divergence = on_divergence,
                                     .on_lessor = on_lessor};
     machine_listen(r->machine, &events);
-}
-
-/* --- Life ------------------------------------------------------------------------------------ */
-
-static void on_record(void *owner, const struct journal_record *record)
-{
-    struct replica *r = owner;
-    metadata_replay(r, record);
-    founding_replay(r, record);
-    if (!eras_replay(r, record))
-        return;
-    replica_step(r, (struct input){.kind = INPUT_RECORD,
-                                   .type = record->type,
-                                   .lsn = {record->lsn},
-                                   .slot = record->slot,
-                                   .head = record->head,
-                                   .entry = record->entry});
-}
-
-static enum status boot_journal(struct replica *r, struct text *error)
-{
-    const struct replica_config *c = &r->config;
-    const struct identity *identity = c->identity;
-    struct journal_config config = {
-        .world = r->world,
-        .mem = r->mem,
-        .cluster = identity->cluster,
-        .member = identity_log_owner(identity),
-        .segment_size = c->segment_bytes != 0 ? c->segment_bytes : SEGMENT_BYTES_DEFAULT,
-        .record_size_max = c->record_bytes != 0 ? c->record_bytes : RECORD_BYTES_DEFAULT,
-        .snapshot_slot = snapshots_newest(r)->slot,
-        .owner = r,
-        .on_durable = on_durable,
-        .on_failure = on_journal_failure};
-    return journal_open(&config, on_record, error, &r->journal);
-}
-
-/* Snapshot first, then the log behind it; the state is rebuilt while the log is read. */
-static enum status boot(struct replica *r, struct text *error)
-{
-    struct snapshot_info info;
-    enum status status = snapshots_boot(r, error, &info);
-    if (status != STATUS_OK)
-        return status;
-    status = eras_boot(r, error);
-    if (status != STATUS_OK)
-        return status;
-    lessor_adopt(r, r->machine);
-    replica_listen(r);
-    catchup_init(r);
-    catchup_adopt(r, &info);
-    if (info.slot != 0) {
-        replica_show_installed(r);
-        snapshots_tell(r);
-    }
-    status = boot_journal(r, error);
-    const struct replica_observer *observer = r->config.observer;
-    if (status == STATUS_OK && observer != NULL && observer->on_recovered != NULL)
-        observer->on_recovered(observer->owner, journal_last(r->journal));
-    return status;
-}
-
-static enum status open_once(const struct replica_config *config, struct text *error,
-                             struct replica **ret_replica)
-{
-    struct replica *r = mem_zero(config->mem, sizeof *r);
-    r->config = *config;
-    if (config->level == 0)
-        r->config.level = ERA_LEVEL;
-    r->world = config->world;
-    r->mem = config->mem;
-    r->effects = mem_zero(config->mem, sizeof *r->effects);
-    effects_init(r->effects, (struct lsn){0});
-    r->request_timeout_ns = REQUEST_TIMEOUT_NS + 2 * config->election_ns;
-    r->snapshot_config = (struct snapshot_config){
-        .world = r->world, .mem = r->mem, .cluster = config->identity->cluster};
-    r->armed = TIME_NEVER;
-    r->booting = true;
-    gate_init(r);
-    list_init(&r->transfers);
-    request_init(&r->publish, NULL);
-    proposals_init(r);
-    reads_init(r);
-    lessor_init(r);
-    *ret_replica = r;
-    enum status status = boot(r, error);
-    r->booting = false;
-    r->claimed = status == STATUS_OK ? journal_last(r->journal) : 0;
-    return status;
-}
-
-/* A member that others can teach begins anew where its log or its snapshots are damaged; what is
- * left of them is kept until it has a vote again. */
-enum status replica_open(const struct replica_config *config, struct text *error,
-                         struct replica **ret_replica)
-{
-    struct identity *identity = config->identity;
-    size_t before = error->size;
-    enum status status = open_once(config, error, ret_replica);
-    /* The files of a log that was given up before may not be set aside whole yet. */
-    bool earlier = status == STATUS_MISMATCH && identity->log != 0;
-    if (identity->members_count == 1 || config->alone || (status != STATUS_CORRUPT && !earlier))
-        return status;
-    replica_log(*ret_replica, LOG_ERROR, error->data + before, "");
-    replica_close(*ret_replica);
-    *ret_replica = NULL;
-    text_cut(error, before);
-    if (config->observer != NULL && config->observer->on_anew != NULL)
-        config->observer->on_anew(config->observer->owner);
-    status = identity_begin_anew(config->world, config->mem, identity, error);
-    if (status == STATUS_OK)
-        status = damaged_set_aside(config->world, config->mem, identity->log, error);
-    return status == STATUS_OK ? open_once(config, error, ret_replica) : status;
-}
-
-static void publish(struct replica *r);
-
-static void on_published(struct request *request, enum status status, const struct result *result)
-{
-    struct replica *r = container_of(request, struct replica, publish);
-    (void)result;
-    if (status == STATUS_OK && !r->ready_told) {
-        r->ready_told = true;
-        (void)space_for(r, 1); /* started with less than it has, it says so at once */
-        r->config.on_ready(r->config.owner);
-    } else if (status == STATUS_TIMEOUT) {
-        publish(r);
-    }
-}
-
-static void publish(struct replica *r)
-{
-    struct command command = members_own(r);
-    request_init(&r->publish, on_published);
-    replica_submit(r, &r->publish, &command);
-}
-
-void replica_start(struct replica *r)
-{
-    r->started = true;
-    r->leaderless_since = replica_clock(r);
-    standing_begin(r);
-    replica_listen(r);
-    journal_flush(r->journal);
-    publish(r);
-    on_turn(r);
-}
-
-void replica_transfer(struct replica *r, struct request *request, uint64_t member)
-{
-    enum status status = STATUS_NOT_FOUND;
-    uint16_t node = NODE_NONE;
-    member_set voters = configuration_voters(&r->era.configuration);
-    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if (r->era.configuration.members[i].id == member && (voters >> i & 1) != 0) {
-            node = r->era.configuration.members[i].node;
-            status = STATUS_OK;
-        }
-    }
-    if (r->role != ROLE_LEADER)
-        status = STATUS_NOT_LEADER;
-    else if (transfer_request(r) != NULL)
-        status = STATUS_BUSY;
-    if (status != STATUS_OK || node == r->config.identity->self) {
-        request_finish(request, status, NULL);
-        return;
-    }
-    r->transfer_node = node;
-    request->kind = REQUEST_TRANSFER;
-    request->deadline = replica_clock(r) + r->request_timeout_ns;
-    list_push(&r->transfers, &request->link);
-    r->transfer_round = r->ballot.round > lessor_round(r) ? r->ballot.round : lessor_round(r);
-    r->transfer_again_ns = 0;
-}
-
-void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
-{
-    r->stop_owner = owner;
-    if (r->failed || !r->started || r->role != ROLE_LEADER || r->era.configuration.count == 1) {
-        stopped(owner);
-        return;
-    }
-    r->stop_deadline = replica_clock(r) + r->config.election_ns;
-    r->stopped = stopped;
-    replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = ranks_heir(r)});
-    on_turn(r);
-}
-
-void replica_halt(struct replica *r)
-{
-    r->started = false;
-    r->failed = true;
-    if (transfer_request(r) != NULL)
-        request_finish(transfer_request(r), STATUS_STOPPED, NULL);
-    snapshots_cancel(r);
-    catchup_release(r);
-    reads_fail_all(r, STATUS_STOPPED);
-    lessor_fail_all(r, STATUS_STOPPED);
-    proposals_fail_all(r, STATUS_STOPPED);
-}
-
-void replica_close(struct replica *r)
-{
-    if (r == NULL)
-        return;
-    replica_halt(r);
-    proposals_release(r);
-    founding_release(r);
-    gate_clear(r);
-    journal_close(r->journal);
-    if (r->engine != NULL)
-        r->ops->release(r->engine);
-    mem_free(r->mem, r->engine, r->engine_size);
-    if (r->effects != NULL)
-        effects_clear(r->effects);
-    mem_free(r->mem, r->effects, sizeof *r->effects);
-    if (r->machine != NULL)
-        machine_free(r->machine);
-    lessor_release(r);
-    mem_free(r->mem, r, sizeof *r);
 }
