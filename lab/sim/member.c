@@ -702,7 +702,7 @@ void member_init(struct sim *sim, uint32_t place)
     identity_init(m);
     m->spare = place >= sim_founders(sim);
     if (draw_chance(prng_of(m), sim->options.old))
-        m->level = ERA_LEVEL - 1;
+        m->level = (uint16_t)draw_between(prng_of(m), 1, ERA_LEVEL - 1);
     clock_start(m);
     int64_t bound = sim->options.drift;
     if (bound > 0)

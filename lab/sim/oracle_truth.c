@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "base/panic.h"
-#include "service/command_internal.h"
+#include "service/service.h"
 #include "sim/oracle_internal.h"
 
 #include <string.h>
@@ -264,48 +264,51 @@ static void alarm_note(struct truth *t, const struct command *command)
     t->no_space_count = kept;
 }
 
+static void model_kv(struct truth *t, const struct command *command)
+{
+    if (command->kind == COMMAND_PUT && truth_put_refused(t, &command->put) == REFUSAL_NONE)
+        truth_put(t, &command->put);
+    else if (command->kind == COMMAND_DELETE)
+        truth_delete(t, &command->delete.range);
+    else if (command->kind == COMMAND_TXN)
+        truth_txn(t, &command->txn);
+    else if (command->kind == COMMAND_COMPACT)
+        apply_compact(t, command->compact.revision);
+}
+
+static void model_lease(struct truth *t, const struct command *command)
+{
+    if (command->kind == COMMAND_LEASE_GRANT)
+        (void)lease_grant(t, command->lease.id, command->lease.ttl);
+    else if (command->kind == COMMAND_LEASE_REVOKE)
+        lease_end(t, command->lease.id, false);
+    else
+        apply_expire(t, command);
+}
+
+static void model_cluster(struct truth *t, const struct command *command)
+{
+    if (command->kind == COMMAND_LESSOR)
+        apply_lessor(t, command);
+    else if (command->kind == COMMAND_ALARM)
+        alarm_note(t, command);
+}
+
+/* A model for each service that simulated clients use. Bytes, checks and costs are taken from the
+ * product's table; what a command does is written a second time, or nothing would be proved. */
+static void (*const models[SERVICES_MAX])(struct truth *t, const struct command *command) = {
+    [SERVICE_OF(COMMAND_PUT)] = model_kv,
+    [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
+    [SERVICE_OF(COMMAND_LESSOR)] = model_cluster,
+};
+
 static void apply_command(struct truth *t, const struct command *command)
 {
     if (command_check_fields(command, UINT32_MAX) != REFUSAL_NONE ||
         (t->no_space_count > 0 && command_cost(command) > 0))
         return;
-    switch (command->kind) {
-    case COMMAND_PUT:
-        if (truth_put_refused(t, &command->put) == REFUSAL_NONE)
-            truth_put(t, &command->put);
-        break;
-    case COMMAND_DELETE:
-        truth_delete(t, &command->delete.range);
-        break;
-    case COMMAND_TXN:
-        truth_txn(t, &command->txn);
-        break;
-    case COMMAND_COMPACT:
-        apply_compact(t, command->compact.revision);
-        break;
-    case COMMAND_LEASE_GRANT:
-        (void)lease_grant(t, command->lease.id, command->lease.ttl);
-        break;
-    case COMMAND_LEASE_REVOKE:
-        lease_end(t, command->lease.id, false);
-        break;
-    case COMMAND_LEASE_EXPIRE:
-        apply_expire(t, command);
-        break;
-    case COMMAND_LESSOR:
-        apply_lessor(t, command);
-        break;
-    case COMMAND_ALARM:
-        alarm_note(t, command);
-        break;
-    case COMMAND_RANGE:
-    case COMMAND_MEMBER:
-    case COMMAND_DIGEST:
-    case COMMAND_ERA:
-    case COMMAND_LEVEL:
-    case COMMAND_USERS:
-        break;
-    }
+    if (models[SERVICE_OF(command->kind)] != NULL)
+        models[SERVICE_OF(command->kind)](t, command);
     close_revision(t);
 }
 

@@ -16,7 +16,7 @@
  * is the newest that this program knows. An era has the one that all of its members do: it begins
  * with 1 and rises when somebody wants more (command_level in service/command.h, replica/level.c).
  */
-#define ERA_LEVEL 2 /* with users, and the engines beyond the first two */
+#define ERA_LEVEL 3 /* 2: users, three more engines; 3: time in the log, locks, streams */
 
 /* Nobody will ever know more: numbers made of a level have room. */
 #define ERA_LEVEL_MAX 60000u

@@ -3,6 +3,8 @@
  * the users has no rights, not even those that all of them have. */
 #include "service/authorize.h"
 
+#include "service/service.h"
+
 /* --- Who ---------------------------------------------------------------------------------------*/
 
 /* The user behind the principal; or why there is none. */
@@ -185,8 +187,8 @@ static enum refusal authorize_delete(const struct authority *authority, const st
 static enum refusal authorize_txn(const struct authority *authority, const struct principal *who,
                                   const struct txn *txn);
 
-static enum refusal authorize_operation(const struct authority *authority,
-                                        const struct principal *who, const struct command *command)
+static enum refusal authorize_nested(const struct authority *authority, const struct principal *who,
+                                     const struct command *command)
 {
     if (command->kind == COMMAND_PUT)
         return authorize_put(authority, who, &command->put);
@@ -207,9 +209,9 @@ static enum refusal authorize_txn(const struct authority *authority, const struc
     for (uint32_t i = 0; i < txn->compares_count && refusal == REFUSAL_NONE; i++)
         refusal = authorize_range(authority, who, &txn->compares[i].range, PERMISSION_READ);
     for (uint32_t i = 0; i < txn->success_count && refusal == REFUSAL_NONE; i++)
-        refusal = authorize_operation(authority, who, &txn->success[i]);
+        refusal = authorize_nested(authority, who, &txn->success[i]);
     for (uint32_t i = 0; i < txn->failure_count && refusal == REFUSAL_NONE; i++)
-        refusal = authorize_operation(authority, who, &txn->failure[i]);
+        refusal = authorize_nested(authority, who, &txn->failure[i]);
     return refusal;
 }
 
@@ -226,38 +228,27 @@ static enum refusal authorize_whole_txn(const struct authority *authority,
     return refusal;
 }
 
-enum refusal authorize_command(const struct authority *authority, const struct command *command)
+enum refusal authorize_operation(const struct authority *authority, const struct command *command)
+{
+    if (command->kind != COMMAND_TXN)
+        return authorize_nested(authority, command->who, command);
+    enum refusal refusal = authorize_user(authority, command->who); /* even for an empty one */
+    return refusal == REFUSAL_NONE ? authorize_whole_txn(authority, command) : refusal;
+}
+
+enum refusal authorize_administration(const struct authority *authority,
+                                      const struct command *command)
 {
     const struct principal *who = command->who;
-    enum refusal refusal;
+    return who == NULL ? REFUSAL_NONE : authorize_root(authority, who);
+}
+
+enum refusal authorize_command(const struct authority *authority, const struct command *command)
+{
     if (!authority->users->enabled)
         return REFUSAL_NONE;
-    switch (command->kind) {
-    case COMMAND_PUT:
-    case COMMAND_DELETE:
-    case COMMAND_RANGE:
-        return authorize_operation(authority, who, command);
-    case COMMAND_TXN: /* even an empty one */
-        refusal = authorize_user(authority, who);
-        return refusal == REFUSAL_NONE ? authorize_whole_txn(authority, command) : refusal;
-    case COMMAND_LEASE_GRANT:
-        return authorize_user(authority, who);
-    case COMMAND_LEASE_REVOKE:
-        return authorize_lease(authority, who, command->lease.id, PERMISSION_WRITE);
-    case COMMAND_USERS:
-        if (command->users.verb != USERS_SECRET)
-            return authorize_root(authority, who);
-        break;
-    case COMMAND_COMPACT:
-    case COMMAND_ALARM:
-    case COMMAND_LEASE_EXPIRE:
-    case COMMAND_LESSOR:
-    case COMMAND_MEMBER:
-    case COMMAND_DIGEST:
-    case COMMAND_ERA:
-    case COMMAND_LEVEL:
-        break;
-    }
-    /* What members do by themselves. */
-    return who == NULL ? REFUSAL_NONE : authorize_root(authority, who);
+    const struct command_type *type = command_type(command->kind);
+    if (type == NULL || type->authorize == NULL)
+        return authorize_administration(authority, command);
+    return type->authorize(authority, command);
 }

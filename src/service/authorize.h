@@ -42,6 +42,11 @@ enum refusal authorize_range(const struct authority *authority, const struct pri
 /* The same for every key of a lease. */
 enum refusal authorize_lease(const struct authority *authority, const struct principal *who,
                              int64_t id, enum permission_kind kind);
+/* For the table of services, while users are enabled: an operation on keys; and what root does, or
+ * a member by itself. */
+enum refusal authorize_operation(const struct authority *authority, const struct command *command);
+enum refusal authorize_administration(const struct authority *authority,
+                                      const struct command *command);
 /* All that the command does and lets its sender see. What members do by themselves (who keeps the
  * leases, who belongs to the cluster, alarms, compaction by age) has no sender. So a front names
  * one for all that a client asks for: where nobody has said who he is, one of revision 0. */

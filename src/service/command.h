@@ -150,13 +150,15 @@ void command_encode(struct buffer *buffer, const struct command *command);
  */
 enum status command_decode(struct bytes encoded, struct arena *arena,
                            struct command *ret_command) MUST_CHECK;
-/* The level (quorum/era.h) that the cluster must have before this may be proposed: the one place to
- * say so for what is new. Until then every member refuses it, whether it knows it or not. */
+/* The level (quorum/era.h) that the cluster must have before this may be proposed. Until then every
+ * member refuses it, whether it knows it or not. */
 uint16_t command_level(const struct command *command);
 /* What can be refused before anything is replicated, with etcd's rules and in its order: empty
  * keys, too many operations (nested ones counted as etcd does), duplicate keys, sort options,
  * ignore_*. */
 enum refusal command_check(const struct command *command, uint32_t txn_ops_max);
+/* The part of that which applying repeats: all but the search for duplicate keys. */
+enum refusal command_check_fields(const struct command *command, uint32_t txn_ops_max);
 /* Bytes that it would add to the store at most: what the quota is asked about. 0 for reads,
  * deletes, compaction and alarms. */
 uint64_t command_cost(const struct command *command);

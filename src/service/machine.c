@@ -5,8 +5,8 @@
 #include "base/crc32c.h"
 #include "base/hash.h"
 #include "base/panic.h"
-#include "service/command_internal.h"
 #include "service/machine_internal.h"
+#include "service/service.h"
 #include "service/txn.h"
 
 #include <string.h>
@@ -50,8 +50,10 @@ struct machine *machine_new(struct mem *mem, const struct era *era)
     machine->era = *era;
     machine->store = store_new(mem);
     arena_init(&machine->scratch, mem);
-    cluster_init(&machine->cluster, mem);
-    users_init(&machine->users, mem);
+    for (unsigned i = 0; i < SERVICES_MAX; i++) {
+        if (services[i] != NULL && services[i]->init != NULL)
+            services[i]->init(machine);
+    }
     return machine;
 }
 
@@ -59,8 +61,10 @@ void machine_free(struct machine *machine)
 {
     if (machine == NULL)
         return;
-    cluster_release(&machine->cluster);
-    users_release(&machine->users);
+    for (unsigned i = 0; i < SERVICES_MAX; i++) {
+        if (services[i] != NULL && services[i]->release != NULL)
+            services[i]->release(machine);
+    }
     arena_release(&machine->scratch);
     store_free(machine->store);
     mem_free(machine->mem, machine->sessions, machine->sessions_count * sizeof *machine->sessions);
@@ -75,201 +79,6 @@ void machine_listen(struct machine *machine, const struct machine_events *events
 
 /* --- One command --------------------------------------------------------------------------------
  */
-
-/* A put by itself misses its lease before it misses its key, one in a transaction the other way
- * round: of two reasons, clients of etcd see this one. */
-static enum refusal put_check(const struct store *store, const struct put *put)
-{
-    struct lease_info lease;
-    if (put->lease != 0 && !store_lease_get(store, put->lease, &lease))
-        return REFUSAL_LEASE_NOT_FOUND;
-    return store_put_check(store, put);
-}
-
-static void apply_put(struct machine *machine, const struct put *put, struct result *result)
-{
-    result->refusal = put_check(machine->store, put);
-    if (result->refusal != REFUSAL_NONE)
-        return;
-    store_begin(machine->store);
-    txn_put(machine->store, put, result);
-    store_commit(machine->store);
-}
-
-static void apply_expire(struct machine *machine, const struct command *command)
-{
-    const struct cluster *cluster = &machine->cluster;
-    /* A member that lost the office between proposing and now may have timed the lease wrongly. */
-    if (command->expire.node != cluster->lessor || command->expire.round != cluster->lessor_round ||
-        command->expire.era != cluster->lessor_era)
-        return;
-    for (uint32_t i = 0; i < command->expire.count; i++) {
-        int64_t id = command->expire.ids[i];
-        /* It may have been revoked and granted anew meanwhile. */
-        if (!store_lease_is(machine->store, id, command->expire.generations[i]))
-            continue;
-        store_begin(machine->store);
-        store_lease_revoke(machine->store, id);
-        store_commit(machine->store);
-    }
-}
-
-static void apply_lease(struct machine *machine, const struct command *command,
-                        struct result *result)
-{
-    if (command->kind == COMMAND_LEASE_EXPIRE) {
-        apply_expire(machine, command);
-        return;
-    }
-    store_begin(machine->store);
-    if (command->kind == COMMAND_LEASE_GRANT)
-        result->refusal = store_lease_grant(machine->store, command->lease.id, command->lease.ttl);
-    else
-        result->refusal = store_lease_revoke(machine->store, command->lease.id);
-    store_commit(machine->store);
-    result->lease.id = command->lease.id;
-    result->lease.ttl = command->kind == COMMAND_LEASE_GRANT ? command->lease.ttl : 0;
-}
-
-/* This member's own digest at a slot, if it is remembered. */
-static const struct digest_point *machine_point(const struct machine *machine, uint64_t slot)
-{
-    for (uint32_t i = 0; i < DIGEST_POINTS; i++) {
-        if (machine->points[i].slot == slot && slot != 0)
-            return &machine->points[i];
-    }
-    return NULL;
-}
-
-static void apply_digest(struct machine *machine, const struct command *command)
-{
-    struct statement statement = {command->digest.member, command->digest.slot,
-                                  command->digest.digest};
-    uint32_t voters =
-        (uint32_t)__builtin_popcountll(configuration_voters(&machine->era.configuration));
-    struct verdict verdict = cluster_state_digest(&machine->cluster, &statement, voters);
-    const struct digest_point *own = machine_point(machine, verdict.slot);
-    if (verdict.reached && own != NULL && own->digest != verdict.digest &&
-        machine->events.on_divergence != NULL)
-        machine->events.on_divergence(machine->events.owner, verdict.slot, own->digest,
-                                      verdict.digest);
-}
-
-/* Of two changes that build on the same era the first counts, and one entry makes one era. */
-static void apply_era(struct machine *machine, const struct command *command, struct result *result)
-{
-    const struct era *next = command->era.next;
-    const struct era *era = &machine->era;
-    uint64_t slot = machine->slot + 1;
-    uint64_t round = machine->cluster.term + 1; /* never 0 */
-    result->refusal = REFUSAL_ERA_OVER;
-    if (next->number != era->number + 1 || slot == era->slot)
-        return;
-    result->refusal = REFUSAL_NONE;
-    round = next->round > round ? next->round : round;
-    round = era->round > round ? era->round : round;
-    if (command->era.joins != NULL) {
-        cluster_publish(&machine->cluster, command->era.joins);
-        result->member.id = command->era.joins->id;
-    }
-    /* Those that leave are remembered for one more era: they may still have to be reached. */
-    cluster_retain(&machine->cluster, &era->configuration, &next->configuration);
-    uint16_t level = era->level > next->level ? era->level : next->level;
-    machine->era = *next;
-    machine->era.slot = slot;
-    machine->era.round = round;
-    machine->era.level = level;
-    machine->members_changes++;
-}
-
-static void apply_cluster(struct machine *machine, const struct command *command)
-{
-    struct cluster *cluster = &machine->cluster;
-    if (command->kind == COMMAND_LESSOR) {
-        bool taken = cluster_appoint(cluster, command->lessor.node, command->lessor.round,
-                                     command->lessor.era);
-        if (taken && machine->events.on_lessor != NULL)
-            machine->events.on_lessor(machine->events.owner, command->lessor.node,
-                                      command->lessor.round);
-    } else if (command->kind == COMMAND_MEMBER) {
-        if (configuration_member(&machine->era.configuration, command->member.id) == NULL)
-            return; /* it was removed meanwhile */
-        cluster_publish(cluster, &command->member);
-        machine->members_changes++;
-    } else if (command->kind == COMMAND_ALARM) {
-        struct alarm alarm = {command->alarm.member, command->alarm.alarm};
-        cluster_alarm(cluster, command->alarm.activate, &alarm);
-    } else {
-        apply_digest(machine, command);
-    }
-}
-
-static bool users_grow(enum users_verb verb)
-{
-    return verb == USERS_ADD || verb == USERS_PASSWORD || verb == USERS_GRANT ||
-           verb == ROLES_ADD || verb == ROLES_GRANT;
-}
-
-/* The digest takes in all that there is, not only the change: these are few, and seldom change. */
-static void apply_users(struct machine *machine, const struct command *command,
-                        struct result *result)
-{
-    uint64_t size;
-    (void)users_digest(&machine->users, &size);
-    if (size > USERS_BYTES_MAX && users_grow(command->users.verb))
-        result->refusal = REFUSAL_NO_SPACE;
-    else
-        result->refusal = users_apply(&machine->users, &command->users);
-    machine->digest = hash_fold(machine->digest, users_digest(&machine->users, &size));
-}
-
-static void apply_command(struct machine *machine, const struct command *command, bool results,
-                          struct result *result)
-{
-    struct store *store = machine->store;
-    switch (command->kind) {
-    case COMMAND_PUT:
-        apply_put(machine, &command->put, result);
-        break;
-    case COMMAND_DELETE:
-        store_begin(store);
-        txn_delete(store, command, &machine->scratch, results, result);
-        store_commit(store);
-        break;
-    case COMMAND_TXN:
-        store_begin(store);
-        txn_run(store, &command->txn, &machine->scratch, results, result);
-        store_commit(store);
-        break;
-    case COMMAND_COMPACT:
-        result->refusal = store_compact(store, command->compact.revision);
-        break;
-    case COMMAND_LEASE_GRANT:
-    case COMMAND_LEASE_REVOKE:
-    case COMMAND_LEASE_EXPIRE:
-        apply_lease(machine, command, result);
-        break;
-    case COMMAND_LESSOR:
-    case COMMAND_MEMBER:
-    case COMMAND_ALARM:
-    case COMMAND_DIGEST:
-        apply_cluster(machine, command);
-        break;
-    case COMMAND_ERA:
-        apply_era(machine, command, result);
-        break;
-    case COMMAND_LEVEL:
-        if (command->level.level > machine->era.level)
-            machine->era.level = command->level.level;
-        break;
-    case COMMAND_USERS:
-        apply_users(machine, command, result);
-        break;
-    case COMMAND_RANGE:
-        result->refusal = REFUSAL_UNKNOWN_COMMAND;
-        break;
-    }
-}
 
 static enum refusal authorize(struct machine *machine, const struct command *command)
 {
@@ -297,7 +106,7 @@ static void apply_encoded(struct machine *machine, struct bytes encoded, bool re
             command_cost(&command) > 0)
             result->refusal = REFUSAL_NO_SPACE;
         if (result->refusal == REFUSAL_NONE)
-            apply_command(machine, &command, results, result);
+            command_type(command.kind)->apply(machine, &command, results, result);
     }
     result->revision = store_revision(machine->store);
 }
@@ -397,7 +206,7 @@ static void batch_hear(struct machine *machine, const struct batch_header *heade
         if (command_decode(read_bytes(&r, read_u32(&r)), &machine->scratch, &command) ==
                 STATUS_OK &&
             command.kind == COMMAND_DIGEST)
-            apply_digest(machine, &command);
+            command_type(COMMAND_DIGEST)->apply(machine, &command, false, &(struct result){0});
     }
 }
 

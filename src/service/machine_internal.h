@@ -1,4 +1,4 @@
-/* The machine's inside, shared by applying and by its snapshots. */
+/* The machine's inside, shared by applying, its snapshots and the services. */
 #ifndef SYNOD_SERVICE_MACHINE_INTERNAL_H
 #define SYNOD_SERVICE_MACHINE_INTERNAL_H
 
@@ -17,6 +17,10 @@ struct digest_point {
     uint64_t slot;
     uint64_t digest;
 };
+
+/* Of the machine's record in a snapshot. 1 had no era: the cluster was in the one with which it
+ * began. 2 had no levels, and a lessor without an era. */
+#define FORMAT_BEFORE_LEVELS 2u
 
 #define DIGEST_POINTS 32u
 

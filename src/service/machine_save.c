@@ -2,18 +2,13 @@
  * beginning because it is small, and then the store's records as they come.
  *
  * Members of different versions send each other snapshots. So the number of the format follows the
- * era's level, and what came with a level is there from that level on:
- *
- *     if (machine->era.level >= N) save_it(...)      and the same when it is loaded
- *
+ * era's level, and what came with a level is there from that level on.
  * Whoever knows less refuses the file for its number, and does not misread it. */
 #include "base/panic.h"
 #include "service/machine_internal.h"
+#include "service/service.h"
 
 #define RECORD_MACHINE 16u
-/* 1 had no era: the cluster was in the one with which it began. 2 had no levels, and a lessor
- * without an era. */
-#define FORMAT_BEFORE_LEVELS 2u
 #define MACHINE_RECORD_MAX ((size_t)64 * 1024 * 1024)
 
 struct machine_saver {
@@ -21,28 +16,6 @@ struct machine_saver {
     struct store_saver *store;
     struct buffer record; /* empty once it is out */
 };
-
-static void save_cluster(struct buffer *buffer, const struct cluster *cluster)
-{
-    buffer_u16(buffer, cluster->lessor);
-    buffer_u64(buffer, cluster->lessor_round);
-    buffer_u32(buffer, cluster->alarms_count);
-    for (uint32_t i = 0; i < cluster->alarms_count; i++) {
-        buffer_u64(buffer, cluster->alarms[i].member);
-        buffer_u8(buffer, (uint8_t)cluster->alarms[i].kind);
-    }
-    buffer_u32(buffer, cluster->statements_count);
-    for (uint32_t i = 0; i < cluster->statements_count; i++) {
-        buffer_u64(buffer, cluster->statements[i].member);
-        buffer_u64(buffer, cluster->statements[i].slot);
-        buffer_u64(buffer, cluster->statements[i].digest);
-    }
-    buffer_u32(buffer, cluster->members_count);
-    for (uint32_t i = 0; i < cluster->members_count; i++) {
-        struct command command = {.kind = COMMAND_MEMBER, .member = cluster->members[i]};
-        command_encode(buffer, &command);
-    }
-}
 
 static void save_record(struct buffer *buffer, const struct machine *machine)
 {
@@ -58,12 +31,11 @@ static void save_record(struct buffer *buffer, const struct machine *machine)
         buffer_u64(buffer, machine->sessions[i].incarnation);
         buffer_u64(buffer, machine->sessions[i].sequence);
     }
-    save_cluster(buffer, &machine->cluster);
-    era_encode(buffer, &machine->era);
-    buffer_u32(buffer, machine->cluster.lessor_era);
-    buffer_u64(buffer, machine->cluster.term);
-    if (machine->era.level >= USERS_LEVEL)
-        users_save(&machine->users, buffer);
+    for (unsigned i = 0; i < SERVICES_MAX; i++) {
+        if (services[i] != NULL && services[i]->save != NULL &&
+            services[i]->level <= machine->era.level)
+            services[i]->save(machine, buffer);
+    }
     ensure(!buffer->failed);
     store_u32(buffer->data, (uint32_t)(buffer->size - 4));
 }
@@ -130,49 +102,6 @@ static void load_sessions(struct reader *r, struct machine *machine)
     }
 }
 
-static void load_alarms(struct reader *r, struct cluster *cluster)
-{
-    uint32_t count = read_u32(r);
-    for (uint32_t i = 0; i < count && !r->failed; i++) {
-        struct alarm alarm = {.member = read_u64(r)};
-        uint8_t kind = read_u8(r);
-        if (kind == ALARM_NONE || kind > ALARM_CORRUPT)
-            r->failed = true;
-        alarm.kind = (enum alarm_kind)kind;
-        if (!r->failed)
-            cluster_alarm(cluster, true, &alarm);
-    }
-}
-
-static void load_statements(struct reader *r, struct cluster *cluster)
-{
-    uint32_t count = read_u32(r);
-    if (count > STATEMENTS_MAX)
-        r->failed = true;
-    for (uint32_t i = 0; i < count && !r->failed; i++) {
-        struct statement *statement = &cluster->statements[cluster->statements_count++];
-        statement->member = read_u64(r);
-        statement->slot = read_u64(r);
-        statement->digest = read_u64(r);
-    }
-}
-
-static void load_members(struct reader *r, struct machine *machine)
-{
-    uint32_t count = read_u32(r);
-    for (uint32_t i = 0; i < count && !r->failed; i++) {
-        struct command command;
-        struct bytes encoded = read_bytes(r, read_u32(r));
-        if (r->failed || command_decode(encoded, &machine->scratch, &command) != STATUS_OK ||
-            command.kind != COMMAND_MEMBER) {
-            r->failed = true;
-            return;
-        }
-        cluster_publish(&machine->cluster, &command.member);
-        arena_reset(&machine->scratch);
-    }
-}
-
 static enum status load_machine(struct machine *machine, uint16_t level, struct bytes content)
 {
     struct reader r = reader_of(content);
@@ -186,18 +115,11 @@ static enum status load_machine(struct machine *machine, uint16_t level, struct 
     machine->digest = read_u64(&r);
     machine->invalid_batches = read_u64(&r);
     load_sessions(&r, machine);
-    machine->cluster.lessor = read_u16(&r);
-    machine->cluster.lessor_round = read_u64(&r);
-    load_alarms(&r, &machine->cluster);
-    load_statements(&r, &machine->cluster);
-    load_members(&r, machine);
-    if (format > 1)
-        era_decode(&r, &machine->era);
-    machine->cluster.lessor_era = format > FORMAT_BEFORE_LEVELS ? read_u32(&r) : 0;
-    machine->cluster.term =
-        format > FORMAT_BEFORE_LEVELS ? read_u64(&r) : machine->cluster.lessor_round;
-    if (format >= FORMAT_BEFORE_LEVELS + USERS_LEVEL)
-        users_load(&r, &machine->users);
+    unsigned saved_at = format > FORMAT_BEFORE_LEVELS ? format - FORMAT_BEFORE_LEVELS : 0;
+    for (unsigned i = 0; i < SERVICES_MAX; i++) {
+        if (services[i] != NULL && services[i]->load != NULL && services[i]->level <= saved_at)
+            services[i]->load(machine, &r, format);
+    }
     return reader_done(&r) ? STATUS_OK : STATUS_INVALID;
 }
 
@@ -246,6 +168,10 @@ enum status machine_load_end(struct machine_loader *loader)
     enum status status = loader->status;
     if (status == STATUS_OK && (end != STATUS_OK || !loader->begun))
         status = STATUS_INVALID;
+    for (unsigned i = 0; i < SERVICES_MAX && status == STATUS_OK; i++) {
+        if (services[i] != NULL && services[i]->loaded != NULL)
+            status = services[i]->loaded(machine);
+    }
     buffer_release(&loader->record);
     mem_free(machine->mem, loader, sizeof *loader);
     return status;

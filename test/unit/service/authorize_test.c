@@ -1,7 +1,6 @@
 /* Who may do what: every kind of command with all its fields, asked for by every kind of user,
  * against a model that looks at keys one by one; and that it holds where commands are applied. */
 #include "service/authorize.h"
-#include "service/command_internal.h"
 #include "service/support_machine.h"
 
 #include <string.h>
