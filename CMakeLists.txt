@@ -106,7 +106,7 @@ set(cli_common ${cli}/options.c ${cli}/options_value.c ${cli}/options_help.c ${c
 add_library(synod_cli STATIC ${cli_common})
 target_link_libraries(synod_cli PUBLIC synod_consensus synod_net synod_base synod_proto PkgConfig::UV m)
 
-file(GLOB cli_sources CONFIGURE_DEPENDS ${cli}/*.c)
+file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${cli}/*.c)
 list(REMOVE_ITEM cli_sources ${cli_common})
 add_executable(synod ${cli_sources})
 target_link_libraries(synod PRIVATE synod_cli synod_front_etcd synod_front_http synod_replica synod_world synod_proto

@@ -1,0 +1,133 @@
+/* Between us and the command stands a guard, which leads the group. The kernel tells only a direct
+ * child of its parent's death, and the command may be a shell with children of its own. */
+#include "cli/child.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+struct launch {
+    char *const *argv;
+    const char *const *variables;
+    const struct bytes *input;
+    pid_t parent;
+    int report; /* a pipe: closed when the command runs, or it carries an errno */
+};
+
+static _Noreturn void report_failure(const struct launch *launch)
+{
+    int error = errno;
+    _exit(write(launch->report, &error, sizeof error) > 0 ? 126 : 127);
+}
+
+/* A file in memory, so that nobody has to feed a pipe. */
+static bool redirect_input(struct bytes input)
+{
+    int fd = memfd_create("input", MFD_CLOEXEC);
+    return fd >= 0 && pwrite(fd, input.data, input.size, 0) == (ssize_t)input.size &&
+           dup2(fd, STDIN_FILENO) >= 0;
+}
+
+static _Noreturn void become_command(const struct launch *launch)
+{
+    sigset_t none;
+    for (int number = 1; number < NSIG; number++)
+        (void)signal(number, SIG_DFL);
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    for (const char *const *at = launch->variables; at[0] != NULL; at += 2)
+        setenv(at[0], at[1], 1);
+    if (launch->input == NULL || redirect_input(*launch->input))
+        execvp(launch->argv[0], launch->argv);
+    report_failure(launch);
+}
+
+static int code_of(int status)
+{
+    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+/* All signals are blocked: those for the group are meant for the command. */
+static _Noreturn void become_guard(const struct launch *launch, const sigset_t *all)
+{
+    int status;
+    (void)signal(SIGCHLD, SIG_DFL);
+    pid_t command = setsid() < 0 || prctl(PR_SET_PDEATHSIG, SIGHUP) != 0 ? -1 : fork();
+    if (command < 0)
+        report_failure(launch);
+    if (command == 0)
+        become_command(launch);
+    closefrom(0);
+    while (waitpid(command, &status, WNOHANG) != command) {
+        if (getppid() != launch->parent)
+            kill(0, SIGKILL);
+        (void)sigwaitinfo(all, NULL);
+    }
+    _exit(code_of(status));
+}
+
+/* Returns an errno. */
+static int spawn(struct child *child, struct launch *launch)
+{
+    sigset_t all;
+    sigset_t before;
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return errno;
+    launch->report = ends[1];
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, &before);
+    pid_t guard = fork();
+    if (guard == 0)
+        become_guard(launch, &all);
+    int error = guard < 0 ? errno : 0;
+    close(ends[1]);
+    if (read(ends[0], &error, sizeof error) > 0)
+        waitpid(guard, NULL, 0);
+    close(ends[0]);
+    sigprocmask(SIG_SETMASK, &before, NULL);
+    child->group = error == 0 ? guard : 0;
+    return error;
+}
+
+bool child_start(struct child *child, char *const *argv, const char *const *variables,
+                 const struct bytes *input)
+{
+    *child = (struct child){0};
+    (void)fflush(NULL); /* what we have said comes before what it says */
+    int error = spawn(child, &(struct launch){argv, variables, input, getpid(), -1});
+    if (error == 0)
+        return true;
+    fprintf(stderr, "synod: cannot run %s: %s\n", argv[0], strerror(error));
+    child->code = error == ENOENT ? 127 : 126;
+    return false;
+}
+
+bool child_running(struct child *child)
+{
+    siginfo_t ended = {0};
+    int status = 0;
+    if (child->group == 0)
+        return false;
+    /* Until the guard is reaped, no other group can get its number. */
+    if (waitid(P_PID, (id_t)child->group, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+        ended.si_pid == 0)
+        return true;
+    child_signal(child, SIGKILL);
+    waitpid(child->group, &status, 0);
+    *child = (struct child){.code = code_of(status)};
+    return false;
+}
+
+void child_signal(const struct child *child, int number)
+{
+    if (child->group != 0)
+        kill(-child->group, number);
+}

@@ -1,0 +1,28 @@
+/* Child: a command that runs for as long as we have a right to something: a lock, a job.
+ *
+ * It has a session and a process group of its own, so that a signal reaches all that it has
+ * started. Invariant: that group outlives neither the command nor this process, however they end.
+ */
+#ifndef SYNOD_CLI_CHILD_H
+#define SYNOD_CLI_CHILD_H
+
+#include "base/bytes.h"
+
+#include <sys/types.h>
+
+struct child { /* all zero: none runs */
+    pid_t group;
+    int code; /* when it has ended, as a shell tells it: 128 + signal, 126, 127 (not found) */
+};
+
+/* Starts argv[0], found in PATH; argv ends with NULL. `variables` are names and values in turn, up
+ * to a NULL name, and are added to its environment. It reads `input`, or if that is NULL our
+ * standard input. False after a message, with child->code set. */
+bool child_start(struct child *child, char *const *argv, const char *const *variables,
+                 const struct bytes *input);
+/* Does not wait. Once it is false, child->code is set and what the command left is killed. */
+bool child_running(struct child *child);
+/* To the command and all that it has started; harmless if none runs. */
+void child_signal(const struct child *child, int number);
+
+#endif
