@@ -118,7 +118,7 @@ static void call_needs_leader(struct call *call)
         call_fail(call, failure_no_leader);
         return;
     }
-    if (!call_method(call)->stream)
+    if (!method_lasts(call_method(call)))
         return;
     if (list_empty(&front->leader_calls))
         timer_set(front_timers(front), &front->leader_timer, FRONT_LEADER_CHECK_MS);
@@ -192,7 +192,7 @@ void call_message(struct call *call, struct bytes message)
         call_put_off(call, message);
     else
         call_handle(call, message);
-    if (call_method(call)->stream && !call->busy)
+    if (method_takes_several(call_method(call)) && !call->busy)
         call_next(call);
 }
 

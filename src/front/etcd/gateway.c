@@ -32,7 +32,7 @@ struct gateway {
 #define AUTH &etcdserverpb__auth__descriptor
 
 static const struct route {
-    const char *path; /* behind "/v3" */
+    const char *path; /* etcd's behind "/v3"; ours whole */
     const ProtobufCServiceDescriptor *service;
     const char *method;
 } routes[] = {
@@ -81,19 +81,22 @@ static const struct route {
     {"/auth/role/revoke", AUTH, "RoleRevokePermission"},
 };
 
+static bool cut_prefix(struct bytes *path, const char *prefix)
+{
+    size_t size = strlen(prefix);
+    if (path->size < size || memcmp(path->data, prefix, size) != 0)
+        return false;
+    *path = bytes_of(path->data + size, path->size - size);
+    return true;
+}
+
 /* "/v3beta" is what some clients of etcd 3.3 still say. */
 static const struct route *route_find(struct bytes path)
 {
-    static const char *const prefixes[] = {"/v3", "/v3beta"};
-    for (size_t p = 0; p < 2; p++) {
-        size_t size = strlen(prefixes[p]);
-        if (path.size <= size || memcmp(path.data, prefixes[p], size) != 0)
-            continue;
-        struct bytes rest = bytes_of(path.data + size, path.size - size);
-        for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
-            if (bytes_equal(rest, bytes_text(routes[i].path)))
-                return &routes[i];
-        }
+    bool etcd = cut_prefix(&path, "/v3beta") || cut_prefix(&path, "/v3");
+    for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
+        if (bytes_equal(path, bytes_text(routes[i].path)))
+            return etcd != cut_prefix(&path, "/synod/") ? &routes[i] : NULL;
     }
     return NULL;
 }
@@ -111,6 +114,7 @@ static unsigned status_of(enum grpc_code code)
         [GRPC_PERMISSION_DENIED] = 403,
         [GRPC_RESOURCE_EXHAUSTED] = 429,
         [GRPC_FAILED_PRECONDITION] = 400,
+        [GRPC_ABORTED] = 409,
         [GRPC_OUT_OF_RANGE] = 400,
         [GRPC_UNIMPLEMENTED] = 501,
         [GRPC_UNAVAILABLE] = 503,
@@ -371,7 +375,8 @@ bool gateway_busy(const struct gateway *gateway)
 
 void gateway_stop(struct gateway *gateway)
 {
-    if (gateway_busy(gateway) && gateway->stream->method != NULL && gateway->stream->method->stream)
+    if (gateway_busy(gateway) && gateway->stream->method != NULL &&
+        method_lasts(gateway->stream->method))
         stream_fail(gateway->stream, failure_stopped);
 }
 

@@ -21,6 +21,8 @@ struct method {
     const char *name;
     enum access access;
     bool stream; /* more than one message in at least one direction */
+    /* It has one request, and answers when something has happened, however long that takes. */
+    bool waits;
     /* Its one message waits until the local state is linearizable. Who may ask is judged on that:
      * a member that was cut off does not know yet whether anybody has to say who he is. */
     bool fresh;
@@ -33,6 +35,17 @@ struct method {
     /* The call is over, for whatever reason: give back what `state` holds. May be NULL. */
     void (*over)(struct call *call);
 };
+
+/* May a call go on for ever? Then it is not timed, and does not hold up a member that stops. */
+static inline bool method_lasts(const struct method *method)
+{
+    return method->stream || method->waits;
+}
+
+static inline bool method_takes_several(const struct method *method)
+{
+    return method->stream && !method->waits;
+}
 
 #define METHODS_COUNT 45
 extern const struct method methods[METHODS_COUNT];

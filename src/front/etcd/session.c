@@ -329,7 +329,7 @@ void front_session_stop(struct front_session *session)
                                 NGHTTP2_NO_ERROR, NULL, 0);
     list_each (at, &session->streams) {
         struct stream *stream = container_of(at, struct stream, link);
-        if (stream->method == NULL || stream->method->stream)
+        if (stream->method == NULL || method_lasts(stream->method))
             stream_fail(stream, failure_stopped);
     }
 }

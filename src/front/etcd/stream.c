@@ -345,7 +345,7 @@ static void fail_too_large(struct stream *stream)
 /* The core has the message from here on; of a stream the next one waits until it says so. */
 static void hand_over(struct stream *stream, struct bytes message)
 {
-    if (stream->method->stream)
+    if (method_takes_several(stream->method))
         stream->held = true;
     else
         stream->taken = true;
@@ -424,7 +424,7 @@ static void input_check_end(struct stream *stream)
     stream->half_closed_told = true;
     if (stream->method == NULL || stream->finished || stream->taken)
         return;
-    if (!stream->method->stream || framing_partial(&stream->framing))
+    if (!method_takes_several(stream->method) || framing_partial(&stream->framing))
         stream_fail_text(stream, GRPC_INTERNAL, "the request ended before its message");
     else
         stream_tell(stream, NEWS_HALF_CLOSED, BYTES_EMPTY);

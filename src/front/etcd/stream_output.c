@@ -153,7 +153,7 @@ static void stream_count(struct stream *stream)
     if (stream->method == NULL || stream->method == &page_method)
         return;
     stat_add(&stats->handled[stream->method - methods][stream->code], 1);
-    if (stream->method->stream)
+    if (method_lasts(stream->method))
         return;
     uint64_t took = uv_hrtime() - stream->began_ns;
     unsigned bucket = 0;
