@@ -38,6 +38,8 @@ enum refusal store_range(const struct store *store, const struct range_query *qu
 enum refusal store_range_within(const struct store *store, const struct range_query *query,
                                 struct arena *arena, uint64_t *budget,
                                 struct range_result *ret_result);
+/* Keys that live in the range now, in logarithmic time. */
+uint64_t store_count(const struct store *store, const struct key_range *range);
 /* The current version of one key; false if it does not exist. */
 bool store_get(const struct store *store, struct bytes key, struct kv *ret_kv);
 /* Memory that keys, versions, leases and index take, in bytes, and what the deletion of every

@@ -63,9 +63,6 @@ void store_delete_key(struct store *store, struct key *key, bool keep_lease);
 uint64_t version_cost(const struct version *version);
 uint64_t key_cost(const struct key *key);
 
-/* Keys that live in the range now. */
-uint64_t store_count(const struct store *store, const struct key_range *range);
-
 struct lease *lease_find(const struct store *store, int64_t id);
 void lease_attach(struct store *store, int64_t id, struct key *key);
 void lease_detach(struct store *store, int64_t id, struct key *key);

@@ -21,6 +21,17 @@ static size_t owner_room(size_t size)
     return (size + OWNER_ALIGN - 1) & ~(OWNER_ALIGN - 1);
 }
 
+static unsigned listener_of(struct watch_index *index, const struct watch_spec *spec)
+{
+    for (unsigned i = 0;; i++) {
+        ensure(i < sizeof index->on_ready / sizeof *index->on_ready);
+        if (index->on_ready[i] == NULL)
+            index->on_ready[i] = spec->on_ready;
+        if (index->on_ready[i] == spec->on_ready)
+            return i;
+    }
+}
+
 struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
 {
     struct bytes key = spec->range.key;
@@ -34,6 +45,7 @@ struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
         .no_put = spec->no_put,
         .no_delete = spec->no_delete,
         .previous = spec->previous,
+        .listener = listener_of(&store->watches, spec) & 3,
         .late = spec->start_revision != 0 && spec->start_revision < store->compacted,
     };
     uint8_t *block = mem_alloc(store->watches.mem, watcher_size(&fresh));
@@ -47,8 +59,6 @@ struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
         memcpy(bytes, key.data, key.size);
     if (end.size > 0)
         memcpy(bytes + key.size, end.data, end.size);
-    ensure(store->watches.on_ready == NULL || store->watches.on_ready == spec->on_ready);
-    store->watches.on_ready = spec->on_ready;
     watch_index_add(&store->watches, watcher);
     if (watcher->next != 0 && watcher->next <= store->revision)
         watcher_make_ready(&store->watches, watcher);
@@ -91,7 +101,7 @@ void store_adopt_watchers(struct store *to, struct store *from)
 {
     ensure(to != from && to->watches.mem == from->watches.mem);
     struct watcher *watcher;
-    to->watches.on_ready = from->watches.on_ready;
+    memcpy(to->watches.on_ready, from->watches.on_ready, sizeof to->watches.on_ready);
     to->generation = from->generation + 1;
     while ((watcher = watch_index_any(&from->watches)) != NULL)
         watch_adopt(to, from, watcher);

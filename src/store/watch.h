@@ -23,8 +23,8 @@ struct watch_spec {
     const void *owner; /* `owner_size` bytes (at most WATCH_OWNER_MAX), which are copied */
     size_t owner_size;
     /* Called from store_commit (or from inside watch_open) when an idle watcher has something to
-     * read; `owner` is the copy. May not call back into the store: note it, and pull later. It is
-     * the same function for all watchers of a store. */
+     * read; `owner` is the copy. May not call back into the store: note it, and pull later. The
+     * watchers of a store have at most four different functions. */
     void (*on_ready)(void *owner, struct watcher *watcher);
 };
 

@@ -198,7 +198,7 @@ void watcher_make_ready(struct watch_index *index, struct watcher *watcher)
     watcher->ready = true;
     if (!is_single(watcher))
         node_renew_above(watcher);
-    index->on_ready(watcher_block(watcher), watcher);
+    index->on_ready[watcher->listener](watcher_block(watcher), watcher);
 }
 
 void watcher_make_idle(struct watcher *watcher)

@@ -20,7 +20,8 @@ struct watcher {
     bool no_delete : 1;
     bool previous : 1;
     bool ready : 1;
-    bool late : 1; /* began below what was compacted */
+    bool late : 1;         /* began below what was compacted */
+    unsigned listener : 2; /* which of the index's on_ready */
     union {
         struct {
             struct watcher *next;
@@ -38,7 +39,7 @@ struct watcher {
 
 struct watch_index {
     struct mem *mem;
-    void (*on_ready)(void *owner, struct watcher *watcher); /* of all of them */
+    void (*on_ready[4])(void *owner, struct watcher *watcher); /* saves each of them a pointer */
     struct watcher **buckets; /* linear hashing: grows by one bucket at a time */
     size_t buckets_count;
     size_t buckets_capacity;
