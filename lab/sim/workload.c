@@ -15,6 +15,8 @@
 #define CALM_THINK_NS (30 * WORKLOAD_MS)
 #define CALM_TIMEOUT_NS (1 * WORKLOAD_S)
 
+const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX] = {NULL};
+
 static void client_wake(void *owner, uint64_t argument);
 
 struct workload *workload_new(struct sim *sim, struct oracle *oracle)
@@ -384,6 +386,10 @@ void workload_start(struct workload *w)
         client_later(w, i, client_pause(w, i));
     }
     watches_start(w);
+    for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
+        if (workload_parts[i] != NULL)
+            w->parts[i] = workload_parts[i]->start(w);
+    }
 }
 
 void workload_member_up(struct workload *w, uint32_t place)
@@ -394,6 +400,10 @@ void workload_member_up(struct workload *w, uint32_t place)
 void workload_member_down(struct workload *w, uint32_t place)
 {
     watches_member_down(w, place);
+    for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
+        if (w->parts[i] != NULL)
+            workload_parts[i]->member_down(w->parts[i], place);
+    }
     list_each (at, &w->asks) {
         struct ask *ask = container_of(at, struct ask, link);
         if (ask->place == place)
@@ -409,6 +419,10 @@ void workload_turn(struct workload *w, uint32_t place)
             ask_hand_over(ask);
     }
     watches_turn(w, place);
+    for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
+        if (w->parts[i] != NULL)
+            workload_parts[i]->turn(w->parts[i], place);
+    }
 }
 
 void workload_calm(struct workload *w)
@@ -432,6 +446,10 @@ bool workload_quiet(const struct workload *w)
 {
     if (w->asks_count > 0)
         return false;
+    for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
+        if (w->parts[i] != NULL && !workload_parts[i]->quiet(w->parts[i]))
+            return false;
+    }
     for (uint32_t i = 0; w->truth->leases_live > 0 && i < w->truth->leases_count; i++) {
         const struct truth_lease *lease = w->truth->leases[i];
         if (lease->slot_ended == 0 && w->calm && !lease_overdue(w, lease))

@@ -113,6 +113,20 @@ struct lost_write {
     const struct truth_lease *expired; /* not asked for by anybody: this lease ran out */
 };
 
+/* The clients of a service, with their oracles: a row of workload_parts. */
+struct workload_part {
+    /* Returns what the others are called with, in memory of the run; NULL: not in this run. */
+    void *(*start)(struct workload *w);
+    /* As those of workload.h. */
+    void (*member_down)(void *part, uint32_t place);
+    void (*turn)(void *part, uint32_t place);
+    bool (*quiet)(const void *part);
+    void (*judge)(void *part);
+};
+
+#define WORKLOAD_PARTS_MAX 4u
+extern const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX];
+
 struct workload {
     struct sim *sim;
     struct oracle *oracle;
@@ -149,6 +163,7 @@ struct workload {
     uint32_t recorded_puts;    /* succeeded, and the history must know of them */
     uint32_t recorded_reads;
     struct workload_counts counts;
+    void *parts[WORKLOAD_PARTS_MAX];
 };
 
 /* --- workload.c ------------------------------------------------------------------------------ */

@@ -136,6 +136,10 @@ void workload_judge(struct workload *w)
     judge_kinds(w);
     watches_judge(w);
     lease_judge(w);
+    for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
+        if (w->parts[i] != NULL)
+            workload_parts[i]->judge(w->parts[i]);
+    }
     resolve_lost(w);
     judge_revisions(w);
     judge_general(w);
