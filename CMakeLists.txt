@@ -112,6 +112,7 @@ add_executable(synod ${cli_sources})
 target_link_libraries(synod PRIVATE synod_cli synod_front_etcd synod_front_http synod_replica synod_world synod_proto
     PkgConfig::NGHTTP2 PkgConfig::UV m)
 
+synod_module(transcript lab/transcript synod_consensus synod_base)
 synod_module(check lab/check synod_base)
 synod_module(sim lab/sim synod_check synod_replica synod_base)
 synod_module(explore lab/explore synod_replica synod_base)

@@ -21,6 +21,9 @@ foreach(module ${modules})
     if(module STREQUAL journal OR module STREQUAL replica) # in the simulated world
         target_link_libraries(test_${module} INTERFACE synod_sim)
     endif()
+    if(module STREQUAL consensus) # in the host that transcripts have, too
+        target_link_libraries(test_${module} INTERFACE synod_transcript)
+    endif()
     set(objects)
     if(support)
         add_library(support_${module} OBJECT ${support})
@@ -44,11 +47,8 @@ endforeach()
 
 # test/engine/**/*.txt: transcripts of the engines, and the program that runs them.
 if(TARGET synod_consensus)
-    file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/engine/*.c)
-    add_executable(engine_transcript ${sources}
-        ${CMAKE_CURRENT_SOURCE_DIR}/unit/consensus/support_host.c)
-    target_include_directories(engine_transcript PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit)
-    target_link_libraries(engine_transcript PRIVATE synod_consensus)
+    add_executable(engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine/transcript.c)
+    target_link_libraries(engine_transcript PRIVATE synod_transcript)
     add_test(NAME unit.transcripts COMMAND engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine)
 endif()
 

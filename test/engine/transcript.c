@@ -5,25 +5,20 @@
  *
  * Invariant: --rewrite changes expectations and nothing else, and makes neither an error
  * nor a violation pass. */
-#include "commands.h"
-
-#include "base/panic.h"
+#include "transcript/player.h"
 
 #include <dirent.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#define LINES_MAX 4096
 #define DIFF_MAX 400
 
 struct lines {
     char **at;
     uint32_t count;
 };
-
-static const char *current_file = "";
-static uint32_t current_line;
 
 static void lines_add(struct lines *lines, const char *text, size_t size)
 {
@@ -91,83 +86,35 @@ static void diff_print(const struct lines *wanted, const struct lines *found)
     }
 }
 
-static bool lines_equal(const struct lines *a, const struct lines *b)
+static void print_difference(struct story *story, const struct story_step *step)
 {
-    for (uint32_t i = 0; i < a->count && i < b->count; i++)
-        if (strcmp(a->at[i], b->at[i]) != 0)
-            return false;
-    return a->count == b->count;
-}
-
-/* One transcript under way. */
-struct run {
-    const char *path;
-    struct lines file;
-    uint32_t at; /* the next line of the file */
-    struct host *host;
-    FILE *rewritten;
-    bool failed;
-    uint32_t blocks;
-};
-
-static bool is_command(const char *line)
-{
-    return line[0] != '\0' && line[0] != '#';
-}
-
-/* Runs the commands up to "----"; returns all that happened. */
-static void run_commands(struct run *run, struct lines *ret_found)
-{
-    char *text = NULL;
-    size_t size = 0;
-    FILE *out = open_memstream(&text, &size);
-    bool fine = true;
-    while (run->at < run->file.count && strcmp(run->file.at[run->at], "----") != 0) {
-        const char *line = run->file.at[run->at++];
-        current_line = run->at;
-        fprintf(run->rewritten, "%s\n", line);
-        if (!is_command(line))
-            continue;
-        if (fine) {
-            if (run->host != NULL)
-                run->host->out = out;
-            fine = command_run(&run->host, line, out);
-        }
-        if (run->at == run->file.count || run->file.at[run->at][0] == '\0')
-            break; /* "----" is missing: nothing is expected */
-    }
-    fclose(out);
-    lines_split(ret_found, text);
-    free(text);
-    if (ret_found->count == 0)
-        lines_add(ret_found, "ok", 2);
-    if (!fine || (run->host != NULL && run->host->violations > 0))
-        run->failed = true;
-}
-
-static void run_block(struct run *run)
-{
-    struct lines found = {0};
     struct lines wanted = {0};
-    uint32_t first = run->at + 1;
-    run_commands(run, &found);
-    if (run->at < run->file.count && strcmp(run->file.at[run->at], "----") == 0)
-        run->at++;
-    while (run->at < run->file.count && run->file.at[run->at][0] != '\0') {
-        const char *line = run->file.at[run->at++];
-        lines_add(&wanted, line, strlen(line));
-    }
-    fputs("----\n", run->rewritten);
-    for (uint32_t i = 0; i < found.count; i++)
-        fprintf(run->rewritten, "%s\n", found.at[i]);
-    if (!lines_equal(&wanted, &found)) {
-        run->failed = true;
-        printf("  %s:%u: expected (-), happened (+)\n", run->path, first);
-        diff_print(&wanted, &found);
-    }
-    run->blocks++;
+    struct lines found = {0};
+    lines_split(&wanted,
+                story_text(story, "%.*s", (int)step->wanted.size, (const char *)step->wanted.data));
+    lines_split(&found, step->found);
+    printf("  %s:%u: expected (-), happened (+)\n", story->name, step->line);
+    diff_print(&wanted, &found);
     lines_free(&found);
     lines_free(&wanted);
+}
+
+static bool rewrite_file(const struct story *story)
+{
+    FILE *file = fopen(story->name, "w");
+    if (file == NULL)
+        return false;
+    const char *rest = story->text;
+    for (const struct story_step *step = story->steps; step < story->steps + story->count; step++) {
+        if (!transcript_differs(step))
+            continue;
+        const char *wanted = (const char *)step->wanted.data;
+        fprintf(file, "%.*s%s%s", (int)(wanted - rest), rest, wanted[-1] == '\n' ? "" : "\n",
+                step->found);
+        rest = wanted + step->wanted.size;
+    }
+    fputs(rest, file);
+    return fclose(file) == 0;
 }
 
 /* Returns true if it passed, or could be rewritten so that it does. */
@@ -178,38 +125,20 @@ static bool transcript_run(const char *path, bool rewrite)
         printf("%s: cannot be read\n", path);
         return false;
     }
-    struct run run = {.path = path};
-    char *rewritten = NULL;
-    size_t size = 0;
-    run.rewritten = open_memstream(&rewritten, &size);
-    lines_split(&run.file, text);
-    current_file = path;
-    while (run.at < run.file.count) {
-        const char *line = run.file.at[run.at];
-        if (is_command(line)) {
-            run_block(&run);
-        } else {
-            fprintf(run.rewritten, "%s\n", line);
-            run.at++;
+    struct story *story = transcript_play(path, bytes_text(text));
+    bool differs = false;
+    for (uint32_t i = 0; i < story->count; i++) {
+        if (transcript_differs(&story->steps[i])) {
+            print_difference(story, &story->steps[i]);
+            differs = true;
         }
     }
-    fclose(run.rewritten);
-    bool sound = run.host == NULL || run.host->violations == 0;
-    if (run.blocks == 0)
-        printf("%s: says nothing\n", path);
-    if (rewrite && strcmp(rewritten, text) != 0) {
-        FILE *file = fopen(path, "w");
-        if (file == NULL || fputs(rewritten, file) < 0 || fclose(file) != 0)
-            sound = false;
-    }
-    if (rewrite && sound && strstr(rewritten, "\nERROR: ") == NULL)
-        run.failed = false;
-    if (run.host != NULL)
-        host_free(run.host);
-    lines_free(&run.file);
-    free(rewritten);
+    if (story->error != NULL)
+        printf("  %s\n", story->error);
+    bool passed = (!differs || (rewrite && rewrite_file(story))) && story->error == NULL;
+    story_free(story);
     free(text);
-    return !run.failed && run.blocks > 0;
+    return passed;
 }
 
 struct tally {
@@ -246,17 +175,9 @@ static void run_path(struct tally *tally, const char *path)
     tally->failed += passed ? 0 : 1;
 }
 
-static void on_panic(const char *file, int line, const char *what)
-{
-    fflush(stdout);
-    fprintf(stderr, "%s:%u: panic at %s:%d: %s\n", current_file, current_line, file, line, what);
-    exit(1);
-}
-
 int main(int count, char **arguments)
 {
     struct tally tally = {0};
-    panic_set_hook(on_panic);
     for (int i = 1; i < count; i++) {
         if (strcmp(arguments[i], "--rewrite") == 0)
             tally.rewrite = true;

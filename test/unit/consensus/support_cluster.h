@@ -9,7 +9,7 @@
 #define TEST_CONSENSUS_SUPPORT_CLUSTER_H
 
 #include "base/prng.h"
-#include "consensus/support_host.h"
+#include "transcript/engine_host.h"
 
 #define CLUSTER_MAX 5
 #define CLUSTER_SLOTS 4096

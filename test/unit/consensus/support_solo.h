@@ -4,7 +4,7 @@
 #define TEST_CONSENSUS_SUPPORT_SOLO_H
 
 #include "consensus/raft/raft.h"
-#include "consensus/support_host.h"
+#include "transcript/engine_host.h"
 
 struct solo {
     struct mem mem;

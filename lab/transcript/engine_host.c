@@ -1,5 +1,5 @@
-/* See support_host.h. */
-#include "consensus/support_host.h"
+/* See engine_host.h. */
+#include "transcript/engine_host.h"
 
 #include "base/panic.h"
 
@@ -171,7 +171,7 @@ void engine_host_boot(struct engine_host *host, const struct engine_config *conf
     host->engine = calloc(1, host->ops->size(config));
     host->ops->init(host->engine, config);
     effects_init(host->fx, (struct lsn){host->written});
-    host->applied = (struct host_mark){0};
+    host->applied = (struct host_mark){.slot = config->begin_slot};
     host->restated = 0;
     if (host->snapshots_count > 0)
         tell_snapshot(host, now);

@@ -3,9 +3,10 @@
  * crash it knows its newest snapshot, what is left of its log, and nothing else.
  *
  * Clock, network and oracles belong to whoever uses it: clusters in virtual time
- * (support_cluster.h), one engine alone (support_solo.h), transcripts (test/engine). */
-#ifndef TEST_CONSENSUS_SUPPORT_HOST_H
-#define TEST_CONSENSUS_SUPPORT_HOST_H
+ * (support_cluster.h) and one engine alone (support_solo.h), both in
+ * test/unit/consensus; and transcripts (host.h). */
+#ifndef SYNOD_TRANSCRIPT_ENGINE_HOST_H
+#define SYNOD_TRANSCRIPT_ENGINE_HOST_H
 
 #include "consensus/engine.h"
 
@@ -33,6 +34,8 @@ struct host_message {
     uint64_t lsn; /* it leaves when this is durable */
     uint16_t from;
     uint16_t to;
+    uint8_t era; /* for a user that has several */
+    bool due;    /* for a user that delivers in turns */
     uint8_t head_size;
     uint8_t head[HEAD_SIZE_MAX];
     struct blob *entry;

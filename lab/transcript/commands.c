@@ -2,66 +2,14 @@
  *
  * Invariant: a command that cannot be done as it stands is an error, never a no-op, so a
  * transcript cannot claim something by accident. */
-#include "commands.h"
+#include "transcript/commands.h"
 
-#include <stdlib.h>
-#include <string.h>
+#include "transcript/words.h"
 
-#define WORDS_MAX 24
+#define SLOTS_MAX 1024
+#define DURATION_MS_MAX 86400000
 #define CAMPAIGN_TICKS_MAX 200
 #define SETTLE_MAX 20000
-
-struct command {
-    struct host **host;
-    FILE *out;
-    char *words[WORDS_MAX];
-    uint32_t count;
-    bool quiet;
-    const char *wrong; /* why it cannot be done */
-};
-
-static bool wrong(struct command *c, const char *why)
-{
-    if (c->wrong == NULL)
-        c->wrong = why;
-    return false;
-}
-
-static struct host *host_of(const struct command *c)
-{
-    return *c->host;
-}
-
-static bool number_of(const char *word, uint64_t *ret)
-{
-    char *end;
-    *ret = strtoull(word, &end, 10);
-    return word[0] >= '0' && word[0] <= '9' && *end == '\0';
-}
-
-static uint64_t number(struct command *c, uint32_t at)
-{
-    uint64_t value = 0;
-    if (at >= c->count || !number_of(c->words[at], &value))
-        wrong(c, "a number is missing");
-    return value;
-}
-
-static uint16_t node(struct command *c, uint32_t at)
-{
-    uint64_t value = number(c, at);
-    if (c->wrong == NULL && (value == 0 || value > host_of(c)->count))
-        wrong(c, "no such member");
-    return c->wrong == NULL ? (uint16_t)value : 1;
-}
-
-static uint16_t live(struct command *c, uint32_t at)
-{
-    uint16_t which = node(c, at);
-    if (c->wrong == NULL && !host_up(host_of(c), which))
-        wrong(c, "that member is down");
-    return which;
-}
 
 /* The value of "name=value" among the words, or NULL. */
 static const char *option(const struct command *c, const char *name)
@@ -91,25 +39,48 @@ static uint64_t duration(struct command *c, uint32_t at)
         return 0;
     }
     uint64_t value = strtoull(c->words[at] + 1, &end, 10);
-    if (strcmp(end, "ms") != 0)
-        wrong(c, "durations are in ms");
-    return value * MS;
+    if (strcmp(end, "ms") != 0 || value > DURATION_MS_MAX)
+        wrong(c, "durations are in ms, and at most a day");
+    else if (value >= 120000)
+        host_draw(host_of(c), STORY_NOTE, 0, 0,
+                  "over the next %u minutes:", (unsigned)(value / 60000));
+    else
+        host_draw(host_of(c), STORY_NOTE, 0, 0, "over the next %u ms:", (unsigned)value);
+    return c->wrong == NULL ? value * MS : 0;
+}
+
+/* Of "engine=A,B,...", the one of this scene; NULL: there is none of that name. */
+static const struct engine_ops *engine_of(struct command *c)
+{
+    static const struct engine_ops *const others[] = {&engine_paxos, &engine_naive, &engine_manual};
+    const char *names = option(c, "engine");
+    char *rest = story_text(c->stage->story, "%s", names == NULL ? "multipaxos" : names);
+    const char *name = "";
+    for (c->stage->scenes = 0; rest != NULL && c->stage->scenes < STORY_SCENES_MAX;) {
+        const char *next = strsep(&rest, ",");
+        if (c->stage->scenes++ == c->stage->index)
+            name = next;
+    }
+    if (rest != NULL)
+        wrong(c, "too many engines");
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+        if (strcmp(name, others[i]->name) == 0)
+            return others[i];
+    return engine_by_name(name);
 }
 
 static bool do_cluster(struct command *c)
 {
-    const char *name = option(c, "engine");
-    const struct engine_ops *ops = engine_by_name(name == NULL ? "multipaxos" : name);
-    if (name != NULL && strcmp(name, engine_paxos.name) == 0)
-        ops = &engine_paxos;
+    const struct engine_ops *ops = engine_of(c);
     uint64_t members = option_number(c, "members", 3);
     if (ops == NULL)
         return wrong(c, "no such engine");
     if (members == 0 || members > HOST_MEMBERS_MAX)
-        return wrong(c, "too many members");
+        return wrong(c, "a cluster has 1 to 7 members");
     if (*c->host != NULL)
         host_free(*c->host);
-    struct host *h = host_new(ops, (uint32_t)members, c->out);
+    struct host *h = host_new(ops, (uint32_t)members, c->stage);
+    host_enter(h);
     *c->host = h;
     h->quiet = c->quiet;
     const char *hidden = option(c, "hide");
@@ -118,6 +89,11 @@ static bool do_cluster(struct command *c)
     h->config.window_slots = (uint32_t)option_number(c, "window", h->config.window_slots);
     h->config.tail_slots = (uint32_t)option_number(c, "tail", h->config.tail_slots);
     h->config.seed = option_number(c, "seed", h->config.seed);
+    h->config.lease_ns = option_number(c, "lease", 0) * MS;
+    h->config.lease_reads = h->config.lease_ns > 0;
+    if (__builtin_popcount(h->config.window_slots) != 1 || h->config.window_slots > SLOTS_MAX ||
+        h->config.tail_slots > SLOTS_MAX)
+        return wrong(c, "window is a power of two; window and tail are at most 1024");
     uint64_t phase1 = option_number(c, "phase1", 0);
     uint64_t phase2 = option_number(c, "phase2", 0);
     if (phase1 != 0 || phase2 != 0)
@@ -147,29 +123,20 @@ static bool do_show(struct command *c)
     return true;
 }
 
-static void fire(struct host *h, uint16_t which)
-{
-    for (uint32_t i = 0; i < 64 && host_up(h, which); i++) {
-        if (h->ops->wake(h->members[which].host.engine) > h->now)
-            return;
-        host_step(h, which, (struct input){.kind = INPUT_TIME});
-    }
-}
-
 static bool do_time(struct command *c)
 {
     struct host *h = host_of(c);
     h->now += duration(c, 1);
     for (uint32_t i = 2; i < c->count; i++)
-        fire(h, live(c, i));
+        host_fire(h, live(c, i));
     for (uint16_t i = 1; c->count == 2 && i <= h->count; i++)
-        fire(h, i);
+        host_fire(h, i);
     return true;
 }
 
 static void tick(struct host *h, uint16_t which)
 {
-    uint64_t wake = h->ops->wake(h->members[which].host.engine);
+    uint64_t wake = host_wake(h, which);
     if (wake != TIME_NEVER && wake > h->now)
         h->now = wake;
     host_step(h, which, (struct input){.kind = INPUT_TIME});
@@ -187,7 +154,7 @@ static bool do_tick(struct command *c)
 static void settle_hidden(struct host *h, uint16_t which)
 {
     for (struct host_message **at = &h->network; *at != NULL;) {
-        char words[256];
+        char words[HOST_WORDS_MAX];
         host_words(h, *at, words, sizeof words);
         if (!(*at)->delayed && host_hides(h, words) &&
             ((*at)->from == which || (*at)->to == which)) {
@@ -229,10 +196,10 @@ static bool do_run(struct command *c)
         uint16_t next = 0;
         uint64_t first = end + 1;
         for (uint16_t i = 1; i <= h->count; i++) {
-            if (!included[i] || !host_up(h, i) || h->ops->wake(h->members[i].host.engine) >= first)
+            if (!included[i] || host_wake(h, i) >= first)
                 continue;
             next = i;
-            first = h->ops->wake(h->members[i].host.engine);
+            first = host_wake(h, i);
         }
         if (next == 0) {
             h->now = end;
@@ -246,23 +213,15 @@ static bool do_run(struct command *c)
     return wrong(c, "time does not pass");
 }
 
-static struct host_message **named_message(struct command *c)
-{
-    uint16_t from = node(c, 1);
-    uint16_t to = node(c, 2);
-    if (c->wrong != NULL)
-        return NULL;
-    struct host_message **at = host_find(host_of(c), from, to, c->words + 3, c->count - 3);
-    if (at == NULL)
-        wrong(c, "no such message is under way");
-    return at;
-}
-
 static bool do_deliver(struct command *c)
 {
     struct host_message **at = named_message(c);
     if (at == NULL)
         return false;
+    char words[HOST_WORDS_MAX];
+    host_words(host_of(c), *at, words, sizeof words);
+    if (host_hides(host_of(c), words)) /* one that is named matters all the same */
+        host_draw(host_of(c), STORY_ARRIVED, (*at)->from, (*at)->to, "%s", words);
     host_deliver(host_of(c), at, strcmp(c->words[0], "repeat") == 0);
     return true;
 }
@@ -281,7 +240,7 @@ static bool do_drop(struct command *c)
     if (c->count > 3) {
         struct host_message **at = named_message(c);
         if (at != NULL)
-            host_drop(h, at);
+            host_lose(h, at);
         return at != NULL;
     }
     uint16_t from = c->count > 1 ? node(c, 1) : 0;
@@ -289,7 +248,7 @@ static bool do_drop(struct command *c)
     for (struct host_message **at = &h->network; c->wrong == NULL && *at != NULL;) {
         bool meant = from == 0 || ((*at)->from == from && (*at)->to == to);
         if (meant && !(*at)->delayed)
-            host_drop(h, at);
+            host_lose(h, at);
         else
             at = &(*at)->next;
     }
@@ -301,7 +260,7 @@ static bool has_name(const struct host *h, const struct host_message *message,
                      const struct command *c)
 {
     bool any = false;
-    char words[256];
+    char words[HOST_WORDS_MAX];
     host_words(h, message, words, sizeof words);
     words[strcspn(words, " ")] = '\0';
     for (uint32_t i = 1; i < c->count; i++) {
@@ -346,10 +305,9 @@ static bool do_elect(struct command *c)
 {
     struct host *h = host_of(c);
     uint16_t which = live(c, 1);
-    struct command settle = {.host = c->host, .out = c->out, .count = 1};
+    struct command settle = {.host = c->host, .stage = c->stage, .count = 1};
     for (uint32_t i = 0; c->wrong == NULL && do_settle(&settle); i++) {
-        struct engine_status status;
-        h->ops->status(h->members[which].host.engine, &status);
+        struct engine_status status = host_status(h, which);
         if (status.role == ROLE_LEADER)
             return true;
         if (i == CAMPAIGN_TICKS_MAX)
@@ -359,24 +317,47 @@ static bool do_elect(struct command *c)
     return wrong(c, settle.wrong);
 }
 
+static bool do_hops(struct command *c)
+{
+    uint64_t hops = number(c, 1);
+    if (hops > SETTLE_MAX)
+        return wrong(c, "too many hops");
+    while (hops-- > 0)
+        host_hop(host_of(c));
+    return true;
+}
+
 static bool do_cut(struct command *c)
 {
+    uint16_t from = node(c, 1);
+    uint16_t to = node(c, 2);
+    host_of(c)->cut[from][to] = true;
+    host_draw(host_of(c), STORY_FAULT, from, 0, "no longer reaches %u", to);
+    return true;
+}
+
+static bool do_isolate(struct command *c)
+{
     struct host *h = host_of(c);
-    uint16_t a = node(c, 1);
-    if (strcmp(c->words[0], "isolate") == 0) {
-        for (uint16_t i = 1; c->wrong == NULL && i <= h->count; i++)
-            h->cut[a][i] = h->cut[i][a] = true;
-        return true;
+    bool inside[HOST_MEMBERS_MAX + 1] = {false};
+    char names[HOST_WORDS_MAX];
+    struct text text = text_of(names, sizeof names);
+    for (uint32_t i = 1; i == 1 || i < c->count; i++) {
+        inside[node(c, i)] = true;
+        text_add(&text, i > 1 ? " and " : "");
+        text_u64(&text, node(c, i));
     }
-    uint16_t b = node(c, 2);
-    if (c->wrong == NULL)
-        h->cut[a][b] = true;
+    for (uint16_t a = 1; a <= h->count; a++)
+        for (uint16_t b = 1; b <= h->count; b++)
+            h->cut[a][b] |= inside[a] != inside[b];
+    host_draw(h, STORY_FAULT, 0, 0, "the network cuts off %s", names);
     return true;
 }
 
 static bool do_heal(struct command *c)
 {
     memset(host_of(c)->cut, 0, sizeof host_of(c)->cut);
+    host_draw(host_of(c), STORY_NOTE, 0, 0, "the network heals");
     return true;
 }
 
@@ -401,8 +382,11 @@ static bool do_durable(struct command *c)
     if (c->wrong == NULL &&
         (lsn > h->members[which].host.written || lsn <= h->members[which].host.durable))
         wrong(c, "nothing becomes durable by this");
-    if (c->wrong == NULL)
-        host_sync(h, which, lsn);
+    if (c->wrong != NULL)
+        return false;
+    host_draw(h, STORY_DISK, which, 0, "has it on its disk");
+    host_sync(h, which, lsn);
+    host_settle(h, which);
     return true;
 }
 
@@ -424,33 +408,9 @@ static bool do_restart(struct command *c)
     uint16_t which = node(c, 1);
     if (c->wrong == NULL && host_up(host_of(c), which))
         return wrong(c, "that member is up");
+    host_draw(host_of(c), STORY_NOTE, which, 0, "starts again");
     if (c->wrong == NULL)
         host_start(host_of(c), which);
-    return true;
-}
-
-static bool do_propose(struct command *c)
-{
-    struct host *h = host_of(c);
-    uint16_t which = live(c, 1);
-    if (c->count != 3)
-        return wrong(c, "propose N VALUE");
-    struct blob *entry = blob_copy(&h->mem, bytes_text(c->words[2]));
-    if (c->wrong == NULL)
-        host_step(h, which, (struct input){.kind = INPUT_PROPOSE, .entry = entry, .token = 1});
-    blob_drop(entry);
-    return true;
-}
-
-static bool do_read(struct command *c)
-{
-    struct host *h = host_of(c);
-    uint16_t which = live(c, 1);
-    uint64_t token = number(c, 2);
-    if (c->wrong != NULL || token >= HOST_READS_MAX)
-        return wrong(c, "a read has a small number");
-    h->read_floor[token] = h->chosen_max;
-    host_step(h, which, (struct input){.kind = INPUT_READ, .token = token});
     return true;
 }
 
@@ -484,8 +444,8 @@ static bool do_snapshot(struct command *c)
         return wrong(c, "there is nothing to take a snapshot of");
     if (c->wrong != NULL)
         return false;
-    host_say(h, "%u has a snapshot at %llu", which, (unsigned long long)m->applied.slot);
-    engine_host_snapshot(m, m->applied, h->now);
+    host_tell(h, STORY_NOTE, which, "has a snapshot at %llu", (unsigned long long)m->applied.slot);
+    engine_host_snapshot(m, m->applied, host_clock(h, which));
     host_settle(h, which);
     return true;
 }
@@ -502,7 +462,7 @@ static bool do_trim(struct command *c)
     if (c->wrong != NULL)
         return false;
     uint32_t gone = engine_host_trim(m, m->restated, engine_host_newest(m)->slot);
-    host_say(h, "%u drops %u records", which, gone);
+    host_tell(h, STORY_NOTE, which, "drops %u records", gone);
     return true;
 }
 
@@ -516,8 +476,8 @@ static bool do_install(struct command *c)
         return wrong(c, "there is no snapshot to install");
     if (c->wrong != NULL)
         return false;
-    host_say(h, "%u has the snapshot at %llu", to, (unsigned long long)snapshot->slot);
-    engine_host_snapshot(&h->members[to].host, *snapshot, h->now);
+    host_tell(h, STORY_NOTE, to, "has the snapshot at %llu", (unsigned long long)snapshot->slot);
+    engine_host_snapshot(&h->members[to].host, *snapshot, host_clock(h, to));
     host_settle(h, to);
     return true;
 }
@@ -555,14 +515,13 @@ static bool do_recall(struct command *c)
     uint16_t which = live(c, 1);
     struct input recall = {.kind = INPUT_RECALL};
     for (uint16_t i = 1; c->wrong == NULL && i <= h->count; i++) {
-        struct engine_status status;
         if (i == which)
             continue;
         if (!host_up(h, i))
             return wrong(c, "all others must be up");
         host_step(h, i,
                   (struct input){.kind = INPUT_PEER, .from = which, .up = true, .anew = true});
-        h->ops->status(h->members[i].host.engine, &status);
+        struct engine_status status = host_status(h, i);
         if (ballot_compare(status.ballot, recall.ballot) > 0)
             recall.ballot = status.ballot;
         if (status.next_slot > recall.slot + 1)
@@ -572,6 +531,7 @@ static bool do_recall(struct command *c)
     }
     if (c->wrong == NULL) {
         h->members[which].lost = false;
+        host_draw(h, STORY_NOTE, which, 0, "may vote again");
         host_step(h, which, recall);
     }
     return true;
@@ -586,8 +546,12 @@ static bool do_fetch(struct command *c)
     uint64_t last = c->count > 4 ? number(c, 4) : first;
     for (uint64_t slot = first; c->wrong == NULL && slot <= last; slot++) {
         const struct host_record *record = engine_host_entry(&h->members[from].host, slot);
-        if (record == NULL || slot > h->members[from].host.applied.slot)
+        if (record == NULL || h->members[from].era != h->members[to].era ||
+            slot > h->members[from].host.applied.slot)
             return wrong(c, "it does not have that");
+        char value[HOST_VALUE_MAX];
+        host_draw(h, STORY_ARRIVED, from, to, "LOG slot=%llu %s", (unsigned long long)slot,
+                  host_value(record->entry, value));
         host_step(h, to,
                   (struct input){.kind = INPUT_CHOSEN,
                                  .slot = slot,
@@ -604,12 +568,11 @@ static bool do_status(struct command *c)
     uint16_t which = live(c, 1);
     if (c->wrong != NULL)
         return false;
-    struct engine_status s;
-    h->ops->status(h->members[which].host.engine, &s);
-    host_say(h, "%u %s leader=%u ballot=%llu.%u delivered=%llu next=%llu room=%u", which,
-             roles[s.role], s.leader, (unsigned long long)s.ballot.round, s.ballot.node,
-             (unsigned long long)s.delivered_upto, (unsigned long long)s.next_slot,
-             h->ops->capacity(h->members[which].host.engine));
+    struct engine_status s = host_status(h, which);
+    host_tell(h, STORY_NOTE, which, "%s leader=%u ballot=%llu.%u delivered=%llu next=%llu room=%u",
+              roles[s.role], s.leader, (unsigned long long)s.ballot.round, s.ballot.node,
+              (unsigned long long)s.delivered_upto, (unsigned long long)s.next_slot,
+              h->members[which].host.ops->capacity(h->members[which].host.engine));
     return true;
 }
 
@@ -617,10 +580,10 @@ static bool do_pending(struct command *c)
 {
     struct host *h = host_of(c);
     for (const struct host_message *at = h->network; at != NULL; at = at->next) {
-        char words[256];
+        char words[HOST_WORDS_MAX];
         host_words(h, at, words, sizeof words);
         if (!host_hides(h, words))
-            host_say(h, "%u to %u: %s", at->from, at->to, words);
+            host_tell(h, STORY_NOTE, at->from, "to %u: %s", at->to, words);
     }
     return true;
 }
@@ -631,46 +594,60 @@ static bool do_log(struct command *c)
     uint16_t which = node(c, 1);
     const struct engine_host *m = &h->members[which].host;
     for (uint32_t i = 0; c->wrong == NULL && i < m->log_count; i++) {
-        char words[256];
-        host_record_words(h, &m->log[i], words, sizeof words);
-        host_say(h, "%u has #%llu: %s", which, (unsigned long long)m->log[i].lsn, words);
+        char words[HOST_WORDS_MAX];
+        host_record_words(m->ops, &m->log[i], words, sizeof words);
+        host_tell(h, STORY_NOTE, which, "has #%llu: %s", (unsigned long long)m->log[i].lsn, words);
     }
     return true;
 }
 
-static const struct {
-    const char *name;
-    bool (*run)(struct command *c);
-} commands[] = {
-    {"cluster", do_cluster},   {"hide", do_hide},         {"show", do_show},
-    {"time", do_time},         {"run", do_run},           {"tick", do_tick},
-    {"campaign", do_campaign}, {"deliver", do_deliver},   {"repeat", do_deliver},
-    {"drop", do_drop},         {"delay", do_delay},       {"settle", do_settle},
-    {"elect", do_elect},       {"cut", do_cut},           {"isolate", do_cut},
-    {"heal", do_heal},         {"sync", do_sync},         {"durable", do_durable},
-    {"crash", do_crash},       {"restart", do_restart},   {"propose", do_propose},
-    {"read", do_read},         {"transfer", do_transfer}, {"peer", do_peer},
-    {"snapshot", do_snapshot}, {"trim", do_trim},         {"install", do_install},
-    {"forget", do_forget},     {"fetch", do_fetch},       {"status", do_status},
-    {"pending", do_pending},   {"log", do_log},           {"wipe", do_wipe},
+static const struct verb commands[] = {
+    {"cluster", do_cluster},
+    {"hide", do_hide},
+    {"show", do_show},
+    {"time", do_time},
+    {"run", do_run},
+    {"tick", do_tick},
+    {"campaign", do_campaign},
+    {"deliver", do_deliver},
+    {"repeat", do_deliver},
+    {"drop", do_drop},
+    {"delay", do_delay},
+    {"settle", do_settle},
+    {"elect", do_elect},
+    {"cut", do_cut},
+    {"isolate", do_isolate},
+    {"heal", do_heal},
+    {"sync", do_sync},
+    {"durable", do_durable},
+    {"crash", do_crash},
+    {"restart", do_restart},
+    {"propose", command_propose},
+    {"read", command_read},
+    {"transfer", do_transfer},
+    {"peer", do_peer},
+    {"snapshot", do_snapshot},
+    {"trim", do_trim},
+    {"install", do_install},
+    {"forget", do_forget},
+    {"fetch", do_fetch},
+    {"status", do_status},
+    {"pending", do_pending},
+    {"log", do_log},
+    {"wipe", do_wipe},
     {"recall", do_recall},
+    {"hops", do_hops},
+    {"write", command_propose},
+    {"era", command_era},
+    {"verdict", command_verdict},
+    {"break", command_break},
+    {NULL, NULL},
 };
 
-static bool command_do(struct command *c)
+const char *command_run(struct host **host, struct stage *stage, const char *line)
 {
-    if (*c->host == NULL && strcmp(c->words[0], "cluster") != 0)
-        return wrong(c, "a transcript begins with a cluster");
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        if (strcmp(c->words[0], commands[i].name) == 0)
-            return commands[i].run(c);
-    return wrong(c, "no such command");
-}
-
-bool command_run(struct host **host, const char *line, FILE *out)
-{
-    char copy[512];
-    snprintf(copy, sizeof copy, "%s", line);
-    struct command c = {.host = host, .out = out};
+    char *copy = story_text(stage->story, "%s", line);
+    struct command c = {.host = host, .stage = stage};
     char *save = NULL;
     for (char *word = strtok_r(copy, " ", &save); word != NULL; word = strtok_r(NULL, " ", &save)) {
         if (c.count == 0 && strcmp(word, "quiet") == 0)
@@ -679,11 +656,16 @@ bool command_run(struct host **host, const char *line, FILE *out)
             c.words[c.count++] = word;
     }
     if (c.count == 0)
-        return true;
-    if (*host != NULL)
+        return NULL;
+    if (*host == NULL && strcmp(c.words[0], "cluster") != 0)
+        return "a transcript begins with a cluster";
+    if (*host != NULL) {
+        (*host)->quiet = false;
+        if (c.quiet && stage->story->summary == NULL) /* a lesson says itself what it skips */
+            host_draw(*host, STORY_NOTE, 0, 0, "(%s)", line);
         (*host)->quiet = c.quiet;
-    if (command_do(&c) && c.wrong == NULL)
-        return true;
-    fprintf(out, "ERROR: %s: %s\n", line, c.wrong == NULL ? "?" : c.wrong);
-    return false;
+    }
+    bool done = dispatch(&c, commands);
+    ensure(done || c.wrong != NULL);
+    return c.wrong;
 }

@@ -1,0 +1,214 @@
+/* What people build before they know about consensus, so that `synod learn` can show it fail. No
+ * member of a real cluster can run it: it is not in the program `synod`.
+ *
+ * Members stand in a ring, tell their neighbours that they are alive, and pass on what they hear:
+ * gossip, or between two members plain heartbeats. The leader copies each write to its group, and
+ * commits it when all of them have it. The two engines differ in what they make of silence:
+ *
+ *     naive    whoever is silent is dead. The group is the rest, and its lowest number leads
+ *     manual   nobody can know. Writes are refused until an operator appoints a leader */
+#include "consensus/local.h"
+#include "transcript/host.h"
+
+enum {
+    ALIVE = 1,
+    COPY,
+    COPIED,
+    KINDS
+};
+
+struct note {
+    uint8_t kind;
+    uint8_t flags;
+    uint16_t member;
+    uint64_t at;
+    uint64_t slot;
+};
+
+struct naive {
+    struct local my;
+    uint64_t alive_ns[HOST_MEMBERS_MAX]; /* by place: when it was last known to be */
+    uint64_t beat_ns;
+    member_set group;
+    member_set copies;  /* who has the write that is under way, */
+    struct blob *write; /* if there is one */
+    uint64_t committed;
+};
+
+static const struct head_field fields[] = {{"member", HEAD_NODE, offsetof(struct note, member)},
+                                           {"at", HEAD_CLOCK, offsetof(struct note, at)},
+                                           {"slot", HEAD_NUMBER, offsetof(struct note, slot)}};
+static const struct head_kind kinds[KINDS] = {
+    [ALIVE] = {"ALIVE", 1 | 2}, [COPY] = {"COPY", 4}, [COPIED] = {"COPIED", 4}};
+static const struct head_format notes = {
+    .fields = fields, .kinds = kinds, .kinds_count = KINDS, .size = sizeof(struct note)};
+
+static void tell(struct naive *n, member_set whom, struct note note, struct effects *fx)
+{
+    uint8_t room[HEAD_SIZE_MAX];
+    peers_each (peer, &n->my)
+        if (whom & peer_bit(peer))
+            effects_send(fx, peer->node, head_encode(&notes, &note, room),
+                         note.kind == COPY ? n->write : NULL);
+}
+
+/* News goes on to both neighbours, but not back. */
+static void gossip(struct naive *n, struct note news, member_set from, struct effects *fx)
+{
+    uint32_t count = n->my.config.configuration->count;
+    member_set neighbours = 1u << (n->my.place + 1) % count;
+    neighbours |= 1u << (n->my.place + count - 1) % count;
+    if (news.member == NODE_NONE || news.at <= n->alive_ns[news.member - 1])
+        return;
+    n->alive_ns[news.member - 1] = news.at;
+    tell(n, neighbours & ~from, news, fx);
+}
+
+static member_set heard_of(const struct naive *n)
+{
+    member_set heard = n->my.self;
+    peers_each (peer, &n->my)
+        if (n->my.now < n->alive_ns[peer->place] + n->my.config.election_ns)
+            heard |= peer_bit(peer);
+    return heard;
+}
+
+static uint16_t leader_of(const void *engine)
+{
+    return (uint16_t)(__builtin_ctzll(((const struct naive *)engine)->group) + 1);
+}
+
+static enum role role_of(const struct naive *n)
+{
+    return leader_of(n) == n->my.config.self ? ROLE_LEADER : ROLE_FOLLOWER;
+}
+
+static void regroup(struct naive *n, member_set group, struct effects *fx)
+{
+    uint16_t before = leader_of(n);
+    n->group = group;
+    if (leader_of(n) != before)
+        effects_role(fx, role_of(n), leader_of(n), (struct ballot){0});
+}
+
+/* A leader that misses one of its group takes no write. */
+static uint32_t capacity(const void *engine)
+{
+    const struct naive *n = engine;
+    return role_of(n) == ROLE_LEADER && n->write == NULL && (n->group & ~heard_of(n)) == 0;
+}
+
+static void commit(struct naive *n, struct blob *entry, struct effects *fx)
+{
+    (void)effects_persist(fx, RECORD_ENTRY, ++n->committed, bytes_text(""), entry);
+    effects_deliver(fx, n->committed, (struct bytes){0}, entry);
+}
+
+static void on_note(struct naive *n, const struct input *input, struct effects *fx)
+{
+    struct note note;
+    member_set from = (member_set)1 << (input->from - 1);
+    if (!head_decode(&notes, input->head, &note))
+        return;
+    if (note.kind == ALIVE) {
+        gossip(n, note, from, fx);
+    } else if (note.kind == COPY && note.slot == n->committed + 1) {
+        commit(n, input->entry, fx);
+        tell(n, from, (struct note){.kind = COPIED, .slot = note.slot}, fx);
+    } else if (note.slot == n->committed + 1) {
+        n->copies |= from;
+    }
+}
+
+static void on_input(void *engine, const struct input *input, struct effects *fx)
+{
+    struct naive *n = engine;
+    if (input->kind == INPUT_MESSAGE) {
+        on_note(n, input, fx);
+    } else if (input->kind == INPUT_PROPOSE && capacity(n) > 0) {
+        n->write = blob_keep(input->entry);
+        n->copies = n->my.self;
+        tell(n, n->group, (struct note){.kind = COPY, .slot = n->committed + 1}, fx);
+    } else if (input->kind == INPUT_PROPOSE) {
+        effects_reject(fx, input->token, leader_of(n));
+    } else if (input->kind == INPUT_TRANSFER) {
+        regroup(n, n->my.self, fx);
+    } else if (input->kind == INPUT_RECORD) {
+        effects_deliver(fx, ++n->committed, (struct bytes){0}, input->entry);
+    } else if (input->kind == INPUT_START) {
+        n->my.started = true;
+        n->beat_ns = input->now + n->my.config.heartbeat_ns;
+        peers_each (peer, &n->my)
+            n->alive_ns[peer->place] = input->now;
+    } else if (input->kind == INPUT_TIME) {
+        n->beat_ns = input->now + n->my.config.heartbeat_ns;
+        gossip(n, (struct note){.kind = ALIVE, .member = n->my.config.self, .at = input->now}, 0,
+               fx);
+    }
+}
+
+static void release(void *engine)
+{
+    struct naive *n = engine;
+    blob_drop(n->write);
+    n->write = NULL;
+}
+
+static void commit_if_copied(void *engine, struct effects *fx)
+{
+    struct naive *n = engine;
+    if (n->write == NULL || (n->group & ~n->copies) != 0)
+        return;
+    commit(n, n->write, fx);
+    release(n);
+}
+
+/* The mistake: those that it cannot hear may be alive, and think the same of this member. */
+static void fail_over(void *engine, struct effects *fx)
+{
+    regroup(engine, heard_of(engine), fx);
+    commit_if_copied(engine, fx);
+}
+
+/* --- The tables ------------------------------------------------------------------------------ */
+
+static size_t size_of(const struct engine_config *config)
+{
+    ensure(config->configuration->count <= HOST_MEMBERS_MAX);
+    return sizeof(struct naive);
+}
+
+static void init(void *engine, const struct engine_config *config)
+{
+    struct naive *n = engine;
+    *n = (struct naive){.group = configuration_all(config->configuration)};
+    local_init(&n->my, config);
+}
+
+static uint64_t wake(const void *engine)
+{
+    return ((const struct naive *)engine)->beat_ns;
+}
+
+static void status(const void *engine, struct engine_status *ret_status)
+{
+    const struct naive *n = engine;
+    *ret_status = (struct engine_status){.role = role_of(n),
+                                         .leader = leader_of(n),
+                                         .delivered_upto = n->committed,
+                                         .next_slot = n->committed + 1};
+}
+
+static void check(const void *engine)
+{
+    const struct naive *n = engine;
+    ensure((n->group & n->my.self) != 0);
+}
+
+#define NAIVE_OPS                                                                                  \
+    .size = size_of, .init = init, .release = release, .on = {[0 ... INPUT_KINDS - 1] = on_input}, \
+    .wake = wake, .proposer = leader_of, .capacity = capacity, .status = status, .check = check,   \
+    .messages = &notes
+
+const struct engine_ops engine_naive = {.name = "naive", .settle = fail_over, NAIVE_OPS};
+const struct engine_ops engine_manual = {.name = "manual", .settle = commit_if_copied, NAIVE_OPS};
