@@ -64,6 +64,16 @@ function(synod_module name folder)
     endif()
 endfunction()
 
+# synod_embed(target symbol files...): the files, one after the other, as `const struct bytes <symbol>` in the target
+function(synod_embed target symbol)
+    set(source ${PROJECT_BINARY_DIR}/embedded/${symbol}.c)
+    list(TRANSFORM ARGN PREPEND ${PROJECT_SOURCE_DIR}/ OUTPUT_VARIABLE files)
+    add_custom_command(OUTPUT ${source}
+        COMMAND ${CMAKE_COMMAND} -DSYMBOL=${symbol} "-DFILES=${files}" -DSOURCE=${source} -P ${PROJECT_SOURCE_DIR}/script/embed.cmake
+        DEPENDS ${files} ${PROJECT_SOURCE_DIR}/script/embed.cmake VERBATIM)
+    target_sources(${target} PRIVATE ${source})
+endfunction()
+
 # The etcd messages, generated from proto/ by protobuf-c's compiler.
 file(GLOB protos CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proto/*.proto)
 if(protos)

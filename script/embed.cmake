@@ -1,0 +1,10 @@
+# Writes SOURCE, a C file that defines SYMBOL as the bytes of FILES. See synod_embed in CMakeLists.txt.
+foreach(file ${FILES})
+    file(READ ${file} hex HEX)
+    string(REGEX REPLACE "(..)" "0x\\1," hex "${hex}")
+    string(APPEND data "${hex}\n")
+endforeach()
+file(WRITE ${SOURCE} "#include \"base/bytes.h\"
+static const uint8_t data[] = {${data}};
+const struct bytes ${SYMBOL} = {.data = data, .size = sizeof data};
+")
