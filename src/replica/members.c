@@ -143,7 +143,8 @@ static void peers_add(const struct replica *r, struct peers *peers, uint16_t nod
     char *copy = peers->urls[peers->count];
     memcpy(copy, url.data, url.size);
     copy[url.size] = '\0';
-    peers->peers[peers->count++] = (struct world_peer){.node = node, .url = copy};
+    peers->peers[peers->count++] =
+        (struct world_peer){.node = node, .url = copy, .name = members_name(r, node)};
 }
 
 /* Members of this era; those that have just left, and may not know; and for one that comes, those

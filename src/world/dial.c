@@ -37,6 +37,27 @@ void dial_init(struct peer *peer)
     peer_hold(peer);
 }
 
+static enum link_trouble dial_trouble(const struct peer *peer, int error)
+{
+    switch (error) {
+    case 0:
+        return LINK_REJECTED;
+    case UV_EPROTO:
+        return LINK_TLS;
+    case UV_ECONNREFUSED:
+    case UV_ECONNRESET:
+    case UV_ENOENT:
+    case UV_EPIPE:
+    case UV_EOF:
+        return LINK_CLOSED;
+    default:
+        return peer->state == DIAL_GREETING ||
+                       (peer->state == DIAL_CONNECTING && peer->stream.answered)
+                   ? LINK_MUTE
+                   : LINK_UNREACHABLE;
+    }
+}
+
 /* Why an attempt failed, once per reason: a member that is away for an hour is one line, not 3600.
  */
 static void dial_log_failure(struct peer *peer, const char *what, int error)
@@ -52,12 +73,13 @@ static void dial_log_failure(struct peer *peer, const char *what, int error)
     struct text address = text_of(address_room, sizeof address_room);
     net_address_text(&peer->address, &address);
 
+    peer->counters.trouble = dial_trouble(peer, error);
     uint64_t now = real_world_now();
     bool repeated = strcmp(reason.data, peer->reason) == 0 && now < peer->reason_at;
     if (peer->state == DIAL_UP || !repeated) {
-        peer_log(peer->real, LOG_WARN,
+        peer_log(peer, LOG_WARN,
                  peer->state == DIAL_UP ? "lost the link to a member" : "cannot reach a member",
-                 peer->node, address.data, reason.data);
+                 address.data, reason.data);
         memcpy(peer->reason, reason_room, sizeof peer->reason);
         peer->reason_at = now + DIAL_REPEAT_NS;
     }
@@ -163,8 +185,9 @@ static void dial_answered(struct peer *peer)
     peer->up_at = real_world_now();
     peer->incoming_lost = false;
     peer->reason[0] = '\0';
+    peer->counters.trouble = LINK_FINE;
     peer->counters.connects++;
-    peer_log(peer->real, LOG_INFO, "established the link to a member", peer->node, NULL, NULL);
+    peer_log(peer, LOG_INFO, "established the link to a member", NULL, NULL);
     if (peer->incoming != NULL)
         incoming_hear(peer->incoming);
     peer_report(peer);

@@ -29,7 +29,7 @@ static void incoming_log(struct incoming *incoming, enum log_level level, const 
     char room[512];
     struct text fields = text_of(room, sizeof room);
     if (incoming->peer != NULL)
-        log_field_u64(&fields, "peer", incoming->peer->node);
+        log_field_text(&fields, "peer", incoming->peer->name);
     log_field_text(&fields, "address", host);
     log_field_text(&fields, "reason", reason);
     log_write(&incoming->real->log, level, "world/link", message, fields.data);
@@ -131,6 +131,7 @@ static void incoming_welcome(struct incoming *incoming, struct peer *peer)
     incoming->peer = peer;
     peer->incoming = incoming;
     peer->incoming_lost = false;
+    peer->counters.heard_ns = real_world_now();
     uv_timer_stop(&incoming->timer);
     incoming_hold(incoming);
     (void)incoming_answer(incoming, GREETING_WELCOME, peer->node, BYTES_EMPTY);
@@ -327,6 +328,8 @@ static void incoming_lost(struct net_stream *stream, int error)
 static void incoming_read(struct net_stream *stream, struct bytes bytes)
 {
     struct incoming *incoming = container_of(stream, struct incoming, stream);
+    if (incoming->peer != NULL)
+        incoming->peer->counters.heard_ns = real_world_now();
     if (bytes.data == incoming->real->receive) {
         incoming_take(incoming, bytes);
     } else {

@@ -42,12 +42,22 @@ static bool peer_is_among(const struct peer *peer, const struct world_peer *peer
     return false;
 }
 
+static void peer_name(struct peer *peer, struct bytes name)
+{
+    struct text text = text_of(peer->name, sizeof peer->name);
+    if (name.size > 0)
+        text_bytes(&text, name);
+    else
+        text_u64(&text, peer->node);
+}
+
 /* One whose address is not understood is a peer all the same: it is not told that it is none. */
 static void peer_add(struct real_world *real, const struct world_peer *wanted)
 {
     struct peer *peer = mem_zero(real->world.mem, sizeof *peer);
     peer->real = real;
     peer->node = wanted->node;
+    peer_name(peer, wanted->name);
     const char *problem = net_address_parse(wanted->url, &peer->address);
     if (problem == NULL && peer->address.port == 0 && !peer->address.local)
         problem = "its port is 0";
@@ -55,7 +65,7 @@ static void peer_add(struct real_world *real, const struct world_peer *wanted)
         problem = NO_TLS;
     peer->reachable = problem == NULL;
     if (problem != NULL)
-        peer_log(real, LOG_ERROR, "cannot dial a member", wanted->node, wanted->url, problem);
+        peer_log(peer, LOG_ERROR, "cannot dial a member", wanted->url, problem);
     outbox_init(&peer->filling, real->world.mem);
     outbox_init(&peer->writing, real->world.mem);
     list_push(&real->peers, &peer->link);
@@ -73,7 +83,10 @@ void peer_set_all(struct real_world *real, const struct world_peer *peers, uint3
             peer->leaving = true;
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (peers[i].node != real->config.self && peer_find(real, peers[i].node) == NULL)
+        struct peer *known = peer_find(real, peers[i].node);
+        if (known != NULL)
+            peer_name(known, peers[i].name);
+        else if (peers[i].node != real->config.self)
             peer_add(real, &peers[i]);
     }
     /* The loop may be about to sleep, behind the end of its turn: any event makes another one. */
@@ -102,8 +115,8 @@ void peer_unhold(struct peer *peer)
 static void peer_leave(struct peer *peer)
 {
     struct real_world *real = peer->real;
-    peer_log(real, LOG_INFO, "ended the links with a member that was removed or has moved",
-             peer->node, NULL, NULL);
+    peer_log(peer, LOG_INFO, "ended the links with a member that was removed or has moved", NULL,
+             NULL);
     dial_stop(peer);
     peer_report(peer);
     list_each (link, &real->incoming) {
@@ -151,15 +164,15 @@ void peer_tune_socket(struct net_stream *stream)
     setsockopt(file, IPPROTO_TCP, TCP_USER_TIMEOUT, &dead_ms, sizeof dead_ms);
 }
 
-void peer_log(struct real_world *real, enum log_level level, const char *message, uint16_t node,
+void peer_log(const struct peer *peer, enum log_level level, const char *message,
               const char *address, const char *reason)
 {
     char room[768];
     struct text fields = text_of(room, sizeof room);
-    log_field_u64(&fields, "peer", node);
+    log_field_text(&fields, "peer", peer->name);
     if (address != NULL)
         log_field_text(&fields, "address", address);
     if (reason != NULL)
         log_field_text(&fields, "reason", reason);
-    log_write(&real->log, level, "world/link", message, fields.data);
+    log_write(&peer->real->log, level, "world/link", message, fields.data);
 }

@@ -43,6 +43,7 @@ struct peer {
     struct real_world *real;
     struct list link; /* in real->peers, until it is freed */
     uint16_t node;
+    char name[64]; /* its number while it has none */
     struct net_address address;
     bool reachable;          /* its address is understood */
     unsigned callbacks_open; /* that must still come before it may be freed */
@@ -159,7 +160,7 @@ void peer_unhold(struct peer *peer);
 /* Tells the inhabitant if the peer went up or down since it was last told. */
 void peer_report(struct peer *peer);
 /* A line about a peer; `address` and `reason` may be NULL. */
-void peer_log(struct real_world *real, enum log_level level, const char *message, uint16_t node,
+void peer_log(const struct peer *peer, enum log_level level, const char *message,
               const char *address, const char *reason);
 /* Options for a link's socket: no delay, and dead hosts noticed. */
 void peer_tune_socket(struct net_stream *stream);

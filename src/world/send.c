@@ -20,15 +20,15 @@ void send_add(struct peer *peer, struct bytes head, struct blob *entry)
     }
     if (head.size > FRAME_HEAD_MAX || size > peer->message_max) {
         peer->counters.messages_dropped++;
-        peer_log(real, LOG_ERROR, "dropped a message that is larger than the link allows",
-                 peer->node, NULL, NULL);
+        peer_log(peer, LOG_ERROR, "dropped a message that is larger than the link allows", NULL,
+                 NULL);
         return;
     }
     if (send_queued(peer) + size + FRAME_HEADER_SIZE > real->config.queue_bytes_max) {
         peer->counters.messages_dropped++;
         if (!peer->dropping)
-            peer_log(real, LOG_WARN, "a member reads too slowly: dropping messages for it",
-                     peer->node, NULL, NULL);
+            peer_log(peer, LOG_WARN, "a member reads too slowly: dropping messages for it", NULL,
+                     NULL);
         peer->dropping = true;
         return;
     }
@@ -40,7 +40,7 @@ void send_done(struct peer *peer)
 {
     outbox_clear(&peer->writing);
     if (peer->dropping)
-        peer_log(peer->real, LOG_INFO, "a member reads again", peer->node, NULL, NULL);
+        peer_log(peer, LOG_INFO, "a member reads again", NULL, NULL);
     peer->dropping = false;
 }
 

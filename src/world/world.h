@@ -77,13 +77,28 @@ enum log_level {
 
 struct world_peer {
     uint16_t node;
-    const char *url; /* "http://host:port", as members publish it; the first of several */
+    const char *url;   /* "http://host:port", as members publish it; the first of several */
+    struct bytes name; /* for the log; empty: it has none yet */
+};
+
+/* Why the last attempt to reach a peer failed. */
+enum link_trouble {
+    LINK_FINE,
+    LINK_CLOSED,      /* its host refuses or ends connections: no process is there */
+    LINK_MUTE,        /* its host accepts connections, and nothing answers on them */
+    LINK_UNREACHABLE, /* its host does not answer, or its name is unknown */
+    LINK_TLS,         /* the handshake fails */
+    LINK_REJECTED,    /* something answers, but does not take this member for its peer */
 };
 
 /* What happened on the links with one peer since it became one; for metrics and tests. */
 struct world_link {
     bool up;
-    uint64_t connects; /* links established by us */
+    bool incoming;     /* the connection on which it speaks to us is open */
+    uint64_t heard_ns; /* when bytes last came from it, by `now`; 0: never */
+    enum link_trouble trouble;
+    const char *reason; /* the same in words, unless LINK_FINE; borrowed for this turn */
+    uint64_t connects;  /* links established by us */
     uint64_t messages_sent;
     uint64_t messages_dropped; /* not connected, or the queue was full */
     uint64_t messages_received;

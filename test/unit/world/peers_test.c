@@ -129,7 +129,8 @@ static void a_member_that_moves_is_reached_at_its_new_address(void **state)
 static void a_member_whose_address_is_not_understood_is_not_dialled(void **state)
 {
     struct net *net = *state;
-    const struct world_peer peers[] = {{2, "http://nowhere"}, {3, net->urls[3]}};
+    const struct world_peer peers[] = {{.node = 2, .url = "http://nowhere"},
+                                       {.node = 3, .url = net->urls[3]}};
     start(net, 3);
     struct world *world = net->members[1].world;
     world->ops->set_peers(world, peers, 2);
@@ -162,7 +163,7 @@ static void a_member_that_is_removed_and_added_at_once_gets_new_links(void **sta
 static void a_member_may_be_removed_while_its_name_is_looked_up(void **state)
 {
     struct net *net = *state;
-    struct world_peer peer = {3, "http://no-such-member.invalid:2380"};
+    struct world_peer peer = {.node = 3, .url = "http://no-such-member.invalid:2380"};
     start(net, 2);
     struct world *world = net->members[1].world;
     for (int i = 0; i < 20; i++) {
