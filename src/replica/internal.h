@@ -22,6 +22,7 @@
  *     snapshots.c  taking snapshots of the own state
  *     space.c      is there room for a write, in memory and on the disk
  *     identity.c   who it is, as its disk says
+ *     contact.c    reports between all members, for those who watch the cluster
  *     status.c     what it tells about itself
  */
 #ifndef SYNOD_REPLICA_INTERNAL_H
@@ -29,6 +30,7 @@
 
 #include "base/duration.h"
 #include "replica/catchup.h"
+#include "replica/contact.h"
 #include "replica/eras.h"
 #include "replica/founding.h"
 #include "replica/gate.h"
@@ -90,6 +92,7 @@ struct replica {
 
     struct members members;
     struct level level;
+    struct contacts contacts;
     struct votes votes;
     struct ranks ranks;
     struct metadata metadata;

@@ -55,7 +55,7 @@ void replica_send(struct replica *r, uint16_t to, const struct message *message,
 {
     if (!r->started)
         return;
-    uint8_t raw[MESSAGE_HEAD_MAX + ENTRY_RECORD_OVERHEAD];
+    uint8_t raw[MESSAGE_HEAD_MAX + ENTRY_RECORD_OVERHEAD + REPORT_SIZE_MAX];
     struct writer w = writer_of(raw, sizeof raw);
     struct message signed_message = *message;
     replica_sign(r, &signed_message);
@@ -284,7 +284,9 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
     enum status status = message_decode(head, &message);
     if (status == STATUS_UNSUPPORTED)
         level_on_unknown(r, from);
-    if (status != STATUS_OK)
+    if (status == STATUS_OK && message.kind == MESSAGE_REPORT && place >= 0)
+        contact_on_report(r, place, &message);
+    if (status != STATUS_OK || message.kind == MESSAGE_REPORT)
         return;
     /* Whoever asks for what is chosen may have it, met or not: it may be too far behind to greet.
      * And the end of an answer is heard by who has become a member in the middle of it. */

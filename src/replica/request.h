@@ -129,6 +129,8 @@ void request_init(struct request *request, request_done_fn done);
 struct machine *replica_machine(struct replica *replica);
 
 struct replica_peer {
+    const struct replica_contact *contact; /* borrowed for this turn; NULL: it has not reported */
+    uint16_t level;                        /* that it knows (quorum/era.h); 0: it has not said */
     uint64_t id;
     uint16_t node;
     bool up;
@@ -145,6 +147,23 @@ struct histogram {
     uint64_t count;
     uint64_t sum;
 };
+
+#define REPORT_LEVEL 3 /* older members neither send reports nor get them */
+#define REPORT_SIZE_MAX 640
+
+/* What a peer's reports show. Unlike the engine's figures, it is known between any two members. */
+struct replica_contact {
+    uint64_t report_ns;              /* when the last one came, */
+    uint64_t applied_here;           /* and the slot that this member had applied then */
+    uint64_t round_trip_ns;          /* the last; 0: unknown */
+    struct histogram round_trips_ns; /* first bucket 100 microseconds */
+    int64_t clock_ahead_ms; /* its wall clock is ahead by at least this; negative: behind */
+    size_t report_size;
+    uint8_t report[REPORT_SIZE_MAX];
+};
+
+/* Sends every other member up to REPORT_SIZE_MAX bytes, which are copied. Best effort. */
+void replica_report(struct replica *replica, struct bytes report);
 
 /* What became of the time of this member's batches, one value each. First bucket 10 microseconds.
  */
@@ -178,6 +197,7 @@ struct replica_status {
     uint64_t elections;
     uint64_t ballots_burned;
     uint64_t leaderless_ns; /* for how long no leader has been known; 0: there is one */
+    uint64_t disk_wait_ns;  /* for how long records have waited, and none became durable */
     uint64_t quota_bytes;
     struct histogram batch_commands; /* commands a batch; first bucket 1 */
     struct histogram commit_ns;      /* from submit to applied; first bucket 100 microseconds */

@@ -22,6 +22,8 @@ static void status_peers(const struct replica *r, const struct engine_status *en
         const struct engine_peer *peer = &engine->peers[i];
         status->peers[i] = (struct replica_peer){.id = members_id(r, peer->node),
                                                  .node = peer->node,
+                                                 .contact = contact_with(r, peer->node),
+                                                 .level = metadata_level(r, peer->node),
                                                  .up = peer->up,
                                                  .slot = peer->delivered_upto,
                                                  .round_trip_ns = peer->round_trip_ns};
@@ -68,6 +70,10 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .leaderless_ns = r->leaderless_since == 0 || replica_speaker(r) != NODE_NONE
                              ? 0
                              : replica_clock(r) - r->leaderless_since,
+        .disk_wait_ns =
+            journal_durable(r->journal) == journal_last(r->journal) || r->durable_ns == 0
+                ? 0
+                : replica_clock(r) - r->durable_ns,
         .quota_bytes = r->config.quota_bytes,
         .batch_commands = r->batch_commands,
         .commit_ns = r->commit_ns,

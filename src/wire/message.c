@@ -29,6 +29,8 @@ enum field {
     FIELD_ROUND,
     FIELD_NODE,
     FIELD_LEVEL,
+    FIELD_ECHO,
+    FIELD_WALL,
     FIELD_INNER,
 };
 
@@ -51,6 +53,7 @@ static const uint8_t fields[][FIELDS_MAX] = {
                        FIELD_ROUND, FIELD_NODE, FIELD_SLOT, FIELD_LEVEL, FIELD_INNER},
     [MESSAGE_FULL] = {FIELD_END},
     [MESSAGE_FOUNDING] = {FIELD_INNER},
+    [MESSAGE_REPORT] = {FIELD_ID, FIELD_ECHO, FIELD_WALL, FIELD_INNER},
 };
 
 #define KINDS (sizeof fields / sizeof fields[0])
@@ -90,6 +93,8 @@ static const struct {
     [FIELD_ROUND] = {offsetof(struct message, round), SHAPE_U64},
     [FIELD_NODE] = {offsetof(struct message, node), SHAPE_U16},
     [FIELD_LEVEL] = {offsetof(struct message, level), SHAPE_U16},
+    [FIELD_ECHO] = {offsetof(struct message, echo), SHAPE_U64},
+    [FIELD_WALL] = {offsetof(struct message, wall_ms), SHAPE_U64},
     [FIELD_INNER] = {offsetof(struct message, inner), SHAPE_REST},
 };
 

@@ -29,6 +29,7 @@ enum message_kind {
     MESSAGE_GREET = 12,
     MESSAGE_FULL = 13,     /* its sender's disk is full: for some seconds it takes no entries */
     MESSAGE_FOUNDING = 14, /* inner: a head of Paxos at the first start; payload: a charter */
+    MESSAGE_REPORT = 15,   /* id: its sender's clock; echo, wall_ms; inner: how its sender is */
 };
 
 struct message {
@@ -41,6 +42,8 @@ struct message {
     uint64_t slot;
     uint64_t offset;
     uint64_t size;
+    uint64_t echo; /* the last `id` that the receiver sent, plus the time since it came */
+    uint64_t wall_ms;
     bool more;
     bool renew;
     bool found; /* the lessor answered; otherwise it is no lessor: ask again */

@@ -69,6 +69,7 @@ void incoming_close(struct incoming *incoming, const char *reason)
     uv_close((uv_handle_t *)&incoming->timer, incoming_timer_closed);
     if (peer != NULL) {
         peer->incoming = NULL;
+        peer->counters.incoming_ns = 0;
         peer->incoming_lost = true;
         peer_report(peer);
     }
@@ -131,7 +132,7 @@ static void incoming_welcome(struct incoming *incoming, struct peer *peer)
     incoming->peer = peer;
     peer->incoming = incoming;
     peer->incoming_lost = false;
-    peer->counters.heard_ns = real_world_now();
+    peer->counters.incoming_ns = peer->counters.heard_ns = real_world_now();
     uv_timer_stop(&incoming->timer);
     incoming_hold(incoming);
     (void)incoming_answer(incoming, GREETING_WELCOME, peer->node, BYTES_EMPTY);

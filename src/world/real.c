@@ -112,7 +112,6 @@ static bool real_link(struct world *world, uint16_t node, struct world_link *ret
         return false;
     *ret_link = peer->counters;
     ret_link->up = peer->reported_up;
-    ret_link->incoming = peer->incoming != NULL;
     ret_link->reason = peer->reason;
     ret_link->bytes_queued = send_queued(peer);
     return true;

@@ -94,7 +94,8 @@ enum link_trouble {
 /* What happened on the links with one peer since it became one; for metrics and tests. */
 struct world_link {
     bool up;
-    bool incoming;     /* the connection on which it speaks to us is open */
+    uint64_t
+        incoming_ns; /* since when the connection on which it speaks to us is open; 0: it is not */
     uint64_t heard_ns; /* when bytes last came from it, by `now`; 0: never */
     enum link_trouble trouble;
     const char *reason; /* the same in words, unless LINK_FINE; borrowed for this turn */

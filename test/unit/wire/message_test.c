@@ -13,11 +13,11 @@ static struct message sample(enum message_kind kind)
 {
     struct message m = {.kind = kind, .start = UINT64_C(0xfedcba9876543210), .log = 5};
     switch (kind) {
+    case MESSAGE_REPORT:
+        m.id = m.echo = m.wall_ms = 7; /* fall through */
     case MESSAGE_ENGINE:
     case MESSAGE_FOUNDING:
         m.inner = bytes_text("the engine's own head");
-        break;
-    case MESSAGE_FORWARD:
         break;
     case MESSAGE_LOG:
         m.inner = bytes_text("the head of its record");
@@ -74,7 +74,7 @@ static struct message sample(enum message_kind kind)
         m.level = 20;
         m.inner = bytes_text("disks");
         break;
-    case MESSAGE_FULL:
+    default: /* they have no fields */
         break;
     }
     return m;
@@ -91,7 +91,7 @@ static struct bytes encode(const struct message *m, uint8_t raw[MESSAGE_HEAD_MAX
 static void every_kind_survives_the_round_trip(void **state)
 {
     (void)state;
-    for (int kind = MESSAGE_ENGINE; kind <= MESSAGE_FOUNDING; kind++) {
+    for (int kind = MESSAGE_ENGINE; kind <= MESSAGE_REPORT; kind++) {
         uint8_t raw[MESSAGE_HEAD_MAX];
         struct message sent = sample((enum message_kind)kind);
         struct message got;
@@ -134,7 +134,7 @@ static void unknown_kinds_and_flags_are_refused(void **state)
 {
     (void)state;
     struct message got;
-    uint8_t unknown[] = {0, MESSAGE_FOUNDING + 1, 255};
+    uint8_t unknown[] = {0, MESSAGE_REPORT + 1, 255};
     for (size_t i = 0; i < sizeof unknown; i++)
         assert_int_equal(message_decode(bytes_of(&unknown[i], 1), &got), STATUS_UNSUPPORTED);
     uint8_t raw[MESSAGE_HEAD_MAX];
