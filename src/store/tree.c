@@ -210,7 +210,7 @@ static void tree_mend(struct tree *tree, const struct tree_step *step, bool leaf
         node_remove(parent, index, false);
         return;
     }
-    node_renew(parent, index, leaf);
+    node_renew_slot(parent, index);
     if (child->count >= MERGE_BELOW)
         return;
     if (index + 1u < parent->count)
@@ -224,12 +224,25 @@ void tree_remove(struct tree *tree, const struct key *key)
     struct tree_path path;
     const struct key *found = tree_find(tree, key_bytes(key), &path);
     ensure(found == key);
-    tree_set_live(tree, &path, false);
-    struct tree_step *last = &path.steps[tree->depth - 1];
+    tree_remove_at(tree, &path);
+}
+
+void tree_replace(struct tree *tree, const struct tree_path *path, struct key *key)
+{
+    const struct tree_step *last = &path->steps[tree->depth - 1];
+    last->node->slots[last->index].key = key;
+    if (last->index == 0)
+        tree_renew_first(tree, path);
+}
+
+void tree_remove_at(struct tree *tree, const struct tree_path *path)
+{
+    tree_set_live(tree, path, false);
+    const struct tree_step *last = &path->steps[tree->depth - 1];
     node_remove(last->node, last->index, true);
     tree->count--;
     for (uint32_t level = tree->depth - 1; level > 0; level--)
-        tree_mend(tree, &path.steps[level - 1], level + 1 == tree->depth);
+        tree_mend(tree, &path->steps[level - 1], level + 1 == tree->depth);
     while (tree->depth > 1 && tree->root->count == 1) {
         struct tree_node *root = tree->root;
         tree->root = node_children(root)[0];

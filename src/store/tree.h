@@ -52,6 +52,9 @@ void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, boo
 void tree_set_live(struct tree *tree, const struct tree_path *path, bool live);
 /* Takes out a key that is there. */
 void tree_remove(struct tree *tree, const struct key *key);
+void tree_remove_at(struct tree *tree, const struct tree_path *path);
+/* Puts a key with the same bytes in the place of the one at the path. */
+void tree_replace(struct tree *tree, const struct tree_path *path, struct key *key);
 /* Living keys that are less than `key`. */
 uint64_t tree_rank(const struct tree *tree, struct bytes key);
 

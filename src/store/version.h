@@ -13,7 +13,13 @@
 struct version;
 
 struct key {
-    struct version *newest; /* NULL: gone from the tree, kept only for its dying versions */
+    union {
+        struct version *newest; /* NULL: gone from the tree, kept only for its dying versions */
+        struct { /* a row of a keyspace without history: its value follows its bytes */
+            uint32_t value_size;
+            uint32_t written;
+        };
+    };
     uint32_t size;
     uint8_t bytes[];
 };

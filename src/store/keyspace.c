@@ -1,0 +1,312 @@
+/* A row is the tree's key with the value behind it. Savers walk in the order of keys; a row that
+ * changes ahead of one leaves it a copy, which it gives first. So copies live only until the next
+ * slice of a snapshot, however long the whole takes. */
+#include "store/keyspace.h"
+
+#include "base/hash.h"
+#include "base/list.h"
+#include "base/panic.h"
+
+#include <string.h>
+
+struct keyspace {
+    struct mem mem; /* counts what the keyspace takes; asks `parent` */
+    struct mem *parent;
+    struct tree rows;
+    uint64_t digest; /* the sum of the rows' */
+    uint64_t content;
+    uint32_t saves; /* begun ever; each row has the number at which it was written */
+    struct list savers;
+};
+
+struct old_row {
+    struct old_row *next;
+    struct key *row;
+};
+
+struct keyspace_saver {
+    struct list link;
+    struct mem *mem;
+    struct keyspace *keyspace; /* NULL: it is gone */
+    uint32_t number;           /* rows with a lower one were there when it began */
+    uint64_t left;             /* of those, how many are in the tree and still to be given */
+    struct buffer last;        /* the key that it has walked to */
+    struct tree_cursor at;     /* behind it; without a node if the keyspace has changed since */
+    struct old_row *old;
+    bool old_given; /* the first of them is lent to the caller */
+};
+
+static struct bytes row_value(const struct key *row)
+{
+    return bytes_of(row->bytes + row->size, row->value_size);
+}
+
+static uint64_t row_digest(const struct key *row)
+{
+    return hash_bytes(row->size, bytes_of(row->bytes, (size_t)row->size + row->value_size));
+}
+
+static void row_write(const struct keyspace *keyspace, struct key *row, struct bytes value)
+{
+    row->written = keyspace->saves;
+    if (value.size > 0)
+        memmove(row->bytes + row->size, value.data, value.size);
+}
+
+/* Whoever looks at a struct may look at its padding. */
+static size_t row_size(size_t content)
+{
+    size_t size = offsetof(struct key, bytes) + content;
+    return size < sizeof(struct key) ? sizeof(struct key) : size;
+}
+
+static struct key *row_new(struct keyspace *keyspace, struct bytes key, struct bytes value)
+{
+    struct key *row = mem_alloc(&keyspace->mem, row_size(key.size + value.size));
+    row->size = (uint32_t)key.size;
+    row->value_size = (uint32_t)value.size;
+    memcpy(row->bytes, key.data, key.size);
+    row_write(keyspace, row, value);
+    return row;
+}
+
+static void row_free(struct keyspace *keyspace, struct key *row)
+{
+    mem_free(&keyspace->mem, row, row_size((size_t)row->size + row->value_size));
+}
+
+static void *keyspace_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
+{
+    return mem_resize(container_of(mem, struct keyspace, mem)->parent, at, size_old, size_new);
+}
+
+struct keyspace *keyspace_new(struct mem *mem)
+{
+    struct keyspace *keyspace = mem_zero(mem, sizeof *keyspace);
+    keyspace->mem.resize = keyspace_resize;
+    keyspace->parent = mem;
+    tree_init(&keyspace->rows, &keyspace->mem);
+    list_init(&keyspace->savers);
+    return keyspace;
+}
+
+static void saver_drop_old(struct keyspace_saver *saver)
+{
+    struct old_row *old = saver->old;
+    ensure(old != NULL);
+    saver->old = old->next;
+    saver->old_given = false;
+    row_free(saver->keyspace, old->row);
+    mem_free(&saver->keyspace->mem, old, sizeof *old);
+}
+
+static void saver_leave(struct keyspace_saver *saver)
+{
+    while (saver->old != NULL)
+        saver_drop_old(saver);
+    list_remove(&saver->link);
+    saver->keyspace = NULL;
+}
+
+void keyspace_free(struct keyspace *keyspace)
+{
+    list_each (at, &keyspace->savers)
+        saver_leave(container_of(at, struct keyspace_saver, link));
+    for (struct tree_cursor at = tree_first(&keyspace->rows); at.node != NULL; tree_next(&at))
+        row_free(keyspace, tree_key(&at));
+    tree_release(&keyspace->rows);
+    ensure(keyspace->mem.used == 0);
+    mem_free(keyspace->parent, keyspace, sizeof *keyspace);
+}
+
+/* --- Reading --------------------------------------------------------------------------------- */
+
+bool keyspace_get(const struct keyspace *keyspace, struct bytes key, struct bytes *ret_value)
+{
+    struct tree_path path;
+    const struct key *row = tree_find(&keyspace->rows, key, &path);
+    *ret_value = row == NULL ? BYTES_EMPTY : row_value(row);
+    return row != NULL;
+}
+
+static bool row_show(struct row *row)
+{
+    if (row->at.node == NULL)
+        return false;
+    const struct key *found = tree_key(&row->at);
+    row->key = key_bytes(found);
+    row->value = row_value(found);
+    return true;
+}
+
+bool keyspace_seek(const struct keyspace *keyspace, struct bytes key, struct row *ret_row)
+{
+    *ret_row = (struct row){.at = tree_seek(&keyspace->rows, key)};
+    return row_show(ret_row);
+}
+
+bool keyspace_seek_before(const struct keyspace *keyspace, struct bytes key, struct row *ret_row)
+{
+    if (keyspace_seek(keyspace, key, ret_row))
+        return keyspace_prev(ret_row);
+    ret_row->at = tree_last(&keyspace->rows);
+    return row_show(ret_row);
+}
+
+bool keyspace_next(struct row *row)
+{
+    tree_next(&row->at);
+    return row_show(row);
+}
+
+bool keyspace_prev(struct row *row)
+{
+    tree_prev(&row->at);
+    return row_show(row);
+}
+
+uint64_t keyspace_rank(const struct keyspace *keyspace, struct bytes key)
+{
+    return tree_rank(&keyspace->rows, key);
+}
+
+uint64_t keyspace_rows(const struct keyspace *keyspace)
+{
+    return keyspace->rows.count;
+}
+
+uint64_t keyspace_content(const struct keyspace *keyspace)
+{
+    return keyspace->content;
+}
+
+uint64_t keyspace_size(const struct keyspace *keyspace)
+{
+    return keyspace->mem.used;
+}
+
+uint64_t keyspace_digest(const struct keyspace *keyspace)
+{
+    return keyspace->digest;
+}
+
+/* --- Writing --------------------------------------------------------------------------------- */
+
+static bool saver_needs(const struct keyspace_saver *saver, const struct key *row)
+{
+    return row->written < saver->number &&
+           bytes_compare(key_bytes(row), buffer_bytes(&saver->last)) > 0;
+}
+
+/* The row is about to change or go; NULL: a new one is about to come. */
+static void before_change(struct keyspace *keyspace, const struct key *row)
+{
+    list_each (at, &keyspace->savers) {
+        struct keyspace_saver *saver = container_of(at, struct keyspace_saver, link);
+        saver->at.node = NULL;
+        if (row == NULL || !saver_needs(saver, row))
+            continue;
+        if (saver->old_given)
+            saver_drop_old(saver);
+        struct old_row *old = mem_alloc(&keyspace->mem, sizeof *old);
+        *old = (struct old_row){saver->old, row_new(keyspace, key_bytes(row), row_value(row))};
+        saver->old = old;
+        saver->left--;
+    }
+    if (row != NULL) {
+        keyspace->digest -= row_digest(row);
+        keyspace->content -= (uint64_t)row->size + row->value_size;
+    }
+}
+
+void keyspace_put(struct keyspace *keyspace, struct bytes key, struct bytes value)
+{
+    ensure(key.size > 0 && key.size + value.size < KEYSPACE_ROW_MAX);
+    struct tree_path path;
+    struct key *old = tree_find(&keyspace->rows, key, &path);
+    struct key *row = old;
+    before_change(keyspace, old);
+    if (old == NULL) {
+        row = row_new(keyspace, key, value);
+        tree_insert(&keyspace->rows, &path, row, true);
+    } else if (old->value_size != value.size) {
+        row = row_new(keyspace, key, value);
+        tree_replace(&keyspace->rows, &path, row);
+        row_free(keyspace, old);
+    } else {
+        row_write(keyspace, row, value);
+    }
+    keyspace->digest += row_digest(row);
+    keyspace->content += key.size + value.size;
+}
+
+bool keyspace_delete(struct keyspace *keyspace, struct bytes key)
+{
+    struct tree_path path;
+    struct key *row = tree_find(&keyspace->rows, key, &path);
+    if (row == NULL)
+        return false;
+    before_change(keyspace, row);
+    tree_remove_at(&keyspace->rows, &path);
+    row_free(keyspace, row);
+    return true;
+}
+
+/* --- Saving ---------------------------------------------------------------------------------- */
+
+struct keyspace_saver *keyspace_save(struct keyspace *keyspace)
+{
+    ensure(keyspace->saves < UINT32_MAX);
+    struct keyspace_saver *saver = mem_zero(keyspace->parent, sizeof *saver);
+    saver->mem = keyspace->parent;
+    saver->keyspace = keyspace;
+    saver->number = ++keyspace->saves;
+    saver->left = keyspace->rows.count;
+    buffer_init(&saver->last, keyspace->parent, KEYSPACE_ROW_MAX);
+    list_push(&keyspace->savers, &saver->link);
+    return saver;
+}
+
+/* Rows that came since the saver began may be millions. */
+#define PASSED_MAX 64u
+
+/* NULL: it has only passed newer rows. */
+static const struct key *saver_walk(struct keyspace_saver *saver)
+{
+    const struct key *row = NULL;
+    bool needed = false;
+    if (saver->at.node == NULL)
+        saver->at = tree_seek(&saver->keyspace->rows, buffer_bytes(&saver->last));
+    for (uint32_t i = 0; i < PASSED_MAX && !needed; i++) {
+        ensure(saver->at.node != NULL); /* some are left */
+        row = tree_key(&saver->at);
+        needed = saver_needs(saver, row);
+        tree_next(&saver->at);
+    }
+    buffer_clear(&saver->last);
+    buffer_append(&saver->last, key_bytes(row));
+    saver->left -= needed;
+    return needed ? row : NULL;
+}
+
+bool keyspace_save_next(struct keyspace_saver *saver, struct row *ret_row)
+{
+    ensure(saver->keyspace != NULL);
+    *ret_row = (struct row){0};
+    if (saver->old_given)
+        saver_drop_old(saver);
+    if (saver->old == NULL && saver->left == 0)
+        return false;
+    saver->old_given = saver->old != NULL;
+    const struct key *row = saver->old != NULL ? saver->old->row : saver_walk(saver);
+    if (row != NULL)
+        *ret_row = (struct row){.key = key_bytes(row), .value = row_value(row)};
+    return true;
+}
+
+void keyspace_save_end(struct keyspace_saver *saver)
+{
+    saver_leave(saver);
+    buffer_release(&saver->last);
+    mem_free(saver->mem, saver, sizeof *saver);
+}
