@@ -18,6 +18,7 @@
  *     propose.c    batches: collected, sent to the leader, sent again, answered
  *     read.c       linearizable reads in shared rounds
  *     lessor.c     who times the leases, and asking it
+ *     timekeeper.c time in the log; waiting for the wall clock
  *     catchup.c    fetching what this member missed; serving others
  *     snapshots.c  taking snapshots of the own state
  *     space.c      is there room for a write, in memory and on the disk
@@ -44,6 +45,7 @@
 #include "replica/snapshots.h"
 #include "replica/space.h"
 #include "replica/standing.h"
+#include "replica/timekeeper.h"
 #include "replica/votes.h"
 
 #define ENTRY_RECORD_OVERHEAD 256u /* what the engine writes beside the entry, at most */
@@ -103,6 +105,7 @@ struct replica {
     struct proposals proposals;
     struct reads reads;
     struct lessor lessor;
+    struct timekeeper timekeeper;
     struct catchup catchup;
     struct snapshots snapshots;
     struct space space;

@@ -105,6 +105,7 @@ static enum status open_once(const struct replica_config *config, struct text *e
     proposals_init(r);
     reads_init(r);
     lessor_init(r);
+    timekeeper_init(r);
     *ret_replica = r;
     enum status status = boot(r, error);
     r->booting = false;
@@ -178,6 +179,7 @@ void replica_halt(struct replica *r)
     catchup_release(r);
     reads_fail_all(r, STATUS_STOPPED);
     lessor_fail_all(r, STATUS_STOPPED);
+    timekeeper_fail_all(r, STATUS_STOPPED);
     proposals_fail_all(r, STATUS_STOPPED);
 }
 

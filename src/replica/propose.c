@@ -9,6 +9,7 @@
 #include "replica/internal.h"
 
 #include "base/panic.h"
+#include "service/service.h"
 
 #include <string.h>
 
@@ -81,6 +82,7 @@ void proposals_renew(struct replica *r)
         requests_fail(r, &batch->requests, TIME_NEVER, STATUS_TIMEOUT);
         batch_free(r, batch);
     }
+    p->timed = p->timed == p->sequence_next ? 1 : 0;
     p->sequence_next = 1;
     list_each (at, &p->open_requests)
         container_of(at, struct request, link)->sequence = p->sequence_next;
@@ -105,6 +107,7 @@ static void close_batch(struct replica *r)
                                   .incarnation = metadata_start(r),
                                   .sequence = p->sequence_next++,
                                   .wall_ms = r->world->ops->wall_ms(r->world),
+                                  .uncertainty_ms = timekeeper_uncertainty(r),
                                   .count = p->open_count};
     struct batch *batch = mem_alloc(r->mem, sizeof *batch);
     *batch = (struct batch){
@@ -124,16 +127,24 @@ static enum status open_add(struct replica *r, struct request *request,
                             const struct command *command)
 {
     struct proposals *p = &r->proposals;
-    if (blob_begun(&p->open) >= p->batch_target || p->open_count == BATCH_COMMANDS_MAX)
+    if (blob_begun(&p->open) >= p->batch_target || p->open_count + 1 >= BATCH_COMMANDS_MAX)
         close_batch(r);
     if (p->open_count == 0)
         p->open_ns = replica_clock(r);
     size_t before = p->open.size;
+    bool tick = p->timed != p->sequence_next && command_type(command->kind)->timed;
+    if (tick)
+        command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
     command_encode(&p->open, command);
     ensure(!p->open.failed);
     if (p->open.size - before > p->entry_max - p->batch_target) {
         p->open.size = before;
         return STATUS_TOO_LARGE;
+    }
+    if (tick) {
+        p->timed = p->sequence_next;
+        p->timed_ns = p->open_ns;
+        p->open_count++;
     }
     if (request != NULL) {
         request->sequence = p->sequence_next;
@@ -172,7 +183,7 @@ void replica_submit(struct replica *r, struct request *request, const struct com
     if (status == STATUS_OK &&
         r->proposals.backlog_bytes + blob_begun(&r->proposals.open) > space_backlog(r))
         status = STATUS_BUSY;
-    if (status == STATUS_OK && !space_for(r, command_cost(command)))
+    if (status == STATUS_OK && !space_admits(r, command))
         status = STATUS_NO_SPACE;
     if (status == STATUS_OK && !level_reach(r, command_level(command))) {
         request_finish(request, STATUS_OK, &(struct result){.refusal = REFUSAL_OLD_MEMBERS});
@@ -193,13 +204,33 @@ void replica_submit(struct replica *r, struct request *request, const struct com
         request_finish(request, status, NULL);
 }
 
-/* Hands a batch to whoever proposes; proposer_takes() holds. */
-static void batch_send(struct replica *r, struct blob *entry)
+/* Where several members propose, one that has timed commands still sends through the leader, whose
+ * clock the log goes by; and for a while longer, since each change of the way sends all again. */
+static uint16_t way(const struct replica *r)
 {
-    if (replica_proposes(r))
-        replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = entry});
+    const struct proposals *p = &r->proposals;
+    uint16_t proposer = replica_proposer(r);
+    if (p->timed == 0 || proposer == NODE_NONE || proposer == r->leader || r->leader == NODE_NONE ||
+        r->leader == r->config.identity->self)
+        return proposer;
+    bool under_way = p->timed + p->batches_count >= p->sequence_next;
+    return under_way || replica_clock(r) < p->timed_ns + SECOND ? r->leader : proposer;
+}
+
+static void propose_now(struct replica *r, struct blob *entry)
+{
+    struct blob *stamped = timekeeper_stamp(r, entry);
+    replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = stamped});
+    blob_drop(stamped);
+}
+
+/* Hands a batch to whoever proposes; proposer_takes() holds. */
+static void batch_send(struct replica *r, uint16_t to, struct blob *entry)
+{
+    if (to == r->config.identity->self)
+        propose_now(r, entry);
     else
-        replica_send(r, replica_proposer(r), &(struct message){.kind = MESSAGE_FORWARD}, entry);
+        replica_send(r, to, &(struct message){.kind = MESSAGE_FORWARD}, entry);
 }
 
 /* Proposing. The others may be faster than this member's own disk: what waits for it is bounded. */
@@ -225,7 +256,7 @@ static void dispatch_forwarded(struct replica *r)
         struct blob *entry = blob_keep(batch->entry);
         forwarded_drop(r, batch);
         if (forwarded_is_new(r, entry))
-            replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = entry});
+            propose_now(r, entry);
         blob_drop(entry);
     }
 }
@@ -244,10 +275,10 @@ static struct batch *first_unsent(struct replica *r)
     return NULL;
 }
 
-/* Is there a proposer that takes batches now? */
-static bool proposer_takes(const struct replica *r)
+/* Does it take batches now? */
+static bool proposer_takes(const struct replica *r, uint16_t to)
 {
-    return replica_proposes(r) ? log_has_room(r) : replica_proposer(r) != NODE_NONE;
+    return to == r->config.identity->self ? log_has_room(r) : to != NODE_NONE;
 }
 
 void propose_dispatch(struct replica *r)
@@ -255,12 +286,12 @@ void propose_dispatch(struct replica *r)
     struct proposals *p = &r->proposals;
     if (!metadata_start_is_durable(r))
         return;
-    if (p->proposer != replica_proposer(r)) { /* no batch may overtake one that took the old way */
-        p->proposer = replica_proposer(r);
+    if (p->proposer != way(r)) { /* no batch may overtake one that took the old way */
+        p->proposer = way(r);
         propose_resend(r);
     }
     dispatch_forwarded(r);
-    while (proposer_takes(r)) {
+    for (uint16_t to = way(r); proposer_takes(r, to); to = way(r)) {
         struct batch *batch = first_unsent(r);
         if (batch == NULL) {
             if (p->open_count == 0 || p->batches_count >= BATCHES_INFLIGHT_MAX)
@@ -271,10 +302,7 @@ void propose_dispatch(struct replica *r)
         ensure(!batch->sent);
         batch->sent = true;
         batch->sent_ns = replica_clock(r);
-        /* The step may apply this batch, and so free it. */
-        struct blob *entry = blob_keep(batch->entry);
-        batch_send(r, entry);
-        blob_drop(entry);
+        batch_send(r, to, batch->entry); /* which may apply this batch, and so free it */
     }
 }
 

@@ -33,6 +33,8 @@ struct proposals {
     struct list open_requests;
     uint32_t open_count;
     uint64_t open_ns;
+    uint64_t timed;      /* sequence of the last batch that has a TICK; 0: none */
+    uint64_t timed_ns;   /* when that was opened */
     struct list batches; /* closed and not applied here, in sequence order */
     uint32_t batches_count;
     uint64_t backlog_bytes;

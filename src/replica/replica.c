@@ -173,8 +173,10 @@ static void effect_role(struct replica *r, const struct effect *fx)
     propose_resend(r);
     lessor_ask_again(r);
     reads_retry(r);
-    if (r->role == ROLE_LEADER && !led)
+    if (r->role == ROLE_LEADER && !led) {
         lessor_claim(r);
+        timekeeper_take_office(r);
+    }
 }
 
 static void effect_conflict(struct replica *r, const struct effect *fx)
@@ -388,6 +390,7 @@ static void arm(struct replica *r)
     wake = earlier(wake, propose_wake(r));
     wake = earlier(wake, reads_wake(r));
     wake = earlier(wake, lessor_wake(r));
+    wake = earlier(wake, timekeeper_wake(r));
     wake = earlier(wake, catchup_wake(r));
     wake = earlier(wake, snapshots_wake(r));
     wake = earlier(wake, space_wake(r));
@@ -410,6 +413,7 @@ void replica_turn(struct replica *r)
     for (int i = 0; i < STEPS_A_TURN_MAX && r->ops->wake(r->engine) <= now; i++)
         replica_step(r, (struct input){.kind = INPUT_TIME});
     lessor_tick(r, now);
+    timekeeper_tick(r, now);
     reads_dispatch(r);
     propose_dispatch(r);
     catchup_turn(r);

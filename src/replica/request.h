@@ -96,6 +96,16 @@ bool replica_age(const struct replica *replica, uint64_t *ret_ns);
  * always is if members read by asking a quorum; by a lease of the leader's, the lease must still
  * hold. If not, what was read is thrown away and the read is asked for again. */
 bool replica_read_holds(struct replica *replica, const struct request *request);
+/* The log's clock (service/clock.h) as this member reckons it: what it applied last, and the time
+ * since. To know when to ask, and to show; it steps back where time stood still. */
+uint64_t replica_log_time(const struct replica *replica);
+/* Done as a write when no revision can get a moment (service/moments.h) up to `ms` any more, unless
+ * this member's clock was set back meanwhile. False, and the request is not used: that time is
+ * still to come, on every clock. */
+bool replica_close_moment(struct replica *replica, struct request *request, uint64_t ms);
+/* Done with OK when every clock that is no more uncertain than this member's shows more than `ms`.
+ * False, and the request is not used: that is minutes away. */
+bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms);
 /* Renews a lease with its lessor; done with OK and value.ttl, 0 if it does not exist or has
  * expired. */
 void replica_lease_renew(struct replica *replica, struct request *request, int64_t id);

@@ -7,6 +7,8 @@
  * seen how the others made room would take it away from them again. */
 #include "replica/internal.h"
 
+#include "service/service.h"
+
 #include <string.h>
 
 #define FULL_NS (3 * SECOND) /* a peer whose disk is full says so every second */
@@ -18,7 +20,7 @@ static bool is_full(const struct replica *r, uint64_t cost)
     const struct store *store = machine_store(r->machine);
     uint64_t quota = r->config.quota_bytes;
     uint64_t size = store_compacting(store) ? store_size_in_use(store) : store_size(store);
-    return quota != 0 && size + cost >= quota;
+    return quota != 0 && size + machine_keyspaces_size(r->machine) + cost >= quota;
 }
 
 uint64_t space_backlog(const struct replica *r)
@@ -33,7 +35,8 @@ bool space_scarce(const struct replica *r)
 {
     const struct store *store = machine_store(r->machine);
     uint64_t quota = r->config.quota_bytes;
-    return quota != 0 && store_size(store) >= quota / 8 * 7 && store_compacting(store);
+    uint64_t size = store_size(store) + machine_keyspaces_size(r->machine);
+    return quota != 0 && size >= quota / 8 * 7 && store_compacting(store);
 }
 
 static bool is_alarmed(const struct replica *r)
@@ -161,4 +164,11 @@ bool space_for(struct replica *r, uint64_t cost)
         replica_read(r, &r->space.request);
     }
     return false;
+}
+
+bool space_admits(struct replica *r, const struct command *command)
+{
+    uint64_t cost = command_cost(command);
+    bool bulk = cost > 0 && command_type(command->kind)->bulk;
+    return !(bulk && is_full(r, cost + r->config.quota_bytes / 4)) && space_for(r, cost);
 }

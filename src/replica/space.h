@@ -20,6 +20,8 @@ struct space {
 
 /* Is there room for a write that adds so many bytes? If not, it sees to the alarm. */
 bool space_for(struct replica *r, uint64_t cost);
+/* The same for a command. One that comes in bulk is refused earlier, and raises no alarm. */
+bool space_admits(struct replica *r, const struct command *command);
 /* What may wait at each place on the way into the log, in bytes: less where the quota is small, for
  * all of it may end in the store of a full member. */
 uint64_t space_backlog(const struct replica *r);

@@ -1,4 +1,4 @@
-/* The service of the cluster itself: its lessor, members, alarms, digests and eras. */
+/* The service of the cluster itself: its lessor, members, alarms, digests, eras and time. */
 #include "base/panic.h"
 #include "service/machine_internal.h"
 #include "service/service.h"
@@ -228,6 +228,38 @@ static void apply_digest(struct machine *machine, const struct command *command,
                                       verdict.digest);
 }
 
+/* --- Time ------------------------------------------------------------------------------------- */
+
+static void encode_tick(struct buffer *buffer, const struct command *command)
+{
+    uint8_t stamp[STAMP_SIZE];
+    stamp_store(stamp, &command->tick);
+    buffer_append(buffer, bytes_of(stamp, sizeof stamp));
+}
+
+static void decode_tick(struct decoder *d, struct command *command)
+{
+    command->tick.keeper = read_u64(&d->r);
+    command->tick.shift = read_u64(&d->r);
+    command->tick.ms = read_u64(&d->r);
+}
+
+/* No client can stamp one. */
+static enum refusal authorize_tick(const struct authority *authority, const struct command *command)
+{
+    (void)authority;
+    (void)command;
+    return REFUSAL_NONE;
+}
+
+static void apply_tick(struct machine *machine, const struct command *command, bool results,
+                       struct result *result)
+{
+    (void)results;
+    (void)result;
+    clock_tick(machine, &command->tick);
+}
+
 /* --- State ------------------------------------------------------------------------------------ */
 
 static void load_alarms(struct reader *r, struct cluster *cluster)
@@ -348,6 +380,12 @@ static const struct command_type types[] = {
                                  .encode = encode_level,
                                  .decode = decode_level,
                                  .apply = apply_level},
+    [PLACE_OF(COMMAND_TICK)] = {.level = CLOCK_LEVEL,
+                                .timed = true,
+                                .encode = encode_tick,
+                                .decode = decode_tick,
+                                .authorize = authorize_tick,
+                                .apply = apply_tick},
 };
 
 const struct service cluster_service = {

@@ -8,6 +8,7 @@
 #include "base/buffer.h"
 #include "base/status.h"
 #include "quorum/era.h"
+#include "service/clock.h"
 #include "service/users.h"
 #include "store/store.h"
 
@@ -29,6 +30,7 @@ enum command_kind {
     COMMAND_DIGEST = 0x0304, /* a member states its digest at a slot */
     COMMAND_ERA = 0x0305,    /* other members, quorums or another algorithm from here on */
     COMMAND_LEVEL = 0x0306,  /* raises the level; only in older logs, now an ERA does */
+    COMMAND_TICK = 0x0307,   /* moves the clock (clock.h); whoever submits one leaves it zeroed */
     /* service 4: users */
     COMMAND_USERS = 0x0401,
 };
@@ -137,6 +139,7 @@ struct command {
         struct {
             uint16_t level;
         } level;
+        struct stamp tick;
         struct users_change users;
     };
 };

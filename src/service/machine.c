@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/panic.h"
 #include "service/machine_internal.h"
+#include "service/moments.h"
 #include "service/service.h"
 #include "service/txn.h"
 
@@ -14,6 +15,7 @@
 #define BATCH_FORMAT 1u
 /* A command is at least its length and its kind. */
 #define COMMAND_SIZE_MIN 6u
+#define WALL_MASK ((UINT64_C(1) << WALL_BITS) - 1)
 
 void batch_header_store(uint8_t at[BATCH_HEADER_SIZE], const struct batch_header *header)
 {
@@ -23,7 +25,7 @@ void batch_header_store(uint8_t at[BATCH_HEADER_SIZE], const struct batch_header
     write_u16(&w, header->origin);
     write_u64(&w, header->incarnation);
     write_u64(&w, header->sequence);
-    write_u64(&w, header->wall_ms);
+    write_u64(&w, (header->wall_ms & WALL_MASK) | (uint64_t)header->uncertainty_ms << WALL_BITS);
     write_u32(&w, header->count);
     ensure(!w.failed && writer_size(&w) == BATCH_HEADER_SIZE);
 }
@@ -36,7 +38,9 @@ enum status batch_header_load(struct bytes entry, struct batch_header *ret_heade
     ret_header->origin = read_u16(&r);
     ret_header->incarnation = read_u64(&r);
     ret_header->sequence = read_u64(&r);
-    ret_header->wall_ms = read_u64(&r);
+    uint64_t wall = read_u64(&r);
+    ret_header->wall_ms = wall & WALL_MASK;
+    ret_header->uncertainty_ms = (uint16_t)(wall >> WALL_BITS);
     ret_header->count = read_u32(&r);
     if (r.failed || format != BATCH_FORMAT || flags != 0 || ret_header->sequence == 0)
         return STATUS_INVALID;
@@ -49,6 +53,8 @@ struct machine *machine_new(struct mem *mem, const struct era *era)
     machine->mem = mem;
     machine->era = *era;
     machine->store = store_new(mem);
+    for (unsigned i = 0; i < KEYSPACES; i++)
+        machine->keyspaces[i] = keyspace_new(mem);
     arena_init(&machine->scratch, mem);
     for (unsigned i = 0; i < SERVICES_MAX; i++) {
         if (services[i] != NULL && services[i]->init != NULL)
@@ -67,6 +73,8 @@ void machine_free(struct machine *machine)
     }
     arena_release(&machine->scratch);
     store_free(machine->store);
+    for (unsigned i = 0; i < KEYSPACES; i++)
+        keyspace_free(machine->keyspaces[i]);
     mem_free(machine->mem, machine->sessions, machine->sessions_count * sizeof *machine->sessions);
     mem_free(machine->mem, machine, sizeof *machine);
 }
@@ -183,6 +191,8 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
                         struct bytes entry, bool own)
 {
     const struct machine_events *events = &machine->events;
+    int64_t revision = store_revision(machine->store);
+    machine->wall_ms = header->wall_ms;
     struct reader r = reader_of(entry);
     read_bytes(&r, BATCH_HEADER_SIZE);
     for (uint32_t i = 0; i < header->count; i++) {
@@ -192,6 +202,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
         if (own && events->on_result != NULL)
             events->on_result(events->owner, header->sequence, i, &result);
     }
+    moments_note(machine, header, revision);
 }
 
 /* Digests are compared wherever they stand. Saying one twice does nothing, and a member whose log
@@ -265,6 +276,28 @@ struct store *machine_store(struct machine *machine)
     return machine->store;
 }
 
+struct keyspace *machine_keyspace(const struct machine *machine, enum keyspace_id id)
+{
+    ensure(id < KEYSPACES);
+    return machine->keyspaces[id];
+}
+
+uint64_t machine_keyspaces_size(const struct machine *machine)
+{
+    uint64_t size = 0;
+    for (unsigned i = 0; i < KEYSPACES; i++)
+        size += keyspace_size(machine->keyspaces[i]);
+    return size;
+}
+
+bool machine_needs_time(const struct machine *machine)
+{
+    uint64_t rows = 0;
+    for (unsigned i = KEYSPACE_FIRST_SERVICE; i < KEYSPACES; i++)
+        rows += keyspace_rows(machine->keyspaces[i]);
+    return rows > 0;
+}
+
 void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,
                       uint64_t budget, struct result *ret_result)
 {
@@ -278,9 +311,18 @@ void machine_txn_read(struct machine *machine, const struct txn *txn, struct are
         .kind = COMMAND_TXN, .refusal = refusal, .revision = store_revision(machine->store)};
 }
 
+/* What is not used adds nothing: members that do not know it have the same digest. */
 uint64_t machine_digest(const struct machine *machine)
 {
-    return hash_fold(machine->digest, store_digest(machine->store));
+    const struct clock *clock = &machine->clock;
+    uint64_t digest = hash_fold(machine->digest, store_digest(machine->store));
+    if (clock->shift > 0)
+        digest = hash_fold(hash_fold(digest, clock->now), clock->tokens);
+    for (unsigned i = KEYSPACE_FIRST_SERVICE; i < KEYSPACES; i++) {
+        if (keyspace_rows(machine->keyspaces[i]) > 0)
+            digest = hash_fold(digest, keyspace_digest(machine->keyspaces[i]));
+    }
+    return digest;
 }
 
 void machine_digest_point(const struct machine *machine, uint64_t *ret_slot, uint64_t *ret_digest)

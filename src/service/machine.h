@@ -10,18 +10,31 @@
 #define SYNOD_SERVICE_MACHINE_H
 
 #include "service/command.h"
+#include "store/keyspace.h"
 
 struct machine;
 
 struct batch_header {
-    uint16_t origin;      /* node number of the member that took the requests */
-    uint64_t incarnation; /* grows with each start of that member */
-    uint64_t sequence;    /* from 1 in each incarnation */
-    uint64_t wall_ms;     /* the proposer's clock, for people */
-    uint32_t count;       /* commands */
+    uint16_t origin;         /* node number of the member that took the requests */
+    uint64_t incarnation;    /* grows with each start of that member */
+    uint64_t sequence;       /* from 1 in each incarnation */
+    uint64_t wall_ms;        /* its clock when it made the batch; WALL_BITS of it */
+    uint16_t uncertainty_ms; /* of that clock; 0: it did not say */
+    uint32_t count;          /* commands */
 };
 
 #define BATCH_HEADER_SIZE 34
+#define WALL_BITS 48
+
+/* The keyspaces without history, which etcd's clients never see. Snapshots have these numbers. */
+enum keyspace_id {
+    KEYSPACE_MOMENTS,
+    KEYSPACE_STREAMS,
+    KEYSPACES,
+};
+
+/* From this one on they are the state of services: part of the digest, and of backups. */
+#define KEYSPACE_FIRST_SERVICE KEYSPACE_STREAMS
 
 /* Writes the header; the encoded commands (command_encode) follow it. */
 void batch_header_store(uint8_t at[BATCH_HEADER_SIZE], const struct batch_header *header);
@@ -92,6 +105,11 @@ void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry);
 /* The slot applied last. */
 uint64_t machine_slot(const struct machine *machine);
 struct store *machine_store(struct machine *machine);
+struct keyspace *machine_keyspace(const struct machine *machine, enum keyspace_id id);
+/* Bytes of memory that they all take: the quota counts them with the store's. */
+uint64_t machine_keyspaces_size(const struct machine *machine);
+/* Does any service keep something there? Else nothing can depend on how much time passes. */
+bool machine_needs_time(const struct machine *machine);
 /* The sequence of the last batch applied of that origin and incarnation; 0: none. */
 uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_t incarnation);
 /* Reads what a transaction reads on the current state, and leaves out what it writes; the result
@@ -99,7 +117,7 @@ uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_
 void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,
                       uint64_t budget, struct result *ret_result);
 
-/* The running digest: over entries, outcomes and the store's changes. */
+/* The running digest: over entries, outcomes, the store's changes, the keyspaces and the clock. */
 uint64_t machine_digest(const struct machine *machine);
 /* Every how many slots a digest is remembered for comparison. */
 #define MACHINE_DIGEST_INTERVAL 256
@@ -143,5 +161,12 @@ struct machine_loader;
 struct machine_loader *machine_load(struct machine *machine, uint16_t level);
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece) MUST_CHECK;
 enum status machine_load_end(struct machine_loader *loader) MUST_CHECK;
+
+/* The same for what a backup has beside etcd's own data: the clock and the keyspaces of services.
+ * The saver gives exactly `*ret_size` bytes; NULL and 0 if the clock was never used. */
+struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret_size);
+/* Into a machine that has applied nothing yet, whose cluster has the backup's level from then on.
+ */
+struct machine_loader *machine_load_extras(struct machine *machine);
 
 #endif

@@ -27,6 +27,10 @@ struct digest_point {
 struct machine {
     struct mem *mem;
     struct store *store;
+    struct keyspace *keyspaces[KEYSPACES];
+    struct clock clock;
+    uint64_t wall_ms;   /* of the batch that is being applied */
+    uint64_t moment_ms; /* the greatest of these (moments.h) */
     struct arena scratch;
     struct machine_events events;
     bool listening;

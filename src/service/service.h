@@ -33,6 +33,8 @@ struct command_type {
     void (*describe)(struct text *fields, const struct command *command);
     uint16_t level; /* with which it came (quorum/era.h); 0: there is no such command */
     bool data;      /* changes what clients keep here, as opposed to administering the cluster */
+    bool timed;     /* reads the clock (clock.h): its batch gets a TICK in front of it */
+    bool bulk; /* may fill only three quarters of the quota, so that it stops no keys or locks */
 };
 
 /* A kind's high byte is its service, and its low byte its place there. */
@@ -54,6 +56,11 @@ struct service {
     /* The whole snapshot is there: derives what it keeps in memory from the keyspaces. INVALID if
      * they hold what it never writes. */
     enum status (*loaded)(struct machine *machine);
+
+    /* Timers, both or neither: when its first is due by the log's clock, or CLOCK_NEVER; and
+     * running that one, which ends it. They are kept in the service's keyspace. */
+    uint64_t (*due)(const struct machine *machine);
+    void (*fire)(struct machine *machine);
 };
 
 /* By SERVICE_OF, which is also their order in a snapshot; NULL where there is none. */

@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/timex.h>
 #include <time.h>
 
 uint64_t real_world_now(void)
@@ -38,6 +39,23 @@ static uint64_t real_wall_ms(struct world *world)
 {
     (void)world;
     return log_wall_us() / 1000;
+}
+
+/* The kernel's bound, which a daemon of NTP or PTP sets and which grows by 0.5 ms a second. It is
+ * asked once a second; that, and rounding both it and the time, add less than three milliseconds.
+ */
+static uint16_t real_wall_error_ms(struct world *world)
+{
+    struct real_world *real = real_of(world);
+    uint64_t second = real_world_now() / 1000000000;
+    if (second != real->wall_error_second) {
+        struct timex state = {0};
+        int said = adjtimex(&state);
+        bool known = said >= 0 && said != TIME_ERROR;
+        real->wall_error_second = second;
+        real->wall_error_ms = (uint16_t)(known ? state.maxerror / 1000 + 3 : 0);
+    }
+    return real->wall_error_ms;
 }
 
 static uint64_t real_random(struct world *world)
@@ -153,6 +171,7 @@ static void real_log(struct world *world, enum log_level level, const char *mess
 static const struct world_ops real_ops = {
     .now = real_now,
     .wall_ms = real_wall_ms,
+    .wall_error_ms = real_wall_error_ms,
     .random = real_random,
     .arm = real_arm,
     .send = real_send,

@@ -109,6 +109,8 @@ struct real_world {
     struct real_world_config config; /* with the defaults filled in; root is not kept */
     struct log log;
     struct prng prng;
+    uint64_t wall_error_second; /* in which the kernel was asked, */
+    uint16_t wall_error_ms;     /* and what it said */
     struct disk disk;
     struct disk_worker workers[2]; /* by enum disk_queue */
     struct disk_job *ahead;        /* begun by disk_ahead, not yet run; NULL: none */

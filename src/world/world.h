@@ -111,8 +111,10 @@ struct world_link {
 struct world_ops {
     /* Nanoseconds since some fixed point, counting suspends (CLOCK_BOOTTIME); never goes back. */
     uint64_t (*now)(struct world *world);
-    /* Milliseconds since 1970. Shown to people; nothing decides by it. */
+    /* Milliseconds since 1970. It names moments; nothing ends by it. */
     uint64_t (*wall_ms)(struct world *world);
+    /* How far that is from the true time at most; 0, or no function: nobody knows. */
+    uint16_t (*wall_error_ms)(struct world *world);
     uint64_t (*random)(struct world *world);
     /* on_timer will be called at or after `deadline` (once); replaces the earlier deadline. */
     void (*arm)(struct world *world, uint64_t deadline);
