@@ -61,6 +61,7 @@ static struct machine *machine_of(const struct database *database,
     struct users users;
     users_init(&users, mem_system());
     bool good = database_restore(database, change, machine_store(machine), error) == STATUS_OK &&
+                database_extras(database, machine, error) == STATUS_OK &&
                 database_users(database, &users, error) == STATUS_OK;
     if (good && machine_take_users(machine, &users) != STATUS_OK)
         good = fail(error, "users and roles", "there are too many");

@@ -1,8 +1,9 @@
 /* What etcd has in its buckets, from what Synod has in its state.
  *
- * The small ones are written first, into memory; then it is known where the keys begin. Invariant:
- * the second walk writes exactly the pages that the first one counted. */
+ * The small ones are written first, into memory; then what etcd does not have, whose size is known;
+ * then the keys. Invariant: the second walk writes exactly the pages that the first one counted. */
 #include "front/etcd/backup.h"
+#include "base/big_endian.h"
 #include "base/panic.h"
 #include "bolt/bolt.h"
 #include "front/etcd/database_users.h"
@@ -16,12 +17,15 @@
 
 #define PIECE_BYTES ((size_t)128 * 1024)
 #define PIECE_CHANGES 4096u
+#define EXTRAS_PIECE (16 * BOLT_PAGE - 64) /* with its heads and its key it fills these pages */
+#define EXTRAS_KEY_SIZE 8u
 /* A revision as a key: u64, '_', u64, both big-endian; 't' behind them says that it is a deletion.
  */
 #define REVISION_SIZE 17u
 
 enum phase {
     PHASE_COUNTING,
+    PHASE_EXTRAS,
     PHASE_WRITING,
 };
 
@@ -35,7 +39,12 @@ struct backup {
     uint64_t next; /* page behind them */
     struct bolt_size keys;
     struct bolt_tree tree;
-    int64_t last; /* revision with a change, of this walk */
+    int64_t last;                 /* revision with a change, of this walk */
+    struct machine_saver *extras; /* NULL: there are none */
+    uint64_t extras_size;
+    uint64_t extras_written;
+    uint64_t extras_page;    /* their first */
+    struct buffer unwritten; /* of them: less than a piece */
 };
 
 struct pair {
@@ -51,17 +60,11 @@ struct pairs {
 
 /* --- Small buckets ----------------------------------------------------------------------------*/
 
-static void put_u64(uint8_t *at, uint64_t value)
-{
-    for (int i = 0; i < 8; i++)
-        at[i] = (uint8_t)(value >> (56 - 8 * i));
-}
-
 static void revision_key(uint8_t *at, int64_t main, uint32_t sub)
 {
-    put_u64(at, (uint64_t)main);
+    store_be64(at, (uint64_t)main);
     at[8] = '_';
-    put_u64(at + 9, sub);
+    store_be64(at + 9, sub);
 }
 
 static void pairs_init(struct pairs *pairs, struct arena *arena, size_t max)
@@ -109,7 +112,7 @@ static void lease_pairs(struct backup *backup, struct pairs *pairs)
         uint8_t id[8];
         uint8_t room[2 * (1 + VARINT_SIZE_MAX)];
         struct writer w = writer_of(room, sizeof room);
-        put_u64(id, (uint64_t)leases[i].id);
+        store_be64(id, (uint64_t)leases[i].id);
         write_u8(&w, 1 << 3);
         write_varint(&w, (uint64_t)leases[i].id);
         write_u8(&w, 2 << 3);
@@ -166,9 +169,9 @@ static void meta_pairs(struct backup *backup, struct pairs *pairs)
     (void)store_save_revision(backup->saver, &compacted);
     pairs_init(pairs, &backup->front->reply, 5);
     pairs_add(pairs, bytes_text("confState"), bytes_text("{\"auto_leave\":false}"));
-    put_u64(number, machine_slot(replica_machine(backup->front->replica)));
+    store_be64(number, machine_slot(replica_machine(backup->front->replica)));
     pairs_add(pairs, bytes_text("consistent_index"), bytes_of(number, sizeof number));
-    put_u64(number, status.term);
+    store_be64(number, status.term);
     pairs_add(pairs, bytes_text("term"), bytes_of(number, sizeof number));
     if (compacted == 0)
         return;
@@ -181,7 +184,7 @@ static void auth_pairs(struct backup *backup, struct pairs *pairs)
 {
     const struct users *users = machine_users(replica_machine(backup->front->replica));
     uint8_t revision[8];
-    put_u64(revision, users->revision);
+    store_be64(revision, users->revision);
     pairs_init(pairs, &backup->front->reply, 2);
     pairs_add(pairs, bytes_text("authEnabled"), bytes_of(users->enabled ? "\1" : "\0", 1));
     pairs_add(pairs, bytes_text("authRevision"), bytes_of(revision, sizeof revision));
@@ -296,6 +299,13 @@ static void write_change(struct backup *backup, const struct store_change *chang
         protobuf_c_message_pack(&message.base, at);
 }
 
+static void begin_keys(struct backup *backup, struct buffer *out)
+{
+    bolt_tree_begin(&backup->tree, backup->front->mem, out, backup->next, REVISION_SIZE);
+    store_save_again(backup->saver);
+    backup->phase = PHASE_WRITING;
+}
+
 static void counted(struct backup *backup, struct buffer *out)
 {
     int64_t revision;
@@ -310,9 +320,12 @@ static void counted(struct backup *backup, struct buffer *out)
     bolt_head(out, backup->front->mem, backup->buckets, backup->buckets_count, pages);
     buffer_append(out, buffer_bytes(&backup->small));
     buffer_release(&backup->small);
-    bolt_tree_begin(&backup->tree, backup->front->mem, out, backup->next, REVISION_SIZE);
-    store_save_again(backup->saver);
-    backup->phase = PHASE_WRITING;
+    backup->phase = PHASE_EXTRAS;
+    if (backup->extras != NULL)
+        bolt_tree_begin(&backup->tree, backup->front->mem, out, backup->extras_page,
+                        EXTRAS_KEY_SIZE);
+    else
+        begin_keys(backup, out);
 }
 
 static enum backup_state written(struct backup *backup)
@@ -330,6 +343,54 @@ static enum backup_state written(struct backup *backup)
     return BACKUP_WHOLE;
 }
 
+/* --- What etcd does not have ------------------------------------------------------------------*/
+
+/* The machine's records are cut into pieces of one size, each under its offset: so their pages are
+ * known without a first walk, for which every old row would have to be kept. */
+static size_t piece_at(const struct backup *backup, uint64_t offset)
+{
+    uint64_t left = backup->extras_size - offset;
+    return left < EXTRAS_PIECE ? (size_t)left : EXTRAS_PIECE;
+}
+
+static void count_extras(struct backup *backup)
+{
+    struct bolt_size size = {0};
+    for (uint64_t at = 0; at < backup->extras_size; at += EXTRAS_PIECE)
+        bolt_count(&size, EXTRAS_KEY_SIZE, piece_at(backup, at));
+    backup->extras_page = backup->next;
+    backup->next += bolt_pages(&size, EXTRAS_KEY_SIZE);
+    backup->buckets[backup->buckets_count++] =
+        (struct bolt_bucket){DATABASE_EXTRAS, backup->next - 1};
+}
+
+static enum backup_state write_extras(struct backup *backup, struct buffer *out)
+{
+    struct buffer *unwritten = &backup->unwritten;
+    bool more = machine_save_next(backup->extras, unwritten);
+    size_t used = 0;
+    size_t size;
+    uint64_t root;
+    while ((size = piece_at(backup, backup->extras_written)) > 0 &&
+           size <= unwritten->size - used) {
+        uint8_t key[EXTRAS_KEY_SIZE];
+        store_be64(key, backup->extras_written);
+        bolt_tree_put(&backup->tree, bytes_of(key, sizeof key),
+                      bytes_of(unwritten->data + used, size));
+        backup->extras_written += size;
+        used += size;
+    }
+    buffer_consume(unwritten, used);
+    if (more)
+        return BACKUP_GOES_ON;
+    if (!bolt_tree_end(&backup->tree, &root))
+        return BACKUP_LOST;
+    ensure(size == 0 && unwritten->size == 0 && root == backup->next - 1);
+    bolt_tree_release(&backup->tree);
+    begin_keys(backup, out);
+    return BACKUP_GOES_ON;
+}
+
 /* --- The whole --------------------------------------------------------------------------------*/
 
 struct backup *backup_begin(struct etcd_front *front)
@@ -338,7 +399,11 @@ struct backup *backup_begin(struct etcd_front *front)
     backup->front = front;
     backup->saver = store_save(front_store(front));
     buffer_init(&backup->small, front->mem, UINT32_MAX);
+    buffer_init(&backup->unwritten, front->mem, UINT32_MAX);
     write_buckets(backup);
+    backup->extras = machine_save_extras(replica_machine(front->replica), &backup->extras_size);
+    if (backup->extras != NULL)
+        count_extras(backup);
     return backup;
 }
 
@@ -351,6 +416,8 @@ enum backup_state backup_next(struct backup *backup, struct buffer *out)
     if (!store_save_ready(backup->saver))
         return BACKUP_GOES_ON;
     for (uint32_t i = 0; i < PIECE_CHANGES && out->size - size < PIECE_BYTES; i++) {
+        if (backup->phase == PHASE_EXTRAS)
+            return write_extras(backup, out);
         bool more = store_save_change(backup->saver, &change);
         backup->last = more ? change.kv.mod_revision : backup->last;
         if (!more && backup->phase == PHASE_WRITING)
@@ -368,7 +435,7 @@ enum backup_state backup_next(struct backup *backup, struct buffer *out)
 uint64_t backup_size(const struct backup *backup)
 {
     uint64_t pages = backup->next + bolt_pages(&backup->keys, REVISION_SIZE);
-    return backup->phase == PHASE_WRITING ? pages * BOLT_PAGE : 0;
+    return backup->phase != PHASE_COUNTING ? pages * BOLT_PAGE : 0;
 }
 
 void backup_end(struct backup *backup)
@@ -376,7 +443,10 @@ void backup_end(struct backup *backup)
     struct mem *mem = backup->front->mem;
     store_save_end(backup->saver);
     buffer_release(&backup->small);
-    if (backup->phase == PHASE_WRITING)
+    buffer_release(&backup->unwritten);
+    if (backup->extras != NULL)
+        machine_save_end(backup->extras);
+    if (backup->phase != PHASE_COUNTING)
         bolt_tree_release(&backup->tree);
     mem_free(mem, backup, sizeof *backup);
 }

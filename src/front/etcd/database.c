@@ -1,6 +1,7 @@
 /* Reading an etcd's database. Bytes are doubted twice: pages by bolt, and what they say by the
  * store, which takes no history that could not have grown by itself. */
 #include "front/etcd/database.h"
+#include "base/big_endian.h"
 #include "base/crc32c.h"
 #include "front/etcd/convert.h"
 
@@ -50,14 +51,6 @@ static enum status damaged(struct text *error, const char *bucket)
     return STATUS_CORRUPT;
 }
 
-uint64_t database_u64(const uint8_t *at)
-{
-    uint64_t value = 0;
-    for (int i = 0; i < 8; i++)
-        value = value << 8 | at[i];
-    return value;
-}
-
 /* --- Its status -------------------------------------------------------------------------------*/
 
 enum status database_status(const struct database *database, struct text *error,
@@ -76,7 +69,7 @@ enum status database_status(const struct database *database, struct text *error,
             ret_status->hash = crc32c(crc32c(ret_status->hash, key), value);
             ret_status->pairs++;
             if (keys && key.size >= REVISION_SIZE)
-                ret_status->revision = (int64_t)database_u64(key.data);
+                ret_status->revision = (int64_t)load_be64(key.data);
         }
         if (pairs.failed)
             buckets.failed = true;
@@ -94,8 +87,8 @@ static bool read_change(struct bytes key, struct bytes value, struct store_chang
         return false;
     *ret_change = (struct store_change){.deletion = deletion};
     enum status status = convert_kv(value, &ret_change->kv);
-    uint64_t sub = database_u64(key.data + 9);
-    ret_change->kv.mod_revision = (int64_t)database_u64(key.data);
+    uint64_t sub = load_be64(key.data + 9);
+    ret_change->kv.mod_revision = (int64_t)load_be64(key.data);
     ret_change->sub = (uint32_t)sub;
     return status == STATUS_OK && sub < UINT32_MAX;
 }
@@ -113,15 +106,15 @@ static enum status read_begin(const struct database *database, struct text *erro
         return damaged(error, "key");
     while (bolt_next(&pairs, &key, &value)) {
         if (key.size >= REVISION_SIZE)
-            begin->revision = (int64_t)database_u64(key.data);
+            begin->revision = (int64_t)load_be64(key.data);
     }
     if (pairs.failed || !bolt_bucket(&database->file, "meta", &pairs))
         return damaged(error, pairs.failed ? "key" : "meta");
     while (bolt_next(&pairs, &key, &value)) {
         if (value.size == REVISION_SIZE && bytes_equal(key, bytes_text("scheduledCompactRev")))
-            begin->compacted = (int64_t)database_u64(value.data);
+            begin->compacted = (int64_t)load_be64(value.data);
         if (value.size == REVISION_SIZE && bytes_equal(key, bytes_text("finishedCompactRev")))
-            finished = (int64_t)database_u64(value.data);
+            finished = (int64_t)load_be64(value.data);
     }
     if (pairs.failed)
         return damaged(error, "meta");
@@ -193,4 +186,23 @@ enum status database_restore(const struct database *database, const struct datab
     }
     text_add(error, "has a history that no etcd writes: it is damaged");
     return STATUS_CORRUPT;
+}
+
+enum status database_extras(const struct database *database, struct machine *machine,
+                            struct text *error)
+{
+    struct bolt_cursor pairs;
+    struct bytes key;
+    struct bytes value;
+    if (!bolt_bucket(&database->file, DATABASE_EXTRAS, &pairs))
+        return pairs.failed ? damaged(error, DATABASE_EXTRAS) : STATUS_OK;
+    struct machine_loader *loader = machine_load_extras(machine);
+    while (bolt_next(&pairs, &key, &value) && machine_load_piece(loader, value) == STATUS_OK)
+        continue;
+    enum status status = machine_load_end(loader);
+    if (status == STATUS_UNSUPPORTED)
+        text_add(error, "was written by a newer version of synod: restore it with that one");
+    else if (status != STATUS_OK || pairs.failed)
+        status = damaged(error, DATABASE_EXTRAS);
+    return status;
 }

@@ -5,9 +5,11 @@
 
 #include "base/text.h"
 #include "bolt/bolt.h"
-#include "store/store.h"
+#include "service/machine.h"
 
 #define DATABASE_SUM_SIZE 32u
+/* The bucket of what etcd does not have, and passes over. */
+#define DATABASE_EXTRAS "synod"
 
 struct database {
     struct bolt_file file;
@@ -20,9 +22,6 @@ struct database {
  * says what is wrong with them. */
 enum status database_open(struct bytes bytes, bool unchecked, struct text *error,
                           struct database *ret_database) MUST_CHECK;
-
-/* etcd's numbers there have their highest byte first. */
-uint64_t database_u64(const uint8_t *at);
 
 /* What `etcdctl snapshot status` says, computed as it does. */
 struct database_status {
@@ -41,5 +40,8 @@ struct database_change {
 /* The whole history into an empty store. */
 enum status database_restore(const struct database *database, const struct database_change *change,
                              struct store *store, struct text *error) MUST_CHECK;
+/* Streams and the log's clock, if it has any, into a machine that has applied nothing yet. */
+enum status database_extras(const struct database *database, struct machine *machine,
+                            struct text *error) MUST_CHECK;
 
 #endif

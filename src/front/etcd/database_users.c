@@ -1,5 +1,6 @@
 /* Read users are made by the changes that made them in etcd, so they are such as can be. */
 #include "front/etcd/database_users.h"
+#include "base/big_endian.h"
 #include "front/etcd/message.h"
 
 #include <etcd_auth.pb-c.h>
@@ -134,7 +135,7 @@ static bool read_auth(const struct database *database, struct users *users)
         if (bytes_equal(key, bytes_text("authEnabled")))
             enabled = value.size != 1 || value.data[0] != 0; /* in doubt, they are */
         if (bytes_equal(key, bytes_text("authRevision")) && value.size == 8)
-            revision = database_u64(value.data);
+            revision = load_be64(value.data);
     }
     bool good = !enabled || apply(users, (struct users_change){.verb = USERS_ENABLE});
     if (revision > users->revision)
