@@ -34,6 +34,8 @@ foreach(module ${modules})
         get_filename_component(stem ${test} NAME_WE)
         add_executable(${module}_${stem} ${test} ${objects})
         target_link_libraries(${module}_${stem} PRIVATE test_${module})
+        # A test's own lines take longer to optimise than to run.
+        target_compile_options(${module}_${stem} PRIVATE -O0 -U_FORTIFY_SOURCE)
         add_test(NAME unit.${module}.${stem} COMMAND ${module}_${stem})
         set_tests_properties(unit.${module}.${stem} PROPERTIES TIMEOUT 300)
         # Once more with the connection on another lane than the core's.
