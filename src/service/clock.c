@@ -62,12 +62,12 @@ void clock_tick(struct machine *machine, const struct stamp *stamp)
     if (stamp->keeper == 0)
         return;
     advance(&machine->clock, stamp);
-    for (uint32_t i = 0; i < CLOCK_TIMERS_MAX; i++) {
+    for (uint32_t work = 0; work < CLOCK_TIMERS_MAX;) {
         uint64_t due;
         const struct service *service = first_due(machine, &due);
         if (service == NULL || due > machine->clock.now)
             return;
-        service->fire(machine);
+        work += service->fire(machine);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "quorum/era.h"
 #include "service/clock.h"
+#include "service/stream/command.h"
 #include "service/users.h"
 #include "store/store.h"
 
@@ -33,6 +34,15 @@ enum command_kind {
     COMMAND_TICK = 0x0307,   /* moves the clock (clock.h); whoever submits one leaves it zeroed */
     /* service 4: users */
     COMMAND_USERS = 0x0401,
+    /* service 5: streams (stream/command.h) */
+    COMMAND_STREAM_ADD = 0x0501,
+    COMMAND_STREAM_TAKE = 0x0502,
+    COMMAND_STREAM_SETTLE = 0x0503,
+    COMMAND_STREAM_CLAIM = 0x0504,
+    COMMAND_STREAM_CUT = 0x0505,
+    COMMAND_STREAM_GROUP = 0x0506,
+    COMMAND_STREAM_CHANGE = 0x0507,
+    COMMAND_STREAM_BROADCAST = 0x0508,
 };
 
 enum compare_result {
@@ -98,6 +108,7 @@ struct command {
             bool want_previous;
         } delete;
         struct range_query range;
+        struct stream_command stream;
         struct txn txn;
         struct {
             int64_t revision;

@@ -201,6 +201,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
         machine->digest = hash_fold(machine->digest, (uint64_t)result.refusal);
         if (own && events->on_result != NULL)
             events->on_result(events->owner, header->sequence, i, &result);
+        arena_reset(&machine->scratch);
     }
     moments_note(machine, header, revision);
 }

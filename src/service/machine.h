@@ -57,6 +57,7 @@ struct result {
             uint32_t previous_count;
         } delete;
         struct range_result range;
+        struct stream_result stream;
         struct {
             bool succeeded;
             const struct result *operations;
@@ -91,6 +92,10 @@ struct machine_events {
     /* This member's digest at a slot differs from what a majority has: stop serving. */
     void (*on_divergence)(void *owner, uint64_t slot, uint64_t own, uint64_t others);
     void (*on_lessor)(void *owner, uint16_t node, uint64_t round);
+    /* In the middle of a command: the stream or one of its groups may be changing. */
+    void (*on_stream)(void *owner, struct bytes name);
+    /* Returns how many received it. */
+    uint64_t (*on_broadcast)(void *owner, struct bytes channel, struct bytes payload);
 };
 
 /* `era` is the first, with which the cluster began; it is copied. */

@@ -32,6 +32,7 @@ struct machine {
     uint64_t wall_ms;   /* of the batch that is being applied */
     uint64_t moment_ms; /* the greatest of these (moments.h) */
     struct arena scratch;
+    struct buffer stream_row; /* where the value of a row is put together */
     struct machine_events events;
     bool listening;
     uint64_t slot;

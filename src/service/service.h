@@ -58,9 +58,10 @@ struct service {
     enum status (*loaded)(struct machine *machine);
 
     /* Timers, both or neither: when its first is due by the log's clock, or CLOCK_NEVER; and
-     * running that one, which ends it. They are kept in the service's keyspace. */
+     * running that one, which ends it and returns for how many of CLOCK_TIMERS_MAX it counts, at
+     * least 1. They are kept in the service's keyspace. */
     uint64_t (*due)(const struct machine *machine);
-    void (*fire)(struct machine *machine);
+    uint32_t (*fire)(struct machine *machine);
 };
 
 /* By SERVICE_OF, which is also their order in a snapshot; NULL where there is none. */
@@ -71,6 +72,7 @@ extern const struct service kv_service;
 extern const struct service lease_service;
 extern const struct service cluster_service;
 extern const struct service users_service;
+extern const struct service stream_service;
 
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);

@@ -55,6 +55,17 @@ enum refusal {
     REFUSAL_PASSWORD_WRONG = 44,
     REFUSAL_PASSWORDLESS = 45,   /* a password was given for somebody who has none */
     REFUSAL_USERS_DISABLED = 46, /* nobody has to say who he is */
+    REFUSAL_NO_STREAM = 70,
+    REFUSAL_NO_GROUP = 71,
+    REFUSAL_GROUP_EXISTS = 72,
+    REFUSAL_ID_NOT_GREATER = 73,
+    REFUSAL_IDS_EXHAUSTED = 74,
+    REFUSAL_ID_BELOW_DELETED = 75,
+    REFUSAL_ADDED_BELOW_LENGTH = 76,
+    REFUSAL_STREAM_FULL = 77,
+    REFUSAL_GUARD = 78,
+    REFUSAL_TOKEN_OLD = 79,
+    REFUSAL_STREAM_INVALID = 80,
 };
 
 #endif

@@ -85,6 +85,30 @@ static const struct failure refusals[] = {
          "synod: the cluster has quorums of its own, which would not fit any "
          "more; go back to a majority first: synod member quorum majority"},
     [REFUSAL_MEMBER_UNHEALTHY] = {GRPC_UNAVAILABLE, "etcdserver: unhealthy cluster"},
+    [REFUSAL_NO_STREAM] = {GRPC_NOT_FOUND,
+                           "synod: no such stream: publish to it or configure it first"},
+    [REFUSAL_NO_GROUP] = {GRPC_NOT_FOUND,
+                          "synod: the stream has no such group: configure it first"},
+    [REFUSAL_GROUP_EXISTS] = {GRPC_FAILED_PRECONDITION,
+                              "synod: the stream has such a group already"},
+    [REFUSAL_ID_NOT_GREATER] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: the id is not greater than the stream's last: leave it empty"},
+    [REFUSAL_IDS_EXHAUSTED] = {GRPC_FAILED_PRECONDITION,
+                               "synod: the stream has used the greatest id there is: delete it"},
+    [REFUSAL_ID_BELOW_DELETED] = {GRPC_INVALID_ARGUMENT,
+                                  "synod: the id is less than one that was deleted"},
+    [REFUSAL_ADDED_BELOW_LENGTH] = {GRPC_INVALID_ARGUMENT, "synod: the stream is longer than that"},
+    [REFUSAL_STREAM_FULL] = {GRPC_RESOURCE_EXHAUSTED,
+                             "synod: the queue is full: wait for its workers, or raise its limits"},
+    [REFUSAL_GUARD] = {GRPC_ABORTED, "synod: a guard does not hold: nothing was published"},
+    [REFUSAL_TOKEN_OLD] =
+        {GRPC_ABORTED,
+         "synod: the entry was settled, or given to somebody else: nothing was changed"},
+    [REFUSAL_STREAM_INVALID] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: a request needs a stream, and entries with fields; a delay or a repeat id needs "
+         "an empty id; times are from 0 to 139 years; dead letters need a stream of their own"},
     [REFUSAL_ROOT_MISSING] = {GRPC_FAILED_PRECONDITION, "etcdserver: root user does not exist"},
     [REFUSAL_ROOT_POWERLESS] = {GRPC_FAILED_PRECONDITION,
                                 "etcdserver: root user does not have root role"},

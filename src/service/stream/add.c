@@ -1,0 +1,262 @@
+/* How entries come into a stream: at once or after a delay, and only once for each repeat id.
+ *
+ * Invariant: an entry gets its id at the moment at which it becomes visible, so whoever has read up
+ * to an id misses nothing before it. */
+#include "service/stream/apply.h"
+
+#include "base/panic.h"
+#include "service/txn.h"
+
+#define REPEATS_FORGOTTEN 2u /* for each entry of an ADD: faster than they can come */
+#define EXHAUSTED_PAUSE_MS 60000u
+
+/* Moves `last` on to the entry's id. A wall clock that goes back only makes `seq` count on. */
+static enum refusal choose_id(const struct stream_new_entry *entry, uint64_t wall,
+                              struct stream_id *last)
+{
+    struct stream_id id = *last;
+    if (!stream_id_next(&id))
+        return REFUSAL_IDS_EXHAUSTED;
+    if (entry->choice == ID_GIVEN)
+        id = entry->id;
+    else if (entry->choice == ID_AUTO_SEQ && entry->id.ms != id.ms)
+        id = (struct stream_id){entry->id.ms, 0};
+    else if (entry->choice == ID_AUTO && wall > id.ms)
+        id = (struct stream_id){wall, 0};
+    if (stream_id_compare(id, *last) <= 0)
+        return REFUSAL_ID_NOT_GREATER;
+    *last = id;
+    return REFUSAL_NONE;
+}
+
+static bool append(struct apply *a, struct stream_info *stream,
+                   const struct stream_new_entry *entry)
+{
+    if (choose_id(entry, a->wall, &stream->last) != REFUSAL_NONE)
+        return false;
+    code_entry(&a->value, &(struct stream_entry){.fields = entry->fields, .added_ms = a->now});
+    apply_put(a, ENTRY_KEY(stream, stream->last));
+    if (stream->length++ == 0)
+        stream->first = stream->last;
+    stream->bytes += entry->fields.encoded.size;
+    stream->added++;
+    return true;
+}
+
+bool entry_append(struct apply *a, struct stream_info *stream, struct stream_fields fields)
+{
+    return append(a, stream, &(struct stream_new_entry){.fields = fields});
+}
+
+/* --- Repeat ids ------------------------------------------------------------------------------ */
+
+struct repeat {
+    uint64_t at;
+    uint64_t delayed; /* the n of its entry, if that was delayed */
+    struct stream_id id;
+};
+
+static void code_repeat(struct codec *c, struct repeat *repeat)
+{
+    code_u64(c, &repeat->at);
+    code_u64(c, &repeat->delayed);
+    code_id(c, &repeat->id);
+}
+
+/* In the arena; empty if the entry has no repeat id. */
+static struct bytes repeat_key(struct apply *a, struct bytes producer, struct bytes repeat_id)
+{
+    if (repeat_id.size == 0)
+        return BYTES_EMPTY;
+    struct bytes prefix = KEY(a->stream.number, ROW_REPEAT, producer.size);
+    return arena_copy(a->arena, NAMED(NAMED(prefix, producer), repeat_id));
+}
+
+static bool repeat_find(const struct apply *a, struct bytes key, struct repeat *ret_repeat)
+{
+    struct bytes value;
+    *ret_repeat = (struct repeat){0};
+    if (key.size == 0 || !keyspace_get(a->keys, key, &value))
+        return false;
+    code_repeat(READING(value), ret_repeat);
+    return true;
+}
+
+static bool in_window(const struct apply *a, uint64_t at)
+{
+    uint64_t window = a->stream.settings.repeat_window_ms;
+    return a->now < at + (window != 0 ? window : STREAM_REPEAT_WINDOW_DEFAULT_MS);
+}
+
+static void repeat_remember(struct apply *a, struct bytes key, struct repeat *repeat)
+{
+    struct repeat old;
+    if (repeat_find(a, key, &old))
+        keyspace_delete(a->keys, NAMED(KEY(a->stream.number, ROW_REPEAT_AGE, old.at), key));
+    code_repeat(&a->value, repeat);
+    apply_put(a, key);
+    apply_put(a, NAMED(KEY(a->stream.number, ROW_REPEAT_AGE, repeat->at), key));
+}
+
+static void repeats_forget(struct apply *a, uint32_t count)
+{
+    struct found oldest;
+    for (; count > 0 && rows_first(a->keys, KEY(a->stream.number, ROW_REPEAT_AGE), &oldest) &&
+           !in_window(a, found_number(&oldest));
+         count--) {
+        keyspace_delete(a->keys, found_name(&oldest));
+        keyspace_delete(a->keys, oldest.row.key);
+    }
+}
+
+/* --- Delays ---------------------------------------------------------------------------------- */
+
+struct delayed {
+    uint64_t n;
+    struct stream_fields fields;
+    struct bytes repeat_key;
+};
+
+static void code_delayed(struct codec *c, struct delayed *delayed)
+{
+    code_fields(c, &delayed->fields);
+    code_bytes(c, &delayed->repeat_key);
+}
+
+static void delay(struct apply *a, struct delayed *delayed, uint64_t ms)
+{
+    code_delayed(&a->value, delayed);
+    apply_put(a, KEY(a->stream.number, ROW_DELAYED, a->now + ms, delayed->n));
+    a->stream.delayed++;
+    a->stream.bytes += delayed->fields.encoded.size;
+}
+
+void delayed_set_timer(struct apply *a, bool set)
+{
+    struct found first;
+    if (a->stream.delayed == 0 || !rows_first(a->keys, KEY(a->stream.number, ROW_DELAYED), &first))
+        return;
+    struct bytes key = NAMED(KEY(0, ROW_TIMER), found_name(&first));
+    if (set)
+        keyspace_put(a->keys, key, a->stream.name);
+    else
+        keyspace_delete(a->keys, key);
+}
+
+uint64_t delayed_due(const struct keyspace *keys)
+{
+    struct found timer;
+    return rows_first(keys, KEY(0, ROW_TIMER), &timer) ? found_number(&timer) : STREAM_NEVER;
+}
+
+void delayed_enter(struct apply *a)
+{
+    struct found found;
+    struct repeat repeat;
+    ensure(rows_first(a->keys, KEY(0, ROW_TIMER), &found));
+    struct bytes name = arena_copy(a->arena, found.row.value);
+    keyspace_delete(a->keys, found.row.key);
+    a->budget--;
+    if (!streams_find(a->keys, name, &a->stream) ||
+        !rows_first(a->keys, KEY(a->stream.number, ROW_DELAYED), &found))
+        return;
+    (void)found_number(&found);
+    struct delayed delayed = {.n = found_number(&found)};
+    code_delayed(READING(arena_copy(a->arena, found.row.value)), &delayed);
+    keyspace_delete(a->keys, found.row.key);
+    a->stream.delayed--;
+    a->stream.bytes -= delayed.fields.encoded.size;
+    a->budget -= COPY_COST(delayed.fields);
+    if (!entry_append(a, &a->stream, delayed.fields)) {
+        delay(a, &delayed, EXHAUSTED_PAUSE_MS); /* until somebody sets the last id back */
+    } else if (repeat_find(a, delayed.repeat_key, &repeat) && repeat.delayed == delayed.n) {
+        repeat.id = a->stream.last;
+        repeat_remember(a, delayed.repeat_key, &repeat);
+    }
+    delayed_set_timer(a, true);
+    apply_close(a);
+}
+
+/* --- ADD ------------------------------------------------------------------------------------- */
+
+static bool guards_hold(const struct apply *a, const struct stream_add *add)
+{
+    const struct txn txn = {.compares = add->guards, .compares_count = add->guards_count};
+    struct result result;
+    txn_read(a->machine->store, &txn, a->arena, UINT64_MAX, &result);
+    return result.refusal == REFUSAL_NONE && result.txn.succeeded;
+}
+
+/* Repeats are refused for nothing: their first time has succeeded. */
+static enum refusal add_check(struct apply *a, const struct stream_add *add)
+{
+    const struct stream_settings *settings = &a->stream.settings;
+    struct stream_id last = a->stream.last;
+    uint64_t count = 0;
+    uint64_t bytes = a->stream.bytes;
+    for (uint32_t i = 0; i < add->entries_count; i++) {
+        const struct stream_new_entry *entry = &add->entries[i];
+        struct repeat repeat;
+        if (repeat_find(a, repeat_key(a, add->producer, entry->repeat_id), &repeat) &&
+            in_window(a, repeat.at))
+            continue;
+        enum refusal refusal = choose_id(entry, a->wall, &last);
+        if (refusal != REFUSAL_NONE)
+            return refusal;
+        count++;
+        bytes += entry->fields.encoded.size;
+    }
+    uint64_t length = a->stream.length + a->stream.delayed + count;
+    bool full = (settings->max_length != 0 && length > settings->max_length) ||
+                (settings->max_bytes != 0 && bytes > settings->max_bytes);
+    return settings->queue && count > 0 && full ? REFUSAL_STREAM_FULL : REFUSAL_NONE;
+}
+
+static struct stream_id add_one(struct apply *a, const struct stream_add *add,
+                                const struct stream_new_entry *entry)
+{
+    struct bytes key = repeat_key(a, add->producer, entry->repeat_id);
+    struct repeat repeat;
+    if (repeat_find(a, key, &repeat) && in_window(a, repeat.at))
+        return repeat.id;
+    repeat = (struct repeat){.at = a->now};
+    if (add->delay_ms > 0) {
+        repeat.delayed = machine_token(a->machine);
+        delay(a, &(struct delayed){repeat.delayed, entry->fields, key}, add->delay_ms);
+    } else {
+        ensure(append(a, &a->stream, entry));
+        repeat.id = a->stream.last;
+    }
+    if (key.size > 0)
+        repeat_remember(a, key, &repeat);
+    a->result->count++;
+    return repeat.id;
+}
+
+enum refusal apply_add(struct apply *a, const struct stream_command *command)
+{
+    const struct stream_add *add = &command->add;
+    if (add->guards_count > 0 && !guards_hold(a, add))
+        return REFUSAL_GUARD;
+    if (!streams_find(a->keys, command->name, &a->stream) && add->no_create)
+        return REFUSAL_NO_STREAM;
+    enum refusal refusal = add_check(a, add);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    if (a->stream.number == 0)
+        a->stream.number = apply_number(a);
+    struct stream_id *ids = arena_alloc(a->arena, add->entries_count * sizeof *ids);
+    delayed_set_timer(a, false);
+    for (uint32_t i = 0; i < add->entries_count; i++)
+        ids[i] = add_one(a, add, &add->entries[i]);
+    delayed_set_timer(a, true);
+    a->result->ids = ids;
+    a->result->ids_count = add->entries_count;
+    repeats_forget(a, REPEATS_FORGOTTEN * add->entries_count);
+    if (!a->stream.settings.queue && a->result->count > 0) {
+        a->budget += add->entries_count;
+        entries_trim(a, &add->trim);
+        entries_retain(a);
+    }
+    return REFUSAL_NONE;
+}

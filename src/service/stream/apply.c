@@ -1,0 +1,93 @@
+#include "service/stream/apply.h"
+
+#include "base/panic.h"
+
+void apply_begin(struct apply *a, struct machine *machine, bool results,
+                 struct stream_result *result)
+{
+    *result = (struct stream_result){0};
+    *a = (struct apply){.machine = machine,
+                        .keys = machine_keyspace(machine, KEYSPACE_STREAMS),
+                        .arena = &machine->scratch,
+                        .now = machine_clock(machine)->now,
+                        .wall = machine_wall(machine),
+                        .results = results,
+                        .result = result,
+                        .budget = STREAM_WORK_MAX,
+                        .value = {.out = &machine->stream_row}};
+}
+
+uint64_t apply_number(struct apply *a)
+{
+    struct bytes value;
+    uint64_t number = 0;
+    if (keyspace_get(a->keys, KEY(0, ROW_NUMBER), &value))
+        code_u64(READING(value), &number);
+    number++;
+    code_u64(&a->value, &number);
+    apply_put(a, KEY(0, ROW_NUMBER));
+    return number;
+}
+
+enum refusal apply_open(struct apply *a, struct bytes stream, struct bytes group)
+{
+    a->group = (struct group_info){.name = group};
+    if (!streams_find(a->keys, stream, &a->stream))
+        return REFUSAL_NO_STREAM;
+    return streams_group(a->keys, &a->stream, group, &a->group) ? REFUSAL_NONE : REFUSAL_NO_GROUP;
+}
+
+void apply_close(struct apply *a)
+{
+    if (a->group.number != 0)
+        apply_save_group(a, &a->group);
+    if (a->stream.number != 0)
+        apply_save_stream(a, &a->stream);
+    a->group.number = a->stream.number = 0;
+}
+
+void apply_put(struct apply *a, struct bytes key)
+{
+    ensure(!a->value.out->failed);
+    keyspace_put(a->keys, key, buffer_bytes(a->value.out));
+    buffer_clear(a->value.out);
+}
+
+void apply_notify(const struct apply *a, struct bytes stream)
+{
+    const struct machine_events *events = &a->machine->events;
+    if (events->on_stream != NULL)
+        events->on_stream(events->owner, stream);
+}
+
+void apply_save_stream(struct apply *a, struct stream_info *stream)
+{
+    apply_notify(a, stream->name);
+    code_stream(&a->value, stream);
+    apply_put(a, NAMED(KEY(0, ROW_STREAM), stream->name));
+}
+
+void apply_save_group(struct apply *a, struct group_info *group)
+{
+    code_group(&a->value, group);
+    apply_put(a, NAMED(KEY(group->stream, ROW_GROUP), group->name));
+}
+
+bool apply_open_consumer(struct apply *a, struct bytes name, struct consumer_info *ret_consumer)
+{
+    bool missing = !streams_consumer(a->keys, &a->group, name, ret_consumer);
+    if (missing) {
+        ret_consumer->number = apply_number(a);
+        ret_consumer->active_ms = STREAM_NEVER;
+        keyspace_put(a->keys, GROUP_KEY(&a->group, ROW_CONSUMER_NAME, ret_consumer->number), name);
+        a->group.consumers++;
+    }
+    ret_consumer->seen_ms = a->now;
+    return missing;
+}
+
+void apply_save_consumer(struct apply *a, struct consumer_info *consumer)
+{
+    code_consumer(&a->value, consumer);
+    apply_put(a, NAMED(GROUP_KEY(&a->group, ROW_CONSUMER), consumer->name));
+}

@@ -1,0 +1,172 @@
+/* Making, configuring and deleting streams, groups and consumers: GROUP and CHANGE. */
+#include "service/stream/apply.h"
+
+void group_create(struct apply *a, const struct group_settings *settings)
+{
+    a->group.stream = a->stream.number;
+    a->group.number = apply_number(a);
+    a->group.settings = *settings;
+    a->group.entries_read = -1;
+    a->stream.groups++;
+}
+
+static void group_configure(struct group_settings *settings, const struct stream_group *change)
+{
+    if (change->changes & SETTING_HOLD)
+        settings->hold_ms = change->settings.hold_ms;
+    if (change->changes & SETTING_MAX_DELIVERIES)
+        settings->max_deliveries = change->settings.max_deliveries;
+    if (change->changes & SETTING_MAX_PENDING)
+        settings->max_pending = change->settings.max_pending;
+    if (change->changes & SETTING_DEAD)
+        settings->dead = change->settings.dead;
+}
+
+static void group_set_place(struct apply *a, const struct stream_group *change)
+{
+    a->group.place = change->at_end ? a->stream.last : change->place;
+    a->group.entries_read = change->entries_read;
+}
+
+static void group_destroy(struct apply *a)
+{
+    keyspace_delete(a->keys, NAMED(KEY(a->stream.number, ROW_GROUP), a->group.name));
+    a->stream.groups--;
+    cleanup_begin(a, CLEANUP_GROUP, a->group.number);
+    a->group.number = 0;
+    cleanup_begin(a, CLEANUP_SETTLED, 0);
+    a->result->count = 1;
+}
+
+static void consumer_drop(struct apply *a, struct bytes name)
+{
+    struct consumer_info consumer;
+    struct pending_info pending;
+    if (!streams_consumer(a->keys, &a->group, name, &consumer))
+        return;
+    while (streams_pending_from(a->keys, &a->group, consumer.number, STREAM_ID_ZERO, &pending)) {
+        a->result->more = a->budget-- <= 0;
+        if (a->result->more)
+            return;
+        pending_remove(a, &a->group, &pending);
+        if (a->stream.settings.queue || a->group.settings.hold_ms != 0)
+            pending_return(a, &pending, pending.due_ms != STREAM_NEVER ? pending.due_ms : a->now);
+        a->result->count++;
+    }
+    keyspace_delete(a->keys, NAMED(GROUP_KEY(&a->group, ROW_CONSUMER), name));
+    keyspace_delete(a->keys, GROUP_KEY(&a->group, ROW_CONSUMER_NAME, consumer.number));
+    a->group.consumers--;
+}
+
+enum refusal apply_group(struct apply *a, const struct stream_command *command)
+{
+    const struct stream_group *change = &command->group_change;
+    struct consumer_info consumer;
+    enum refusal refusal = apply_open(a, command->name, command->group);
+    if (refusal != REFUSAL_NONE) {
+        bool creates = change->verb == GROUP_CREATE || change->verb == GROUP_CONFIGURE;
+        if (!creates || (refusal == REFUSAL_NO_STREAM && !change->make_stream))
+            return refusal;
+        if (refusal == REFUSAL_NO_STREAM)
+            a->stream.number = apply_number(a);
+        group_create(a, &change->settings);
+        group_set_place(a, change);
+        return REFUSAL_NONE;
+    }
+    switch (change->verb) {
+    case GROUP_CREATE:
+        return REFUSAL_GROUP_EXISTS;
+    case GROUP_CONFIGURE:
+        group_configure(&a->group.settings, change);
+        break;
+    case GROUP_SET_PLACE:
+        group_set_place(a, change);
+        cleanup_begin(a, CLEANUP_SETTLED, 0);
+        break;
+    case GROUP_DESTROY:
+        group_destroy(a);
+        break;
+    case GROUP_ADD_CONSUMER:
+        a->result->count = apply_open_consumer(a, change->consumer, &consumer);
+        if (a->result->count > 0)
+            apply_save_consumer(a, &consumer);
+        break;
+    case GROUP_DROP_CONSUMER:
+        consumer_drop(a, change->consumer);
+        break;
+    case GROUP_REVIVE:
+        dead_revive(a, change);
+        break;
+    }
+    return REFUSAL_NONE;
+}
+
+static void configure(struct apply *a, const struct stream_change *change)
+{
+    struct stream_settings *settings = &a->stream.settings;
+    if (change->changes & SETTING_MAX_LENGTH)
+        settings->max_length = change->settings.max_length;
+    if (change->changes & SETTING_MAX_BYTES)
+        settings->max_bytes = change->settings.max_bytes;
+    if (change->changes & SETTING_MAX_AGE)
+        settings->max_age_ms = change->settings.max_age_ms;
+    if (change->changes & SETTING_REPEAT_WINDOW)
+        settings->repeat_window_ms = change->settings.repeat_window_ms;
+    if ((change->changes & SETTING_QUEUE) && settings->queue != change->settings.queue) {
+        settings->queue = change->settings.queue;
+        cleanup_begin(a, CLEANUP_SETTLED, 0);
+    }
+}
+
+static enum refusal set_id(struct apply *a, const struct stream_change *change)
+{
+    struct stream_info *stream = &a->stream;
+    struct stream_entry entry;
+    if (stream_id_compare(change->last, stream->max_deleted) < 0)
+        return REFUSAL_ID_BELOW_DELETED;
+    if (streams_entry_after(a->keys, stream, change->last, &entry))
+        return REFUSAL_ID_NOT_GREATER;
+    if (change->added >= 0 && (uint64_t)change->added < stream->length)
+        return REFUSAL_ADDED_BELOW_LENGTH;
+    stream->last = change->last;
+    if (stream_id_compare(stream->trimmed, stream->last) > 0)
+        stream->trimmed = stream->last;
+    if (change->added >= 0)
+        stream->added = (uint64_t)change->added;
+    if (!stream_id_is_zero(change->max_deleted))
+        stream->max_deleted = change->max_deleted;
+    return REFUSAL_NONE;
+}
+
+static void delete_stream(struct apply *a)
+{
+    apply_notify(a, a->stream.name);
+    delayed_set_timer(a, false);
+    cleanup_begin(a, CLEANUP_STREAM, 0);
+    keyspace_delete(a->keys, NAMED(KEY(0, ROW_STREAM), a->stream.name));
+    a->result->count++;
+}
+
+enum refusal apply_change(struct apply *a, const struct stream_command *command)
+{
+    const struct stream_change *change = &command->change;
+    if (change->verb == STREAM_DELETE_ALL) {
+        while (a->result->count < STREAM_WORK_MAX && streams_next(a->keys, NULL, &a->stream))
+            delete_stream(a);
+        a->result->more = a->result->count == STREAM_WORK_MAX;
+    } else if (streams_find(a->keys, command->name, &a->stream)) {
+        if (change->verb == STREAM_SET_ID)
+            return set_id(a, change);
+        if (change->verb == STREAM_CONFIGURE)
+            configure(a, change);
+        else if (change->verb == STREAM_DELETE)
+            delete_stream(a);
+    } else if (change->verb != STREAM_DELETE) {
+        if (change->verb == STREAM_SET_ID || change->no_create)
+            return REFUSAL_NO_STREAM;
+        a->stream.number = apply_number(a);
+        a->stream.settings = change->settings;
+        a->result->count = 1;
+    }
+    return REFUSAL_NONE;
+}

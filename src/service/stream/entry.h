@@ -1,0 +1,52 @@
+/* The entries of streams: an id that grows, and pairs of field and value. */
+#ifndef SYNOD_SERVICE_STREAM_ENTRY_H
+#define SYNOD_SERVICE_STREAM_ENTRY_H
+
+#include "base/arena.h"
+#include "base/text.h"
+
+/* Written `<ms>-<seq>`. No entry has 0-0. */
+struct stream_id {
+    uint64_t ms;
+    uint64_t seq;
+};
+
+#define STREAM_ID_ZERO ((struct stream_id){0, 0})
+#define STREAM_ID_MAX ((struct stream_id){UINT64_MAX, UINT64_MAX})
+#define STREAM_ID_TEXT_SIZE 42 /* with the terminator */
+
+/* Negative, zero or positive. */
+int stream_id_compare(struct stream_id a, struct stream_id b);
+bool stream_id_is_zero(struct stream_id id);
+/* Step to the next or the previous id; false, and no change, if there is none. */
+bool stream_id_next(struct stream_id *id);
+bool stream_id_previous(struct stream_id *id);
+/* For binary searches: with one more bit set, counted from the highest. */
+#define STREAM_ID_BITS 128u
+struct stream_id stream_id_with_bit(struct stream_id id, unsigned bit);
+void stream_id_text(struct text *text, struct stream_id id);
+/* `<ms>-<seq>`, or `<ms>` alone, which gets `missing_seq`. False for anything else. */
+bool stream_id_parse(struct bytes text, uint64_t missing_seq, struct stream_id *ret_id);
+
+/* Fields are kept as Redis's protocol writes them, `$<length>\r\n<bytes>\r\n` for each name and
+ * each value, so that a reply is a copy. */
+struct stream_fields {
+    uint32_t pairs; /* at least 1; 0 stands for an entry that is gone */
+    struct bytes encoded;
+};
+
+/* From 2 * `pairs` strings (name, value, name, ...), in the arena. */
+struct stream_fields stream_fields_of(struct arena *arena, const struct bytes *strings,
+                                      uint32_t pairs);
+/* The next name or value from a reader of `encoded`; the reader fails if there is none. */
+struct bytes stream_fields_read(struct reader *r);
+/* Could stream_fields_of have made them? */
+bool stream_fields_valid(const struct stream_fields *fields);
+
+struct stream_entry {
+    struct stream_id id;
+    struct stream_fields fields;
+    uint64_t added_ms; /* by the log's clock */
+};
+
+#endif

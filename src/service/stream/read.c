@@ -1,0 +1,297 @@
+#include "service/stream/rows.h"
+
+/* A key directly behind the entry's. */
+#define BEHIND_ENTRY(stream, id)                                                                   \
+    KEY((stream)->number, ROW_ENTRY, (stream)->run, (id).ms, (id).seq, 0)
+
+static bool name_after(const struct keyspace *keys, struct bytes prefix, const struct bytes *after,
+                       struct bytes *ret_name)
+{
+    struct found found;
+    struct bytes from = after == NULL ? prefix : NAMED(NAMED(prefix, *after), bytes_of("", 1));
+    if (!rows_from(keys, prefix, from, &found))
+        return false;
+    *ret_name = found_name(&found);
+    return ret_name->size <= STREAM_NAME_MAX;
+}
+
+/* --- Streams and entries --------------------------------------------------------------------- */
+
+bool streams_find(const struct keyspace *keys, struct bytes name, struct stream_info *ret_stream)
+{
+    struct bytes value;
+    *ret_stream = (struct stream_info){.name = name};
+    if (!keyspace_get(keys, NAMED(KEY(0, ROW_STREAM), name), &value))
+        return false;
+    code_stream(READING(value), ret_stream);
+    return true;
+}
+
+bool streams_next(const struct keyspace *keys, const struct bytes *after,
+                  struct stream_info *ret_stream)
+{
+    struct bytes name;
+    return name_after(keys, KEY(0, ROW_STREAM), after, &name) &&
+           streams_find(keys, name, ret_stream);
+}
+
+/* Rows before the first entry are those of a trim that are not cleaned up yet. */
+static struct stream_id visible(const struct stream_info *stream, struct stream_id least)
+{
+    return stream_id_compare(least, stream->first) < 0 ? stream->first : least;
+}
+
+uint32_t streams_range(const struct keyspace *keys, const struct stream_info *stream,
+                       struct stream_id least, struct stream_id greatest, bool reverse,
+                       struct stream_entry *ret_entries, uint32_t capacity)
+{
+    struct bytes prefix = KEY(stream->number, ROW_ENTRY, stream->run);
+    struct found found;
+    uint32_t count = 0;
+    least = visible(stream, least);
+    bool more = reverse ? keyspace_seek_before(keys, BEHIND_ENTRY(stream, greatest), &found.row)
+                        : keyspace_seek(keys, ENTRY_KEY(stream, least), &found.row);
+    while (more && count < capacity && rows_under(prefix, &found)) {
+        struct stream_entry entry = {.id = found_id(&found)};
+        if (stream_id_compare(entry.id, least) < 0 || stream_id_compare(entry.id, greatest) > 0)
+            break;
+        code_entry(READING(found.row.value), &entry);
+        ret_entries[count++] = entry;
+        more =
+            count < capacity && (reverse ? keyspace_prev(&found.row) : keyspace_next(&found.row));
+    }
+    return count;
+}
+
+bool streams_entry(const struct keyspace *keys, const struct stream_info *stream,
+                   struct stream_id id, struct stream_entry *ret_entry)
+{
+    *ret_entry = (struct stream_entry){.id = id};
+    return streams_range(keys, stream, id, id, false, ret_entry, 1) == 1;
+}
+
+bool streams_entry_after(const struct keyspace *keys, const struct stream_info *stream,
+                         struct stream_id after, struct stream_entry *ret_entry)
+{
+    return stream_id_compare(after, stream->last) < 0 && stream_id_next(&after) &&
+           streams_range(keys, stream, after, STREAM_ID_MAX, false, ret_entry, 1) == 1;
+}
+
+uint64_t streams_count(const struct keyspace *keys, const struct stream_info *stream,
+                       struct stream_id least, struct stream_id greatest)
+{
+    least = visible(stream, least);
+    return rows_count(keys, ENTRY_KEY(stream, least), BEHIND_ENTRY(stream, greatest));
+}
+
+/* --- Groups ---------------------------------------------------------------------------------- */
+
+bool streams_group(const struct keyspace *keys, const struct stream_info *stream, struct bytes name,
+                   struct group_info *ret_group)
+{
+    struct bytes value;
+    *ret_group = (struct group_info){.name = name, .stream = stream->number};
+    if (!keyspace_get(keys, NAMED(KEY(stream->number, ROW_GROUP), name), &value))
+        return false;
+    code_group(READING(value), ret_group);
+    return true;
+}
+
+bool streams_group_next(const struct keyspace *keys, const struct stream_info *stream,
+                        const struct bytes *after, struct group_info *ret_group)
+{
+    struct bytes name;
+    return name_after(keys, KEY(stream->number, ROW_GROUP), after, &name) &&
+           streams_group(keys, stream, name, ret_group);
+}
+
+bool streams_has_holes(const struct stream_info *stream, struct stream_id id)
+{
+    return stream->length > 0 && stream_id_compare(visible(stream, id), stream->max_deleted) <= 0;
+}
+
+int64_t streams_position(const struct stream_info *stream, struct stream_id id)
+{
+    int to_last = stream_id_compare(id, stream->last);
+    int to_first = stream_id_compare(id, stream->first);
+    if (stream->added == 0 || to_last == 0 || (stream->length == 0 && to_last < 0))
+        return (int64_t)stream->added;
+    if (to_last > 0 || to_first > 0 || streams_has_holes(stream, STREAM_ID_ZERO))
+        return -1;
+    return (int64_t)(stream->added - stream->length + (to_first == 0));
+}
+
+int64_t streams_lag(const struct stream_info *stream, const struct group_info *group)
+{
+    int64_t read = group->entries_read;
+    if (stream->added == 0 || read == -1 || streams_has_holes(stream, group->place))
+        read = streams_position(stream, group->place);
+    return read == -1 ? -1 : (int64_t)(stream->added - (uint64_t)read);
+}
+
+static uint64_t unread(const struct keyspace *keys, const struct stream_info *stream,
+                       const struct group_info *group)
+{
+    struct stream_id next = group->place;
+    return stream_id_next(&next) ? streams_count(keys, stream, next, stream->last) : 0;
+}
+
+uint64_t streams_room(const struct group_info *group)
+{
+    uint64_t max = group->settings.max_pending != 0 ? group->settings.max_pending : UINT64_MAX;
+    uint64_t living = group->pending - group->dead;
+    return living < max ? max - living : 0;
+}
+
+uint64_t streams_idle_needed(const struct group_info *group, const struct stream_take *take)
+{
+    uint64_t idle = group->settings.hold_ms != 0 ? group->settings.hold_ms : STREAM_NEVER;
+    if (take->claim && take->idle_ms < idle)
+        idle = take->idle_ms;
+    return idle <= STREAM_MS_MAX ? idle : STREAM_NEVER;
+}
+
+/* How many in an index have returned, if its times are `ahead` of the clock. */
+static uint64_t returned_in(const struct keyspace *keys, const struct group_info *group,
+                            enum row_kind index, uint64_t ahead, uint64_t now_ms, uint64_t *due_ms)
+{
+    struct found found;
+    if (!rows_first(keys, GROUP_KEY(group, index), &found))
+        return 0;
+    uint64_t first = found_number(&found);
+    first = first > ahead ? first - ahead : 0;
+    *due_ms = first < *due_ms ? first : *due_ms;
+    if (first > now_ms)
+        return 0;
+    return rows_count(keys, GROUP_KEY(group, index), GROUP_KEY(group, index, now_ms + ahead + 1));
+}
+
+static uint64_t returned(const struct keyspace *keys, const struct group_info *group,
+                         const struct stream_take *take, uint64_t now_ms, uint64_t *due_ms)
+{
+    uint64_t idle = streams_idle_needed(group, take);
+    uint64_t count = returned_in(keys, group, ROW_DUE, 0, now_ms, due_ms);
+    if (idle != STREAM_NEVER)
+        count += returned_in(keys, group, ROW_IDLE, GIVEN_OFFSET - idle, now_ms, due_ms);
+    return count;
+}
+
+uint64_t streams_takeable(const struct keyspace *keys, const struct stream_info *stream,
+                          const struct group_info *group, const struct stream_take *take,
+                          uint64_t now_ms, uint64_t *due_ms)
+{
+    uint64_t fresh = unread(keys, stream, group);
+    uint64_t room = streams_room(group);
+    return returned(keys, group, take, now_ms, due_ms) + (fresh < room ? fresh : room);
+}
+
+/* The id before the first pending one that is not dead, or the place. Dead ones gather at the
+ * front, so this is the greatest id up to which all pending ones are dead: found bit by bit. */
+static struct stream_id settled_up_to(const struct keyspace *keys, const struct group_info *group)
+{
+    struct pending_info first;
+    if (group->pending == group->dead ||
+        !streams_pending_from(keys, group, 0, STREAM_ID_ZERO, &first))
+        return group->place;
+    struct stream_id id = first.dead ? STREAM_ID_ZERO : first.id;
+    for (unsigned bit = 0; first.dead && bit < STREAM_ID_BITS; bit++) {
+        struct stream_id end = stream_id_with_bit(id, bit);
+        if (rows_count(keys, GROUP_KEY(group, ROW_PENDING),
+                       GROUP_KEY(group, ROW_PENDING, end.ms, end.seq)) ==
+            rows_count(keys, GROUP_KEY(group, ROW_DEAD),
+                       GROUP_KEY(group, ROW_DEAD, 0, end.ms, end.seq)))
+            id = end;
+    }
+    (void)stream_id_previous(&id);
+    return id;
+}
+
+struct group_backlog streams_backlog(const struct keyspace *keys, const struct stream_info *stream,
+                                     const struct group_info *group, uint64_t now_ms)
+{
+    uint64_t due = STREAM_NEVER;
+    uint64_t again = returned(keys, group, &(struct stream_take){0}, now_ms, &due);
+    struct group_backlog backlog = {.waiting = unread(keys, stream, group) + again,
+                                    .held = group->pending - group->dead - again,
+                                    .dead = group->dead};
+    struct stream_info dead;
+    if (group->settings.dead.size > 0 && streams_find(keys, group->settings.dead, &dead))
+        backlog.dead += dead.length;
+    struct stream_entry oldest;
+    if (streams_entry_after(keys, stream, settled_up_to(keys, group), &oldest) &&
+        oldest.added_ms < now_ms)
+        backlog.oldest_ms = now_ms - oldest.added_ms;
+    return backlog;
+}
+
+/* --- Consumers and pending entries ----------------------------------------------------------- */
+
+bool streams_consumer(const struct keyspace *keys, const struct group_info *group,
+                      struct bytes name, struct consumer_info *ret_consumer)
+{
+    struct bytes value;
+    *ret_consumer = (struct consumer_info){.name = name};
+    if (!keyspace_get(keys, NAMED(GROUP_KEY(group, ROW_CONSUMER), name), &value))
+        return false;
+    code_consumer(READING(value), ret_consumer);
+    return true;
+}
+
+bool streams_consumer_next(const struct keyspace *keys, const struct group_info *group,
+                           const struct bytes *after, struct consumer_info *ret_consumer)
+{
+    struct bytes name;
+    return name_after(keys, GROUP_KEY(group, ROW_CONSUMER), after, &name) &&
+           streams_consumer(keys, group, name, ret_consumer);
+}
+
+struct bytes streams_consumer_name(const struct keyspace *keys, const struct group_info *group,
+                                   uint64_t consumer)
+{
+    struct bytes name;
+    return keyspace_get(keys, GROUP_KEY(group, ROW_CONSUMER_NAME, consumer), &name) ? name
+                                                                                    : BYTES_EMPTY;
+}
+
+uint64_t streams_consumer_pending(const struct keyspace *keys, const struct group_info *group,
+                                  uint64_t consumer)
+{
+    return rows_count(keys, GROUP_KEY(group, ROW_OWNED, consumer),
+                      GROUP_KEY(group, ROW_OWNED, consumer + 1));
+}
+
+bool streams_pending(const struct keyspace *keys, const struct group_info *group,
+                     struct stream_id id, struct pending_info *ret_pending)
+{
+    struct bytes value;
+    *ret_pending = (struct pending_info){.id = id, .due_ms = STREAM_NEVER};
+    if (!keyspace_get(keys, GROUP_KEY(group, ROW_PENDING, id.ms, id.seq), &value))
+        return false;
+    code_pending(READING(value), ret_pending);
+    return true;
+}
+
+bool streams_pending_from(const struct keyspace *keys, const struct group_info *group,
+                          uint64_t consumer, struct stream_id least,
+                          struct pending_info *ret_pending)
+{
+    struct found found;
+    struct bytes prefix =
+        consumer == 0 ? GROUP_KEY(group, ROW_PENDING) : GROUP_KEY(group, ROW_OWNED, consumer);
+    return rows_from(keys, prefix, NAMED(prefix, KEY(least.ms, least.seq)), &found) &&
+           streams_pending(keys, group, found_id(&found), ret_pending);
+}
+
+bool streams_pending_last(const struct keyspace *keys, const struct group_info *group,
+                          struct pending_info *ret_pending)
+{
+    struct found found;
+    return keyspace_seek_before(keys, GROUP_KEY(group, ROW_PENDING + 1), &found.row) &&
+           rows_under(GROUP_KEY(group, ROW_PENDING), &found) &&
+           streams_pending(keys, group, found_id(&found), ret_pending);
+}
+
+uint64_t streams_idle(const struct pending_info *pending, uint64_t now_ms)
+{
+    return pending->given_ms < (int64_t)now_ms ? now_ms - (uint64_t)pending->given_ms : 0;
+}

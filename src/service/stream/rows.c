@@ -1,0 +1,71 @@
+#include "service/stream/rows.h"
+
+#include "base/panic.h"
+
+/* A number up to this is one byte. A larger one is this plus its size, then big-endian. */
+#define SMALL_MAX 247u
+
+struct bytes key_of_numbers(uint8_t room[KEY_NUMBERS_SIZE], const uint64_t *numbers, size_t count)
+{
+    uint8_t *at = room;
+    ensure(count * (1 + sizeof *numbers) <= KEY_NUMBERS_SIZE);
+    for (size_t i = 0; i < count; i++) {
+        uint64_t number = numbers[i];
+        unsigned size = number <= SMALL_MAX ? 0 : 8 - (unsigned)__builtin_clzll(number) / 8;
+        *at++ = (uint8_t)(size == 0 ? number : SMALL_MAX + size);
+        for (; size > 0; size--)
+            *at++ = (uint8_t)(number >> (8 * (size - 1)));
+    }
+    return bytes_of(room, (size_t)(at - room));
+}
+
+struct bytes key_with_name(uint8_t room[KEY_NAMED_SIZE], struct bytes key, struct bytes name)
+{
+    struct writer w = writer_of(room, KEY_NAMED_SIZE);
+    size_t left = KEY_NAMED_SIZE - key.size;
+    write_bytes(&w, key);
+    write_bytes(&w, bytes_of(name.data, name.size < left ? name.size : left));
+    return writer_bytes(&w);
+}
+
+bool rows_under(struct bytes prefix, struct found *found)
+{
+    found->rest = reader_of(found->row.key);
+    return bytes_equal(read_bytes(&found->rest, prefix.size), prefix);
+}
+
+bool rows_from(const struct keyspace *keys, struct bytes prefix, struct bytes from,
+               struct found *ret_found)
+{
+    return keyspace_seek(keys, from, &ret_found->row) && rows_under(prefix, ret_found);
+}
+
+bool rows_first(const struct keyspace *keys, struct bytes prefix, struct found *ret_found)
+{
+    return rows_from(keys, prefix, prefix, ret_found);
+}
+
+uint64_t rows_count(const struct keyspace *keys, struct bytes from, struct bytes end)
+{
+    return bytes_compare(from, end) < 0 ? keyspace_rank(keys, end) - keyspace_rank(keys, from) : 0;
+}
+
+uint64_t found_number(struct found *found)
+{
+    unsigned head = read_u8(&found->rest);
+    uint64_t number = head <= SMALL_MAX ? head : 0;
+    for (; head > SMALL_MAX; head--)
+        number = number << 8 | read_u8(&found->rest);
+    return number;
+}
+
+struct stream_id found_id(struct found *found)
+{
+    uint64_t ms = found_number(found);
+    return (struct stream_id){ms, found_number(found)};
+}
+
+struct bytes found_name(struct found *found)
+{
+    return read_bytes(&found->rest, reader_left(&found->rest));
+}

@@ -1,0 +1,266 @@
+/* The service of streams as a row of the table of services: checks, rights, costs, timers. */
+#include "service/service.h"
+
+#include "service/operation.h"
+#include "service/stream/apply.h"
+
+#define STREAM_LEVEL CLOCK_LEVEL
+#define ROW_COST 96u /* beside names and fields */
+
+/* --- Checks ---------------------------------------------------------------------------------- */
+
+/* Keeps the first refusal. */
+static void require(enum refusal *refusal, bool condition, enum refusal otherwise)
+{
+    if (*refusal == REFUSAL_NONE && !condition)
+        *refusal = otherwise;
+}
+
+static void check_name(enum refusal *refusal, struct bytes name)
+{
+    require(refusal, name.size <= STREAM_NAME_MAX, REFUSAL_TOO_LARGE);
+}
+
+static void check_count(enum refusal *refusal, uint32_t count)
+{
+    require(refusal, count <= STREAM_ITEMS_MAX, REFUSAL_TOO_MANY_OPS);
+}
+
+static void check_ms(enum refusal *refusal, uint64_t ms)
+{
+    require(refusal, ms <= STREAM_MS_MAX, REFUSAL_STREAM_INVALID);
+}
+
+static void check_add(enum refusal *refusal, const struct stream_add *add)
+{
+    require(refusal, add->entries_count > 0, REFUSAL_STREAM_INVALID);
+    check_count(refusal, add->entries_count);
+    check_name(refusal, add->producer);
+    check_ms(refusal, add->delay_ms);
+    for (uint32_t i = 0; i < add->entries_count; i++) {
+        const struct stream_new_entry *entry = &add->entries[i];
+        bool may_choose = add->delay_ms == 0 && entry->repeat_id.size == 0;
+        check_name(refusal, entry->repeat_id);
+        require(refusal, entry->fields.encoded.size <= STREAM_ENTRY_MAX, REFUSAL_TOO_LARGE);
+        require(refusal,
+                stream_fields_valid(&entry->fields) && (may_choose || entry->choice == ID_AUTO),
+                REFUSAL_STREAM_INVALID);
+    }
+}
+
+static void check_take(enum refusal *refusal, const struct stream_take *take)
+{
+    uint64_t pairs = (uint64_t)take->sources_count * take->takers_count;
+    require(refusal, pairs > 0, REFUSAL_STREAM_INVALID);
+    require(refusal, pairs <= STREAM_SOURCES_MAX, REFUSAL_TOO_MANY_OPS);
+    for (uint32_t i = 0; i < take->sources_count; i++)
+        check_name(refusal, take->sources[i].name);
+    for (uint32_t i = 0; i < take->takers_count; i++)
+        check_name(refusal, take->takers[i].consumer);
+}
+
+static void check_group(enum refusal *refusal, struct bytes stream,
+                        const struct stream_group *change)
+{
+    struct bytes dead = change->settings.dead;
+    check_name(refusal, change->consumer);
+    check_name(refusal, dead);
+    check_count(refusal, change->ids_count);
+    check_ms(refusal, change->settings.hold_ms);
+    require(refusal, change->entries_read >= -1 && (dead.size == 0 || !bytes_equal(dead, stream)),
+            REFUSAL_STREAM_INVALID);
+}
+
+static enum refusal check(const struct command *command, uint32_t txn_ops_max)
+{
+    const struct stream_command *s = &command->stream;
+    struct command txn;
+    enum refusal refusal =
+        stream_txn(command, &txn) ? operation_check(&txn, txn_ops_max) : REFUSAL_NONE;
+    check_name(&refusal, s->name);
+    check_name(&refusal, s->group);
+    if (command->kind == COMMAND_STREAM_ADD) {
+        check_add(&refusal, &s->add);
+    } else if (command->kind == COMMAND_STREAM_TAKE) {
+        check_take(&refusal, &s->take);
+    } else if (command->kind == COMMAND_STREAM_SETTLE) {
+        check_count(&refusal, s->settle.items_count);
+        for (uint32_t i = 0; i < s->settle.items_count; i++)
+            check_ms(&refusal, s->settle.items[i].ms);
+    } else if (command->kind == COMMAND_STREAM_CLAIM) {
+        check_name(&refusal, s->claim.consumer);
+        check_count(&refusal, s->claim.ids_count);
+    } else if (command->kind == COMMAND_STREAM_CUT) {
+        check_count(&refusal, s->cut.ids_count);
+    } else if (command->kind == COMMAND_STREAM_GROUP) {
+        check_group(&refusal, s->name, &s->group_change);
+    } else if (command->kind == COMMAND_STREAM_CHANGE) {
+        check_ms(&refusal, s->change.settings.max_age_ms);
+        check_ms(&refusal, s->change.settings.repeat_window_ms);
+    }
+    return refusal;
+}
+
+static enum refusal admit(const struct command *command)
+{
+    struct command txn;
+    return stream_txn(command, &txn) ? operation_admit(&txn) : REFUSAL_NONE;
+}
+
+/* --- Rights and costs ------------------------------------------------------------------------ */
+
+static enum refusal may_change(const struct authority *authority, const struct principal *who,
+                               struct bytes name, bool and_read)
+{
+    const struct key_range range = {.key = name};
+    enum refusal refusal = authorize_range(authority, who, &range, PERMISSION_WRITE);
+    if (refusal == REFUSAL_NONE && and_read)
+        refusal = authorize_range(authority, who, &range, PERMISSION_READ);
+    return refusal;
+}
+
+static enum refusal authorize(const struct authority *authority, const struct command *command)
+{
+    const struct stream_command *s = &command->stream;
+    enum refusal refusal = REFUSAL_NONE;
+    struct command txn;
+    if (command->kind == COMMAND_STREAM_CHANGE && s->change.verb == STREAM_DELETE_ALL)
+        return authorize_root(authority, command->who);
+    if (command->kind == COMMAND_STREAM_TAKE) {
+        for (uint32_t i = 0; i < s->take.sources_count && refusal == REFUSAL_NONE; i++)
+            refusal = may_change(authority, command->who, s->take.sources[i].name, true);
+        return refusal;
+    }
+    /* Whoever says where dead letters go can have entries copied there, and back. */
+    bool diverts = command->kind == COMMAND_STREAM_GROUP && s->group_change.settings.dead.size > 0;
+    refusal = may_change(authority, command->who, s->name,
+                         diverts || command->kind == COMMAND_STREAM_CLAIM);
+    if (refusal == REFUSAL_NONE && diverts)
+        refusal = may_change(authority, command->who, s->group_change.settings.dead, false);
+    if (refusal == REFUSAL_NONE && stream_txn(command, &txn))
+        refusal = authorize_operation(authority, &txn);
+    return refusal;
+}
+
+/* Taking, settling, trimming and deleting are free: they are how a full member gets room again. */
+static uint64_t cost(const struct command *command)
+{
+    const struct stream_command *s = &command->stream;
+    uint64_t bytes = ROW_COST + s->name.size + s->group.size;
+    struct command txn;
+    if (command->kind == COMMAND_STREAM_GROUP) {
+        enum group_verb verb = s->group_change.verb;
+        return verb == GROUP_CREATE || verb == GROUP_CONFIGURE || verb == GROUP_ADD_CONSUMER ? bytes
+                                                                                             : 0;
+    }
+    if (command->kind == COMMAND_STREAM_CHANGE) {
+        enum stream_verb verb = s->change.verb;
+        return (verb == STREAM_CREATE || verb == STREAM_CONFIGURE) && !s->change.no_create ? bytes
+                                                                                           : 0;
+    }
+    if (command->kind != COMMAND_STREAM_ADD)
+        return stream_txn(command, &txn) ? operation_cost(&txn) : 0;
+    for (uint32_t i = 0; i < s->add.entries_count; i++) {
+        const struct stream_new_entry *entry = &s->add.entries[i];
+        bytes += ROW_COST + entry->fields.encoded.size;
+        if (entry->repeat_id.size > 0)
+            bytes += 2 * (ROW_COST + s->add.producer.size + entry->repeat_id.size);
+    }
+    return bytes;
+}
+
+static void describe(struct text *fields, const struct command *command)
+{
+    const struct stream_command *s = &command->stream;
+    bool take = command->kind == COMMAND_STREAM_TAKE && s->take.sources_count > 0;
+    struct command txn;
+    describe_text(fields, "stream", take ? s->take.sources[0].name : s->name);
+    if (s->group.size > 0)
+        describe_text(fields, "group", s->group);
+    if (command->kind == COMMAND_STREAM_SETTLE && stream_txn(command, &txn))
+        command_type(COMMAND_TXN)->describe(fields, &txn);
+}
+
+/* --- Applying -------------------------------------------------------------------------------- */
+
+static enum refusal apply_broadcast(struct apply *a, const struct stream_command *command)
+{
+    const struct machine_events *events = &a->machine->events;
+    if (events->on_broadcast != NULL)
+        a->result->count = events->on_broadcast(events->owner, command->name, command->payload);
+    return REFUSAL_NONE;
+}
+
+static enum refusal (*const appliers[])(struct apply *a, const struct stream_command *command) = {
+    [PLACE_OF(COMMAND_STREAM_ADD)] = apply_add,
+    [PLACE_OF(COMMAND_STREAM_TAKE)] = apply_take,
+    [PLACE_OF(COMMAND_STREAM_SETTLE)] = apply_settle,
+    [PLACE_OF(COMMAND_STREAM_CLAIM)] = apply_claim,
+    [PLACE_OF(COMMAND_STREAM_CUT)] = apply_cut,
+    [PLACE_OF(COMMAND_STREAM_GROUP)] = apply_group,
+    [PLACE_OF(COMMAND_STREAM_CHANGE)] = apply_change,
+    [PLACE_OF(COMMAND_STREAM_BROADCAST)] = apply_broadcast,
+};
+
+static void apply(struct machine *machine, const struct command *command, bool results,
+                  struct result *result)
+{
+    struct apply a;
+    apply_begin(&a, machine, results, &result->stream);
+    result->refusal = appliers[PLACE_OF(command->kind)](&a, &command->stream);
+    if (result->refusal == REFUSAL_NONE)
+        apply_close(&a);
+}
+
+static uint64_t due(const struct machine *machine)
+{
+    const struct keyspace *keys = machine_keyspace(machine, KEYSPACE_STREAMS);
+    return cleanup_waits(keys) ? machine_clock(machine)->now : delayed_due(keys);
+}
+
+static uint32_t fire(struct machine *machine)
+{
+    struct apply a;
+    struct stream_result unused;
+    apply_begin(&a, machine, false, &unused);
+    if (delayed_due(a.keys) <= a.now)
+        delayed_enter(&a);
+    else
+        cleanup_continue(&a);
+    return (uint32_t)(STREAM_WORK_MAX - a.budget);
+}
+
+static void init(struct machine *machine)
+{
+    buffer_init(&machine->stream_row, machine->mem, KEYSPACE_ROW_MAX);
+}
+
+static void release(struct machine *machine)
+{
+    buffer_release(&machine->stream_row);
+}
+
+#define COMMON                                                                                     \
+    .level = STREAM_LEVEL, .data = true, .encode = stream_encode, .decode = stream_decode,         \
+    .check = check, .admit = admit, .authorize = authorize, .cost = cost, .apply = apply,          \
+    .describe = describe
+
+static const struct command_type types[] = {
+    [PLACE_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true},
+    [PLACE_OF(COMMAND_STREAM_TAKE)] = {COMMON, .timed = true},
+    [PLACE_OF(COMMAND_STREAM_SETTLE)] = {COMMON, .timed = true},
+    [PLACE_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .timed = true},
+    [PLACE_OF(COMMAND_STREAM_CUT)] = {COMMON},
+    [PLACE_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true},
+    [PLACE_OF(COMMAND_STREAM_CHANGE)] = {COMMON},
+    [PLACE_OF(COMMAND_STREAM_BROADCAST)] = {COMMON},
+};
+
+const struct service stream_service = {
+    .types = types,
+    .types_count = sizeof types / sizeof *types,
+    .init = init,
+    .release = release,
+    .due = due,
+    .fire = fire,
+};

@@ -1,0 +1,331 @@
+/* Pending entries, and how they end: SETTLE, and dead letters.
+ *
+ * Invariants: only the token that was given last settles an entry. An entry that fails is never
+ * dropped: it is in the stream of dead letters, or pending and marked dead, and never both. */
+#include "service/stream/apply.h"
+
+#include "base/sort.h"
+#include "service/txn.h"
+
+/* The pairs that a dead letter has behind those of its entry. */
+#define LETTER_PAIRS 3u
+#define LETTER_STREAM "synod-stream"
+#define LETTER_ID "synod-id"
+#define LETTER_DELIVERIES "synod-deliveries"
+
+static void index_set(struct apply *a, struct bytes key, bool present)
+{
+    if (present)
+        keyspace_put(a->keys, key, BYTES_EMPTY);
+    else
+        keyspace_delete(a->keys, key);
+}
+
+static void pending_index(struct apply *a, const struct group_info *group,
+                          const struct pending_info *pending, bool present)
+{
+    struct stream_id id = pending->id;
+    uint64_t given = (uint64_t)pending->given_ms + GIVEN_OFFSET;
+    if (pending->consumer != 0)
+        index_set(a, GROUP_KEY(group, ROW_OWNED, pending->consumer, id.ms, id.seq), present);
+    if (pending->dead)
+        index_set(a, GROUP_KEY(group, ROW_DEAD, 0, id.ms, id.seq), present);
+    else if (pending->due_ms == STREAM_NEVER)
+        index_set(a, GROUP_KEY(group, ROW_IDLE, given, id.ms, id.seq), present);
+    else
+        index_set(a, GROUP_KEY(group, ROW_DUE, pending->due_ms, id.ms, id.seq), present);
+}
+
+void pending_insert(struct apply *a, struct pending_info *pending)
+{
+    code_pending(&a->value, pending);
+    apply_put(a, GROUP_KEY(&a->group, ROW_PENDING, pending->id.ms, pending->id.seq));
+    pending_index(a, &a->group, pending, true);
+    a->group.pending++;
+    a->group.dead += pending->dead;
+}
+
+void pending_remove(struct apply *a, struct group_info *group, const struct pending_info *pending)
+{
+    keyspace_delete(a->keys, GROUP_KEY(group, ROW_PENDING, pending->id.ms, pending->id.seq));
+    pending_index(a, group, pending, false);
+    group->pending--;
+    group->dead -= pending->dead;
+}
+
+void pending_return(struct apply *a, struct pending_info *pending, uint64_t due_ms)
+{
+    pending->consumer = 0;
+    pending->token = 0;
+    pending->due_ms = due_ms;
+    pending_insert(a, pending);
+}
+
+/* --- Dead letters ---------------------------------------------------------------------------- */
+
+static struct stream_fields letter_of(struct apply *a, const struct stream_entry *entry,
+                                      uint64_t deliveries)
+{
+    char room[2][STREAM_ID_TEXT_SIZE];
+    struct text id = text_of(room[0], sizeof room[0]);
+    struct text count = text_of(room[1], sizeof room[1]);
+    stream_id_text(&id, entry->id);
+    text_u64(&count, deliveries);
+    const struct bytes strings[2 * LETTER_PAIRS] = {
+        bytes_text(LETTER_STREAM),     a->stream.name,
+        bytes_text(LETTER_ID),         bytes_text(id.data),
+        bytes_text(LETTER_DELIVERIES), bytes_text(count.data)};
+    struct bytes note = stream_fields_of(a->arena, strings, LETTER_PAIRS).encoded;
+    size_t size = entry->fields.encoded.size + note.size;
+    struct writer w = writer_of(arena_alloc(a->arena, size), size);
+    write_bytes(&w, entry->fields.encoded);
+    write_bytes(&w, note);
+    return (struct stream_fields){entry->fields.pairs + LETTER_PAIRS, writer_bytes(&w)};
+}
+
+/* The entry that a letter was made of; false if it is no letter from the open stream. */
+static bool letter_read(const struct apply *a, struct stream_fields letter,
+                        struct stream_entry *ret_entry)
+{
+    if (letter.pairs <= LETTER_PAIRS)
+        return false;
+    struct reader r = reader_of(letter.encoded);
+    letter.pairs -= LETTER_PAIRS;
+    for (uint64_t i = 0; i < 2 * (uint64_t)letter.pairs; i++)
+        stream_fields_read(&r);
+    letter.encoded.size -= reader_left(&r);
+    ret_entry->fields = letter;
+    return bytes_equal(stream_fields_read(&r), bytes_text(LETTER_STREAM)) &&
+           bytes_equal(stream_fields_read(&r), a->stream.name) &&
+           bytes_equal(stream_fields_read(&r), bytes_text(LETTER_ID)) &&
+           stream_id_parse(stream_fields_read(&r), 0, &ret_entry->id);
+}
+
+/* Letters that go round between streams grow; the bound keeps them within a row. */
+static bool letter_send(struct apply *a, const struct stream_entry *entry, uint64_t deliveries)
+{
+    struct stream_info dead;
+    if (a->group.settings.dead.size == 0 || entry->fields.encoded.size > STREAM_ENTRY_MAX)
+        return false;
+    if (!streams_find(a->keys, a->group.settings.dead, &dead))
+        dead.number = apply_number(a);
+    if (!entry_append(a, &dead, letter_of(a, entry, deliveries)))
+        return false;
+    apply_save_stream(a, &dead);
+    a->budget -= COPY_COST(entry->fields);
+    return true;
+}
+
+void pending_bury(struct apply *a, struct pending_info *pending)
+{
+    struct stream_entry entry;
+    a->budget--;
+    if (!streams_entry(a->keys, &a->stream, pending->id, &entry))
+        return;
+    a->group.dead_letters += !pending->dead;
+    if (letter_send(a, &entry, pending->deliveries)) {
+        entry_settled(a, pending->id);
+        return;
+    }
+    pending->dead = true;
+    pending_return(a, pending, STREAM_NEVER);
+}
+
+/* Pending, due now, and never delivered. */
+static void revive(struct apply *a, struct stream_id id)
+{
+    pending_return(a, &(struct pending_info){.id = id, .given_ms = (int64_t)a->now}, a->now);
+}
+
+static void revive_marked(struct apply *a, struct stream_id id)
+{
+    struct pending_info pending;
+    if (!streams_pending(a->keys, &a->group, id, &pending) || !pending.dead)
+        return;
+    pending_remove(a, &a->group, &pending);
+    revive(a, id);
+    a->result->count++;
+}
+
+/* If the stream still has the entry, only this group gets it again; if not, it is appended. */
+static bool revive_letter(struct apply *a, const struct stream_entry *entry)
+{
+    struct stream_entry there;
+    struct pending_info pending;
+    if (!streams_entry(a->keys, &a->stream, entry->id, &there) ||
+        !bytes_equal(there.fields.encoded, entry->fields.encoded))
+        return entry_append(a, &a->stream, entry->fields);
+    if (streams_pending(a->keys, &a->group, entry->id, &pending))
+        return false; /* the letter is another group's */
+    if (stream_id_compare(entry->id, a->group.place) > 0)
+        return false;
+    revive(a, entry->id);
+    return true;
+}
+
+static bool asked_for(const struct stream_group *change, struct stream_id id)
+{
+    for (uint32_t i = 0; i < change->ids_count; i++) {
+        if (change->ids[i].ms == id.ms && change->ids[i].seq == id.seq)
+            return true;
+    }
+    return change->ids_count == 0;
+}
+
+void dead_revive(struct apply *a, const struct stream_group *change)
+{
+    struct found found;
+    for (uint32_t i = 0; i < change->ids_count; i++)
+        revive_marked(a, change->ids[i]);
+    while (change->ids_count == 0 &&
+           rows_first(a->keys, GROUP_KEY(&a->group, ROW_DEAD, 0), &found) && a->budget-- > 0)
+        revive_marked(a, found_id(&found));
+    struct stream_info dead;
+    struct stream_entry letter = {.id = change->place};
+    if (a->group.settings.dead.size > 0 && streams_find(a->keys, a->group.settings.dead, &dead)) {
+        while (a->budget > 0 && streams_entry_after(a->keys, &dead, letter.id, &letter)) {
+            struct stream_entry entry;
+            a->budget -= 1 + COPY_COST(letter.fields);
+            if (letter_read(a, letter.fields, &entry) && asked_for(change, entry.id) &&
+                revive_letter(a, &entry))
+                a->result->count += entry_delete(a, &dead, letter.id);
+        }
+        apply_save_stream(a, &dead);
+    }
+    a->result->more = a->budget <= 0;
+    a->result->next = a->result->more ? letter.id : STREAM_ID_ZERO;
+}
+
+/* --- SETTLE ---------------------------------------------------------------------------------- */
+
+static bool may_settle(const struct apply *a, const struct stream_settlement *item,
+                       struct pending_info *ret_pending)
+{
+    return streams_pending(a->keys, &a->group, item->id, ret_pending) &&
+           (item->token == 0 || item->token == ret_pending->token) &&
+           (item->outcome != OUTCOME_EXTEND || ret_pending->consumer != 0);
+}
+
+static void extend(struct apply *a, struct pending_info *pending, uint64_t ms)
+{
+    uint64_t hold = a->group.settings.hold_ms;
+    uint64_t due = a->now + (ms != 0 ? ms : hold);
+    if (pending->due_ms == STREAM_NEVER && hold == 0)
+        pending->given_ms = (int64_t)a->now; /* there is only its idle time to reset */
+    else if (pending->due_ms == STREAM_NEVER || pending->due_ms < due)
+        pending->due_ms = due;
+    pending_insert(a, pending);
+}
+
+static void give_back(struct apply *a, const struct stream_settle *settle,
+                      const struct stream_settlement *item, struct pending_info *pending)
+{
+    bool until_claimed = item->token == 0 && item->ms == 0 && a->group.settings.hold_ms == 0;
+    if (settle->set_deliveries)
+        pending->deliveries = settle->deliveries;
+    else if (pending->dead)
+        pending->deliveries = 0;
+    else if (item->outcome == OUTCOME_RETURN && pending->deliveries > 0)
+        pending->deliveries--;
+    pending->dead = false;
+    if (until_claimed)
+        pending->given_ms = -(int64_t)GIVEN_OFFSET;
+    pending_return(a, pending, until_claimed ? STREAM_NEVER : a->now + item->ms);
+}
+
+static enum stream_fate settle_one(struct apply *a, const struct stream_settle *settle,
+                                   const struct stream_settlement *item)
+{
+    struct pending_info pending;
+    struct stream_entry entry;
+    if (may_settle(a, item, &pending))
+        pending_remove(a, &a->group, &pending);
+    else if (!settle->force || item->token != 0 || item->outcome == OUTCOME_EXTEND ||
+             !streams_entry(a->keys, &a->stream, item->id, &entry))
+        return FATE_MISSING;
+    switch (item->outcome) {
+    case OUTCOME_DONE:
+        if (!settle->remove)
+            entry_settled(a, item->id);
+        else if (entry_cut(a, item->id, settle->references) == FATE_REFERENCED)
+            return FATE_REFERENCED;
+        break;
+    case OUTCOME_RETRY:
+    case OUTCOME_RETURN:
+        give_back(a, settle, item, &pending);
+        break;
+    case OUTCOME_EXTEND:
+        extend(a, &pending, item->ms);
+        break;
+    case OUTCOME_DEAD:
+        pending_bury(a, &pending);
+        break;
+    }
+    return FATE_DONE;
+}
+
+static int compare_ids(const void *a, const void *b, const void *context)
+{
+    (void)context;
+    return stream_id_compare(*(const struct stream_id *)a, *(const struct stream_id *)b);
+}
+
+/* Runs the transaction if every item is going to be settled. */
+static enum refusal settle_txn(struct apply *a, const struct stream_settle *settle)
+{
+    struct stream_id *ids = arena_alloc(a->arena, settle->items_count * sizeof *ids);
+    for (uint32_t i = 0; i < settle->items_count; i++) {
+        struct pending_info pending;
+        if (!may_settle(a, &settle->items[i], &pending))
+            return REFUSAL_TOKEN_OLD;
+        ids[i] = pending.id;
+    }
+    sort_stable(ids, arena_alloc(a->arena, settle->items_count * sizeof *ids), settle->items_count,
+                sizeof *ids, compare_ids, NULL);
+    for (uint32_t i = 1; i < settle->items_count; i++) {
+        if (stream_id_compare(ids[i - 1], ids[i]) == 0)
+            return REFUSAL_DUPLICATE_KEY;
+    }
+    struct store *store = a->machine->store;
+    struct result *result = arena_zero(a->arena, sizeof *result);
+    store_begin(store);
+    txn_run(store, settle->txn, a->arena, a->results, result);
+    result->revision = store_commit(store);
+    a->result->txn = result;
+    return result->refusal;
+}
+
+/* Dead letters are copies, and one command copies only so much. */
+static bool letters_affordable(const struct apply *a, const struct stream_settle *settle)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 1; i < settle->items_count && a->group.settings.dead.size > 0; i++) {
+        struct stream_entry entry;
+        if (settle->items[i].outcome == OUTCOME_DEAD &&
+            streams_entry(a->keys, &a->stream, settle->items[i].id, &entry))
+            bytes += entry.fields.encoded.size;
+    }
+    return bytes <= 2 * (uint64_t)STREAM_WORK_BYTES;
+}
+
+enum refusal apply_settle(struct apply *a, const struct stream_command *command)
+{
+    const struct stream_settle *settle = &command->settle;
+    enum refusal refusal = apply_open(a, command->name, command->group);
+    if (refusal == REFUSAL_NONE &&
+        (!references_affordable(a, settle->references, settle->items_count) ||
+         !letters_affordable(a, settle)))
+        refusal = REFUSAL_TOO_MANY_OPS;
+    if (refusal == REFUSAL_NONE && settle->txn != NULL)
+        refusal = settle_txn(a, settle);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    enum stream_fate *fates = arena_alloc(a->arena, settle->items_count * sizeof *fates);
+    for (uint32_t i = 0; i < settle->items_count; i++) {
+        fates[i] = settle_one(a, settle, &settle->items[i]);
+        a->result->count += fates[i] != FATE_MISSING;
+    }
+    a->result->fates = fates;
+    a->result->fates_count = settle->items_count;
+    return REFUSAL_NONE;
+}

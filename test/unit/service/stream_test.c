@@ -1,0 +1,416 @@
+/* Streams in one machine: the rules that are not Redis's (a real Redis is the judge of the others),
+ * and commands that touch more than one step may. */
+#include "service/stream/read.h"
+#include "service/support_machine.h"
+
+#include <string.h>
+
+#define T(text) bytes_text(text)
+#define MANY 3500 /* several times STREAM_WORK_MAX */
+#define RUN(what, ...) run(COMMAND_STREAM_##what, (struct stream_command){__VA_ARGS__})
+
+static struct feed feed;
+static struct stream_result last;
+static struct stream_delivery given; /* the first of the last result */
+static struct stream_id added;
+static struct txn put_result;
+
+static void on_result(void *owner, uint64_t sequence, uint32_t index, const struct result *result)
+{
+    (void)owner;
+    (void)sequence;
+    (void)index;
+    feed.result = *result;
+    if (result->kind < COMMAND_STREAM_ADD || result->refusal != REFUSAL_NONE)
+        return;
+    last = result->stream;
+    if (last.deliveries_count > 0)
+        given = last.deliveries[0];
+    if (last.ids_count > 0)
+        added = last.ids[0];
+}
+
+/* The wall clock stands at 0, so the ids are 0-1, 0-2, ... */
+static enum refusal apply(const struct command *command)
+{
+    struct batch_header header = {
+        .origin = 9, .incarnation = 1, .sequence = ++feed.sequence, .count = 1};
+    machine_listen(feed.machine,
+                   &(struct machine_events){.node = 9, .incarnation = 1, .on_result = on_result});
+    buffer_clear(&feed.buffer);
+    encode_batch(&feed.buffer, &header, command);
+    machine_apply(feed.machine, ++feed.slot, buffer_bytes(&feed.buffer));
+    return feed.result.refusal;
+}
+
+static enum refusal run(enum command_kind kind, struct stream_command command)
+{
+    command.name = command.name.size > 0 ? command.name : T("s");
+    command.group = command.group.size > 0 ? command.group : T("g");
+    return apply(&(struct command){.kind = kind, .stream = command});
+}
+
+static void pass(uint64_t ms)
+{
+    apply(&(struct command){.kind = COMMAND_TICK,
+                            .tick = {1, 1, machine_clock(feed.machine)->now + ms}});
+}
+
+static int setup(void **state)
+{
+    static struct command put;
+    (void)state;
+    put = (struct command){.kind = COMMAND_PUT, .put.key = T("result")};
+    put_result = (struct txn){.success = &put, .success_count = 1};
+    feed_init(&feed);
+    apply(&(struct command){.kind = COMMAND_LEVEL, .level = {CLOCK_LEVEL}});
+    pass(0);
+    return 0;
+}
+
+static struct keyspace *keys(void)
+{
+    return machine_keyspace(feed.machine, KEYSPACE_STREAMS);
+}
+
+static void clean_up(void)
+{
+    while (machine_due(feed.machine) <= machine_clock(feed.machine)->now) {
+        uint64_t rows = keyspace_rows(keys());
+        pass(0);
+        assert_true(keyspace_rows(keys()) + 2 * (uint64_t)STREAM_WORK_MAX >= rows);
+    }
+}
+
+/* Whatever a test has made can be deleted without a rest, but for the counter. */
+static int teardown(void **state)
+{
+    (void)state;
+    RUN(CHANGE, .change.verb = STREAM_DELETE_ALL);
+    clean_up();
+    assert_int_equal(keyspace_rows(keys()), 1);
+    feed_release(&feed);
+    return 0;
+}
+
+static struct stream_info stream(const char *name)
+{
+    struct stream_info info;
+    assert_true(streams_find(keys(), T(name), &info));
+    assert_int_equal(streams_count(keys(), &info, STREAM_ID_ZERO, STREAM_ID_MAX), info.length);
+    return info;
+}
+
+static struct group_backlog backlog(void)
+{
+    struct stream_info info = stream("s");
+    struct group_info group;
+    assert_true(streams_group(keys(), &info, T("g"), &group));
+    return streams_backlog(keys(), &info, &group, machine_clock(feed.machine)->now);
+}
+
+#define FIELDS "$1\r\na\r\n$1\r\nb\r\n"
+
+static enum refusal add_one(const char *repeat_id, uint64_t delay_ms)
+{
+    const struct stream_new_entry entry = {.fields = {1, T(FIELDS)}, .repeat_id = T(repeat_id)};
+    return RUN(ADD, .add = {.entries = &entry, .entries_count = 1, .delay_ms = delay_ms});
+}
+
+static void add(unsigned count)
+{
+    while (count-- > 0)
+        assert_int_equal(add_one("", 0), REFUSAL_NONE);
+}
+
+static void configure(const char *name, struct stream_settings settings)
+{
+    RUN(CHANGE, .name = T(name),
+        .change = {STREAM_CONFIGURE, .changes = SETTING_ALL, .settings = settings});
+}
+
+static void group(const char *name, struct group_settings settings)
+{
+    RUN(GROUP, .group = T(name),
+        .group_change = {GROUP_CONFIGURE, true, .changes = SETTING_ALL, .settings = settings});
+}
+
+static void queue(struct group_settings settings, unsigned entries)
+{
+    configure("s", (struct stream_settings){.queue = true});
+    group("g", settings);
+    add(entries);
+}
+
+static uint32_t take(const char *consumer, uint32_t count)
+{
+    const struct stream_source source = {.name = T("s")};
+    const struct stream_taker taker = {T(consumer), .count = count};
+    assert_int_equal(RUN(TAKE, .take = {&source, 1, &taker, .takers_count = 1}), REFUSAL_NONE);
+    return last.deliveries_count;
+}
+
+static bool settle(const struct stream_delivery *delivery, enum stream_outcome outcome, uint64_t ms,
+                   const struct txn *txn)
+{
+    const struct stream_settlement item = {delivery->entry.id, delivery->token, outcome, ms};
+    return RUN(SETTLE, .settle = {&item, 1, .txn = txn}) == REFUSAL_NONE && last.count == 1;
+}
+
+static void a_hold_ends_on_time_and_only_the_last_token_writes(void **state)
+{
+    struct kv kv;
+    (void)state;
+    queue((struct group_settings){.hold_ms = 100}, 1);
+    assert_int_equal(take("slow", 0), 1);
+    struct stream_delivery old = given;
+    pass(99);
+    assert_true(settle(&old, OUTCOME_EXTEND, 0, NULL));
+    assert_true(settle(&old, OUTCOME_EXTEND, 1, NULL)); /* never shorter */
+    pass(99);
+    RUN(CLAIM, .claim = {T("thief"), .scan = true});
+    assert_int_equal(last.deliveries_count, 0);
+    assert_int_equal(take("next", 0), 0);
+    pass(1);
+    assert_int_equal(take("next", 0), 1);
+    assert_int_equal(given.deliveries, 2);
+    assert_false(settle(&old, OUTCOME_DONE, 0, &put_result));
+    assert_false(feed_get(&feed, "result", &kv));
+    pass(500); /* late, but nobody else has it */
+    assert_true(settle(&given, OUTCOME_DONE, 0, &put_result));
+    assert_true(feed_get(&feed, "result", &kv));
+    assert_int_equal(stream("s").bytes, 0);
+}
+
+static void a_refused_transaction_settles_nothing(void **state)
+{
+    const struct command put = {.kind = COMMAND_PUT, .put = {.key = T("k"), .lease = 7}};
+    (void)state;
+    queue((struct group_settings){0}, 1);
+    take("c", 0);
+    const struct stream_settlement twice[] = {{.id = added}, {.id = added}};
+    assert_int_equal(RUN(SETTLE, .settle = {twice, 2, .txn = &put_result}), REFUSAL_DUPLICATE_KEY);
+    assert_false(
+        settle(&given, OUTCOME_DONE, 0, &(struct txn){.success = &put, .success_count = 1}));
+    assert_int_equal(backlog().held, 1);
+}
+
+static void one_pending_entry_keeps_the_order_through_retries(void **state)
+{
+    (void)state;
+    queue((struct group_settings){.hold_ms = 100, .max_pending = 1}, 2);
+    assert_int_equal(take("c", 0), 1);
+    assert_true(settle(&given, OUTCOME_RETURN, 30, NULL));
+    assert_false(settle(&given, OUTCOME_DONE, 0, NULL));
+    assert_int_equal(take("c", 0), 0);
+    pass(30);
+    assert_int_equal(take("c", 0), 1);
+    assert_int_equal(given.entry.id.seq, 1);
+    assert_int_equal(given.deliveries, 1);
+}
+
+static void dead_letters_enter_a_full_stream_and_come_back_whole(void **state)
+{
+    (void)state;
+    configure("dead", (struct stream_settings){.max_length = 1});
+    queue((struct group_settings){.hold_ms = 10, .max_deliveries = 1, .dead = T("dead")}, 3);
+    take("c", 0);
+    pass(10);
+    assert_int_equal(take("c", 0), 0);
+    assert_int_equal(stream("s").length, 0);
+    assert_int_equal(stream("dead").length, 3);
+    RUN(GROUP, .group_change = {GROUP_REVIVE, .ids = &added, .ids_count = 1});
+    assert_int_equal(stream("dead").length, 2);
+    assert_int_equal(stream("s").bytes, strlen(FIELDS));
+}
+
+static void dead_letters_without_a_stream_stay_and_do_not_age_the_queue(void **state)
+{
+    (void)state;
+    queue((struct group_settings){.hold_ms = 1000}, 1);
+    take("c", 0);
+    assert_true(settle(&given, OUTCOME_DEAD, 0, NULL));
+    pass(5000);
+    add(1);
+    assert_int_equal(take("c", 0), 1);
+    pass(7);
+    struct group_backlog now = backlog();
+    assert_memory_equal(&now, (&(struct group_backlog){.held = 1, .dead = 1, .oldest_ms = 7}),
+                        sizeof now);
+    RUN(GROUP, .group_change.verb = GROUP_REVIVE);
+    assert_int_equal(take("c", 0), 1);
+    assert_int_equal(given.deliveries, 1);
+}
+
+static void no_job_is_stranded_by_a_late_hold_or_a_dropped_consumer(void **state)
+{
+    (void)state;
+    queue((struct group_settings){0}, 1);
+    take("gone", 0);
+    RUN(GROUP, .group_change = {GROUP_DROP_CONSUMER, .consumer = T("gone")});
+    assert_int_equal(take("dead", 0), 1);
+    group("g", (struct group_settings){.hold_ms = 50});
+    assert_int_equal(take("c", 0), 0);
+    pass(50);
+    assert_int_equal(take("c", 0), 1);
+}
+
+static void a_delayed_entry_gets_its_id_when_due_and_is_not_repeated(void **state)
+{
+    (void)state;
+    configure("s",
+              (struct stream_settings){.queue = true, .max_length = 3, .repeat_window_ms = 100});
+    add_one("later", 5000);
+    add_one("x", 50);
+    add(1);
+    assert_int_equal(add_one("y", 0), REFUSAL_STREAM_FULL);
+    pass(49);
+    assert_int_equal(add_one("x", 50), REFUSAL_NONE);
+    assert_true(stream_id_is_zero(added));
+    pass(1);
+    RUN(CUT, .cut.trim.by = TRIM_LENGTH);
+    add_one("x", 0);
+    assert_int_equal(added.seq, 2);
+    pass(50);
+    add_one("x", 0);
+    assert_int_equal(added.seq, 3);
+}
+
+static void topics_keep_by_length_bytes_and_age(void **state)
+{
+    (void)state;
+    configure("s", (struct stream_settings){.max_length = 5});
+    add(9);
+    assert_int_equal(stream("s").trimmed.seq, 4);
+    configure("s", (struct stream_settings){.max_bytes = 3 * strlen(FIELDS), .max_age_ms = 10});
+    pass(10);
+    add(1);
+    assert_int_equal(stream("s").length, 3);
+    pass(1);
+    add(1);
+    assert_int_equal(stream("s").length, 2);
+}
+
+static void a_large_trim_shows_at_once_and_its_rows_never_come_back(void **state)
+{
+    (void)state;
+    add(MANY);
+    RUN(CUT, .cut.trim = {TRIM_LENGTH, .length = 2});
+    assert_int_equal(last.count, MANY - 2);
+    assert_int_equal(stream("s").first.seq, MANY - 1);
+    assert_true(keyspace_rows(keys()) > MANY);
+    RUN(CUT, .cut.trim.by = TRIM_LENGTH);
+    RUN(CHANGE, .change = {STREAM_SET_ID, .added = -1});
+    add(1);
+    assert_int_equal(stream("s").first.seq, 1);
+    clean_up();
+    assert_int_equal(stream("s").bytes, strlen(FIELDS));
+}
+
+static void a_stream_made_again_shares_nothing_with_the_deleted_one(void **state)
+{
+    (void)state;
+    add(MANY);
+    add_one("x", 5);
+    RUN(CUT, .cut.trim = {TRIM_LENGTH, .length = 2});
+    RUN(CHANGE, .change.verb = STREAM_DELETE);
+    add_one("x", 0);
+    pass(5);
+    clean_up();
+    assert_int_equal(stream("s").bytes, strlen(FIELDS));
+}
+
+static void a_queue_lets_go_of_what_only_a_destroyed_group_needed(void **state)
+{
+    (void)state;
+    queue((struct group_settings){0}, MANY);
+    group("other", (struct group_settings){0});
+    take("c", 1);
+    for (unsigned i = 2; i < MANY; i++)
+        assert_true(take("c", 1) == 1 && settle(&given, OUTCOME_DONE, 0, NULL));
+    assert_int_equal(stream("s").length, MANY);
+    RUN(GROUP, .group = T("other"), .group_change.verb = GROUP_DESTROY);
+    clean_up();
+    assert_int_equal(stream("s").length, 2); /* one pending, one unread */
+    RUN(GROUP, .group_change.verb = GROUP_DESTROY);
+    assert_int_equal(stream("s").length, 2);
+}
+
+static void one_take_gives_an_entry_once_and_no_more_than_its_bound(void **state)
+{
+    const struct stream_source source = {.name = T("s")};
+    const struct stream_taker takers[] = {{.consumer = T("a")}, {.consumer = T("b")}};
+    (void)state;
+    queue((struct group_settings){0}, 3);
+    RUN(TAKE, .take = {&source, 1, takers, 2, .claim = true});
+    assert_int_equal(last.deliveries_count, 3);
+    add(MANY);
+    assert_int_equal(take("a", 0), STREAM_WORK_MAX);
+    assert_true(last.more);
+}
+
+/* A backup may come from anybody. Whatever its rows say, commands end and nothing crashes. */
+static void damaged_rows_crash_nothing(void **state)
+{
+    const struct stream_source source = {.name = T("s")};
+    const struct stream_taker taker = {.consumer = T("c")};
+    for (uint64_t seed = 0; seed < 1000; seed++) {
+        struct prng prng = prng_seed(seed);
+        struct row row;
+        setup(state);
+        queue((struct group_settings){.hold_ms = 10, .max_deliveries = 1, .dead = T("d")}, 4);
+        add_one("x", 5);
+        take("c", 2);
+        assert_true(keyspace_seek(keys(), BYTES_EMPTY, &row));
+        for (uint64_t skip = prng_below(&prng, keyspace_rows(keys())); skip > 0; skip--)
+            keyspace_next(&row);
+        uint8_t room[128];
+        struct writer w = writer_of(room, sizeof room);
+        write_bytes(&w, row.key);
+        write_bytes(&w, row.value);
+        uint64_t at = prng_below(&prng, writer_size(&w));
+        room[at] = (uint8_t)prng_below(&prng, seed % 2 == 0 ? 20 : 256);
+        keyspace_put(keys(), bytes_of(room, row.key.size),
+                     bytes_of(room + row.key.size, row.value.size));
+        settle(&given, OUTCOME_DONE, 0, NULL);
+        pass(1000);
+        add_one("x", 0);
+        RUN(TAKE, .take = {&source, 1, &taker, .takers_count = 1});
+        RUN(GROUP, .group_change.verb = GROUP_REVIVE);
+        RUN(GROUP, .group_change = {GROUP_DROP_CONSUMER, .consumer = T("c")});
+        RUN(CUT, .cut.trim.by = TRIM_LENGTH);
+        RUN(CHANGE, .change.verb = STREAM_DELETE_ALL);
+        clean_up();
+        feed_release(&feed);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_hold_ends_on_time_and_only_the_last_token_writes, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_refused_transaction_settles_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(one_pending_entry_keeps_the_order_through_retries, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(dead_letters_enter_a_full_stream_and_come_back_whole, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(dead_letters_without_a_stream_stay_and_do_not_age_the_queue,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(no_job_is_stranded_by_a_late_hold_or_a_dropped_consumer,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_delayed_entry_gets_its_id_when_due_and_is_not_repeated,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(topics_keep_by_length_bytes_and_age, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_large_trim_shows_at_once_and_its_rows_never_come_back,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_stream_made_again_shares_nothing_with_the_deleted_one,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_queue_lets_go_of_what_only_a_destroyed_group_needed,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(one_take_gives_an_entry_once_and_no_more_than_its_bound,
+                                        setup, teardown),
+        cmocka_unit_test(damaged_rows_crash_nothing),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
