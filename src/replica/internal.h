@@ -19,6 +19,7 @@
  *     read.c       linearizable reads in shared rounds
  *     lessor.c     who times the leases, and asking it
  *     timekeeper.c time in the log; waiting for the wall clock
+ *     waiting.c    consumers, readers and subscribers that wait for streams
  *     catchup.c    fetching what this member missed; serving others
  *     snapshots.c  taking snapshots of the own state
  *     space.c      is there room for a write, in memory and on the disk
@@ -47,6 +48,7 @@
 #include "replica/standing.h"
 #include "replica/timekeeper.h"
 #include "replica/votes.h"
+#include "replica/waiting.h"
 
 #define ENTRY_RECORD_OVERHEAD 256u /* what the engine writes beside the entry, at most */
 /* Members of one data center, virtual machines included: a hundredth is a thousand times what a
@@ -109,6 +111,7 @@ struct replica {
     struct catchup catchup;
     struct snapshots snapshots;
     struct space space;
+    struct waiting waiting;
     uint64_t digest_slot; /* last digest point that was stated */
     bool store_work;      /* compaction has more to do */
 

@@ -106,6 +106,7 @@ static enum status open_once(const struct replica_config *config, struct text *e
     reads_init(r);
     lessor_init(r);
     timekeeper_init(r);
+    waiting_init(r);
     *ret_replica = r;
     enum status status = boot(r, error);
     r->booting = false;
@@ -181,6 +182,7 @@ void replica_halt(struct replica *r)
     lessor_fail_all(r, STATUS_STOPPED);
     timekeeper_fail_all(r, STATUS_STOPPED);
     proposals_fail_all(r, STATUS_STOPPED);
+    waiting_stop(r);
 }
 
 void replica_close(struct replica *r)

@@ -391,6 +391,7 @@ static void arm(struct replica *r)
     wake = earlier(wake, reads_wake(r));
     wake = earlier(wake, lessor_wake(r));
     wake = earlier(wake, timekeeper_wake(r));
+    wake = earlier(wake, waiting_wake(r));
     wake = earlier(wake, catchup_wake(r));
     wake = earlier(wake, snapshots_wake(r));
     wake = earlier(wake, space_wake(r));
@@ -414,6 +415,7 @@ void replica_turn(struct replica *r)
         replica_step(r, (struct input){.kind = INPUT_TIME});
     lessor_tick(r, now);
     timekeeper_tick(r, now);
+    waiting_tick(r, now);
     reads_dispatch(r);
     propose_dispatch(r);
     catchup_turn(r);
@@ -503,6 +505,9 @@ void replica_listen(struct replica *r)
                                     .on_result = on_result,
                                     .on_batch = on_batch,
                                     .on_divergence = on_divergence,
-                                    .on_lessor = on_lessor};
+                                    .on_lessor = on_lessor,
+                                    .on_stream = waiting_on_stream,
+                                    .on_broadcast = waiting_on_broadcast};
     machine_listen(r->machine, &events);
+    waiting_look_again(r);
 }

@@ -25,6 +25,8 @@ void request_finish(struct request *request, enum status status, const struct re
 
 void replica_cancel(struct request *request)
 {
+    if (request->waiter != NULL)
+        waiting_cancel(request->waiter);
     list_remove(&request->link);
     request->kind = REQUEST_NONE;
 }

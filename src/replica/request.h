@@ -62,6 +62,7 @@ struct request {
     const struct principal *who;
     /* the replica's from here on, but for `value`, which lease requests read in done */
     struct list link;
+    struct waiter *waiter; /* while it waits for a stream (streams.h) */
     void (*confirmed)(struct replica *replica, struct request *request);
     uint64_t deadline;
     uint64_t came_ns;
