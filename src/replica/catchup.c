@@ -169,6 +169,7 @@ static void fetch_on_snapshot(struct replica *r, const struct message *m)
         return;
     f->snapshot_slot = m->slot;
     f->snapshot_size = m->size;
+    f->snapshot_began_ns = replica_clock(r);
     f->receiver = snapshot_receive(&r->snapshot_config, m->slot, m->size);
     f->ahead = under_way(r, f->from);
     replica_log(r, LOG_INFO, "receiving a snapshot: the log of the others begins later", "");
@@ -208,6 +209,8 @@ static void on_received(void *owner, enum status status, const struct snapshot_i
     struct machine *machine = f->machine;
     enum status loaded = machine_load_end(f->loader);
     bool sound = status == STATUS_OK && loaded == STATUS_OK && machine_slot(machine) == info->slot;
+    histogram_add(&r->counts.snapshot_fetch_ns, LONG_FIRST_NS,
+                  replica_clock(r) - f->snapshot_began_ns);
     f->receiver = NULL;
     fetch_end(r);
     bool newer = info->slot > machine_slot(r->machine);

@@ -16,6 +16,7 @@ struct fetch {
     struct snapshot_receiver *receiver;
     uint64_t snapshot_slot;
     uint64_t snapshot_size;
+    uint64_t snapshot_began_ns;
     uint64_t asked;                /* its bytes before here were asked for, */
     uint64_t ahead;                /* at most so many before those in front of them are here */
     bool retried;                  /* asked again, and nothing came since */

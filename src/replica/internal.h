@@ -130,7 +130,9 @@ struct replica {
     uint64_t commands_applied;
     uint64_t reads_served;
     uint64_t read_rounds;
-    uint64_t requests_failed;
+    uint64_t writes_failed;
+    struct replica_counts counts;
+    uint64_t compact_began_ns; /* 0: no compaction is under way */
     struct histogram batch_commands;
     struct histogram commit_ns;
     struct replica_stages stages;

@@ -96,6 +96,20 @@ void lessor_clear(struct replica *r)
         lessor_on_revoke(r, container_of(top, struct lease_clock, due)->lease.id);
 }
 
+static void on_granted(void *owner, const struct lease_info *lease)
+{
+    struct replica *r = owner;
+    histogram_add(&r->counts.lease_ttl_s, 1, (uint64_t)lease->ttl);
+    lessor_on_grant(r, lease);
+}
+
+static void on_revoked(void *owner, int64_t id)
+{
+    struct replica *r = owner;
+    r->counts.leases_revoked++;
+    lessor_on_revoke(r, id);
+}
+
 void lessor_adopt(struct replica *r, struct machine *machine)
 {
     struct arena arena;
@@ -108,8 +122,7 @@ void lessor_adopt(struct replica *r, struct machine *machine)
     for (uint32_t i = 0; i < count; i++)
         lessor_on_grant(r, &leases[i]);
     arena_release(&arena);
-    struct lease_events events = {
-        .owner = r, .on_grant = lessor_on_grant, .on_revoke = lessor_on_revoke};
+    struct lease_events events = {.owner = r, .on_grant = on_granted, .on_revoke = on_revoked};
     store_lease_listen(store, &events);
 }
 
@@ -260,6 +273,7 @@ static void answer_value(struct replica *r, struct request *request, struct leas
         clock_wind(r, clock);
     uint64_t now = replica_clock(r);
     uint64_t left = clock->due.key > now ? clock->due.key - now : 0;
+    r->counts.leases_renewed += renew;
     request->value.ttl_granted = clock->ttl;
     request->value.ttl = renew ? clock->ttl : (int64_t)(left / SECOND);
 }
@@ -359,6 +373,7 @@ static void expire_due(struct replica *r, uint64_t now)
     while (count < EXPIRE_BATCH_MAX && (top = heap_top(&r->lessor.due)) != NULL &&
            top->key <= now) {
         struct lease_clock *clock = container_of(top, struct lease_clock, due);
+        r->counts.leases_expired += !clock->expiring;
         clock->expiring = true;
         heap_set(&r->lessor.due, top, now + EXPIRE_AGAIN_NS, top->key2);
         ids[count] = clock->lease.id;

@@ -200,6 +200,7 @@ void replica_submit(struct replica *r, struct request *request, const struct com
         }
         status = open_add(r, request, command);
     }
+    r->writes_failed += status != STATUS_OK;
     if (status != STATUS_OK)
         request_finish(request, status, NULL);
 }

@@ -15,6 +15,8 @@
 
 #include "base/panic.h"
 
+#define ROUND_SLOW_NS (500 * MILLISECOND)
+
 void reads_init(struct replica *r)
 {
     list_init(&r->reads.waiting);
@@ -161,6 +163,9 @@ void reads_dispatch(struct replica *r)
 static void round_serve(struct replica *r, struct read_round *round)
 {
     struct list requests;
+    uint64_t took = replica_clock(r) - round->asked_ns;
+    histogram_add(&r->counts.read_round_ns, SHORT_FIRST_NS, took);
+    r->counts.read_rounds_slow += took > ROUND_SLOW_NS;
     ensure(round->confirmed);
     list_init(&requests);
     list_splice(&requests, &round->requests);

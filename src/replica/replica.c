@@ -101,6 +101,7 @@ static void effect_persist(struct replica *r, const struct effect *fx)
                                     .entry = fx->entry};
     r->claimed = journal_append(r->journal, &record);
     ensure(r->claimed == fx->lsn.value);
+    r->counts.entries_accepted += blob_bytes(fx->entry).size > 0;
 }
 
 /* States this member's digest at the points where every member does. */
@@ -122,6 +123,16 @@ static void state_digest(struct replica *r)
     propose_internal(r, &command);
 }
 
+#define APPLY_SLOW_NS (100 * MILLISECOND)
+
+static void count_applied(struct replica *r)
+{
+    uint64_t took = replica_clock(r) - r->apply_began_ns;
+    histogram_add(&r->counts.apply_ns, SHORT_FIRST_NS, took);
+    r->counts.applies_slow += took > APPLY_SLOW_NS;
+    r->counts.entries_agreed++;
+}
+
 static void effect_deliver(struct replica *r, const struct effect *fx)
 {
     const struct replica_observer *observer = r->config.observer;
@@ -136,6 +147,8 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
         return;
     if (observer != NULL && observer->on_applied != NULL)
         observer->on_applied(observer->owner, fx->slot, r->machine);
+    if (!r->booting && entry.size > 0)
+        count_applied(r);
     snapshots_on_applied(r, entry.size);
     /* At boot there are no turns, and the log may hold more than there ever was at once. */
     r->store_work = !r->booting || store_work(machine_store(r->machine), STORE_WORK_BUDGET);
@@ -256,6 +269,7 @@ void replica_step(struct replica *r, struct input input)
         fx->lsn_last.value = journal_last(r->journal);
     if (observer != NULL && observer->on_input != NULL)
         observer->on_input(observer->owner, &input);
+    r->counts.entries_seen += !r->booting && blob_bytes(input.entry).size > 0;
     engine_step(r->ops, r->engine, &input, fx);
     for (uint32_t i = 0; i < fx->count && !r->failed; i++) {
         ensure(!r->booting || fx->items[i].kind == EFFECT_DELIVER ||
@@ -382,6 +396,27 @@ static uint64_t earlier(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static void compact_slice(struct replica *r)
+{
+    struct store *store = machine_store(r->machine);
+    if (!store_compacting(store)) {
+        r->store_work = false;
+        r->compact_began_ns = 0;
+        return;
+    }
+    uint64_t began = replica_clock(r);
+    if (r->compact_began_ns == 0)
+        r->compact_began_ns = began;
+    r->store_work = store_work(store, STORE_WORK_BUDGET);
+    uint64_t now = replica_clock(r);
+    histogram_add(&r->counts.compact_slice_ns, SHORT_FIRST_NS, now - began);
+    if (store_compacting(store))
+        return;
+    histogram_add(&r->counts.compact_ns, LONG_FIRST_NS, now - r->compact_began_ns);
+    r->counts.compacted_ms = r->world->ops->wall_ms(r->world);
+    r->compact_began_ns = 0;
+}
+
 static void arm(struct replica *r)
 {
     uint64_t wake = r->ops->wake(r->engine);
@@ -424,7 +459,7 @@ void replica_turn(struct replica *r)
     snapshots_tick(r);
     space_tick(r, now);
     if (r->store_work)
-        r->store_work = store_work(machine_store(r->machine), STORE_WORK_BUDGET);
+        compact_slice(r);
     snapshots_consider(r);
     if (!r->failed)
         arm(r);
@@ -440,8 +475,11 @@ static void on_timer(void *owner)
     struct replica *r = owner;
     if (!r->started || r->failed)
         return;
-    r->armed = TIME_NEVER;
     uint64_t now = replica_clock(r);
+    if (r->role == ROLE_LEADER && r->armed != 0 && now > r->armed &&
+        now - r->armed > r->config.heartbeat_ns)
+        r->counts.heartbeats_late++;
+    r->armed = TIME_NEVER;
     propose_expire(r, now);
     reads_expire(r, now);
     catchup_tick(r, now);

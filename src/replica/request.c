@@ -37,7 +37,8 @@ void requests_fail(struct replica *r, struct list *requests, uint64_t until, enu
         struct request *request = container_of(requests->next, struct request, link);
         if (request->deadline > until)
             return;
-        r->requests_failed++;
+        r->writes_failed += request->kind == REQUEST_WRITE;
+        r->counts.reads_failed += request->kind == REQUEST_READ;
         request_finish(request, status, NULL);
     }
 }

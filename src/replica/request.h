@@ -184,6 +184,31 @@ struct replica_stages {
     struct histogram apply_ns; /* until it was applied and its requests were answered */
 };
 
+#define SHORT_FIRST_NS 100000  /* the first bucket of what takes milliseconds, */
+#define LONG_FIRST_NS 10000000 /* and of what takes seconds */
+
+/* What this member has done since its start. For metrics: nothing decides by it. */
+struct replica_counts {
+    uint64_t entries_seen;     /* proposed by it, or sent to it; again if they come again */
+    uint64_t entries_accepted; /* written to its log */
+    uint64_t entries_agreed;   /* chosen, and applied */
+    uint64_t applies_slow;     /* entries that took over 100 ms to apply */
+    uint64_t reads_failed;
+    uint64_t read_rounds_slow; /* over 500 ms */
+    uint64_t heartbeats_late;  /* it led, and woke more than a heartbeat interval too late */
+    uint64_t leases_revoked;
+    uint64_t leases_renewed; /* while it was the lessor; the next too */
+    uint64_t leases_expired;
+    uint64_t compacted_ms;              /* when the last compaction ended, since 1970; 0: never */
+    struct histogram lease_ttl_s;       /* of those granted; first bucket 1 */
+    struct histogram apply_ns;          /* of each entry; short */
+    struct histogram read_round_ns;     /* short */
+    struct histogram compact_slice_ns;  /* short */
+    struct histogram compact_ns;        /* long */
+    struct histogram snapshot_save_ns;  /* long */
+    struct histogram snapshot_fetch_ns; /* long */
+};
+
 struct replica_status {
     uint64_t cluster;
     uint64_t member; /* this one's id */
@@ -214,6 +239,8 @@ struct replica_status {
     struct histogram commit_ns;      /* from submit to applied; first bucket 100 microseconds */
     struct replica_stages stages;
     struct journal_stats journal;
+    struct replica_counts counts;
+    bool receives_snapshot;
     uint32_t peers_count;
     struct replica_peer peers[MEMBERS_MAX];
 };

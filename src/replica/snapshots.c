@@ -144,6 +144,7 @@ static void on_written(void *owner, enum status status, uint64_t size)
         s->retry_ns = replica_clock(r) + RETRY_NS;
         return;
     }
+    histogram_add(&r->counts.snapshot_save_ns, LONG_FIRST_NS, replica_clock(r) - s->begun_ns);
     published(r, &info);
     snapshots_restate(r);
 }

@@ -59,7 +59,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .slot_applied = machine_slot(r->machine),
         .snapshot_slot = snapshots_newest(r)->slot,
         .proposals_pending = propose_pending(r),
-        .proposals_failed = r->requests_failed,
+        .proposals_failed = r->writes_failed,
         .batches = r->batches_applied,
         .commands = r->commands_applied,
         .reads = r->reads_served,
@@ -78,6 +78,8 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .batch_commands = r->batch_commands,
         .commit_ns = r->commit_ns,
         .stages = r->stages,
+        .counts = r->counts,
+        .receives_snapshot = catchup_receives(r),
     };
     journal_stats(r->journal, &ret_status->journal);
     status_peers(r, &engine, ret_status);

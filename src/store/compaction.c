@@ -33,6 +33,7 @@ static void compaction_drop(struct store *store, struct history_place *place, st
         key_free(&store->mem, v->key);
     store->garbage -= version_cost(v);
     version_free(&store->mem, v);
+    store->counts.compacted++;
 }
 
 /* Frees the version behind the place. */
@@ -46,6 +47,7 @@ static void compaction_free(struct store *store, struct history_place *place, st
         key_free(&store->mem, v->key);
     store->garbage -= version_cost(v);
     version_free(&store->mem, v);
+    store->counts.compacted++;
 }
 
 /* A deletion older than the target: nobody can ask for it any more. */

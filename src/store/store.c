@@ -81,6 +81,11 @@ uint64_t store_keys(const struct store *store)
     return store->keys.live;
 }
 
+struct store_counts store_counts(const struct store *store)
+{
+    return store->counts;
+}
+
 uint64_t store_digest(const struct store *store)
 {
     return store->digest;
@@ -213,6 +218,8 @@ bool store_put(struct store *store, const struct put *put, struct kv *ret_previo
         lease_attach(store, lease, key);
     }
     store_fold(store, key->newest);
+    store->counts.puts++;
+    store->counts.put_bytes += put->key.size + put->value.size;
     if (before != NULL && ret_previous != NULL)
         *ret_previous = version_kv(before);
     return before != NULL;
@@ -230,6 +237,7 @@ void store_delete_key(struct store *store, struct key *key, bool keep_lease)
     struct version *v = version_new(&store->mem, key, &spec);
     store_append(store, key, &path, v);
     store_fold(store, v);
+    store->counts.deletes++;
 }
 
 int64_t store_delete(struct store *store, const struct key_range *range, struct arena *arena,

@@ -49,6 +49,14 @@ uint64_t store_size(const struct store *store);
 /* The same without what compaction could give back at once. */
 uint64_t store_size_in_use(const struct store *store);
 uint64_t store_keys(const struct store *store);
+/* What was done to this store since it was made or loaded. For metrics: no part of its state. */
+struct store_counts {
+    uint64_t puts;
+    uint64_t put_bytes; /* of their keys and values */
+    uint64_t deletes;   /* of single keys */
+    uint64_t compacted; /* versions that compaction has freed */
+};
+struct store_counts store_counts(const struct store *store);
 /* Running digest over every change since the beginning; equal on members that applied the same. */
 uint64_t store_digest(const struct store *store);
 

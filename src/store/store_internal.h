@@ -45,6 +45,7 @@ struct store {
     struct compaction compaction;
     struct list savers; /* walks over it that are under way */
     struct watch_index watches;
+    struct store_counts counts;
 };
 
 /* The revision that an open transaction is making. */

@@ -266,6 +266,7 @@ static void incoming_decode(struct incoming *incoming, struct bytes input)
         bool complete;
         enum status status = frame_decode(&incoming->decoder, &input, &frame, &complete);
         if (status != STATUS_OK) {
+            incoming->peer->counters.messages_damaged++;
             incoming_close(incoming, status_text(status));
             return;
         }

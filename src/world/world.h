@@ -103,7 +103,8 @@ struct world_link {
     uint64_t messages_sent;
     uint64_t messages_dropped; /* not connected, or the queue was full */
     uint64_t messages_received;
-    uint64_t bytes_sent; /* handed to the system */
+    uint64_t messages_damaged; /* what came was no frame, or failed its checksum */
+    uint64_t bytes_sent;       /* handed to the system */
     uint64_t bytes_received;
     uint64_t bytes_queued; /* now */
 };

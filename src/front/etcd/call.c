@@ -385,6 +385,7 @@ static void call_pack(struct call *call, const ProtobufCMessage *message, size_t
     if (at == NULL)
         return;
     framing_head_store(at, (uint32_t)size);
+    stat_method(&call_front(call)->core.stats, call_method(call), METHOD_SENT, 1);
     (void)protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
     if (fields.size > 0)
         memcpy(at + FRAMING_HEAD_SIZE + packed, fields.data, fields.size);
@@ -399,6 +400,7 @@ bool call_begin_message(struct call *call, uint64_t size)
     if (at == NULL)
         return false;
     framing_head_store(at, (uint32_t)size);
+    stat_method(&call_front(call)->core.stats, call_method(call), METHOD_SENT, 1);
     call_push(call);
     return true;
 }
@@ -561,6 +563,18 @@ void call_tell_age(struct call *call)
         return;
     text_u64(&text, (age + 999999) / 1000000);
     call_order(call, (struct mail){.kind = ORDER_AGE}, bytes_of(room, text.size));
+}
+
+void call_has_read(struct call *call, bool serializable)
+{
+    struct etcd_front *front = call_front(call);
+    uint64_t age;
+    if (serializable) {
+        front->reads[replica_age(front->replica, &age) ? READ_BOUNDED : READ_SERIALIZABLE]++;
+        call_tell_age(call);
+    } else {
+        front->reads[call->request.until == UINT64_MAX ? READ_BY_QUORUM : READ_BY_LEASE]++;
+    }
 }
 
 bool call_read_holds(struct call *call)

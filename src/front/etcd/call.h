@@ -109,6 +109,8 @@ bool call_recent(const struct call *call);
 void call_read_recent(struct call *call, request_done_fn done);
 /* The end of the call will say how old the local state is by now, if this member bounds that. */
 void call_tell_age(struct call *call);
+/* Keys were read for the client: counts that by its kind, and tells the age where there is one. */
+void call_has_read(struct call *call, bool serializable);
 /* After the state was read, in what call_read called or later: is that linearizable, if it has to
  * be? If not, the read has been asked for again, and `done` will be called once more. */
 bool call_read_holds(struct call *call);

@@ -84,10 +84,9 @@ struct etcd_front_stats {
     uint64_t calls_failed; /* of those, with another code than 0 */
     uint64_t bytes_received;
     uint64_t bytes_sent;
-    uint64_t input_bytes;        /* held now of requests that still arrive, or wait */
-    uint64_t held_bytes;         /* by calls whose answers wait for their clients */
-    uint64_t calls_cut;          /* for what they held, since the start */
-    struct histogram latency_ns; /* of unary calls; first bucket 100 microseconds */
+    uint64_t input_bytes; /* held now of requests that still arrive, or wait */
+    uint64_t held_bytes;  /* by calls whose answers wait for their clients */
+    uint64_t calls_cut;   /* for what they held, since the start */
 };
 
 void etcd_front_stats(const struct etcd_front *front, struct etcd_front_stats *ret_stats);

@@ -34,6 +34,15 @@ struct front_standing {
     struct replica_status status;
 };
 
+/* How a read knew that the local state was fresh enough. */
+enum read_kind {
+    READ_BY_QUORUM,
+    READ_BY_LEASE,
+    READ_BOUNDED,
+    READ_SERIALIZABLE,
+    READ_KINDS,
+};
+
 struct etcd_front {
     struct etcd_front_config config;
     uv_loop_t *loop;
@@ -70,10 +79,13 @@ struct etcd_front {
     struct passwords passwords;
 
     struct front_standing standing;
-    uint64_t refusing_ms;  /* that clients are refused is not said again before */
-    uint64_t rejecting_ms; /* nor why TLS failed with one of them */
-    uint32_t snapshots;    /* being sent */
-    uint64_t watches;      /* open now */
+    uint64_t refusing_ms;    /* that clients are refused is not said again before */
+    uint64_t rejecting_ms;   /* nor why TLS failed with one of them */
+    uint32_t snapshots;      /* being sent */
+    uint64_t watches;        /* open now */
+    uint64_t watches_behind; /* of those, with events that they have not been sent yet */
+    uint64_t events;         /* sent to watches, since the start */
+    uint64_t reads[READ_KINDS];
     bool closing;
     uint32_t handles; /* what must have ended before the front may be freed */
     void (*closed)(void *owner);
@@ -110,8 +122,6 @@ bool front_hold(void *front, size_t more, size_t less);
 
 /* The I/O thread that is to have the next connection. */
 struct io_thread *front_io_for(struct etcd_front *front);
-/* Calls of a method that ended with a code. */
-uint64_t front_handled(const struct etcd_front *front, unsigned method, unsigned code);
 /* An I/O thread that is not the first has come to its end. */
 void front_io_ended(struct etcd_front *front, struct io_thread *io);
 /* The replica's status, at most one turn old. */

@@ -52,6 +52,17 @@ enum order {
     ORDER_READ_ON,  /* the core has caught up */
 };
 
+/* What is counted of the calls of one method. */
+enum method_stat {
+    METHOD_STARTED,
+    METHOD_RECEIVED, /* messages */
+    METHOD_SENT,
+    METHOD_TOOK_NS,
+    METHOD_TOOK,                                      /* a histogram's buckets */
+    METHOD_HANDLED = METHOD_TOOK + HISTOGRAM_BUCKETS, /* by code */
+    METHOD_STATS = METHOD_HANDLED + GRPC_CODES,
+};
+
 /* Counted by the I/O thread, read by the core whenever somebody wants to know. */
 struct io_stats {
     _Atomic uint64_t connections_refused;
@@ -61,9 +72,7 @@ struct io_stats {
     _Atomic uint64_t calls_failed;
     _Atomic uint64_t bytes_received;
     _Atomic uint64_t bytes_sent;
-    _Atomic uint64_t latency_buckets[HISTOGRAM_BUCKETS];
-    _Atomic uint64_t latency_sum;
-    _Atomic uint64_t handled[METHODS_COUNT][GRPC_CODES]; /* calls by method and code */
+    _Atomic uint64_t methods[METHODS_COUNT + 1][METHOD_STATS]; /* by method_index */
 };
 
 /* Only one thread writes, so this is no more than an addition. */
@@ -76,6 +85,12 @@ static inline void stat_add(_Atomic uint64_t *stat, uint64_t value)
 static inline uint64_t stat_get(const _Atomic uint64_t *stat)
 {
     return atomic_load_explicit(stat, memory_order_relaxed);
+}
+
+static inline void stat_method(struct io_stats *stats, const struct method *method, unsigned stat,
+                               uint64_t value)
+{
+    stat_add(&stats->methods[method_index(method)][stat], value);
 }
 
 struct io_thread {

@@ -122,8 +122,7 @@ static void txn_read(struct call *call, const struct command *command)
                          ANSWER_BYTES_MAX, &result);
     if (!call_read_holds(call))
         return;
-    if (command_txn_serializable(&command->txn))
-        call_tell_age(call);
+    call_has_read(call, command_txn_serializable(&command->txn));
     if (result.refusal != REFUSAL_NONE)
         call_refuse(call, result.refusal);
     else

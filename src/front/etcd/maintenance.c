@@ -63,7 +63,7 @@ void call_status(struct call *call, struct bytes message)
     reply.downgradeinfo = &downgrade;
     uint64_t keyspaces = machine_keyspaces_size(replica_machine(front->replica));
     reply.dbsize = (int64_t)(store_size(store) + keyspaces);
-    reply.dbsizeinuse = (int64_t)(store_size_in_use(store) + keyspaces);
+    reply.dbsizeinuse = reply.dbsize; /* the difference is what a defragmentation would free */
     reply.dbsizequota = status->quota_bytes == 0 ? QUOTA_DEFAULT : (int64_t)status->quota_bytes;
     reply.leader = status->leader;
     reply.raftindex = status->slot_chosen;

@@ -20,7 +20,8 @@ struct method {
     const char *service;
     const char *name;
     enum access access;
-    bool stream; /* more than one message in at least one direction */
+    bool stream; /* more than one message in at least one direction, */
+    bool duplex; /* or in both */
     /* It has one request, and answers when something has happened, however long that takes. */
     bool waits;
     /* Its one message waits until the local state is linearizable. Who may ask is judged on that:
@@ -49,6 +50,13 @@ static inline bool method_takes_several(const struct method *method)
 
 #define METHODS_COUNT 45
 extern const struct method methods[METHODS_COUNT];
+
+/* Its place in the table; METHODS_COUNT for NULL, and for what is no method of gRPC. */
+static inline size_t method_index(const struct method *method)
+{
+    size_t offset = (uintptr_t)method - (uintptr_t)methods;
+    return offset < sizeof methods ? offset / sizeof *method : METHODS_COUNT;
+}
 
 /* A page of HTTP (page.c): the request and the answer are as over HTTP/1.1. */
 extern const struct method page_method;

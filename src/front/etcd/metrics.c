@@ -1,29 +1,162 @@
-/* The etcd front's own metrics: calls by method and code under gRPC's usual name, connections,
- * bytes, latency. */
+/* The etcd front's own metrics: calls by method under gRPC's usual names and etcd's, reads,
+ * watches, connections. doc/operations/metrics.md says how to read each. */
+#include "base/panic.h"
 #include "front/etcd/failure.h"
 #include "front/etcd/internal.h"
 #include "front/http/exposition.h"
 
 #include <stdio.h>
+#include <string.h>
 
+#define LABELS_MAX 192
+
+/* Over all I/O threads. */
+static uint64_t counted(const struct etcd_front *front, size_t method, unsigned stat)
+{
+    uint64_t count = stat_get(&front->core.stats.methods[method][stat]);
+    for (uint32_t i = 0; i < front->threads_count; i++)
+        count += stat_get(&front->threads[i].stats.methods[method][stat]);
+    return count;
+}
+
+static void add_durations(const struct etcd_front *front, size_t method, struct histogram *took)
+{
+    took->sum += counted(front, method, METHOD_TOOK_NS);
+    for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        uint64_t count = counted(front, method, METHOD_TOOK + i);
+        took->buckets[i] += count;
+        took->count += count;
+    }
+}
+
+static double under_way(const struct etcd_front *front, size_t method)
+{
+    struct histogram ended = {0};
+    add_durations(front, method, &ended);
+    return (double)counted(front, method, METHOD_STARTED) - (double)ended.count;
+}
+
+/* The first of that name. */
+static size_t named(const char *name)
+{
+    for (size_t i = 0; i < METHODS_COUNT; i++) {
+        if (strcmp(methods[i].name, name) == 0)
+            return i;
+    }
+    panic("a metric of a method that does not exist");
+}
+
+static const char *method_labels(size_t index, char labels[LABELS_MAX])
+{
+    const struct method *method = &methods[index];
+    const char *stream = method->duplex ? "bidi_stream" : "server_stream";
+    (void)snprintf(labels, LABELS_MAX, "grpc_method=\"%s\",grpc_service=\"%s\",grpc_type=\"%s\"",
+                   method->name, method->service, method->stream ? stream : "unary");
+    return labels;
+}
+
+static void write_by_method(const struct etcd_front *front, struct buffer *out, const char *name,
+                            const char *help, enum method_stat stat)
+{
+    char labels[LABELS_MAX];
+    metric_head(out, METRIC_COUNTER, name, help);
+    for (size_t i = 0; i < METHODS_COUNT; i++)
+        metric_sample(out, name, method_labels(i, labels), (double)counted(front, i, stat));
+}
+
+/* A rate misses the first failures unless it has seen a zero before them. Methods that nobody
+ * calls are spared these lines, which would be most of the page. */
 static void write_handled(const struct etcd_front *front, struct buffer *out)
 {
     static const char name[] = "grpc_server_handled_total";
+    char labels[LABELS_MAX];
     metric_head(out, METRIC_COUNTER, name, "Calls that came to an end, by method and code.");
-    for (unsigned i = 0; i < METHODS_COUNT; i++) {
-        for (unsigned code = 0; code < GRPC_CODES; code++) {
-            char labels[192];
-            uint64_t count = front_handled(front, i, code);
-            if (count == 0)
-                continue;
-            (void)snprintf(labels, sizeof labels,
-                           "grpc_code=\"%s\",grpc_method=\"%s\",grpc_service=\"%s\","
-                           "grpc_type=\"%s\"",
-                           grpc_code_name(code), methods[i].name, methods[i].service,
-                           methods[i].stream ? "stream" : "unary");
-            metric_sample(out, name, labels, (double)count);
-        }
+    for (size_t i = 0; i < METHODS_COUNT; i++) {
+        unsigned codes = counted(front, i, METHOD_STARTED) > 0 ? GRPC_CODES : 1;
+        method_labels(i, labels);
+        for (unsigned code = 0; code < codes; code++)
+            metric_labelled(out, name, (double)counted(front, i, METHOD_HANDLED + code),
+                            "grpc_code=\"%s\",%s", grpc_code_name(code), labels);
     }
+}
+
+static void write_durations(const struct etcd_front *front, struct buffer *out)
+{
+    static const char name[] = "grpc_server_handling_seconds";
+    char labels[LABELS_MAX];
+    struct histogram unary = {0};
+    metric_head(out, METRIC_HISTOGRAM, name, "Calls, from headers to end, by method.");
+    for (size_t i = 0; i < METHODS_COUNT; i++) {
+        struct histogram took = {0};
+        add_durations(front, i, &took);
+        if (took.count > 0 && !methods[i].waits) /* to wait for a lock is not to be slow */
+            metric_buckets(out, name, method_labels(i, labels), &took, SHORT_FIRST_NS / 1e9, 1e9);
+        if (!method_lasts(&methods[i]))
+            add_durations(front, i, &unary);
+    }
+    metric_seconds(out, "synod_front_call_duration_seconds", "Unary calls, from headers to end.",
+                   &unary, SHORT_FIRST_NS);
+}
+
+/* What etcd counts once more, under names of their own. */
+static void write_single_methods(const struct etcd_front *front, struct buffer *out)
+{
+    static const char *const timed[][3] = {
+        {"Range", "etcd_server_range_duration_seconds", "Calls of Range."},
+        {"Hash", "etcd_mvcc_hash_duration_seconds", "Calls of Hash."},
+        {"HashKV", "etcd_mvcc_hash_rev_duration_seconds", "Calls of HashKV."},
+        {"Defragment", "etcd_disk_backend_defrag_duration_seconds", "Calls of Defragment."},
+        {"Snapshot", "etcd_disk_backend_snapshot_duration_seconds", "Backups sent to clients."},
+    };
+    for (size_t i = 0; i < sizeof timed / sizeof timed[0]; i++) {
+        struct histogram took = {0};
+        add_durations(front, named(timed[i][0]), &took);
+        metric_seconds(out, timed[i][1], timed[i][2], &took, SHORT_FIRST_NS);
+    }
+    metric_counter(out, "etcd_mvcc_txn_total", "Transactions that this member was asked for.",
+                   (double)counted(front, named("Txn"), METHOD_STARTED));
+    metric_counter(out, "etcd_server_learner_promote_successes",
+                   "Learners promoted through this member.",
+                   (double)counted(front, named("MemberPromote"), METHOD_HANDLED));
+    metric_gauge(out, "etcd_disk_defrag_inflight", "Calls of Defragment under way.",
+                 under_way(front, named("Defragment")));
+    metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
+                 under_way(front, named("Watch")));
+}
+
+static void write_calls(const struct etcd_front *front, struct buffer *out)
+{
+    static const char name[] = "etcd_server_client_requests_total";
+    uint64_t started[2] = {0};
+    for (size_t i = 0; i < METHODS_COUNT; i++)
+        started[methods[i].stream] += counted(front, i, METHOD_STARTED);
+    metric_head(out, METRIC_COUNTER, name, "Calls begun, by type.");
+    metric_sample(out, name, "type=\"unary\"", (double)started[0]);
+    metric_sample(out, name, "type=\"stream\"", (double)started[1]);
+    write_by_method(front, out, "grpc_server_started_total", "Calls begun.", METHOD_STARTED);
+    write_by_method(front, out, "grpc_server_msg_received_total", "Messages from clients.",
+                    METHOD_RECEIVED);
+    write_by_method(front, out, "grpc_server_msg_sent_total", "Messages to clients.", METHOD_SENT);
+    write_handled(front, out);
+    write_durations(front, out);
+    write_single_methods(front, out);
+}
+
+static void write_reads(const struct etcd_front *front, struct buffer *out)
+{
+    static const char name[] = "synod_front_reads_total";
+    static const char *const kinds[READ_KINDS] = {"quorum", "lease", "bounded", "serializable"};
+    uint64_t all = 0;
+    metric_head(out, METRIC_COUNTER, name, "Reads of keys, by what vouched for their freshness.");
+    for (unsigned i = 0; i < READ_KINDS; i++) {
+        metric_labelled(out, name, (double)front->reads[i], "kind=\"%s\"", kinds[i]);
+        all += front->reads[i];
+    }
+    metric_counter(out, "etcd_mvcc_range_total", "Reads of keys.", (double)all);
+    metric_counter(out, "etcd_debugging_mvcc_events_total", "Events sent to watches.",
+                   (double)front->events);
+    metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watches for which events wait.",
+                 (double)front->watches_behind);
 }
 
 /* So that somebody is warned before clients and members turn away. */
@@ -48,7 +181,8 @@ void front_metrics_write(void *owner, struct buffer *out)
     struct etcd_front_stats summed;
     const struct etcd_front_stats *stats = &summed;
     etcd_front_stats(front, &summed);
-    write_handled(front, out);
+    write_calls(front, out);
+    write_reads(front, out);
     write_certificates(front, out);
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
                    "Bytes received from clients.", (double)stats->bytes_received);
@@ -71,6 +205,4 @@ void front_metrics_write(void *owner, struct buffer *out)
     metric_counter(out, "synod_front_calls_cut_total",
                    "Calls that ended because their clients did not read.",
                    (double)stats->calls_cut);
-    metric_histogram(out, "synod_front_call_duration_seconds", "Unary calls, from headers to end.",
-                     &stats->latency_ns, 1e-4, 1e9);
 }

@@ -325,8 +325,7 @@ static void range_answer(struct call *call, const struct range_query *query, str
         refusal = store_range_within(front_store(front), query, &front->reply, &budget, &result);
     if (!call_read_holds(call))
         return;
-    if (query->serializable)
-        call_tell_age(call);
+    call_has_read(call, query->serializable);
     if (refusal == REFUSAL_NONE)
         range_reply(call, &result);
     else if (refusal == REFUSAL_READS_TOO_MUCH)

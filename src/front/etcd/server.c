@@ -296,12 +296,6 @@ static void stats_add(const struct io_stats *io, struct etcd_front_stats *stats)
     stats->calls_failed += stat_get(&io->calls_failed);
     stats->bytes_received += stat_get(&io->bytes_received);
     stats->bytes_sent += stat_get(&io->bytes_sent);
-    stats->latency_ns.sum += stat_get(&io->latency_sum);
-    for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
-        uint64_t count = stat_get(&io->latency_buckets[i]);
-        stats->latency_ns.buckets[i] += count;
-        stats->latency_ns.count += count;
-    }
 }
 
 void etcd_front_stats(const struct etcd_front *front, struct etcd_front_stats *ret_stats)
@@ -315,12 +309,4 @@ void etcd_front_stats(const struct etcd_front *front, struct etcd_front_stats *r
     stats_add(&front->core.stats, ret_stats);
     for (uint32_t i = 0; i < front->threads_count; i++)
         stats_add(&front->threads[i].stats, ret_stats);
-}
-
-uint64_t front_handled(const struct etcd_front *front, unsigned method, unsigned code)
-{
-    uint64_t count = stat_get(&front->core.stats.handled[method][code]);
-    for (uint32_t i = 0; i < front->threads_count; i++)
-        count += stat_get(&front->threads[i].stats.handled[method][code]);
-    return count;
 }

@@ -118,6 +118,8 @@ void stream_gone(struct stream *stream)
     list_remove(&stream->woken);
     list_remove(&stream->link);
     atomic_fetch_sub_explicit(&session->io->front->calls, 1, memory_order_relaxed);
+    if (!stream->finished)
+        stream_count_end(stream, GRPC_CANCELED);
     stream->gone = true;
     stream->finished = true;
     if (stream->known)
@@ -297,6 +299,7 @@ void stream_begin(struct stream *stream)
         stream_fail_text(stream, GRPC_UNIMPLEMENTED, room);
         return;
     }
+    stat_method(&stream_io(stream)->stats, stream->method, METHOD_STARTED, 1);
     if (stream_io(stream)->stopping) {
         stream_fail(stream, failure_stopped);
         return;
@@ -349,6 +352,7 @@ static void hand_over(struct stream *stream, struct bytes message)
         stream->held = true;
     else
         stream->taken = true;
+    stat_method(&stream_io(stream)->stats, stream->method, METHOD_RECEIVED, 1);
     stream_tell(stream, NEWS_MESSAGE, message);
     if (stream->taken)
         input_release(stream);

@@ -70,6 +70,8 @@ void stream_output_taken(struct stream *stream, size_t size);
 void stream_output_drop(struct stream *stream);
 /* The end of the turn, for a stream that was woken. */
 void stream_run_woken(struct stream *stream);
+/* For the metrics; once for each stream. */
+void stream_count_end(struct stream *stream, enum grpc_code code);
 /* Ends it from this side. */
 void stream_fail(struct stream *stream, struct failure failure);
 

@@ -144,23 +144,18 @@ void stream_output_drop(struct stream *stream)
     stream->output_sent = 0;
 }
 
-static void stream_count(struct stream *stream)
+void stream_count_end(struct stream *stream, enum grpc_code code)
 {
     struct io_stats *stats = &stream->session->io->stats;
-    stat_add(&stats->calls_finished, 1);
-    if (stream->code != GRPC_OK)
-        stat_add(&stats->calls_failed, 1);
-    if (stream->method == NULL || stream->method == &page_method)
-        return;
-    stat_add(&stats->handled[stream->method - methods][stream->code], 1);
-    if (method_lasts(stream->method))
-        return;
     uint64_t took = uv_hrtime() - stream->began_ns;
     unsigned bucket = 0;
-    while (bucket + 1 < HISTOGRAM_BUCKETS && took >= UINT64_C(100000) << bucket)
+    while (bucket + 1 < HISTOGRAM_BUCKETS && took >= (uint64_t)SHORT_FIRST_NS << bucket)
         bucket++;
-    stat_add(&stats->latency_buckets[bucket], 1);
-    stat_add(&stats->latency_sum, took);
+    stat_add(&stats->calls_finished, 1);
+    stat_add(&stats->calls_failed, code != GRPC_OK);
+    stat_method(stats, stream->method, METHOD_HANDLED + (unsigned)code, 1);
+    stat_method(stats, stream->method, METHOD_TOOK + bucket, 1);
+    stat_method(stats, stream->method, METHOD_TOOK_NS, took);
 }
 
 /* Nothing was sent yet: status and headers travel together. */
@@ -195,7 +190,7 @@ void stream_finish(struct stream *stream, enum grpc_code code, const char *text,
         return;
     stream->finished = true;
     stream->code = code;
-    stream_count(stream);
+    stream_count_end(stream, code);
     timer_clear(&stream->session->io->timers, &stream->deadline);
     if (code != GRPC_OK && !stream->responding && stream->output.size == 0) {
         struct text copy = text_of(room, sizeof room);

@@ -161,16 +161,29 @@ static void say_events(struct watch *watch, const struct watch_batch *batch)
         call_send_with(call, &response.base, watch_events_encoded(events, at, at + taken));
         at += taken;
     }
+    front->events += events->count;
     watch->quiet = false;
 }
 
 /* --- Watches ----------------------------------------------------------------------------------*/
 
+static void watch_enqueue(struct watch *watch)
+{
+    call_front(watch->stream->call)->watches_behind++;
+    list_push(&watch->stream->ready, &watch->ready);
+}
+
+static void watch_dequeue(struct watch *watch)
+{
+    call_front(watch->stream->call)->watches_behind -= !list_empty(&watch->ready);
+    list_remove(&watch->ready);
+}
+
 static void watch_drop(struct watch *watch)
 {
     struct watch_stream *stream = watch->stream;
     id_tree_remove(&stream->watches, &watch->id);
-    list_remove(&watch->ready);
+    watch_dequeue(watch);
     call_front(stream->call)->watches--;
     watch_close(stream_store(stream), watcher_of(watch));
 }
@@ -189,7 +202,7 @@ static void on_ready(void *owner, struct watcher *watcher)
     (void)watcher;
     watch_settle(watch); /* perhaps it is still being opened */
     if (list_empty(&watch->ready))
-        list_push(&watch->stream->ready, &watch->ready);
+        watch_enqueue(watch);
     call_wake(watch->stream->call);
 }
 
@@ -201,7 +214,7 @@ static void watch_pull(struct watch *watch)
     struct watch_batch batch;
     struct key_range range = watch_range(watcher_of(watch));
     enum refusal refusal = access_range_still(stream->call, &range);
-    list_remove(&watch->ready);
+    watch_dequeue(watch);
     if (refusal != REFUSAL_NONE) {
         say_denied(stream, watch->id.id, refusal);
         watch_drop(watch);
@@ -212,16 +225,16 @@ static void watch_pull(struct watch *watch)
                        BATCH_REVISIONS, &batch)) {
     case WATCH_EVENTS:
         say_events(watch, &batch);
-        list_push(&stream->ready, &watch->ready);
+        watch_enqueue(watch);
         break;
     case WATCH_AGAIN:
-        list_push(&stream->ready, &watch->ready);
+        watch_enqueue(watch);
         break;
     case WATCH_LARGE:
         watch_large_begin(&stream->large, watcher_of(watch), watch->id.id, watch->fragment,
                           batch.revision + 1);
         watch->quiet = false;
-        list_push(&stream->ready, &watch->ready);
+        watch_enqueue(watch);
         break;
     case WATCH_COMPACTED:
         say_compacted(stream, watch->id.id, batch.compacted);

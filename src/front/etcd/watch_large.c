@@ -51,6 +51,7 @@ static void write_events(struct watch_large *large, struct call *call,
         return;
     }
     struct bytes encoded = watch_events_encoded(events, 0, events->count);
+    front->events += events->count;
     if (!large->fragment) {
         if (encoded.size > large->size || (large->place.done && encoded.size < large->size))
             call_fail(call, failure_not_taken); /* cannot be: the revision is the same */

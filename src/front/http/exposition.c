@@ -41,18 +41,54 @@ void metric_gauge(struct buffer *out, const char *name, const char *help, double
     metric_sample(out, name, NULL, value);
 }
 
+void metric_labelled(struct buffer *out, const char *name, double value, const char *format, ...)
+{
+    char labels[384];
+    va_list values;
+    va_start(values, format);
+    int size = vsnprintf(labels, sizeof labels, format, values);
+    va_end(values);
+    if (size > 0 && (size_t)size < sizeof labels)
+        metric_sample(out, name, labels, value);
+}
+
+void metric_info(struct buffer *out, const char *name, const char *help, const char *label,
+                 const char *text)
+{
+    metric_head(out, METRIC_GAUGE, name, help);
+    metric_labelled(out, name, 1, "%s=\"%s\"", label, text);
+}
+
+void metric_buckets(struct buffer *out, const char *name, const char *labels,
+                    const struct histogram *histogram, double first, double unit)
+{
+    const char *others = labels == NULL ? "" : labels;
+    const char *comma = labels == NULL ? "" : ",";
+    unsigned long long below = 0;
+    double bound = first;
+    char part[128];
+    for (unsigned i = 0; i + 1 < HISTOGRAM_BUCKETS; i++) {
+        below += histogram->buckets[i];
+        line(out, "%s_bucket{%s%sle=\"%.9g\"} %llu\n", name, others, comma, bound, below);
+        bound *= 2;
+    }
+    line(out, "%s_bucket{%s%sle=\"+Inf\"} %llu\n", name, others, comma,
+         (unsigned long long)histogram->count);
+    (void)snprintf(part, sizeof part, "%s_sum", name);
+    metric_sample(out, part, labels, (double)histogram->sum / unit);
+    (void)snprintf(part, sizeof part, "%s_count", name);
+    metric_sample(out, part, labels, (double)histogram->count);
+}
+
 void metric_histogram(struct buffer *out, const char *name, const char *help,
                       const struct histogram *histogram, double first, double unit)
 {
-    uint64_t below = 0;
-    double bound = first;
     metric_head(out, METRIC_HISTOGRAM, name, help);
-    for (unsigned i = 0; i + 1 < HISTOGRAM_BUCKETS; i++) {
-        below += histogram->buckets[i];
-        line(out, "%s_bucket{le=\"%.9g\"} %llu\n", name, bound, (unsigned long long)below);
-        bound *= 2;
-    }
-    line(out, "%s_bucket{le=\"+Inf\"} %llu\n", name, (unsigned long long)histogram->count);
-    line(out, "%s_sum %.15g\n", name, (double)histogram->sum / unit);
-    line(out, "%s_count %llu\n", name, (unsigned long long)histogram->count);
+    metric_buckets(out, name, NULL, histogram, first, unit);
+}
+
+void metric_seconds(struct buffer *out, const char *name, const char *help,
+                    const struct histogram *histogram, uint64_t first_ns)
+{
+    metric_histogram(out, name, help, histogram, (double)first_ns / 1e9, 1e9);
 }

@@ -15,6 +15,12 @@ enum metric_type {
 void metric_head(struct buffer *out, enum metric_type type, const char *name, const char *help);
 /* One sample; `labels` is what stands between the braces, or NULL. */
 void metric_sample(struct buffer *out, const char *name, const char *labels, double value);
+/* The same with labels that are made by a format. */
+void metric_labelled(struct buffer *out, const char *name, double value, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Head and sample of a metric that is always 1, and says what it has to say in one label. */
+void metric_info(struct buffer *out, const char *name, const char *help, const char *label,
+                 const char *text);
 /* Head and sample of a metric without labels. */
 void metric_counter(struct buffer *out, const char *name, const char *help, double value);
 void metric_gauge(struct buffer *out, const char *name, const char *help, double value);
@@ -22,5 +28,11 @@ void metric_gauge(struct buffer *out, const char *name, const char *help, double
  * of the sum makes one. */
 void metric_histogram(struct buffer *out, const char *name, const char *help,
                       const struct histogram *histogram, double first, double unit);
+/* The same of nanoseconds, shown as seconds. */
+void metric_seconds(struct buffer *out, const char *name, const char *help,
+                    const struct histogram *histogram, uint64_t first_ns);
+/* The samples of one histogram among several of that name; `labels` may be NULL. */
+void metric_buckets(struct buffer *out, const char *name, const char *labels,
+                    const struct histogram *histogram, double first, double unit);
 
 #endif

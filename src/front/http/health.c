@@ -1,6 +1,7 @@
 /* /health, as load balancers and old probes ask it, and /livez and /readyz with their named checks,
  * as Kubernetes does. */
 #include "base/text.h"
+#include "front/http/exposition.h"
 #include "front/http/internal.h"
 
 #define BODY_MAX 1024
@@ -12,6 +13,7 @@ enum check {
     CHECK_NON_LEARNER,
     CHECKS,
 };
+_Static_assert(CHECKS == HEALTH_CHECKS, "each is counted");
 
 static const char *const check_names[CHECKS] = {"data_corruption", "serializable_read",
                                                 "linearizable_read", "non_learner"};
@@ -123,6 +125,13 @@ bool http_health_needs_read(struct http_front *front, const struct http_request 
     return !query_serializable(request->query) && status.leader != 0;
 }
 
+static void count_check(struct health_count *count, bool holds)
+{
+    count->good += holds;
+    count->bad += !holds;
+    count->holds = holds;
+}
+
 static void answer_probe(struct http_session *session, const struct probe *probe,
                          const struct http_request *request, enum status read)
 {
@@ -130,12 +139,14 @@ static void answer_probe(struct http_session *session, const struct probe *probe
     char room[BODY_MAX];
     struct text body = text_of(room, sizeof room);
     bool failed = false;
+    bool readiness = probe->path[1] == 'r';
     replica_status(session->front->config.replica, &status);
     for (unsigned check = 0; check < CHECKS; check++) {
         if (!check_wanted(probe, request->query, check))
             continue;
         const char *problem = check_problem(session->front, &status, (enum check)check, read);
         failed = failed || problem != NULL;
+        count_check(&session->front->checks[readiness][check], problem == NULL);
         text_add(&body, problem == NULL ? "[+]" : "[-]");
         text_add(&body, check_names[check]);
         text_add(&body, problem == NULL ? " ok" : " failed: ");
@@ -179,6 +190,7 @@ static void answer_health(struct http_session *session, const struct http_reques
     struct text body = text_of(room, sizeof room);
     health_problem(session, request, read, &problem);
     bool healthy = problem.size == 0;
+    count_check(&session->front->health, healthy);
     text_add(&body, healthy ? "{\"health\":\"true\",\"reason\":\""
                             : "{\"health\":\"false\",\"reason\":\"");
     text_add(&body, reason);
@@ -195,4 +207,42 @@ void http_health_answer(struct http_session *session, const struct http_request 
         answer_probe(session, probe, request, read);
     else
         answer_health(session, request, read);
+}
+
+/* --- Metrics ----------------------------------------------------------------------------------*/
+
+#define CHECK_LABELS "name=\"%s\",type=\"%s\""
+
+/* Of the checks that somebody has asked for: a counter of all results, or a gauge of the last. */
+static void write_checks(const struct http_front *front, struct buffer *out, enum metric_type type,
+                         const char *name, const char *help)
+{
+    metric_head(out, type, name, help);
+    for (unsigned i = 0; i < 2 * CHECKS; i++) {
+        const struct health_count *count = &front->checks[i / CHECKS][i % CHECKS];
+        const char *check = check_names[i % CHECKS];
+        const char *page = i < CHECKS ? "livez" : "readyz";
+        if (count->good + count->bad == 0)
+            continue;
+        if (type == METRIC_GAUGE) {
+            metric_labelled(out, name, count->holds, CHECK_LABELS, check, page);
+            continue;
+        }
+        metric_labelled(out, name, (double)count->good, CHECK_LABELS ",status=\"success\"", check,
+                        page);
+        metric_labelled(out, name, (double)count->bad, CHECK_LABELS ",status=\"error\"", check,
+                        page);
+    }
+}
+
+void http_health_metrics(const struct http_front *front, struct buffer *out)
+{
+    metric_counter(out, "etcd_server_health_success", "Times that /health said yes.",
+                   (double)front->health.good);
+    metric_counter(out, "etcd_server_health_failures", "Times that /health said no.",
+                   (double)front->health.bad);
+    write_checks(front, out, METRIC_GAUGE, "etcd_server_healthcheck",
+                 "Whether a check held the last time.");
+    write_checks(front, out, METRIC_COUNTER, "etcd_server_healthchecks_total",
+                 "Checks, by result.");
 }

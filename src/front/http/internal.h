@@ -5,8 +5,20 @@
 #include "front/http/http.h"
 #include "front/http/parser.h"
 
+#define HEALTH_CHECKS 4
+
+/* How a check of health has gone. */
+struct health_count {
+    uint64_t good;
+    uint64_t bad;
+    bool holds; /* the last time */
+};
+
 struct http_front {
     struct http_front_config config;
+    double started_s; /* since 1970 */
+    struct health_count health;
+    struct health_count checks[2][HEALTH_CHECKS]; /* of /livez, of /readyz */
 };
 
 struct http_session {
@@ -50,5 +62,8 @@ void http_health_answer(struct http_session *session, const struct http_request 
 
 /* Appends all metrics in Prometheus' text form. */
 void http_metrics_write(struct http_front *front, struct buffer *out);
+/* Parts of them: how the health pages were answered, and what the process takes of its machine. */
+void http_health_metrics(const struct http_front *front, struct buffer *out);
+void http_process_metrics(const struct http_front *front, struct buffer *out);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #define OUTPUT_MAX ((size_t)4 * 1024 * 1024)
 /* A client may send requests ahead of their answers. Past these limits the connection ends with the
@@ -17,6 +18,7 @@ struct http_front *http_front_new(const struct http_front_config *config)
 {
     struct http_front *front = mem_zero(config->mem, sizeof *front);
     front->config = *config;
+    front->started_s = (double)time(NULL);
     return front;
 }
 

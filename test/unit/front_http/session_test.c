@@ -220,7 +220,7 @@ static void metrics_have_a_type_for_every_name(void **state)
     assert_answer(answer, 200, NULL);
     assert_non_null(strstr(answer, "\netcd_server_has_leader 1\n"));
     assert_non_null(strstr(answer, "\n# TYPE etcd_disk_wal_fsync_duration_seconds histogram\n"));
-    assert_non_null(strstr(answer, "etcd_network_peer_round_trip_time_seconds{To=\"b2\"}"));
+    assert_non_null(strstr(answer, "etcd_network_peer_round_trip_time_seconds_count{To=\"b2\"}"));
     static const char *const suffixes[] = {"_bucket", "_sum", "_count"};
     const char *line = strstr(answer, "\r\n\r\n") + 4;
     while (*line != '\0') {
