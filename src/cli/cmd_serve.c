@@ -60,6 +60,7 @@ struct server {
     struct jwt *jwt; /* signs tokens; NULL: they are simple */
     uv_signal_t terminate;
     uv_signal_t interrupt;
+    uv_timer_t watchdog;
     uv_async_t removed; /* from the cluster */
     const char *client_urls[LISTEN_MAX];
     uint32_t client_urls_count;
@@ -336,6 +337,7 @@ static void on_removed(void *owner)
 static void on_ready(void *owner)
 {
     struct server *s = owner;
+    serve_notify("READY=1\nSTATUS=has joined its cluster");
     for (uint32_t i = 0; i < s->listen_urls_count; i++) {
         char line[512];
         struct text fields = text_of(line, sizeof line);
@@ -473,6 +475,7 @@ static bool start(struct server *s)
     if (s->error.size > 0 || !open_front(s) ||
         real_world_start_links(s->real, &s->error) != STATUS_OK)
         return false;
+    serve_notify("STATUS=waiting for the other members");
     replica_start(s->replica);
     return true;
 }
@@ -503,6 +506,8 @@ static void on_replica_stopped(void *owner)
 
 static void stop(struct server *s)
 {
+    serve_notify("STOPPING=1");
+    uv_close((uv_handle_t *)&s->watchdog, NULL);
     uv_close((uv_handle_t *)&s->terminate, NULL);
     uv_close((uv_handle_t *)&s->interrupt, NULL);
     uv_close((uv_handle_t *)&s->removed, NULL);
@@ -576,6 +581,7 @@ int cmd_serve(int argc, char **argv)
         return 1;
     }
     listen_signals(s);
+    serve_watchdog(&s->loop, &s->watchdog);
     uv_run(&s->loop, UV_RUN_DEFAULT);
     options_release(&s->options);
     return s->stopping == 0 ? 0 : die_by(s->stopping);

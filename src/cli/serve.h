@@ -1,7 +1,7 @@
 /* The parts of `synod serve`: flags (serve_flags.c), the identity that they describe
  * (serve_bootstrap.c) or that others know (serve_join.c), what the member may take of its machine
  * (serve_limits.c), automatic compaction (serve_compactor.c), how clients' tokens are signed
- * (serve_token.c), and the process itself (cmd_serve.c).
+ * (serve_token.c), what systemd is told (serve_notify.c), and the process itself (cmd_serve.c).
  */
 #ifndef SYNOD_CLI_SERVE_H
 #define SYNOD_CLI_SERVE_H
@@ -79,6 +79,13 @@ struct jwt;
 
 /* What --auth-token says; NULL for simple tokens. False, and what is wrong. */
 bool serve_token_open(const struct options *options, struct jwt **ret_jwt, struct text *error);
+
+/* Tells the service manager that started this process, if one listens, how it is: lines such as
+ * "READY=1", as sd_notify(3) has them. Never blocks. */
+void serve_notify(const char *state);
+/* Initializes the timer, which the caller closes. If the manager wants signs of life, it gets them
+ * for as long as the loop turns. */
+void serve_watchdog(uv_loop_t *loop, uv_timer_t *timer);
 
 struct compactor;
 
