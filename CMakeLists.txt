@@ -134,3 +134,4 @@ target_link_libraries(synod-lab PRIVATE synod_cli synod_sim synod_explore synod_
 enable_testing()
 add_subdirectory(test)
 add_subdirectory(bench)
+add_subdirectory(packaging)

@@ -101,7 +101,10 @@ static enum options_result parse_flag(struct options *options, int argc, char **
     char name[128];
     snprintf(name, sizeof name, "%.*s", (int)length, typed);
     if (strcmp(name, "h") == 0 || strcmp(name, "help") == 0) {
-        options_print_help(options->spec, stdout);
+        if (equals != NULL && strcmp(equals, "=json") == 0)
+            options_print_json(options->spec, stdout);
+        else
+            options_print_help(options->spec, stdout);
         return OPTIONS_HELP;
     }
     struct option_value *value = value_find(options, typed, length);

@@ -105,6 +105,8 @@ void options_release(struct options *options);
 /* 0 for OPTIONS_HELP, 2 for OPTIONS_BAD, 1 for OPTIONS_CONFLICT, as etcd exits. */
 int options_exit_code(enum options_result result);
 void options_print_help(const struct options_spec *spec, FILE *out);
+/* The same for programs (--help=json): man pages and completions are made of it. */
+void options_print_json(const struct options_spec *spec, FILE *out);
 
 /* Readers by name. Asking for a flag that is in no table, or as a wrong kind, is a panic. */
 const char *options_string(const struct options *options, const char *name); /* never NULL */

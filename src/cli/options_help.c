@@ -4,6 +4,7 @@
 #include "cli/options_internal.h"
 
 #include "base/panic.h"
+#include "cli/json.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -129,6 +130,44 @@ void options_print_help(const struct options_spec *spec, FILE *out)
                 "%sDATA_DIR.\n",
                 spec->env_prefix);
     }
+}
+
+static void json_text_or_empty(struct json *json, const char *key, const char *text)
+{
+    json_text(json, key, text != NULL ? text : "");
+}
+
+void options_print_json(const struct options_spec *spec, FILE *out)
+{
+    struct json json = json_of(out);
+    const struct option *option;
+    json_object_begin(&json, NULL);
+    json_text(&json, "summary", spec->summary);
+    json_text_or_empty(&json, "arguments", spec->arguments);
+    json_text_or_empty(&json, "description", spec->description);
+    json_text_or_empty(&json, "examples", spec->examples);
+    json_array_begin(&json, "flags");
+    for (size_t i = 0; (option = spec_option(spec, i)) != NULL; i++) {
+        char variable[160];
+        if (option->help == NULL)
+            continue;
+        option_env_name(spec, option, option->name, variable, sizeof variable);
+        json_object_begin(&json, NULL);
+        json_text(&json, "name", option->name);
+        json_text(&json, "value", kind_hint(option));
+        json_text(&json, "help", option->help);
+        json_text(&json, "variable", variable);
+        json_text_or_empty(&json, "group", option->group);
+        json_text_or_empty(&json, "default", option->preset);
+        json_array_begin(&json, "choices");
+        for (size_t c = 0; option->choice != NULL && option->choice(c) != NULL; c++)
+            json_text(&json, NULL, option->choice(c));
+        json_array_end(&json);
+        json_object_end(&json);
+    }
+    json_array_end(&json);
+    json_object_end(&json);
+    json_line(&json);
 }
 
 /* Levenshtein's distance over two rows; names longer than the rows count as far. */

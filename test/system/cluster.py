@@ -433,6 +433,17 @@ def parser(description):
     return made
 
 
+def in_namespaces(*kinds):
+    """Starts this program anew in namespaces of its own, as unshare(1) names them; returns there."""
+    if "SYNOD_TEST_UNSHARED" in os.environ:
+        return
+    if os.geteuid() != 0:
+        say("skipped: it makes namespaces, so it needs root")
+        sys.exit(0)
+    os.environ["SYNOD_TEST_UNSHARED"] = "1"
+    os.execvp("unshare", ["unshare", *kinds, sys.executable, *sys.argv])
+
+
 def main(test, arguments):
     """Runs test(run); exit status 0 only if it returned, or had to be skipped."""
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")

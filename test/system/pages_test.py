@@ -21,7 +21,6 @@ import time
 
 import cluster
 
-INSIDE = "SYNOD_PAGES_TEST_INSIDE"
 END = "-- done --"
 TYPED = re.compile(r"    (?:(m\d)|)\$ (.*)\n")
 EVENT = re.compile(r"<!-- try: (.*) -->\n")
@@ -205,10 +204,5 @@ if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("page", nargs="*", help="only these")
     arguments = parser.parse_args(sys.argv[1:])
-    if INSIDE not in os.environ:
-        if os.geteuid() != 0:
-            cluster.say("skipped: it makes namespaces, so it needs root")
-            sys.exit(0)
-        os.environ[INSIDE] = "1"
-        os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
+    cluster.in_namespaces("--net")
     cluster.main(test, arguments)

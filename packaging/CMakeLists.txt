@@ -1,0 +1,52 @@
+# What `cmake --install` installs, and the static program. script/package makes packages of them.
+include(GNUInstallDirs)
+
+install(TARGETS synod synod-lab)
+install(DIRECTORY container monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/synod)
+install(DIRECTORY ../doc TYPE DOC)
+install(FILES ../README.md ../CHANGELOG.md systemd/synod.default TYPE DOC)
+install(FILES systemd/synod.service DESTINATION lib/systemd/system)
+install(FILES systemd/synod.sysusers DESTINATION lib/sysusers.d RENAME synod.conf)
+
+find_program(PYTHON python3 HINTS /usr/bin)
+if(PYTHON AND NOT SYNOD_SANITIZE)
+    set(share ${CMAKE_CURRENT_BINARY_DIR}/share)
+    add_custom_command(OUTPUT ${share}/man/man1/synod.1
+        COMMAND ${CMAKE_COMMAND} -E rm -rf ${share}
+        COMMAND ${PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/manual.py $<TARGET_FILE:synod> ${share}
+        DEPENDS manual.py synod synod-lab COMMENT "Writing man pages and completions" VERBATIM)
+    add_custom_target(manual ALL DEPENDS ${share}/man/man1/synod.1)
+    install(DIRECTORY ${share}/ TYPE DATA)
+else()
+    install(CODE [[message(WARNING "no man pages or completions: they need python3, and no sanitizer")]])
+endif()
+
+# synod-static is linked from the objects of synod, with the archive of every library that synod links.
+add_executable(synod-static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:synod>)
+add_dependencies(synod-static synod)
+set(UV_STATIC_LIBRARIES uv_a)
+set(archives)
+set(seen)
+get_target_property(left synod LINK_LIBRARIES)
+while(left)
+    list(POP_FRONT left library)
+    if(library IN_LIST seen)
+        continue()
+    endif()
+    list(APPEND seen ${library})
+    if(library MATCHES "^PkgConfig::(.*)")
+        list(APPEND archives ${${CMAKE_MATCH_1}_STATIC_LIBRARIES})
+    elseif(TARGET ${library})
+        list(APPEND archives $<TARGET_FILE:${library}>)
+        get_property(more TARGET ${library} PROPERTY LINK_LIBRARIES)
+        list(APPEND left ${more})
+    else()
+        list(APPEND archives ${library})
+    endif()
+endwhile()
+target_link_libraries(synod-static PRIVATE -Wl,--start-group ${archives} -Wl,--end-group)
+get_property(options TARGET synod PROPERTY LINK_OPTIONS)
+list(REMOVE_ITEM options -pie)
+list(TRANSFORM options REPLACE "\\$<TARGET_PROPERTY:NAME>" synod)
+set_target_properties(synod-static PROPERTIES LINKER_LANGUAGE C LINK_OPTIONS "${options};-static-pie"
+    RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})

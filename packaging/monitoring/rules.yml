@@ -1,0 +1,124 @@
+# Alerts for Prometheus. They take one job to be one cluster, whatever its name; "and synod_era" keeps
+# those that use etcd's names away from other programs. Each is a measure and a threshold: adapt the latter.
+groups:
+  - name: synod
+    rules:
+      - alert: SynodMemberDown
+        expr: (up{job=~".*synod.*"} or up and max_over_time(synod_era[1d])) == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus."
+          runbook: doc/operations/runbook.md#a-member-is-silent
+      - alert: SynodPeerSilent
+        expr: synod_peer_up == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not hear member {{ $labels.To }}."
+          runbook: doc/operations/runbook.md#members-cannot-hear-each-other
+      - alert: SynodDegraded
+        expr: min by (job) (synod_health) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} serves, but something is wrong; synod status says what."
+          runbook: doc/operations/runbook.md#begin-here
+      - alert: SynodNoFailureIsSafe
+        expr: max by (job) (synod_failures_tolerated and on (job, instance) synod_members{role="voter"} > 2) == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "One more failure stops {{ $labels.job }}."
+          runbook: doc/operations/runbook.md#begin-here
+      - alert: SynodNoLeader
+        expr: max by (job) (etcd_server_has_leader and synod_era) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No member of {{ $labels.job }} has a leader, so nothing can be written."
+          runbook: doc/operations/runbook.md#no-quorum
+      - alert: SynodLeaderChangesOften
+        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m]) and synod_era) > 4
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader of {{ $labels.job }} keeps changing."
+          runbook: doc/operations/runbook.md#the-leader-changes-often
+      - alert: SynodMemberLags
+        expr: max by (job) (synod_slot_chosen offset 1m) - on (job) group_right synod_slot_applied > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not applied what was chosen a minute ago."
+          runbook: doc/operations/runbook.md#a-member-lags
+      - alert: SynodWritesFail
+        expr: (rate(etcd_server_proposals_failed_total[5m]) and synod_era) > 0.1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes through {{ $labels.instance }} fail."
+          runbook: doc/operations/runbook.md#requests-are-slow-or-refused
+      - alert: SynodWritesSlow
+        expr: histogram_quantile(0.99, rate(synod_commit_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes through {{ $labels.instance }} take over half a second."
+          runbook: doc/operations/runbook.md#requests-are-slow-or-refused
+      - alert: SynodDiskSlow
+        expr: (histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) and synod_era) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs of {{ $labels.instance }} take over 100 ms."
+          runbook: doc/operations/runbook.md#a-disk-is-slow
+      - alert: SynodDiskFull
+        expr: synod_journal_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full."
+          runbook: doc/operations/runbook.md#the-store-or-a-disk-is-full
+      - alert: SynodQuotaLow
+        expr: (etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes and synod_era) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota."
+          runbook: doc/operations/runbook.md#the-store-or-a-disk-is-full
+      - alert: SynodQuotaFull
+        expr: max by (job) (synod_alarm{alarm="NOSPACE"}) == 1
+        for: 0s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has reached its quota, and refuses writes."
+          runbook: doc/operations/runbook.md#the-store-or-a-disk-is-full
+      - alert: SynodDiverged
+        expr: synod_diverged + ignoring (alarm) synod_alarm{alarm="CORRUPT"} > 0
+        for: 0s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows of a member whose state differs."
+          runbook: doc/operations/runbook.md#a-member-has-diverged
+      - alert: SynodClockOff
+        expr: abs(synod_peer_clock_ahead_seconds) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clocks of {{ $labels.instance }} and member {{ $labels.To }} differ."
+          runbook: doc/operations/runbook.md#a-clock-is-off
+      - alert: SynodCertificateExpires
+        expr: (synod_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 14
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} ends within 14 days."
+          runbook: doc/operations/runbook.md#a-certificate-is-wrong
+      - alert: SynodDescriptorsLow
+        expr: (process_open_fds / process_max_fds and synod_era) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse connections."
+          runbook: doc/operations/runbook.md#requests-are-slow-or-refused

@@ -1,0 +1,95 @@
+#!/usr/bin/python3
+"""What `cmake --install` installs works: every command and flag has its man page, the three shells
+complete, systemd finds the unit sound and hardened, and a member tells it what it waits to hear.
+"""
+import glob
+import os
+import re
+import socket
+import subprocess
+import sys
+
+import cluster
+
+# What is typed before the tab key; one thing that has to be offered, and one that must not be.
+TYPED = [("synod se", "serve", "put"), ("synod member ", "promote", "grant"),
+         ("synod get k --pre", "--prefix", "--prev-kv"), ("synod serve --engine ", "raft", "a-file"),
+         ("synod serve --read-mode=", "lease", "raft"), ("synod snapshot restore ", "a-file", "verify"),
+         ("synod sim --see", "--seeds", "--engine"), ("synod help ", "watch", "a-file")]
+
+BASH = """source "$1/bash-completion/completions/synod"; compopt() { compgen -f; }
+read -ra COMP_WORDS <<<"${2//=/ = }"; [[ $2 != *' ' ]] || COMP_WORDS+=('')
+COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _synod; echo "${COMPREPLY[@]}" """
+FISH = "source $argv[1]/fish/vendor_completions.d/synod.fish; complete -C $argv[2] | cut -f1"
+# It completes only at a terminal. What that shows is kept, up to the output of the next command.
+ZSH = r"""zmodload zsh/zpty; zpty shell zsh -fi
+zpty -w shell "fpath+=($1/zsh/site-functions); autoload compinit; compinit -u -C -d ~/.zcompdump;" \
+    'bindkey "^I" list-choices; PS1=ready$((1))'
+zpty -r shell seen '*ready1*'; zpty -n -w shell "$2"$'\t'; zpty -r shell seen "*$3*"; print -r -- $seen
+zpty -w shell $'\C-u''echo over$((1))'; zpty -r shell seen '*over1*'; print -r -- $seen"""
+
+
+def test(run):
+    check = cluster.Checks()
+    prefix = os.path.join(run.folder, "usr")
+    share, synod = f"{prefix}/share", f"{prefix}/bin/synod"
+
+    def output(*command):
+        environment = {**run.environment(), "HOME": run.folder, "TERM": "dumb", "PATH": f"{prefix}/bin:{os.environ['PATH']}"}
+        return subprocess.run(command, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60,
+                              stdin=subprocess.DEVNULL, cwd=run.folder, env=environment, check=False).stdout
+
+    subprocess.run(["cmake", "--install", os.path.dirname(run.binary), "--prefix", prefix], check=True,
+                   stdout=subprocess.DEVNULL)
+    check.equal("mandoc has no complaint", output("mandoc", "-Tlint", "-Wwarning", *(
+        page for page in glob.glob(f"{share}/man/man1/*") if not page.endswith("-lab.1"))), "")
+    names = re.findall(r"(?m)^  ([a-z-]+)  ", output(synod, "help")) + ["sim", "bench engines"]
+    missing = []
+    for name in names:
+        page = re.sub(".\b", "", output("mandoc", f"{share}/man/man1/synod-{name.replace(' ', '-')}.1"))
+        flags = re.findall(r"(?m)^  (--[a-z-]+)", output(synod, *name.split(), "--help"))
+        missing += [(name, word) for word in ["SYNOPSIS", *flags] if word not in page]
+    check(f"{len(names)} commands have a page, with every flag", len(names) > 20 and not missing, missing)
+
+    output("touch", "a-file")
+    for shell in (["bash", "-c", BASH, "-"], ["zsh", "-fc", ZSH, "-"], ["fish", "--no-config", "-c", FISH, "--"]):
+        for typed, wanted, unwanted in TYPED:
+            offered = re.findall(r"[a-z-]+", output(*shell, share, typed, wanted))
+            check(f"{shell[0]}: {typed}<tab>", wanted in offered and unwanted not in offered, offered)
+
+    unit = f"{prefix}/lib/systemd/system/synod.service"
+    output("sed", "-i", f"s|^ExecStart=|&{prefix}/bin/|", unit)  # it is not where systemd looks
+    check.equal("systemd has no complaint", re.findall(".*synod.*", output("systemd-analyze", "verify", "--man=no", unit)), [])
+    exposure = re.search(r"exposure level .*: ([\d.]+)", output("systemd-analyze", "security", "--offline=yes", unit))[1]
+    check(f"the unit's exposure is {exposure} of 10", float(exposure) < 2)
+    notifies(run, check)
+    check.finish()
+
+
+def notifies(run, check):
+    name = f"synod-test-{os.getpid()}"
+    manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    manager.bind("\0" + name)
+    manager.settimeout(60)
+
+    def heard_until(word, times=1):
+        heard = ""
+        while heard.count(word) < times:
+            heard += manager.recv(256).decode() + "\n"
+        return heard
+
+    first, *others = run.cluster().members
+    process = run.spawn(["env", f"NOTIFY_SOCKET=@{name}", "WATCHDOG_USEC=400000", *run.server, *first.flags()],
+                        stderr=subprocess.DEVNULL)
+    heard = heard_until("WATCHDOG=1", 3)
+    check("alone, a member lives and is not ready", "STATUS=waiting" in heard and "READY" not in heard, heard)
+    for member in others:
+        member.start()
+    heard_until("READY=1")
+    check.equal("when it says that it is ready, it serves", cluster.http_get(first.client_url + "/health", 30)[0], 200)
+    process.terminate()
+    heard_until("STOPPING=1")
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
