@@ -118,6 +118,8 @@ void lessor_adopt(struct replica *r, struct machine *machine)
     struct store *store = machine_store(machine);
     const struct lease_info *leases = store_lease_list(store, &arena, &count);
     r->lessor.node = machine_lessor(machine, &r->lessor.round);
+    /* New clocks do not know which ends were proposed: a new term of office makes these void. */
+    r->lessor.claimed = 0;
     lessor_clear(r);
     for (uint32_t i = 0; i < count; i++)
         lessor_on_grant(r, &leases[i]);

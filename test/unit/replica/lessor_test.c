@@ -1,6 +1,7 @@
 /* The lessor of leases: its clock proposes, the log decides. Found by `synod sim`: a lessor that
  * had slept found the clock of a lease run out and told its holder that it was gone, while another
  * lessor had renewed it all the time. */
+#include "replica/internal.h"
 #include "replica/support_cluster.h"
 
 #include <setjmp.h>
@@ -32,9 +33,8 @@ static void on_answer(struct request *request, enum status status, const struct 
 }
 
 /* The end of a lease is on its way to the disk when somebody asks for it. */
-static void a_lease_is_gone_when_the_log_says_so(void **state)
+static void ask_while_it_ends(bool snapshot)
 {
-    (void)state;
     struct cluster *c = cluster_new(11, 1);
     assert_int_equal(cluster_run_until_leader(c, 10 * SEC), 0);
     cluster_grant(c, 0);
@@ -46,6 +46,8 @@ static void a_lease_is_gone_when_the_log_says_so(void **state)
     assert_true(store_lease_get(store, 1, &info));
     cluster_hold_log(c, 0, true);
     cluster_run(c, SEC);
+    if (snapshot) /* what installing one does to the clocks */
+        lessor_adopt(cluster_replica(c, 0), replica_machine(cluster_replica(c, 0)));
     struct ask renewal = {.cluster = c};
     struct ask query = {.cluster = c};
     request_init(&renewal.request, on_answer);
@@ -66,11 +68,24 @@ static void a_lease_is_gone_when_the_log_says_so(void **state)
     cluster_free(c);
 }
 
+static void a_lease_is_gone_when_the_log_says_so(void **state)
+{
+    (void)state;
+    ask_while_it_ends(false);
+}
+
+static void a_snapshot_does_not_revive_a_lease(void **state)
+{
+    (void)state;
+    ask_while_it_ends(true);
+}
+
 int main(void)
 {
     int failed = 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lease_is_gone_when_the_log_says_so),
+        cmocka_unit_test(a_snapshot_does_not_revive_a_lease),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);
