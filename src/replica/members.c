@@ -517,6 +517,14 @@ static uint16_t describe(const struct replica *r, struct bytes url, struct ident
         if (has_url(&member, url))
             found = configuration->members[i].node;
     }
+    /* Learning the log anew, this member passes eras from before those who can teach it. */
+    const struct identity *own = r->config.identity;
+    for (uint32_t i = own->founders; i < own->members_count && !standing_votes(r); i++) {
+        bool later = own->members[i].node > machine_era(r->machine)->node_last;
+        struct identity_member *kept = later ? place_for(ret_identity, own->members[i].node) : NULL;
+        if (kept != NULL)
+            *kept = own->members[i];
+    }
     return found;
 }
 

@@ -147,6 +147,22 @@ static void it_gets_no_address_of_another(void **state)
     finish(c);
 }
 
+/* A founder that lost its disk asks one who is still learning the log, and is in an era from before
+ * its own time. Those of that era may all be gone, or be the founder alone. */
+static void it_tells_of_members_that_its_log_has_not_reached(void **state)
+{
+    static struct identity told;
+    (void)state;
+    struct cluster *c = begin(5);
+    cluster_admit(c, NEWCOMER);
+    const struct replica *r = cluster_replica(c, NEWCOMER);
+    assert_int_equal(machine_era(r->machine)->node_last, NEWCOMER);
+    struct bytes url = bytes_text(identity_member(r->config.identity, 1)->peer_urls[0]);
+    assert_int_equal(replica_introduce(r, url, &told), STATUS_OK);
+    assert_non_null(identity_member(&told, NEWCOMER + 1));
+    finish(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -154,6 +170,7 @@ int main(void)
         cmocka_unit_test(it_is_heard_soon),
         cmocka_unit_test(its_name_outlasts_an_update_that_overtakes_it),
         cmocka_unit_test(it_keeps_its_name),
+        cmocka_unit_test(it_tells_of_members_that_its_log_has_not_reached),
         cmocka_unit_test(it_gets_no_address_of_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
