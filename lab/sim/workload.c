@@ -3,6 +3,7 @@
  *
  * Invariant: a client has at most one request under way, and a request that was cancelled
  * is never answered: its outcome stays unknown. */
+#include "base/duration.h"
 #include "base/panic.h"
 #include "replica/level.h"
 #include "sim/draw.h"
@@ -362,7 +363,10 @@ void ask_submit(struct ask *ask)
     if (w->calm && timeout > w->options->election_ns + CALM_TIMEOUT_NS)
         timeout = w->options->election_ns + CALM_TIMEOUT_NS;
     sim_trace(w->sim, ask->place, "ask", ask->client, ask->number);
-    w->asked[ask->kind] += w->calm && w->progress[ask->place] > w->calm_ns;
+    /* Over slow disks eras can follow each other so fast that no lessor gets to answer. */
+    bool of_lessor = ask->kind == ASK_RENEW || ask->kind == ASK_QUERY;
+    bool due = !of_lessor || ask->call_ns > w->truth->lessor_ns + 2 * SECOND;
+    w->asked[ask->kind] += due && w->calm && w->progress[ask->place] > w->calm_ns;
     sim_at(w->sim, ask->call_ns + timeout, on_timeout, w, number << CLIENT_BITS | ask->client);
     ask->waiting = sim_paused(w->sim, ask->place);
     if (ask->waiting)
