@@ -329,6 +329,7 @@ static uint8_t rank_of(const struct sim_member *m)
 static enum status open_replica(struct sim_member *m, struct text *error)
 {
     const struct sim_options *o = &m->sim->options;
+    bool local = (o->local_reads >> m->place & 1) != 0;
     struct replica_config config = {.world = &m->world,
                                     .mem = &m->pool.mem,
                                     .identity = &m->identity,
@@ -338,7 +339,8 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .heartbeat_ns = o->heartbeat_ns,
                                     .election_ns = o->election_ns,
                                     .lease_ns = o->lease_ns,
-                                    .lease_reads = o->lease_reads,
+                                    .lease_reads = o->lease_reads || local,
+                                    .local_reads = local,
                                     .staleness_ns = o->staleness_ns,
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,

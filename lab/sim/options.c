@@ -95,6 +95,7 @@ static const struct field fields[] = {
     WIDE(election_ns, 5 * MS, 1000 * SECONDS),
     WIDE(lease_ns, 0, 100 * SECONDS),
     FLAG(lease_reads),
+    NUMBER(local_reads, 0, (1 << SIM_MEMBERS_MAX) - 1),
     WIDE(staleness_ns, 0, 1000 * SECONDS),
     WIDE(snapshot_slots, 0, UINT64_MAX),
     WIDE(snapshot_bytes, 0, UINT64_MAX),
@@ -345,6 +346,17 @@ static void draw_regions(struct prng *prng, struct sim_options *o)
         o->lease_ns = o->election_ns;
 }
 
+/* In a quarter of the clusters all members read locally, or some; by leases that outlast most round
+ * trips. */
+static void draw_local_reads(struct prng *prng, struct sim_options *o)
+{
+    uint32_t all = (1U << SIM_MEMBERS_MAX) - 1;
+    if (!draw_percent(prng, 25))
+        return;
+    o->local_reads = draw_percent(prng, 50) ? all : (uint32_t)draw_between(prng, 1, all);
+    o->lease_ns = draw_between(prng, o->election_ns / 3, o->election_ns);
+}
+
 /* Every run changes its engine, its quorums, its members and their addresses. Those that come are
  * some of the machines that were drawn, or further ones. */
 static void draw_eras(struct prng *prng, struct sim_options *o)
@@ -400,4 +412,5 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_staleness(&prng, options);
     draw_versions(&prng, options);
     draw_ranks(&prng, options);
+    draw_local_reads(&prng, options);
 }

@@ -11,7 +11,7 @@
 
 static const char *read_mode_choice(size_t i)
 {
-    static const char *const modes[] = {"quorum", "lease"};
+    static const char *const modes[] = {"quorum", "lease", "local"};
     return i < sizeof modes / sizeof modes[0] ? modes[i] : NULL;
 }
 
@@ -228,9 +228,11 @@ const struct option serve_flags[] = {
      .preset = "quorum",
      .hint = "MODE",
      .choice = read_mode_choice,
-     .help = "how a leader makes sure that its reads are not stale: quorum, it asks one for all "
-             "reads of a moment; or lease, it asks for --read-lease in advance, during which "
-             "nobody else can lead"},
+     .help =
+         "how this member makes sure that reads are not stale: quorum, the leader asks one for all "
+         "reads of a moment; lease, it asks for --read-lease in advance, during which "
+         "nobody else can lead; or local, the same, and as a follower this member reads by a share "
+         "of that lease, while writes wait until it has heard of them"},
     {.name = "read-lease",
      .kind = OPTION_DURATION,
      .preset = "100ms",

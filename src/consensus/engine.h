@@ -179,6 +179,8 @@ struct engine_config {
     uint64_t tail_bytes;
     uint64_t lease_ns; /* the longest lease for reads that is granted (read_lease.h); 0: none is */
     bool lease_reads;  /* leading, read by a lease of that length instead of asking each time */
+    bool local_reads;  /* following, read by a share of the leader's lease (quorum_lease.h) */
+    bool direct_acks;  /* as the era says (quorum/era.h) */
     uint32_t lease_drift; /* millionths by which no clock is faster or slower than true time */
     uint64_t seed;
 };
@@ -193,6 +195,7 @@ struct engine_counters {
 struct engine_peer {
     uint16_t node;
     bool up;                 /* heard from within the election timeout */
+    bool reads_locally;      /* it said so within the same time */
     uint64_t delivered_upto; /* the last that it reported */
     uint64_t heard_ns;       /* when; 0: never */
     uint64_t round_trip_ns;  /* smoothed; 0: unknown */

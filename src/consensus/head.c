@@ -12,7 +12,8 @@ struct begin {
 
 static bool kind_known(const struct head_format *format, uint8_t kind)
 {
-    return kind < format->kinds_count && (kind > 0 || format->kinds_count == 1);
+    uint8_t first = format->kinds_count > HEAD_KIND_COMMON ? HEAD_KIND_COMMON : 1;
+    return kind < format->kinds_count && (kind >= first || format->kinds_count == 1);
 }
 
 /* The format whose tables describe a known kind. */
@@ -129,6 +130,8 @@ void head_describe(const struct head_format *format, struct bytes bytes, struct 
 {
     _Alignas(16) uint8_t head[256];
     const struct begin *begin = (const void *)head;
+    if (format->common != NULL && head_is_common(bytes))
+        format = format->common;
     ensure(format->size <= sizeof head);
     if (!head_decode(format, bytes, head)) {
         text_add(text, "malformed");

@@ -15,6 +15,8 @@
 #define HEAD_SIZE_MAX 96
 /* Rounds, terms and slots beyond this are malformed: no arithmetic on them can overflow. */
 #define HEAD_NUMBER_MAX (UINT64_MAX >> 2)
+/* Kinds from here on are no engine's own: all have them in common (local_reads.h). */
+#define HEAD_KIND_COMMON 64
 
 enum head_type {
     HEAD_NUMBER, /* uint64_t: a round, a term or a slot */
@@ -45,6 +47,7 @@ struct head_format {
     bool fast_ballots;
     /* The kinds that this other format has are its own, with its fields and flags; NULL: none. */
     const struct head_format *extends;
+    const struct head_format *common; /* describes the common kinds; NULL: there are none */
     /* Could anybody correct say this, whatever its state? NULL: whatever is well formed. */
     bool (*plausible)(const void *head);
 };
@@ -53,6 +56,10 @@ struct bytes head_encode(const struct head_format *format, const void *head,
                          uint8_t buffer[HEAD_SIZE_MAX]);
 bool head_decode(const struct head_format *format, struct bytes bytes, void *ret_head);
 bool head_is_heartbeat(const struct head_format *format, struct bytes bytes);
+static inline bool head_is_common(struct bytes message)
+{
+    return message.size > 0 && message.data[0] >= HEAD_KIND_COMMON;
+}
 /* The head in words, for traces and transcripts: its name, then field=value (unless it is 0) and
  * flags, each behind a blank; "malformed" for what is none. Two heads with the same words differ in
  * nothing but clocks. */

@@ -31,10 +31,10 @@ uint64_t local_alive(const struct local *my)
     return my->config.alive_ns != 0 ? my->config.alive_ns : my->now;
 }
 
-struct peer *local_peer(struct local *my, uint16_t node)
+struct peer *local_peer(const struct local *my, uint16_t node)
 {
     int place = configuration_place(my->config.configuration, node);
-    return place < 0 || (uint32_t)place == my->place ? NULL : &my->peers[place];
+    return place < 0 || (uint32_t)place == my->place ? NULL : (struct peer *)&my->peers[place];
 }
 
 bool local_phase1(const struct local *my, member_set set)
@@ -89,12 +89,13 @@ void local_status(const struct local *my, struct engine_status *ret_status)
     ret_status->counters = my->counters;
     ret_status->peers_count = 0;
     peers_each (peer, my)
-        ret_status->peers[ret_status->peers_count++] =
-            (struct engine_peer){.node = peer->node,
-                                 .up = peer_up(my, peer),
-                                 .delivered_upto = peer->delivered_upto,
-                                 .heard_ns = peer->heard_ns,
-                                 .round_trip_ns = peer->round_trip_ns};
+        ret_status->peers[ret_status->peers_count++] = (struct engine_peer){
+            .node = peer->node,
+            .up = peer_up(my, peer),
+            .reads_locally = !local_passed(my, peer->reads_locally_ns, my->config.election_ns),
+            .delivered_upto = peer->delivered_upto,
+            .heard_ns = peer->heard_ns,
+            .round_trip_ns = peer->round_trip_ns};
 }
 
 /* --- Peers ----------------------------------------------------------------------------------- */

@@ -18,8 +18,9 @@ struct peer {
     uint64_t delivered_upto;
     uint64_t heard_ns; /* 0: never */
     uint64_t greeted_ns;
-    uint64_t stamp;    /* its clock in its last heartbeat, */
-    uint64_t stamp_ns; /* which came then */
+    uint64_t reads_locally_ns; /* when it last said that it does; 0: never */
+    uint64_t stamp;            /* its clock in its last heartbeat, */
+    uint64_t stamp_ns;         /* which came then */
     uint64_t round_trip_ns;
 };
 
@@ -47,7 +48,7 @@ void local_init(struct local *my, const struct engine_config *config);
 /* Since when this life of the member goes on; asked at the start. */
 uint64_t local_alive(const struct local *my);
 /* The peer of that node; NULL for a stranger and for this member itself. */
-struct peer *local_peer(struct local *my, uint16_t node);
+struct peer *local_peer(const struct local *my, uint16_t node);
 /* Is the set a quorum of phase 1, or of phase 2? */
 bool local_phase1(const struct local *my, member_set set);
 /* Could a member lead with these alone: be elected, and decide? Whoever could not only disturbs. */

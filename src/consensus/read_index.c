@@ -10,11 +10,13 @@ void read_index_init(struct read_index *reads, const struct engine_config *confi
 {
     memset(reads, 0, sizeof *reads);
     read_lease_init(&reads->lease, config);
+    reads->local.wake = TIME_NEVER;
 }
 
 void read_index_start(struct read_index *reads, const struct local *my, uint64_t unique)
 {
     reads->read_id = hash_fold(hash_fold(my->config.seed, my->now), unique);
+    reads->local.life = reads->read_id;
 }
 
 static struct pending_read *read_add(struct read_index *reads, const struct local *my)
@@ -41,8 +43,7 @@ static void read_remove(struct read_index *reads, struct pending_read *read)
 
 /* --- Leases ---------------------------------------------------------------------------------- */
 
-/* Who hands the leadership over does not hold on to it. */
-static bool may_lease(const struct read_index_view *view)
+bool read_index_may_lease(const struct read_index_view *view)
 {
     return view->ready && view->election->transfer_to == NODE_NONE;
 }
@@ -52,13 +53,30 @@ static uint64_t read_until(struct read_index *reads, const struct read_index_vie
 {
     if (reads->settled_upto < reads->exposed_upto)
         return 0;
-    return may_lease(view) ? read_lease_use(&reads->lease, view->my->now) : 0;
+    return read_index_may_lease(view) ? read_lease_use(&reads->lease, view->my->now) : 0;
 }
 
 /* Is the lease worth a round of its own by now? */
 static bool renewal_due(const struct read_index *reads, const struct read_index_view *view)
 {
-    return may_lease(view) && read_lease_ends(&reads->lease, view->my->now);
+    return read_index_may_lease(view) && read_lease_ends(&reads->lease, view->my->now);
+}
+
+uint64_t read_index_limit(const struct read_index *reads, const struct local *my)
+{
+    return shares_limit(&reads->local.shares, my->now);
+}
+
+/* What a share made wait for a slot has asked the leader as well: whichever is first answers. */
+static void answer_by_share(struct read_index *reads, uint64_t upto, struct effects *fx)
+{
+    for (uint32_t i = 0; i < READS_MAX && reads->count > 0; i++) {
+        struct pending_read *read = &reads->reads[i];
+        if (read->state == READ_FREE || read->shared_slot == 0 || read->shared_slot > upto)
+            continue;
+        effects_read_ok(fx, read->token, read->shared_slot, TIME_NEVER);
+        read_remove(reads, read);
+    }
 }
 
 /* --- The leader ------------------------------------------------------------------------------ */
@@ -66,7 +84,9 @@ static bool renewal_due(const struct read_index *reads, const struct read_index_
 void read_index_ask(struct read_index *reads, const struct read_index_view *view, uint64_t token,
                     struct effects *fx)
 {
-    uint64_t until = read_until(reads, view);
+    const struct share *share = &reads->local.share;
+    bool shared = local_reads_use(&reads->local, view->my);
+    uint64_t until = shared && share->slot <= view->slot ? share->until : read_until(reads, view);
     if (until != 0) {
         effects_read_ok(fx, token, view->slot, until);
         return;
@@ -78,6 +98,7 @@ void read_index_ask(struct read_index *reads, const struct read_index_view *view
     }
     read->token = token;
     read->id = reads->read_id++;
+    read->shared_slot = shared ? share->slot : 0;
 }
 
 static void read_answer(struct read_index *reads, const struct read_index_view *view,
@@ -170,7 +191,7 @@ static void round_start(struct read_index *reads, const struct read_index_view *
         return;
     *round = (struct read_index_round){
         .id = next, .acks = my->self, .grants = my->self, .began_ns = my->now};
-    if (may_lease(view))
+    if (read_index_may_lease(view))
         round->lease = read_lease_ask(&reads->lease, my->now, my->config.self);
     reads->round_id = next;
     round_send(view, round, fx);
@@ -321,6 +342,9 @@ void read_index_tick(struct read_index *reads, const struct read_index_view *vie
 void read_index_pump(struct read_index *reads, const struct read_index_view *view,
                      struct effects *fx)
 {
+    local_reads_pump(reads, view, fx);
+    if (view->my->config.local_reads)
+        answer_by_share(reads, view->slot, fx);
     if (reads->count == 0 && !renewal_due(reads, view))
         return;
     if (view->ready) {
@@ -335,6 +359,13 @@ void read_index_pump(struct read_index *reads, const struct read_index_view *vie
             if (reads->reads[i].state == READ_WAITING)
                 ask_leader(view, &reads->reads[i], fx);
     }
+}
+
+uint64_t read_index_wake(const struct read_index *reads, const struct election *election,
+                         const struct local *my)
+{
+    uint64_t wake = election_wake(election, my, &reads->lease);
+    return reads->local.wake < wake ? reads->local.wake : wake;
 }
 
 /* --- Check and fingerprint ------------------------------------------------------------------- */

@@ -6,7 +6,8 @@
  * phase 1 quorum can do without one of those who said yes: then nobody took over in between. A
  * round is sent after the reads that it confirms were registered, and its number is never used
  * twice; reads that wait while rounds are under way share the next one. Followers ask their leader
- * for a slot. While a lease is held (read_lease.h) no round is needed.
+ * for a slot. While a lease is held (read_lease.h) no round is needed, and a follower that holds a
+ * share of it (quorum_lease.h) need not ask.
  *
  * Where others may learn of a slot before the leader does (Fast Paxos), a write may be complete
  * that the leader has not delivered. Such slots are *exposed*: a read includes them, and is not
@@ -15,6 +16,7 @@
 #define SYNOD_CONSENSUS_READ_INDEX_H
 
 #include "consensus/election.h"
+#include "consensus/local_reads.h"
 
 #define READS_MAX 128
 #define READ_INDEX_ROUNDS_MAX 4
@@ -49,6 +51,7 @@ struct pending_read {
     uint64_t token; /* the host's */
     uint64_t id;    /* between members; of the one that asks */
     uint64_t slot;
+    uint64_t shared_slot; /* a share said that it is safe there; 0: none did */
     uint64_t round;
     uint64_t deadline;
 };
@@ -64,6 +67,7 @@ struct read_index_round {
 
 struct read_index {
     struct read_lease lease;
+    struct local_reads local;
     uint64_t read_id;
     uint64_t round_id;
     uint64_t exposed_upto;
@@ -79,6 +83,7 @@ struct read_index_view {
     const struct election *election;
     bool ready;    /* it leads, and all that was ever acknowledged is at or below */
     uint64_t slot; /* this one */
+    uint64_t last; /* while it leads, nobody delivers a later slot before it has raised this */
     void (*send)(const struct local *my, uint16_t to, const struct read_index_message *message,
                  struct effects *fx);
 };
@@ -106,6 +111,14 @@ void read_index_tick(struct read_index *reads, const struct read_index_view *vie
                      struct effects *fx);
 void read_index_pump(struct read_index *reads, const struct read_index_view *view,
                      struct effects *fx);
+/* The next deadline of the reads and of the election. */
+uint64_t read_index_wake(const struct read_index *reads, const struct election *election,
+                         const struct local *my);
+/* Does this member lead, and mean to go on? Only then it uses or renews a lease. */
+bool read_index_may_lease(const struct read_index_view *view);
+/* The last slot of which this member may let anybody know that it is chosen: the holders of its
+ * shares have not heard of later ones. */
+uint64_t read_index_limit(const struct read_index *reads, const struct local *my);
 
 /* Panics if something is wrong; `barrier`: no read is answered below it. */
 void read_index_check(const struct read_index *reads, const struct read_index_view *view,

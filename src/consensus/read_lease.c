@@ -2,9 +2,10 @@
  * granted_until that it stands on. */
 #include "consensus/read_lease.h"
 
-/* What a grantor adds, and a holder takes off: with all clocks within `drift` of true time, length
- * * (1 - drift) on the slowest is over before length * (1 + drift) on the fastest. */
-static uint64_t margin(const struct read_lease *lease, uint64_t length_ns)
+/* A share is what is left of the lease, so one that is shared is renewed so often in its length. */
+#define SHARED_RENEWALS 8
+
+uint64_t read_lease_margin(const struct read_lease *lease, uint64_t length_ns)
 {
     return length_ns / 1000000 * lease->drift + lease->drift;
 }
@@ -22,19 +23,21 @@ void read_lease_start(struct read_lease *lease, uint64_t now)
 
 bool read_lease_lets(const struct read_lease *lease, uint64_t now, uint16_t node)
 {
-    return now >= lease->granted_until || lease->granted_to == node;
+    return now >= read_lease_free_at(lease, node);
 }
 
 uint64_t read_lease_free_at(const struct read_lease *lease, uint16_t node)
 {
-    return lease->granted_to == node ? 0 : lease->granted_until;
+    return lease->granted_to == node ? lease->quiet_until : lease->granted_until;
 }
 
 uint64_t read_lease_grant(struct read_lease *lease, uint64_t now, uint16_t node, uint64_t length_ns)
 {
     if (length_ns == 0 || length_ns > lease->length_ns)
         return 0;
-    uint64_t until = now + length_ns + margin(lease, length_ns);
+    uint64_t until = now + length_ns + read_lease_margin(lease, length_ns);
+    if (lease->granted_to != node)
+        lease->quiet_until = lease->granted_until;
     lease->granted_to = node;
     if (lease->granted_until < until)
         lease->granted_until = until;
@@ -43,13 +46,16 @@ uint64_t read_lease_grant(struct read_lease *lease, uint64_t now, uint16_t node,
 
 uint64_t read_lease_ask(struct read_lease *lease, uint64_t now, uint16_t self)
 {
-    lease->asked = false;
-    return lease->reads ? read_lease_grant(lease, now, self, lease->length_ns) : 0;
+    if (!lease->reads && !lease->shared)
+        return 0;
+    lease->asked = lease->shared = false;
+    lease->renewed_ns = now;
+    return read_lease_grant(lease, now, self, lease->length_ns);
 }
 
 void read_lease_hold(struct read_lease *lease, uint64_t sent)
 {
-    uint64_t less = margin(lease, lease->length_ns);
+    uint64_t less = read_lease_margin(lease, lease->length_ns);
     if (less < lease->length_ns && lease->held_until < sent + lease->length_ns - less)
         lease->held_until = sent + lease->length_ns - less;
 }
@@ -62,13 +68,20 @@ uint64_t read_lease_use(struct read_lease *lease, uint64_t now)
     return now < lease->held_until ? lease->held_until : 0;
 }
 
+void read_lease_share(struct read_lease *lease)
+{
+    lease->shared = lease->length_ns != 0;
+}
+
 bool read_lease_ends(const struct read_lease *lease, uint64_t now)
 {
+    if (lease->shared && now - lease->renewed_ns >= lease->length_ns / SHARED_RENEWALS)
+        return true;
     return lease->asked && now + lease->length_ns / 2 >= lease->held_until;
 }
 
 void read_lease_drop(struct read_lease *lease)
 {
     lease->held_until = 0;
-    lease->asked = false;
+    lease->asked = lease->shared = false;
 }

@@ -25,13 +25,19 @@ struct read_lease {
     bool reads;         /* this member reads by leases when it leads */
     /* Grantor. */
     uint64_t granted_until;
-    uint16_t granted_to; /* NODE_NONE: to somebody, before the start */
+    uint16_t granted_to;  /* NODE_NONE: to somebody, before the start */
+    uint64_t quiet_until; /* what it granted to others before that one lasts until then */
     /* Leader. */
     uint64_t held_until;
-    bool asked; /* somebody read since the last round: the lease is worth a new one */
+    bool asked;          /* somebody read since the last round: the lease is worth a new one */
+    bool shared;         /* somebody wanted a share of it (quorum_lease.h) since the last round */
+    uint64_t renewed_ns; /* when it last asked for one */
 };
 
 void read_lease_init(struct read_lease *lease, const struct engine_config *config);
+/* What a grantor adds, and a holder takes off: with all clocks within `drift` of true time, length
+ * * (1 - drift) on the slowest is over before length * (1 + drift) on the fastest. */
+uint64_t read_lease_margin(const struct read_lease *lease, uint64_t length_ns);
 /* The member has started, and may have granted anything before. */
 void read_lease_start(struct read_lease *lease, uint64_t now);
 /* May this member help `node` to lead? */
@@ -48,6 +54,8 @@ uint64_t read_lease_ask(struct read_lease *lease, uint64_t now, uint16_t self);
 void read_lease_hold(struct read_lease *lease, uint64_t sent);
 /* Until when a read needs no round; 0: it needs one. Remembers that there was a use for it. */
 uint64_t read_lease_use(struct read_lease *lease, uint64_t now);
+/* Somebody wants a share: the next round asks for a lease, whatever this member reads by. */
+void read_lease_share(struct read_lease *lease);
 /* Is it time for a new round, though no read waits for one? */
 bool read_lease_ends(const struct read_lease *lease, uint64_t now);
 /* It does not lead any more. */

@@ -63,6 +63,7 @@ static void engine_make(struct replica *r)
                                    .lease_ns = c->lease_ns,
                                    .lease_drift = LEASE_DRIFT,
                                    .lease_reads = c->lease_reads,
+                                   .local_reads = c->local_reads,
                                    .seed = r->world->ops->random(r->world)};
     r->ops = engine_of(r, &r->era);
     r->engine_size = r->ops->size(&config);

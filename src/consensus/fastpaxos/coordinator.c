@@ -47,6 +47,8 @@ static bool should_be_fast(const struct fastpaxos *f)
     const struct fastpaxos_coordinator *c = &f->coordinator;
     if (c->fast ? c->penalty >= PENALTY_LIMIT : p->my.now < c->until)
         return false;
+    if (p->reads.local.shares.holders != 0)
+        return false; /* a proposer would deliver without waiting for them */
     if (local_phase2(&p->my, p->my.self))
         return false; /* it decides alone: classic rounds take one round trip as well */
     return multipaxos_capacity(p) > 0 && fastpaxos_quorum(f, present(f));

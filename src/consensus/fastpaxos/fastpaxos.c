@@ -108,7 +108,7 @@ static void dispatch(struct fastpaxos *f, const struct peer *peer,
 static void on_message(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos_message message;
-    struct peer *peer = multipaxos_receive(engine, input, &message);
+    struct peer *peer = multipaxos_receive(engine, input, &message, fx);
     if (peer == NULL)
         return;
     if (message.kind < MESSAGE_ASK)

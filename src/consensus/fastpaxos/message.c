@@ -38,6 +38,7 @@ const struct head_format fastpaxos_messages = {
     .fields = fields,
     .kinds = kinds,
     .kinds_count = FASTPAXOS_KINDS,
+    .common = &share_messages,
     .heartbeat = MESSAGE_HEARTBEAT,
     .size = sizeof(struct multipaxos_message),
     .fast_ballots = true,

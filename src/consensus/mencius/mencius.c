@@ -38,6 +38,7 @@ static const struct head_format messages = {
     .fields = fields,
     .kinds = kinds,
     .kinds_count = MENCIUS_KINDS,
+    .common = &share_messages,
     .heartbeat = MESSAGE_HEARTBEAT,
     .size = sizeof(struct multipaxos_message),
 };
@@ -155,7 +156,7 @@ static void mencius_on_message(void *engine, const struct input *input, struct e
     struct mencius *m = engine;
     struct multipaxos *p = &m->paxos;
     struct multipaxos_message message;
-    struct peer *peer = multipaxos_receive(p, input, &message);
+    struct peer *peer = multipaxos_receive(p, input, &message, fx);
     if (peer == NULL)
         return;
     if (!entitled(m, peer, &message))
@@ -241,12 +242,19 @@ static size_t mencius_size(const struct engine_config *config)
     return sizeof(struct mencius) + window_size(config, 0);
 }
 
+/* A slot of the leader lets the others complete the rotation that it begins. */
+static uint64_t rotation_end(const struct multipaxos *p)
+{
+    return mencius_slot_of((const struct mencius *)p, p->my.place, p->log.last + 1) - 1;
+}
+
 static void mencius_init(void *engine, const struct engine_config *config)
 {
     static const struct multipaxos_variant variant = {.messages = &messages,
                                                       .records = &records,
                                                       .report = multipaxos_report,
-                                                      .shares_ballot = true};
+                                                      .shares_ballot = true,
+                                                      .last = rotation_end};
     struct mencius *m = memset(engine, 0, mencius_size(config));
     multipaxos_setup(&m->paxos, config, &variant, m->cells);
 }

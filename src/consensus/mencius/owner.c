@@ -188,12 +188,20 @@ bool mencius_learn(struct mencius *m, uint64_t slot, struct blob *entry, struct 
     return learned;
 }
 
+/* Nobody gets past a slot of the leader's before it says so: that is where shares make all wait. */
+static bool held_back(const struct mencius *m, const struct window_cell *cell)
+{
+    return cell->slot > read_index_limit(&m->paxos.reads, &m->paxos.my);
+}
+
 static void count(struct mencius *m, struct window_cell *cell, struct effects *fx)
 {
     const struct local *my = &m->paxos.my;
     member_set own = cell->lsn.value <= my->durable.value ? my->self : 0;
     if (cell->chosen || !local_phase2(my, cell->acks | own))
         return;
+    if (held_back(m, cell))
+        return; /* mencius_pump_durable counts again */
     cell->chosen = true;
     announce(m, cell, fx);
 }
@@ -236,6 +244,8 @@ void mencius_pump_durable(struct mencius *m, struct effects *fx)
         struct window_cell *cell = window_find(&p->log, m->durable_upto + 1);
         ensure(cell != NULL);
         if (!cell->chosen && cell->lsn.value > p->my.durable.value)
+            break;
+        if (held_back(m, cell))
             break;
         if (cell->skipped) {
             cell->chosen = true;

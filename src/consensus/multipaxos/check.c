@@ -25,7 +25,7 @@ static void check_log(const struct multipaxos *p)
             check_cell(p, &p->log.cells[i]);
     const struct window_cell *next = window_find(&p->log, p->log.delivered_upto + 1);
     if (p->my.started && !p->my.again)
-        ensure(next == NULL || !next->chosen);
+        ensure(next == NULL || !next->chosen || next->slot > read_index_limit(&p->reads, &p->my));
 }
 
 /* M2, M6, M10: one leader a ballot, which proposes within its window and has accepted it all. */

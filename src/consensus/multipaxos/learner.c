@@ -81,7 +81,7 @@ static bool learner_may_deliver(const struct multipaxos *p, struct window_cell *
         return false;
     if (cell->slot <= p->replay_upto && cell->slot > p->hole_upto)
         cell->chosen = true;
-    return cell->chosen;
+    return cell->chosen && cell->slot <= read_index_limit(&p->reads, &p->my);
 }
 
 void multipaxos_pump_deliveries(struct multipaxos *p, struct effects *fx)

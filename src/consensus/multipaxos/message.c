@@ -47,6 +47,7 @@ const struct head_format multipaxos_messages = {
     .fields = fields,
     .kinds = kinds,
     .kinds_count = MESSAGE_KINDS,
+    .common = &share_messages,
     .heartbeat = MESSAGE_HEARTBEAT,
     .size = sizeof(struct multipaxos_message),
 };

@@ -72,8 +72,9 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
 
 struct read_index_view multipaxos_reads(const struct multipaxos *p)
 {
-    return (struct read_index_view){&p->my, &p->election, multipaxos_ready(p),
-                                    p->log.delivered_upto, read_send};
+    uint64_t last = p->variant->last != NULL ? p->variant->last(p) : p->log.last;
+    return (struct read_index_view){
+        &p->my, &p->election, multipaxos_ready(p), p->log.delivered_upto, last, read_send};
 }
 
 void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx)
@@ -229,9 +230,12 @@ void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
 }
 
 struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
-                                struct multipaxos_message *ret_message)
+                                struct multipaxos_message *ret_message, struct effects *fx)
 {
     struct peer *peer = local_peer(&p->my, input->from);
+    struct read_index_view view = multipaxos_reads(p);
+    if (local_reads_on_message(&p->reads, &view, input, fx))
+        return NULL;
     if (peer == NULL || !p->my.started ||
         !head_decode(p->variant->messages, input->head, ret_message) ||
         (multipaxos_is_owners(ret_message) && ret_message->ballot.node != input->from) ||
@@ -247,7 +251,7 @@ struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
 static void multipaxos_on_message(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos_message message;
-    struct peer *peer = multipaxos_receive(engine, input, &message);
+    struct peer *peer = multipaxos_receive(engine, input, &message, fx);
     if (peer != NULL)
         multipaxos_dispatch(engine, peer, &message, input->entry, fx);
 }
@@ -277,7 +281,7 @@ uint16_t multipaxos_proposer(const void *engine)
 uint64_t multipaxos_wake(const void *engine)
 {
     const struct multipaxos *p = engine;
-    return election_wake(&p->election, &p->my, &p->reads.lease);
+    return read_index_wake(&p->reads, &p->election, &p->my);
 }
 
 void multipaxos_status(const void *engine, struct engine_status *ret_status)

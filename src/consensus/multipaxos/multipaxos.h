@@ -101,6 +101,8 @@ struct multipaxos_variant {
     /* Others propose in the leader's ballot, too. So it learns of slots that it has not proposed,
      * and how far it has delivered says nothing about what was accepted in its ballot. */
     bool shares_ballot;
+    /* As read_index_view.last; NULL: the last of the log. */
+    uint64_t (*last)(const struct multipaxos *p);
 };
 
 struct multipaxos {
@@ -148,9 +150,9 @@ void multipaxos_setup(struct multipaxos *p, const struct engine_config *config,
                       const struct multipaxos_variant *variant, struct window_cell *cells);
 void multipaxos_release(void *engine);
 /* Decodes a message and notes what it tells of its sender, which is returned. NULL: it is
- * malformed, or not for this member. */
+ * malformed, not for this member, or one of local_reads.h and handled. */
 struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
-                                struct multipaxos_message *ret_message);
+                                struct multipaxos_message *ret_message, struct effects *fx);
 void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
                          const struct multipaxos_message *message, struct blob *entry,
                          struct effects *fx);

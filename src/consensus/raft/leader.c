@@ -125,6 +125,8 @@ void raft_pump_commit(struct raft *p)
         held[peer->place] = p->progress[peer->place].match;
     held[p->my.place] = p->self_acked = term_log_durable(&p->history, p->self_acked);
     uint64_t slot = local_quorum_slot(&p->my, held);
+    uint64_t limit = read_index_limit(&p->reads, &p->my);
+    slot = slot < limit ? slot : limit;
     if (slot > p->history.commit && term_log_term(&p->history, slot) == p->term)
         p->history.commit = slot;
 }

@@ -85,6 +85,7 @@ const struct head_format raft_messages = {
     .fields = fields,
     .kinds = kinds,
     .kinds_count = RAFT_KINDS,
+    .common = &share_messages,
     .heartbeat = RAFT_BEAT,
     .size = sizeof(struct raft_message),
     .plausible = plausible,

@@ -60,8 +60,8 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
 
 struct read_index_view raft_reads(const struct raft *p)
 {
-    return (struct read_index_view){&p->my, &p->election, raft_ready(p), p->history.commit,
-                                    read_send};
+    return (struct read_index_view){&p->my,      &p->election, raft_ready(p), p->history.commit,
+                                    p->log.last, read_send};
 }
 
 static void raft_on_read(void *engine, const struct input *input, struct effects *fx)
@@ -194,6 +194,9 @@ static void raft_on_message(void *engine, const struct input *input, struct effe
     struct raft *p = engine;
     struct raft_message message;
     struct peer *peer = local_peer(&p->my, input->from);
+    struct read_index_view view = raft_reads(p);
+    if (local_reads_on_message(&p->reads, &view, input, fx))
+        return;
     if (peer == NULL || !p->my.started || !head_decode(&raft_messages, input->head, &message)) {
         p->my.counters.dropped++;
         return;
@@ -233,7 +236,7 @@ static uint16_t raft_proposer(const void *engine)
 static uint64_t raft_wake(const void *engine)
 {
     const struct raft *p = engine;
-    return election_wake(&p->election, &p->my, &p->reads.lease);
+    return read_index_wake(&p->reads, &p->election, &p->my);
 }
 
 static void raft_status(const void *engine, struct engine_status *ret_status)

@@ -113,6 +113,8 @@ static void commit(struct zab *z, struct effects *fx)
         z->acked[z->my.place] = term_log_durable(&z->history, z->acked[z->my.place]);
     }
     uint64_t slot = local_quorum_slot(&z->my, z->acked);
+    uint64_t limit = read_index_limit(&z->reads, &z->my);
+    slot = slot < limit ? slot : limit;
     if (slot > z->history.commit)
         z->history.commit = slot;
     term_log_deliver(&z->history, fx);

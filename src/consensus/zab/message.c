@@ -65,6 +65,7 @@ const struct head_format zab_messages = {.flags = {"leading", "hears-you", "answ
                                          .fields = fields,
                                          .kinds = kinds,
                                          .kinds_count = ZAB_KINDS,
+                                         .common = &share_messages,
                                          .heartbeat = ZAB_PING,
                                          .size = sizeof(struct zab_head),
                                          .plausible = plausible};

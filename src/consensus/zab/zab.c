@@ -56,8 +56,8 @@ static void send_read(const struct local *my, uint16_t to, const struct read_ind
 
 static struct read_index_view view_of(const struct zab *z)
 {
-    return (struct read_index_view){&z->my, &z->election, zab_established(z), z->history.commit,
-                                    send_read};
+    return (struct read_index_view){
+        &z->my, &z->election, zab_established(z), z->history.commit, z->log.last, send_read};
 }
 
 static void on_read(void *engine, const struct input *input, struct effects *fx)
@@ -90,6 +90,9 @@ static void on_message(void *engine, const struct input *input, struct effects *
 {
     struct zab *z = engine;
     struct zab_message m = {.from = local_peer(&z->my, input->from), .entry = input->entry};
+    struct read_index_view view = view_of(z);
+    if (local_reads_on_message(&z->reads, &view, input, fx))
+        return;
     if (m.from == NULL || !z->my.started || !head_decode(&zab_messages, input->head, &m.head)) {
         z->my.counters.dropped++;
         return;
@@ -100,7 +103,7 @@ static void on_message(void *engine, const struct input *input, struct effects *
     bool followed = (m.head.flags & ZAB_FLAG_LEADING) != 0 && zab_on_leader(z, &m, fx);
     bool votes = term_log_may_vote(&z->history);
     if (m.head.kind >= ZAB_READ) {
-        struct read_index_view view = view_of(z);
+        view = view_of(z);
         enum read_word word = m.head.read.word = (enum read_word)(m.head.kind - ZAB_READ);
         if ((word != READ_ROUND || (followed && votes)) &&
             (word != READ_ACK || m.head.epoch == z->accepted_epoch))
@@ -201,7 +204,7 @@ static void zab_settle(void *engine, struct effects *fx)
 static uint64_t zab_wake(const void *engine)
 {
     const struct zab *z = engine;
-    return election_wake(&z->election, &z->my, &z->reads.lease);
+    return read_index_wake(&z->reads, &z->election, &z->my);
 }
 
 static uint16_t zab_proposer(const void *engine)

@@ -40,7 +40,7 @@ static void keep(const struct local *my, uint16_t to, const struct read_index_me
 
 static struct read_index_view view(const struct stage *s)
 {
-    return (struct read_index_view){&s->my, &s->e, s->ready, s->slot, keep};
+    return (struct read_index_view){&s->my, &s->e, s->ready, s->slot, s->slot, keep};
 }
 
 static void stage_init(struct stage *s, bool leads)

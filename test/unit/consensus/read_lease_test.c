@@ -93,6 +93,17 @@ static void a_member_that_was_started_helps_nobody_for_a_while(void **state)
     assert_true(read_lease_lets(&lease, 1102 * MS, 1));
 }
 
+/* After a restart it may follow a leader that is deposed: whom it had followed was not on disk. */
+static void a_grant_does_not_end_the_one_before_it(void **state)
+{
+    (void)state;
+    struct read_lease lease = lease_of(100 * MS, false);
+    read_lease_start(&lease, 1000 * MS);
+    assert_int_equal(read_lease_grant(&lease, 1010 * MS, 1, 100 * MS), 100 * MS);
+    assert_false(read_lease_lets(&lease, 1100 * MS, 1));
+    assert_true(read_lease_lets(&lease, 1102 * MS, 1));
+}
+
 static void a_lease_that_is_too_long_or_none_is_not_granted(void **state)
 {
     (void)state;
@@ -132,6 +143,7 @@ int main(void)
         cmocka_unit_test(a_leader_stops_before_its_grantors),
         cmocka_unit_test(a_grantor_helps_nobody_else),
         cmocka_unit_test(a_member_that_was_started_helps_nobody_for_a_while),
+        cmocka_unit_test(a_grant_does_not_end_the_one_before_it),
         cmocka_unit_test(a_lease_that_is_too_long_or_none_is_not_granted),
         cmocka_unit_test(a_new_round_is_due_when_half_is_over_and_somebody_reads),
     };

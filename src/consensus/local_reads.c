@@ -1,0 +1,165 @@
+/* Asking for shares, and announcing slots to their holders. Nothing is sent again on a timer of its
+ * own: a holder keeps asking, and each request repairs what was lost. */
+#include "consensus/read_index.h"
+
+/* Requests in the length of a lease: with a lease of four round trips, shares leave no gap. */
+#define ASKS_A_LEASE 6
+/* Election timeouts after its last read at which a member stops making writes wait for it. */
+#define IDLE_TIMEOUTS 10
+
+static const struct head_field fields[] = {
+    {"life", HEAD_CLOCK, offsetof(struct share_message, life)},
+    {"slot", HEAD_NUMBER, offsetof(struct share_message, slot)},
+    {"stamp", HEAD_CLOCK, offsetof(struct share_message, stamp)},
+    {"lease", HEAD_NUMBER, offsetof(struct share_message, lease)},
+};
+
+/* By place in that table. */
+enum {
+    LIFE = 1,
+    SLOT = 2,
+    TIMES = 4 | 8,
+};
+
+static const struct head_kind kinds[SHARE_KINDS] = {
+    [SHARE_ASK] = {"SHARE_ASK", LIFE | TIMES},
+    [SHARE_GRANT] = {"SHARE_GRANT", LIFE | SLOT | TIMES},
+    [SHARE_ANNOUNCE] = {"SHARE_ANNOUNCE", LIFE | SLOT},
+    [SHARE_NOTED] = {"SHARE_NOTED", LIFE | SLOT},
+    [SHARE_MODE] = {"SHARE_MODE", 0},
+};
+
+const struct head_format share_messages = {
+    .fields = fields,
+    .kinds = kinds,
+    .kinds_count = SHARE_KINDS,
+    .size = sizeof(struct share_message),
+};
+
+static void send(uint16_t to, enum share_kind kind, struct share_message message,
+                 struct effects *fx)
+{
+    uint8_t buffer[HEAD_SIZE_MAX];
+    message.kind = (uint8_t)kind;
+    effects_send_early(fx, to, head_encode(&share_messages, &message, buffer), NULL);
+}
+
+/* --- The leader ------------------------------------------------------------------------------ */
+
+static void announce(const struct local_reads *local, const struct peer *to, struct effects *fx)
+{
+    struct share_message message = {.life = local->life, .slot = local->announced_upto};
+    if ((local->shares.holders & peer_bit(to)) != 0 &&
+        local->shares.of[to->place].slot < local->announced_upto)
+        send(to->node, SHARE_ANNOUNCE, message, fx);
+}
+
+static void announce_news(struct local_reads *local, const struct read_index_view *view,
+                          struct effects *fx)
+{
+    if (view->last <= local->announced_upto)
+        return;
+    local->announced_upto = view->last;
+    peers_each (peer, view->my)
+        announce(local, peer, fx);
+}
+
+/* With direct acknowledgements others deliver without the leader, so it has nothing to promise. */
+static void on_ask(struct read_index *reads, const struct read_index_view *view,
+                   const struct peer *from, struct share_message message, struct effects *fx)
+{
+    struct local_reads *local = &reads->local;
+    bool shares = message.lease != 0 && read_index_may_lease(view) && !view->my->config.direct_acks;
+    announce(local, from, fx);
+    announce_news(local, view, fx);
+    message.slot = message.lease = 0;
+    if (shares) {
+        read_lease_share(&reads->lease);
+        message.slot = local->announced_upto;
+        message.lease =
+            shares_grant(&local->shares, from->place, &reads->lease, view->my->now, message.slot);
+    }
+    send(from->node, SHARE_GRANT, message, fx);
+}
+
+/* --- The holder ------------------------------------------------------------------------------ */
+
+bool local_reads_use(struct local_reads *local, const struct local *my)
+{
+    if (my->config.local_reads)
+        local->wanted_until = my->now + IDLE_TIMEOUTS * my->config.election_ns;
+    return share_holds(&local->share, my->now);
+}
+
+/* Writes wait for holders. So a member whose answers come too late to be of use, or not at all,
+ * only tries the link. */
+static void ask(struct read_index *reads, const struct read_index_view *view, struct effects *fx)
+{
+    struct local_reads *local = &reads->local;
+    const struct local *my = view->my;
+    struct share_message message = {.life = local->life, .stamp = my->now};
+    local->ask_at = my->now + my->config.lease_ns / ASKS_A_LEASE + 1;
+    if (!local_passed(my, local->answered_ns, my->config.lease_ns * 2 / 3))
+        message.lease = my->config.lease_ns;
+    if (view->ready)
+        read_lease_share(&reads->lease); /* its own clients are served no worse than a holder's */
+    else if (view->election->leader != NODE_NONE)
+        send(view->election->leader, SHARE_ASK, message, fx);
+}
+
+static void on_grant(struct local_reads *local, const struct local *my,
+                     const struct share_message *message)
+{
+    if (message->life != local->life || message->stamp > my->now)
+        return;
+    local->answered_ns = message->stamp;
+    share_take(&local->share, message->stamp, message->lease, message->slot);
+}
+
+/* --- Both ------------------------------------------------------------------------------------ */
+
+bool local_reads_on_message(struct read_index *reads, const struct read_index_view *view,
+                            const struct input *input, struct effects *fx)
+{
+    struct local_reads *local = &reads->local;
+    struct share_message message;
+    if (!head_is_common(input->head))
+        return false;
+    struct peer *from = local_peer(view->my, input->from);
+    if (from == NULL || !view->my->started || !head_decode(&share_messages, input->head, &message))
+        return false;
+    if (message.kind == SHARE_ASK) {
+        on_ask(reads, view, from, message, fx);
+    } else if (message.kind == SHARE_GRANT) {
+        on_grant(local, view->my, &message);
+    } else if (message.kind == SHARE_ANNOUNCE) {
+        share_note(&local->share, message.slot);
+        send(from->node, SHARE_NOTED, message, fx);
+    } else if (message.kind == SHARE_NOTED && message.life == local->life) {
+        share_note(&local->shares.of[from->place], message.slot);
+    } else if (message.kind == SHARE_MODE) {
+        from->reads_locally_ns = view->my->now;
+    }
+    return true;
+}
+
+void local_reads_pump(struct read_index *reads, const struct read_index_view *view,
+                      struct effects *fx)
+{
+    struct local_reads *local = &reads->local;
+    const struct local *my = view->my;
+    local->wake = shares_expire(&local->shares, my->now);
+    if (local->shares.holders != 0)
+        announce_news(local, view, fx);
+    if (my->config.local_reads && local_passed(my, local->told_ns, my->config.election_ns / 2)) {
+        local->told_ns = my->now;
+        peers_each (peer, my)
+            send(peer->node, SHARE_MODE, (struct share_message){0}, fx);
+    }
+    if (my->now >= local->wanted_until || my->config.lease_ns == 0)
+        return;
+    if (my->now >= local->ask_at)
+        ask(reads, view, fx);
+    if (local->ask_at < local->wake)
+        local->wake = local->ask_at;
+}

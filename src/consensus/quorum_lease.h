@@ -1,0 +1,51 @@
+/* Quorum leases: linearizable reads at followers without asking anybody (Moraru, Andersen and
+ * Kaminsky 2014). These are the rules; local_reads.c sends the messages.
+ *
+ * A leader that holds a lease (read_lease.h) knows that nothing is decided without it. It gives
+ * followers a *share* of that lease, which is a promise: "until it ends, nobody delivers a slot
+ * that you have not heard of". So the leader *announces* each new slot to the holders, and holds
+ * the slot back until each has *noted* it, or its share has run out. A holder reads at the last
+ * slot that it has heard of; if nothing is under way, it has delivered that one already.
+ *
+ * Nothing of this is written down. A holder that restarts has no share; a leader that restarts
+ * keeps quiet for a lease; and the next era has a new engine, and begins with a slot that every
+ * holder has noted.
+ *
+ * Invariant: while a share lasts on its holder's clock, no member has delivered a slot beyond
+ * share.slot. It rests on the assumption of read_lease.h, that clocks drift no more than so much.
+ * Times are nanoseconds on the clock of the member that keeps the structure. */
+#ifndef SYNOD_CONSENSUS_QUORUM_LEASE_H
+#define SYNOD_CONSENSUS_QUORUM_LEASE_H
+
+#include "consensus/read_lease.h"
+
+/* What a holder has; zero at first. */
+struct share {
+    uint64_t until;
+    uint64_t slot; /* the last that it has heard of */
+};
+
+/* The answer to a request that was sent at `asked_ns`; `slot` is the last that may be under way. */
+void share_take(struct share *share, uint64_t asked_ns, uint64_t length_ns, uint64_t slot);
+/* The leader announces a slot. It counts without a share too: one may be on its way. */
+void share_note(struct share *share, uint64_t slot);
+/* Is a read that comes now safe at share->slot? */
+bool share_holds(const struct share *share, uint64_t now);
+
+/* What a leader has given out; zero at first. It outlives the ballot: the leader may be elected
+ * again without the holders hearing of it. */
+struct shares {
+    member_set holders;
+    struct share of[MEMBERS_MAX]; /* by place */
+};
+
+/* Gives the member at that place a share of what is left of `lease`, and tells it of `slot`.
+ * Returns for how long the holder may count on it; 0: there is nothing to share. */
+uint64_t shares_grant(struct shares *shares, uint32_t place, const struct read_lease *lease,
+                      uint64_t now, uint64_t slot);
+/* The last slot that may be delivered now; UINT64_MAX while no share is out. */
+uint64_t shares_limit(const struct shares *shares, uint64_t now);
+/* Forgets those that have run out. Returns when the next one does; TIME_NEVER: none is left. */
+uint64_t shares_expire(struct shares *shares, uint64_t now);
+
+#endif

@@ -1,0 +1,173 @@
+/* Shares by themselves: a leader and a holder without an engine, whose messages are carried by
+ * hand. Whole clusters are in replica/local_reads_test.c. */
+#include "consensus/read_index.h"
+
+#include "consensus/support_local.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#define LEASE (200 * MS)
+#define DRIFT 10000
+#define PEER 2 /* node; its place is 1 */
+
+static struct effects fx;
+static struct local my;
+static struct election election;
+static struct read_index reads;
+static struct read_index_view view;
+
+static void lose(const struct local *from, uint16_t to, const struct read_index_message *message,
+                 struct effects *effects)
+{
+    (void)from, (void)to, (void)message, (void)effects;
+}
+
+/* It has delivered slot 5, and holds a whole lease if it leads. */
+static void begin(bool leads)
+{
+    static struct configuration three = {.count = 3,
+                                         .members = {{.node = 1}, {.node = 2}, {.node = 3}}};
+    struct engine_config config = {.self = 1,
+                                   .configuration = &three,
+                                   .heartbeat_ns = 100 * MS,
+                                   .election_ns = 1000 * MS,
+                                   .window_slots = 8,
+                                   .lease_ns = LEASE,
+                                   .lease_drift = DRIFT,
+                                   .local_reads = !leads};
+    three.quorums = quorum_majority(3);
+    local_init(&my, &config);
+    my.started = true;
+    my.now = 1000 * MS;
+    election_init(&election, &config);
+    read_index_init(&reads, &config);
+    read_index_start(&reads, &my, 0);
+    view = (struct read_index_view){&my, &election, leads, 5, 5, lose};
+    if (leads)
+        read_lease_hold(&reads.lease, my.now);
+}
+
+/* Returns the last message that it causes. */
+static struct share_message hear(struct share_message message)
+{
+    uint8_t buffer[HEAD_SIZE_MAX];
+    struct input input = {.from = PEER, .head = head_encode(&share_messages, &message, buffer)};
+    struct share_message answer = {0};
+    effects_clear(&fx);
+    assert_true(local_reads_on_message(&reads, &view, &input, &fx));
+    if (fx.count > 0)
+        assert_true(head_decode(&share_messages, fx.items[fx.count - 1].head, &answer));
+    return answer;
+}
+
+static struct share_message request(void)
+{
+    return hear((struct share_message){.kind = SHARE_ASK, .lease = LEASE});
+}
+
+static void grant(uint64_t life, uint64_t asked_ns, uint64_t slot)
+{
+    hear((struct share_message){
+        .kind = SHARE_GRANT, .life = life, .stamp = asked_ns, .lease = LEASE, .slot = slot});
+}
+
+static bool reads_at_once(void)
+{
+    effects_clear(&fx);
+    read_index_ask(&reads, &view, 7, &fx);
+    return fx.count == 1 && fx.items[0].kind == EFFECT_READ_OK;
+}
+
+static void a_share_counts_from_the_question_and_its_end_goes_with_the_answer(void **state)
+{
+    (void)state;
+    begin(false);
+    uint64_t asked_ns = my.now;
+    my.now += LEASE / 2;
+    grant(reads.local.life, asked_ns, 5);
+    assert_true(reads_at_once());
+    assert_int_equal(fx.items[0].until, asked_ns + LEASE);
+    my.now = asked_ns + LEASE;
+    assert_false(reads_at_once());
+}
+
+static void a_read_waits_for_the_slot_that_came_with_the_share(void **state)
+{
+    (void)state;
+    begin(false);
+    grant(reads.local.life, my.now, 6);
+    assert_false(reads_at_once());
+    hear((struct share_message){.kind = SHARE_ANNOUNCE, .slot = 7}); /* came after the read */
+    view.slot = 6;
+    read_index_pump(&reads, &view, &fx);
+    assert_int_equal(fx.items[fx.count - 1].kind, EFFECT_READ_OK);
+    assert_int_equal(fx.items[fx.count - 1].slot, 6);
+}
+
+static void what_was_said_to_an_earlier_life_does_not_count(void **state)
+{
+    (void)state;
+    begin(false);
+    grant(reads.local.life + 1, my.now, 5);
+    assert_false(reads_at_once());
+    begin(true);
+    request();
+    hear((struct share_message){.kind = SHARE_NOTED, .life = reads.local.life + 1, .slot = 9});
+    assert_int_equal(read_index_limit(&reads, &my), 5);
+}
+
+/* The leader's clock is a hundredth fast, the holder's as slow, and messages take no time. */
+static void a_share_ends_inside_the_lease_whatever_clocks_drift(void **state)
+{
+    (void)state;
+    begin(true);
+    assert_true(request().lease > LEASE * 9 / 10);
+    for (; my.now <= reads.lease.held_until; my.now += MS / 3)
+        assert_true(request().lease * 101 <= (reads.lease.held_until - my.now) * 99);
+    assert_int_equal(request().lease, 0);
+}
+
+static void a_slot_waits_until_it_is_noted_or_the_share_is_over(void **state)
+{
+    (void)state;
+    begin(true);
+    request();
+    view.last = 6;
+    assert_int_equal(request().slot, 6); /* this renewal may be lost */
+    assert_int_equal(read_index_limit(&reads, &my), 5);
+    hear((struct share_message){.kind = SHARE_NOTED, .life = reads.local.life, .slot = 6});
+    uint64_t until = reads.lease.held_until;
+    read_lease_drop(&reads.lease); /* it steps down, and may be elected again */
+    read_index_reset(&reads);
+    read_index_pump(&reads, &view, &fx);
+    assert_int_equal(read_index_limit(&reads, &my), 6);
+    assert_int_equal(read_index_wake(&reads, &election, &my), until);
+    my.now = until;
+    assert_int_equal(read_index_limit(&reads, &my), UINT64_MAX);
+}
+
+static void no_share_is_given_where_others_count_votes(void **state)
+{
+    (void)state;
+    begin(true);
+    my.config.direct_acks = true;
+    assert_int_equal(request().lease, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_share_counts_from_the_question_and_its_end_goes_with_the_answer),
+        cmocka_unit_test(a_read_waits_for_the_slot_that_came_with_the_share),
+        cmocka_unit_test(what_was_said_to_an_earlier_life_does_not_count),
+        cmocka_unit_test(a_share_ends_inside_the_lease_whatever_clocks_drift),
+        cmocka_unit_test(a_slot_waits_until_it_is_noted_or_the_share_is_over),
+        cmocka_unit_test(no_share_is_given_where_others_count_votes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
