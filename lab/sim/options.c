@@ -55,6 +55,7 @@ static const struct field fields[] = {
     WIDE(liveness_ns, SECONDS, 1000000 * SECONDS),
     NUMBER(operations, 0, 100000000),
     NUMBER(regions, 0, SIM_MEMBERS_MAX),
+    NUMBER(placed, 0, UINT32_MAX),
     WIDE(delay_ns, 1, 100 * SECONDS),
     RATE(loss),
     RATE(duplicate),
@@ -119,6 +120,7 @@ static const struct field fields[] = {
     NUMBER(weight_lease, 0, 1000),
     NUMBER(weight_transfer, 0, 1000),
     NUMBER(weight_era, 0, 1000),
+    RATE(direct_acks),
     NUMBER(weight_member, 0, 1000),
 };
 
@@ -413,4 +415,5 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_versions(&prng, options);
     draw_ranks(&prng, options);
     draw_local_reads(&prng, options);
+    options->direct_acks = draw_percent(&prng, 30) ? SIM_MILLION * 2 / 3 : 0;
 }

@@ -25,7 +25,8 @@ struct sim_options {
     uint32_t operations;  /* asked by clients in the safety phase, at most */
 
     /* Network. */
-    uint32_t regions;  /* of the world, in which members stand; 0: all in one data center */
+    uint32_t regions; /* of the world, in which members stand; 0: all in one data center */
+    uint32_t placed;  /* which: a hexadecimal digit each, the first one last; 0: as the seed says */
     uint64_t delay_ns; /* mean of an exponential one-way delay, on top of the distance */
     uint32_t loss;
     uint32_t duplicate;
@@ -97,6 +98,7 @@ struct sim_options {
     uint32_t weight_transfer;
     uint32_t weight_member; /* somebody joins, is promoted or removed */
     uint32_t weight_era;    /* the cluster goes on with another engine, or other quorums */
+    uint32_t direct_acks;   /* of such changes: to Multi-Paxos with direct acknowledgements */
 
     /* Of the above, what is there or not. */
     bool partition_one_way;

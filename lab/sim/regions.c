@@ -7,6 +7,8 @@
 /* Where a member stands: members of one run take turns in as many regions as it has. */
 static uint32_t region_of(const struct sim_options *options, uint32_t place)
 {
+    if (options->placed != 0)
+        return (options->placed >> 4 * (place % options->regions) & 15) % REGIONS;
     uint32_t first = (uint32_t)(hash_u64(options->seed) % REGIONS);
     return (first + place % options->regions * 5) % REGIONS;
 }

@@ -80,6 +80,7 @@ static bool drop_kinds(struct shrink *s)
                                         "wipe",
                                         "old",
                                         "production_log",
+                                        "direct_acks",
                                         "local_reads",
                                         "lease_reads",
                                         "lease_ns",

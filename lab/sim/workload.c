@@ -275,6 +275,10 @@ static void ask_era(struct ask *ask)
         draw_quorums(ask->workload, &now, &quorums);
     struct replica_change change = {.engine = engines_all[prng_below(prng, count)]->name,
                                     .quorums = room[0]};
+    change.acks =
+        draw_chance(prng, ask->workload->options->direct_acks) ? ACKS_DIRECT : ACKS_LEADER;
+    if (change.acks == ACKS_DIRECT)
+        change.engine = engine_multipaxos.name;
     if (ask->workload->options->ranks != 0) {
         const struct configuration *configuration =
             &machine_era(replica_machine(replica))->configuration;

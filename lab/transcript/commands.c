@@ -88,6 +88,7 @@ static bool do_cluster(struct command *c)
         snprintf(h->hidden[h->hidden_count++], sizeof h->hidden[0], "%s", hidden);
     h->config.window_slots = (uint32_t)option_number(c, "window", h->config.window_slots);
     h->config.tail_slots = (uint32_t)option_number(c, "tail", h->config.tail_slots);
+    h->config.direct_acks = ops->direct_acks && option_number(c, "direct-acks", 0) != 0;
     h->config.seed = option_number(c, "seed", h->config.seed);
     h->config.lease_ns = option_number(c, "lease", 0) * MS;
     h->config.lease_reads = h->config.lease_ns > 0;

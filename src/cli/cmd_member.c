@@ -29,7 +29,7 @@ static const struct options_spec spec = {
     .command = "member",
     .summary = "show the members, change them, and how they agree",
     .arguments = "list | add NAME | promote MEMBER | remove MEMBER | update MEMBER |\n"
-                 "        rank MEMBER N | engine [NAME] | quorum [SYSTEM]",
+                 "        rank MEMBER N | engine [NAME] | quorum [SYSTEM] | acks [MODE]",
     .description =
         "list says who has a vote, who only learns, and who has not started yet. A MEMBER is "
         "named\n"
@@ -53,6 +53,10 @@ static const struct options_spec spec = {
         "leader, some milliseconds. Every such change begins an era; eras are counted, and the log "
         "is\n"
         "one.\n"
+        "acks says whom members tell that they have accepted a write: the leader, or with the "
+        "MODE\n"
+        "direct every voter. Then a write from afar takes one round trip to the leader instead of\n"
+        "two. It needs multipaxos, and no member with --read-mode local; leader turns it off.\n"
         "Exit codes: 0 done, 1 refused, 2 usage, 3 no such member, 4 cannot connect: nothing was\n"
         "written, 5 no answer in time: it may have been done, or may still be.\n",
     .examples = "  synod member list\n"
@@ -63,6 +67,7 @@ static const struct options_spec spec = {
                 "  synod member update m4 --peer-urls http://10.0.0.5:2380\n"
                 "  synod member rank m3 0\n"
                 "  synod member engine raft\n"
+                "  synod member acks direct\n"
                 "  synod member quorum q1=4 q2=2\n",
     .arguments_min = 1,
     .arguments_max = -1,
@@ -117,12 +122,18 @@ static enum exit_code member_list(struct session *session)
     return EXIT_CODE_OK;
 }
 
+static const char *acks_of(const Synod__AgreementResponse *response)
+{
+    return response->direct_acks ? "direct" : "leader";
+}
+
 static void print_agreement_json(const Synod__AgreementResponse *response)
 {
     struct json json = json_of(stdout);
     json_object_begin(&json, NULL);
     json_text(&json, "engine", response->engine);
     json_text(&json, "quorums", response->quorums);
+    json_text(&json, "acks", acks_of(response));
     json_array_begin(&json, "voters");
     for (size_t i = 0; i < response->n_voters; i++)
         json_text(&json, NULL, response->voters[i]);
@@ -151,9 +162,10 @@ static void print_quorums(const Synod__AgreementResponse *response)
 }
 
 /* Says how the members agree; or changes it, and says what it is then. */
-static enum exit_code member_agree(struct session *session, const struct options *options,
-                                   bool quorums)
+static enum exit_code member_agree(struct session *session, const struct options *options)
 {
+    bool quorums = strcmp(options->arguments[0], "quorum") == 0;
+    bool acks = strcmp(options->arguments[0], "acks") == 0;
     char line[1024];
     struct text text = text_of(line, sizeof line);
     for (int i = 1; i < options->arguments_count; i++) {
@@ -165,19 +177,24 @@ static enum exit_code member_agree(struct session *session, const struct options
     Synod__AgreementRequest ask = SYNOD__AGREEMENT_REQUEST__INIT;
     Synod__ChangeRequest change = SYNOD__CHANGE_REQUEST__INIT;
     change.era = (uint32_t)options_number(options, "era");
-    *(quorums ? &change.quorums : &change.engine) = line;
+    *(quorums ? &change.quorums : acks ? &change.acks : &change.engine) = line;
     enum exit_code code = text.size > 0 ? session_call(session, &rpc_change, &change.base)
                                         : session_call(session, &rpc_agreement, &ask.base);
     if (code != EXIT_CODE_OK)
         return code;
     const Synod__AgreementResponse *response = session_response(session);
+    if (acks && strcmp(line, "direct") == 0 && !response->direct_acks) {
+        fprintf(stderr,
+                "synod member: the member that was asked is too old for that: upgrade it\n");
+        return EXIT_CODE_FAILED;
+    }
     if (session->json)
         print_agreement_json(response);
     else if (quorums)
         print_quorums(response);
     else
-        printf("%s, era %" PRIu32 ", since slot %" PRIu64 "\n", response->engine, response->era,
-               response->slot);
+        printf("%s, era %" PRIu32 ", since slot %" PRIu64 "\n",
+               acks ? acks_of(response) : response->engine, response->era, response->slot);
     return EXIT_CODE_OK;
 }
 
@@ -188,8 +205,8 @@ static enum exit_code member(struct session *session, const struct options *opti
         return usage_error(options, "list takes no argument");
     if (strcmp(verb, "list") == 0)
         return member_list(session);
-    if (strcmp(verb, "engine") == 0 || strcmp(verb, "quorum") == 0)
-        return member_agree(session, options, strcmp(verb, "quorum") == 0);
+    if (strcmp(verb, "engine") == 0 || strcmp(verb, "quorum") == 0 || strcmp(verb, "acks") == 0)
+        return member_agree(session, options);
     return member_change(session, options);
 }
 

@@ -220,6 +220,7 @@ struct engine_ops {
     uint16_t level;   /* that a cluster needs to change to it (quorum/era.h); 0: any */
     /* A ballot names a round and not who leads in it, so any two phase 1 quorums must meet. */
     bool electors_meet;
+    bool direct_acks; /* it can run with engine_config.direct_acks */
     /* The place of the only member that may put a command into the slot, and so needs no quorum to
      * choose a no-op there. NULL: slots have no owners. */
     uint32_t (*owner)(const struct configuration *configuration, uint64_t slot);

@@ -1,6 +1,7 @@
 /* Read rounds, and reads forwarded to the leader. */
 #include "consensus/read_index.h"
 
+#include "base/duration.h"
 #include "base/hash.h"
 #include "base/panic.h"
 
@@ -56,6 +57,18 @@ static uint64_t read_until(struct read_index *reads, const struct read_index_vie
     return read_index_may_lease(view) ? read_lease_use(&reads->lease, view->my->now) : 0;
 }
 
+/* A read that comes while slots are exposed has to wait for them, but under a lease for no round:
+ * the clock was read after it came. */
+static void confirm_by_lease(struct read_index *reads, const struct read_index_view *view,
+                             struct pending_read *read)
+{
+    if (!read_index_may_lease(view) || read_lease_use(&reads->lease, view->my->now) == 0)
+        return;
+    read->state = READ_CONFIRMED;
+    read->slot = view->slot > reads->exposed_upto ? view->slot : reads->exposed_upto;
+    ensure(read_index_unsettled(reads, read->slot));
+}
+
 /* Is the lease worth a round of its own by now? */
 static bool renewal_due(const struct read_index *reads, const struct read_index_view *view)
 {
@@ -99,6 +112,7 @@ void read_index_ask(struct read_index *reads, const struct read_index_view *view
     read->token = token;
     read->id = reads->read_id++;
     read->shared_slot = shared ? share->slot : 0;
+    confirm_by_lease(reads, view, read);
 }
 
 static void read_answer(struct read_index *reads, const struct read_index_view *view,
@@ -238,6 +252,7 @@ static void on_index(struct read_index *reads, const struct read_index_view *vie
         return;
     read->from = from;
     read->id = id;
+    confirm_by_lease(reads, view, read);
 }
 
 /* --- The follower ---------------------------------------------------------------------------- */
@@ -339,6 +354,12 @@ void read_index_tick(struct read_index *reads, const struct read_index_view *vie
     send_newest_round_again(reads, view, fx);
 }
 
+uint32_t read_index_rounds(uint64_t round_trip_ns)
+{
+    uint64_t rounds = READ_INDEX_ROUNDS_NEAR + round_trip_ns / (5 * MILLISECOND);
+    return rounds < READ_INDEX_ROUNDS_MAX ? (uint32_t)rounds : READ_INDEX_ROUNDS_MAX;
+}
+
 void read_index_pump(struct read_index *reads, const struct read_index_view *view,
                      struct effects *fx)
 {
@@ -348,7 +369,8 @@ void read_index_pump(struct read_index *reads, const struct read_index_view *vie
     if (reads->count == 0 && !renewal_due(reads, view))
         return;
     if (view->ready) {
-        for (uint32_t i = 0; i < READ_INDEX_ROUNDS_MAX; i++) {
+        uint32_t rounds = read_index_rounds(peers_round_trip(view->my));
+        for (uint32_t i = 0; i < rounds; i++) {
             if (reads->rounds[i].id != 0)
                 continue;
             round_start(reads, view, &reads->rounds[i], fx);

@@ -9,9 +9,10 @@
  * for a slot. While a lease is held (read_lease.h) no round is needed, and a follower that holds a
  * share of it (quorum_lease.h) need not ask.
  *
- * Where others may learn of a slot before the leader does (Fast Paxos), a write may be complete
- * that the leader has not delivered. Such slots are *exposed*: a read includes them, and is not
- * answered before the leader's host has seen them, for one of them may have ended the era. */
+ * Where others may learn of a slot before the leader does (Fast Paxos, Mencius, direct
+ * acknowledgements), a write may be complete that the leader has not delivered. Such slots are
+ * *exposed*: a read includes them, and is not answered before the leader's host has seen them, for
+ * one of them may have ended the era. */
 #ifndef SYNOD_CONSENSUS_READ_INDEX_H
 #define SYNOD_CONSENSUS_READ_INDEX_H
 
@@ -19,7 +20,8 @@
 #include "consensus/local_reads.h"
 
 #define READS_MAX 128
-#define READ_INDEX_ROUNDS_MAX 4
+#define READ_INDEX_ROUNDS_NEAR 4
+#define READ_INDEX_ROUNDS_MAX 16
 
 /* What members say to each other; every engine has a message for each, in this order. */
 enum read_word {
@@ -111,6 +113,9 @@ void read_index_tick(struct read_index *reads, const struct read_index_view *vie
                      struct effects *fx);
 void read_index_pump(struct read_index *reads, const struct read_index_view *view,
                      struct effects *fx);
+/* How many rounds may be under way. Nearby a few, so that reads share them; far apart more, for a
+ * read that finds none free waits a part of that long round trip. */
+uint32_t read_index_rounds(uint64_t round_trip_ns);
 /* The next deadline of the reads and of the election. */
 uint64_t read_index_wake(const struct read_index *reads, const struct election *election,
                          const struct local *my);

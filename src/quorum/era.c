@@ -1,12 +1,12 @@
 /* Eras, as they stand in the log and in snapshots.
  *
- * Some places are kept free for what is not there yet: flags, and the quorums of fast rounds. Until
- * a level gives them a meaning anything else than what stands there now is no era, for all members
- * alike. */
+ * Some places are kept free for what is not there yet: more flags, and the quorums of fast rounds.
+ * Until a level gives them a meaning anything else than what stands there now is no era, for all
+ * members alike. */
 #include "quorum/era.h"
 
 #define FORMAT 2u /* 1 had no levels, and none of the places that are kept free */
-#define FLAGS 0u
+#define FLAG_DIRECT_ACKS 1u
 #define FAST 0u /* the root of the quorums of fast rounds, plus one: there are none */
 
 static void encode_node(struct buffer *buffer, const struct quorum_node *node, uint32_t members)
@@ -29,7 +29,7 @@ void era_encode(struct buffer *buffer, const struct era *era)
     const struct quorum_system *quorums = &configuration->quorums;
     buffer_u16(buffer, FORMAT);
     buffer_u16(buffer, era->level);
-    buffer_u8(buffer, FLAGS);
+    buffer_u8(buffer, era->direct_acks ? FLAG_DIRECT_ACKS : 0);
     buffer_u32(buffer, era->number);
     buffer_u64(buffer, era->slot);
     buffer_u64(buffer, era->round);
@@ -83,7 +83,9 @@ void era_decode(struct reader *r, struct era *ret_era)
     struct configuration *configuration = &ret_era->configuration;
     uint16_t format = read_u16(r);
     *ret_era = (struct era){.level = format > 1 ? read_u16(r) : 1};
-    if (format == 0 || format > FORMAT || (format > 1 && read_u8(r) != FLAGS))
+    uint8_t flags = format > 1 ? read_u8(r) : 0;
+    ret_era->direct_acks = flags == FLAG_DIRECT_ACKS;
+    if (format == 0 || format > FORMAT || flags > FLAG_DIRECT_ACKS)
         r->failed = true;
     ret_era->number = read_u32(r);
     ret_era->slot = read_u64(r);
@@ -112,7 +114,7 @@ bool era_valid(const struct era *era)
 {
     const struct configuration *configuration = &era->configuration;
     if (era->number == 0 || era->level == 0 || era->level > ERA_LEVEL_MAX ||
-        configuration->count == 0)
+        configuration->count == 0 || (era->direct_acks && era->level < ERA_LEVEL_DIRECT_ACKS))
         return false;
     for (uint32_t i = 0; i < configuration->count; i++) {
         uint16_t before = i == 0 ? 0 : configuration->members[i - 1].node;

@@ -17,6 +17,7 @@
  * with 1 and rises when somebody wants more (command_level in service/command.h, replica/level.c).
  */
 #define ERA_LEVEL 3 /* 2: users, three more engines; 3: time in the log, locks, streams */
+#define ERA_LEVEL_DIRECT_ACKS 3
 
 /* Nobody will ever know more: numbers made of a level have room. */
 #define ERA_LEVEL_MAX 60000u
@@ -29,6 +30,7 @@ struct era {
     uint16_t engine; /* engine_ops.id */
     uint16_t first;  /* this node stands for leader at once, the others wait for it; 0: none */
     uint16_t node_last; /* the highest number that a member ever had */
+    bool direct_acks;   /* acceptors answer every voter, and not the leader alone */
     struct configuration configuration;
 };
 

@@ -45,8 +45,10 @@ static void find_voters(const struct replica *r, const struct configuration *con
 void replica_agreement(const struct replica *r, struct replica_agreement *ret_agreement)
 {
     struct voters voters;
-    *ret_agreement = (struct replica_agreement){
-        .era = r->era.number, .slot = r->era.slot, .engine = r->ops->name};
+    *ret_agreement = (struct replica_agreement){.era = r->era.number,
+                                                .slot = r->era.slot,
+                                                .engine = r->ops->name,
+                                                .direct_acks = r->era.direct_acks};
     find_voters(r, &r->era.configuration, ret_agreement, &voters);
     struct quorum_system system = quorum_placed(&r->era.configuration.quorums, voters.among);
     struct text text = text_of(ret_agreement->quorums, sizeof ret_agreement->quorums);
@@ -82,6 +84,44 @@ static bool choose_rank(const struct replica_change *change, struct configuratio
     return false;
 }
 
+/* A member that is known to have --read-mode local, or NODE_NONE. Safety does not rest on knowing:
+ * with direct acknowledgements a leader gives no shares. */
+static uint16_t local_reader(const struct replica *r)
+{
+    struct engine_status status;
+    r->ops->status(r->engine, &status);
+    for (uint32_t i = 0; i < status.peers_count; i++)
+        if (status.peers[i].reads_locally)
+            return status.peers[i].node;
+    return r->config.local_reads ? r->config.identity->self : NODE_NONE;
+}
+
+static bool choose_acks(const struct replica *r, enum acks acks, const struct engine_ops *engine,
+                        struct era *next, struct text *why)
+{
+    if (acks != ACKS_UNCHANGED)
+        next->direct_acks = acks == ACKS_DIRECT;
+    if (next->direct_acks && !engine->direct_acks) {
+        text_add(why, engine->name);
+        text_add(why, " has no direct acknowledgements; first: synod member ");
+        text_add(why, acks == ACKS_DIRECT ? "engine multipaxos" : "acks leader");
+        return false;
+    }
+    if (acks == ACKS_DIRECT && local_reader(r) != NODE_NONE) {
+        text_add(why,
+                 "direct acknowledgements do not go together with --read-mode local: first start ");
+        text_bytes(why, members_name(r, local_reader(r)));
+        text_add(why, " with another mode");
+        return false;
+    }
+    /* An older member must be able to read the era that tells it to stop. */
+    if (next->direct_acks && next->level < ERA_LEVEL_DIRECT_ACKS) {
+        next->level = ERA_LEVEL_DIRECT_ACKS;
+        next->direct_acks = false;
+    }
+    return true;
+}
+
 static bool choose(const struct replica *r, const struct replica_change *change, struct era *next,
                    struct text *why)
 {
@@ -93,6 +133,8 @@ static bool choose(const struct replica *r, const struct replica_change *change,
         text_add(why, "there is no consensus engine of that name in this version");
         return false;
     }
+    if (!choose_acks(r, change->acks, engine, next, why))
+        return false;
     if (engine->id != next->engine && engine->level > next->level)
         next->level = engine->level;
     if (!level_known(r, next->level, why))

@@ -66,6 +66,12 @@ static void engine_make(struct replica *r)
                                    .local_reads = c->local_reads,
                                    .seed = r->world->ops->random(r->world)};
     r->ops = engine_of(r, &r->era);
+    config.direct_acks = r->era.direct_acks && r->ops->direct_acks;
+    if (config.direct_acks && config.local_reads)
+        replica_log(r, LOG_WARN,
+                    "--read-mode local works as lease while acknowledgements are direct; to read "
+                    "locally: synod member acks leader",
+                    "");
     r->engine_size = r->ops->size(&config);
     r->engine = mem_zero(r->mem, r->engine_size);
     r->ops->init(r->engine, &config);

@@ -22,12 +22,20 @@ struct request;
 typedef void (*request_done_fn)(struct request *request, enum status status,
                                 const struct result *result);
 
+/* Whom acceptors answer. */
+enum acks {
+    ACKS_UNCHANGED,
+    ACKS_LEADER,
+    ACKS_DIRECT, /* every voter. A cluster that lacks the level for it only gets that: ask again */
+};
+
 struct replica_change {
     uint32_t era;        /* only if the cluster is still in this one; 0: whichever it is in */
     const char *engine;  /* by name; empty: as it is */
     const char *quorums; /* as quorum_text.h has them; empty: as they are */
     uint64_t member;     /* id of one that gets another rank; 0: nobody does */
     uint8_t rank;        /* quorum/members.h */
+    enum acks acks;
 };
 
 enum member_verb {
@@ -49,6 +57,7 @@ struct replica_agreement {
     uint32_t era;
     uint64_t slot; /* at which it began */
     const char *engine;
+    bool direct_acks;
     /* Who must agree, over those that vote; empty if there is no text for it. */
     char quorums[4096];
     uint32_t voters;

@@ -132,8 +132,6 @@ static void fastpaxos_settle(void *engine, struct effects *fx)
 {
     struct fastpaxos *f = engine;
     struct multipaxos *p = &f->classic;
-    struct read_index_view view = multipaxos_reads(p);
-    read_index_settle(&p->reads, &view, fx);
     if (multipaxos_leads(p))
         fastpaxos_pump_rounds(f, fx);
     else if (multipaxos_may_vote(p))
@@ -143,8 +141,6 @@ static void fastpaxos_settle(void *engine, struct effects *fx)
     if (multipaxos_leads(p))
         fastpaxos_pump_mode(f, fx);
     fastpaxos_pump_member(f, fx);
-    if (read_index_unsettled(&p->reads, p->log.delivered_upto))
-        p->my.again = true;
 }
 
 static uint16_t fastpaxos_proposer(const void *engine)

@@ -138,15 +138,24 @@ void multipaxos_accept(struct multipaxos *p, struct window_cell *cell, struct ba
         cell->chosen = true;
 }
 
-static void acceptor_reply(struct multipaxos *p, uint16_t to, uint64_t slot, struct effects *fx)
+void multipaxos_send_accepted(const struct multipaxos *p, uint16_t to, uint64_t slot,
+                              struct effects *fx)
 {
-    if (!multipaxos_may_vote(p))
-        return;
     uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_message accepted = multipaxos_compose(p, MESSAGE_ACCEPTED);
     accepted.slot = slot;
     struct bytes head = head_encode(&multipaxos_messages, &accepted, buffer);
     effects_send(fx, to, head, NULL);
+}
+
+static void acceptor_reply(struct multipaxos *p, uint16_t to, uint64_t slot, struct effects *fx)
+{
+    if (!multipaxos_may_vote(p))
+        return;
+    if (p->my.config.direct_acks)
+        multipaxos_direct_tell(p, slot, fx);
+    else
+        multipaxos_send_accepted(p, to, slot, fx);
 }
 
 /* True if the value of the slot is settled or stands in the log in this very ballot. `ret_same`:

@@ -116,6 +116,10 @@ static uint64_t fold_peer(uint64_t hash, const struct multipaxos *p,
 {
     hash = fold_ballot(hash, acceptor->promised);
     hash = hash_fold(hash, acceptor->floor);
+    if (p->my.config.direct_acks)
+        hash =
+            hash_fold(hash_fold(fold_ballot(hash, acceptor->votes.ballot), acceptor->votes.first),
+                      acceptor->votes.last);
     hash = hash_fold(hash, p->election.phase == PHASE_CANDIDATE ? acceptor->pages_upto : 0);
     if (!multipaxos_leads(p))
         return hash;

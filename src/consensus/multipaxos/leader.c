@@ -45,6 +45,10 @@ void multipaxos_propose(struct multipaxos *p, uint64_t slot, struct blob *entry,
     cell->acks = 0;
     if (!cell->chosen) /* what is settled is proposed for the others, not written again here */
         multipaxos_accept(p, cell, p->ballot, entry, fx);
+    if (p->my.config.direct_acks) {
+        read_index_expose(&p->reads, slot);
+        multipaxos_direct_tell(p, slot, fx);
+    }
 }
 
 uint32_t multipaxos_capacity(const void *engine)
@@ -69,6 +73,8 @@ void multipaxos_on_propose(void *engine, const struct input *input, struct effec
 void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
                             const struct multipaxos_message *message)
 {
+    if (p->my.config.direct_acks)
+        multipaxos_direct_hear(&p->acceptors[peer->place].votes, message);
     bool other = ballot_compare(message->ballot, p->ballot) != 0;
     if (!multipaxos_leads(p) || other)
         return; /* an answer to somebody else, or to an earlier self */
@@ -174,6 +180,7 @@ void multipaxos_peer_anew(struct multipaxos *p, uint32_t place)
     p->acceptors[place].promised = (struct ballot){0};
     p->acceptors[place].acked_upto = 0;
     p->acceptors[place].pages_upto = 0;
+    p->acceptors[place].votes = (struct multipaxos_votes){0};
     for (uint64_t slot = p->log.delivered_upto + 1; slot <= p->log.last; slot++) {
         struct window_cell *cell = window_find(&p->log, slot);
         if (cell != NULL)

@@ -81,6 +81,8 @@ static bool learner_may_deliver(const struct multipaxos *p, struct window_cell *
         return false;
     if (cell->slot <= p->replay_upto && cell->slot > p->hole_upto)
         cell->chosen = true;
+    if (!cell->chosen && p->my.config.direct_acks && p->election.phase == PHASE_FOLLOWING)
+        cell->chosen = multipaxos_direct_chosen(p, cell);
     return cell->chosen && cell->slot <= read_index_limit(&p->reads, &p->my);
 }
 

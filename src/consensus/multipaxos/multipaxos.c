@@ -259,6 +259,8 @@ static void multipaxos_on_message(void *engine, const struct input *input, struc
 void multipaxos_settle(void *engine, struct effects *fx)
 {
     struct multipaxos *p = engine;
+    struct read_index_view view = multipaxos_reads(p);
+    read_index_settle(&p->reads, &view, fx);
     multipaxos_pump_election(p, fx);
     multipaxos_pump_deliveries(p, fx);
     multipaxos_pump_takeover(p, fx);
@@ -266,10 +268,12 @@ void multipaxos_settle(void *engine, struct effects *fx)
     multipaxos_pump_deliveries(p, fx);
     multipaxos_pump_leader(p, fx);
     multipaxos_pump_pages(p, fx);
-    struct read_index_view view = multipaxos_reads(p);
+    view = multipaxos_reads(p);
     read_index_pump(&p->reads, &view, fx);
     multipaxos_pump_fetch(p, fx);
     election_tell_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
+    if (read_index_unsettled(&p->reads, p->log.delivered_upto))
+        p->my.again = true;
 }
 
 uint16_t multipaxos_proposer(const void *engine)
@@ -296,6 +300,7 @@ void multipaxos_status(const void *engine, struct engine_status *ret_status)
 const struct engine_ops engine_multipaxos = {
     .name = "multipaxos",
     .id = 1,
+    .direct_acks = true,
     .size = multipaxos_size,
     .init = multipaxos_init,
     .release = multipaxos_release,

@@ -7,6 +7,7 @@
  *     takeover.c    phase 1: promises come in, a new leader adopts what they report
  *     leader.c      phase 2: propose, count votes, commit, send again, hand over
  *     learner.c     what is chosen: replay, delivery, catch-up, snapshots
+ *     direct.c      direct acknowledgements: every voter counts votes
  *     check.c       every invariant that one member can see; its fingerprint
  *
  * What it shares with other engines stands in head.h, local.h, election.h, read_index.h,
@@ -75,6 +76,13 @@ struct multipaxos_record {
 extern const struct head_format multipaxos_messages; /* of struct multipaxos_message */
 extern const struct head_format multipaxos_records;  /* of struct multipaxos_record */
 
+/* An acceptor has accepted all slots from `first` to `last` in this ballot. */
+struct multipaxos_votes {
+    struct ballot ballot;
+    uint64_t first;
+    uint64_t last;
+};
+
 /* Another member, as its promises and votes show it. */
 struct multipaxos_acceptor {
     struct ballot promised;
@@ -85,7 +93,8 @@ struct multipaxos_acceptor {
     uint64_t resend_end;
     uint64_t resend_at; /* not again before */
     uint64_t resend_pause;
-    uint64_t unacked_slot; /* leader: the first not accepted, at the last tick */
+    uint64_t unacked_slot;         /* leader: the first not accepted, at the last tick */
+    struct multipaxos_votes votes; /* its latest, with direct acknowledgements */
 };
 
 struct multipaxos;
@@ -191,6 +200,9 @@ void multipaxos_on_accept(struct multipaxos *p, uint16_t from,
 /* A proposal in the promised ballot: accepts it if there is room, and answers `from`. */
 void multipaxos_take(struct multipaxos *p, uint16_t from, const struct multipaxos_message *message,
                      struct blob *entry, struct effects *fx);
+/* This member's vote in the promised ballot; it leaves when it is durable. */
+void multipaxos_send_accepted(const struct multipaxos *p, uint16_t to, uint64_t slot,
+                              struct effects *fx);
 void multipaxos_nack(struct multipaxos *p, uint16_t to, struct effects *fx);
 void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx);
 void multipaxos_on_forget(void *engine, const struct input *input, struct effects *fx);
@@ -259,6 +271,14 @@ bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, s
 void multipaxos_fetch(struct multipaxos *p, struct effects *fx);
 void multipaxos_pump_deliveries(struct multipaxos *p, struct effects *fx);
 void multipaxos_pump_fetch(struct multipaxos *p, struct effects *fx);
+
+/* direct.c: only with engine_config.direct_acks */
+/* Sends this member's vote to all other voters. */
+void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct effects *fx);
+/* Adds an ACCEPTED to the votes of its sender. */
+void multipaxos_direct_hear(struct multipaxos_votes *votes, const struct multipaxos_message *vote);
+/* Has a phase 2 quorum accepted what this member has in that cell? */
+bool multipaxos_direct_chosen(const struct multipaxos *p, const struct window_cell *cell);
 
 /* check.c */
 void multipaxos_check(const void *engine);

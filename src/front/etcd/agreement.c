@@ -4,6 +4,7 @@
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
 
+#include <string.h>
 #include <synod.pb-c.h>
 
 static void agreement_reply(struct call *call)
@@ -15,6 +16,7 @@ static void agreement_reply(struct call *call)
     reply.slot = agreement.slot;
     reply.engine = (char *)(uintptr_t)agreement.engine;
     reply.quorums = agreement.quorums;
+    reply.direct_acks = agreement.direct_acks;
     char *voters[MEMBERS_MAX];
     for (uint32_t i = 0; i < agreement.voters; i++)
         voters[i] = agreement.names[i];
@@ -38,7 +40,8 @@ void call_agreement(struct call *call, struct bytes message)
 }
 
 /* It is in the log. A read shows that the new engine works. */
-static void on_changed(struct request *request, enum status status, const struct result *result)
+static void read_after(struct request *request, enum status status, const struct result *result,
+                       request_done_fn done)
 {
     struct call *call = container_of(request, struct call, request);
     if (status != STATUS_OK)
@@ -46,7 +49,43 @@ static void on_changed(struct request *request, enum status status, const struct
     else if (result->refusal != REFUSAL_NONE)
         call_fail(call, failure_of_refusal(result->refusal));
     else
-        call_read(call, on_fresh);
+        call_read(call, done);
+}
+
+static void on_changed(struct request *request, enum status status, const struct result *result)
+{
+    read_after(request, status, result, on_fresh);
+}
+
+static void submit(struct call *call, const struct replica_change *change, request_done_fn done)
+{
+    char room[1024];
+    struct text why = text_of(room, sizeof room);
+    text_add(&why, "synod: ");
+    call_ask(call, done);
+    if (!replica_change(call_front(call)->replica, &call->request, change, &why))
+        call_fail_text(call, GRPC_INVALID_ARGUMENT, room);
+}
+
+/* The first era may only have raised the cluster's level. */
+static void on_fresh_direct(struct request *request, enum status status,
+                            const struct result *result)
+{
+    static const struct replica_change direct = {.engine = "", .quorums = "", .acks = ACKS_DIRECT};
+    struct call *call = call_done(request, status);
+    (void)result;
+    if (call == NULL)
+        return;
+    if (machine_era(replica_machine(call_front(call)->replica))->direct_acks)
+        agreement_reply(call);
+    else
+        submit(call, &direct, on_changed);
+}
+
+static void on_changed_direct(struct request *request, enum status status,
+                              const struct result *result)
+{
+    read_after(request, status, result, on_fresh_direct);
 }
 
 static void audit_change(struct call *call, const struct replica_change *change)
@@ -57,6 +96,9 @@ static void audit_change(struct call *call, const struct replica_change *change)
     text_json(&fields, bytes_text(change->engine));
     text_add(&fields, ",\"quorums\":");
     text_json(&fields, bytes_text(change->quorums));
+    if (change->acks != ACKS_UNCHANGED)
+        text_add(&fields,
+                 change->acks == ACKS_DIRECT ? ",\"acks\":\"direct\"" : ",\"acks\":\"leader\"");
     if (change->member != 0) {
         text_add(&fields, ",\"member\":\"");
         text_hex(&fields, change->member);
@@ -81,11 +123,14 @@ void call_change(struct call *call, struct bytes message)
                                     .quorums = request->quorums,
                                     .member = request->member,
                                     .rank = (uint8_t)request->rank};
-    char room[1024];
-    struct text why = text_of(room, sizeof room);
-    text_add(&why, "synod: ");
+    if (strcmp(request->acks, "direct") == 0) {
+        change.acks = ACKS_DIRECT;
+    } else if (strcmp(request->acks, "leader") == 0) {
+        change.acks = ACKS_LEADER;
+    } else if (request->acks[0] != '\0') {
+        call_fail_text(call, GRPC_INVALID_ARGUMENT, "synod: acks is either leader or direct");
+        return;
+    }
     audit_change(call, &change);
-    call_ask(call, on_changed);
-    if (!replica_change(call_front(call)->replica, &call->request, &change, &why))
-        call_fail_text(call, GRPC_INVALID_ARGUMENT, room);
+    submit(call, &change, change.acks == ACKS_DIRECT ? on_changed_direct : on_changed);
 }

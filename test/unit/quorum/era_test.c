@@ -115,7 +115,7 @@ static void places_that_are_kept_free_are_empty(void **state)
     size_t size = encode(&buffer, &era).size;
     const size_t free_places[] = {HEAD - 1, HEAD + FIXED + 3 * MEMBER + 3};
     for (size_t i = 0; i < 2; i++) {
-        buffer.data[free_places[i]] = 1;
+        buffer.data[free_places[i]] = 2;
         assert_false(decode(bytes_of(buffer.data, size), &back));
         buffer.data[free_places[i]] = 0;
         assert_true(decode(bytes_of(buffer.data, size), &back));

@@ -10,6 +10,7 @@
 #include "sim/workload_internal.h"
 
 #include "base/panic.h"
+#include "quorum/regions.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -98,6 +99,28 @@ struct cluster *cluster_new_with(uint64_t seed, uint32_t members, uint64_t snaps
 struct cluster *cluster_new(uint64_t seed, uint32_t members)
 {
     return cluster_new_with(seed, members, 0, 0);
+}
+
+struct cluster *cluster_new_far(const char *const *regions, uint32_t members, uint32_t founders,
+                                uint64_t lease_ns, uint32_t local)
+{
+    struct cluster *c = cluster_new_founded(1, members, founders, 0);
+    struct sim_options *o = &c->sim.options;
+    o->regions = members;
+    for (uint32_t i = 0; i < members; i++)
+        o->placed |= region_find(regions[i]) << 4 * i;
+    o->delay_ns = o->disk_ns = 10 * US;
+    o->turn_ns = 0;
+    o->lease_ns = lease_ns;
+    o->lease_reads = lease_ns != 0;
+    o->local_reads = local;
+    for (uint32_t i = 0; i < founders; i++)
+        cluster_begin_without(c, i, 0); /* anew, with these options */
+    cluster_run(c, 8 * SECONDS);
+    cluster_transfer(c, (uint32_t)cluster_run_until_leader(c, 10 * SECONDS), 0);
+    cluster_run(c, 5 * SECONDS);
+    ensure(cluster_run_until_leader(c, 0) == 0);
+    return c;
 }
 
 void cluster_begin_without(struct cluster *c, uint32_t member, member_set absent)
@@ -447,9 +470,14 @@ static struct request *next_change(struct cluster *c)
 void cluster_change(struct cluster *c, uint32_t member, const char *name, uint32_t era)
 {
     struct replica_change change = {.era = era, .engine = name, .quorums = ""};
+    cluster_change_to(c, member, &change);
+}
+
+void cluster_change_to(struct cluster *c, uint32_t via, const struct replica_change *change)
+{
     char room[256];
     struct text why = text_of(room, sizeof room);
-    if (!replica_change(cluster_replica(c, member), next_change(c), &change, &why))
+    if (!replica_change(cluster_replica(c, via), next_change(c), change, &why))
         c->change->status = STATUS_INVALID;
 }
 

@@ -115,6 +115,12 @@ uint64_t cluster_slot(struct cluster *cluster, uint32_t member);
 void cluster_ask_log(struct cluster *cluster, uint32_t from, uint32_t member, uint64_t slot);
 /* Members that are started from now on grant leases for reads of that length. */
 void cluster_set_lease(struct cluster *cluster, uint64_t ns);
+/* A member in each of these regions, by name; nothing takes time but distance. They read by leases
+ * of `lease_ns` if that is not 0, those in `local` by shares. The first leads, and all is quiet. */
+struct cluster *cluster_new_far(const char *const *regions, uint32_t members, uint32_t founders,
+                                uint64_t lease_ns, uint32_t local);
+/* A client changes how the members agree. */
+void cluster_change_to(struct cluster *cluster, uint32_t via, const struct replica_change *change);
 /* How often its code ran. */
 uint64_t cluster_turns(const struct cluster *cluster, uint32_t member);
 /* Puts and reads that succeeded. */

@@ -1,0 +1,162 @@
+/* Shares and direct acknowledgements in whole clusters over distances: what happens when members
+ * come, go and change. The simulator's oracles judge every read. */
+#include "base/duration.h"
+#include "replica/support_cluster.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#define MS MILLISECOND
+#define LEASE (800 * MS)
+
+enum {
+    VIRGINIA,
+    TORONTO,
+    TOKYO,
+    DUBLIN
+};
+static const char *const regions[] = {"virginia", "toronto", "tokyo", "dublin"};
+static const struct replica_change direct = {.engine = "", .quorums = "", .acks = ACKS_DIRECT};
+
+/* Milliseconds until it is answered. */
+static uint64_t timed(struct cluster *c, void (*ask)(struct cluster *, uint32_t), uint32_t member)
+{
+    uint64_t began = cluster_now(c);
+    ask(c, member);
+    assert_true(cluster_run_until_quiet(c, 20 * SECOND));
+    return (cluster_now(c) - began) / MS;
+}
+
+static void take_share(struct cluster *c, uint32_t member)
+{
+    cluster_read(c, member);
+    cluster_run(c, 2 * SECOND);
+    assert_int_equal(timed(c, cluster_read, member), 1);
+}
+
+/* Only Tokyo and Dublin read locally. */
+static struct cluster *begin(const struct engine_ops *engine)
+{
+    cluster_use_engine(engine);
+    return cluster_new_far(regions, 4, 3, LEASE, 1 << TOKYO | 1 << DUBLIN);
+}
+
+static void finish(struct cluster *c)
+{
+    cluster_heal(c);
+    cluster_run(c, 8 * SECOND);
+    cluster_check_end(c);
+    if (cluster_violation(c) != NULL)
+        fail_msg("%s", cluster_violation(c));
+    cluster_free(c);
+}
+
+static void writes_wait_for_a_holder_only_while_its_clients_read(void **state)
+{
+    struct cluster *c = begin(*state);
+    take_share(c, TOKYO);
+    assert_in_range(timed(c, cluster_put, VIRGINIA), 172, 174);
+    cluster_run(c, 12 * SECOND);
+    assert_in_range(timed(c, cluster_put, VIRGINIA), 21, 23);
+    finish(c);
+}
+
+/* The worst way to fail: its requests still arrive. */
+static void a_holder_that_hears_nothing_delays_writes_once(void **state)
+{
+    struct cluster *c = begin(*state);
+    take_share(c, TOKYO);
+    cluster_cut(c, VIRGINIA, TOKYO, true);
+    assert_in_range(timed(c, cluster_put, VIRGINIA), LEASE / 2 / MS, LEASE * 7 / 4 / MS);
+    cluster_read(c, TOKYO);
+    cluster_run(c, MS);
+    finish(c);
+}
+
+static void a_learner_reads_locally_even_if_its_disk_hangs(void **state)
+{
+    struct cluster *c = begin(*state);
+    cluster_change_member(c, VIRGINIA, MEMBER_ADD_LEARNER, DUBLIN);
+    cluster_run(c, 3 * SECOND);
+    cluster_admit(c, DUBLIN);
+    cluster_run(c, 8 * SECOND);
+    take_share(c, DUBLIN);
+    cluster_hang_disk(c, DUBLIN);
+    assert_in_range(timed(c, cluster_put, VIRGINIA), 74, 76);
+    assert_true(timed(c, cluster_read, DUBLIN) > 1); /* it has not heard that it is chosen */
+    cluster_run(c, SECOND);
+    assert_int_equal(timed(c, cluster_read, DUBLIN), 1);
+    finish(c);
+}
+
+/* The next era's leader knows of no holder, and decides with its neighbour. */
+static void a_share_ends_with_its_era(void **state)
+{
+    struct cluster *c = begin(*state);
+    take_share(c, TOKYO);
+    cluster_change(c, VIRGINIA, "multipaxos", 0);
+    for (uint32_t i = 0; i < 50; i++) {
+        cluster_put(c, VIRGINIA);
+        cluster_read(c, TOKYO);
+        cluster_run(c, 20 * MS);
+    }
+    assert_int_equal(cluster_changed(c), STATUS_OK);
+    finish(c);
+}
+
+static void direct_acknowledgements_are_refused_while_somebody_reads_locally(void **state)
+{
+    struct cluster *c = begin(&engine_multipaxos);
+    (void)state;
+    for (uint32_t via = VIRGINIA; via <= TOKYO; via++) {
+        cluster_change_to(c, via, &direct);
+        assert_int_equal(cluster_changed(c), STATUS_INVALID);
+    }
+    finish(c);
+}
+
+static void direct_acknowledgements_come_an_era_after_their_level(void **state)
+{
+    (void)state;
+    cluster_use_engine(&engine_multipaxos);
+    struct cluster *c = cluster_new_far(regions, 3, 3, 0, 0);
+    cluster_install(c, TOKYO, ERA_LEVEL_DIRECT_ACKS - 1);
+    cluster_run(c, 3 * SECOND);
+    cluster_change_to(c, VIRGINIA, &direct);
+    assert_int_equal(cluster_changed(c), STATUS_INVALID);
+    cluster_install(c, TOKYO, 0);
+    cluster_run(c, 3 * SECOND);
+    for (uint32_t i = 0; i < 2; i++) {
+        cluster_change_to(c, VIRGINIA, &direct);
+        cluster_run(c, 3 * SECOND);
+        assert_int_equal(cluster_era(c, TOKYO)->direct_acks, i == 1);
+    }
+    assert_in_range(timed(c, cluster_put, TORONTO), 21, 23);
+    cluster_change(c, VIRGINIA, "raft", 0);
+    assert_int_equal(cluster_changed(c), STATUS_INVALID);
+    finish(c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest acks[] = {
+        cmocka_unit_test(direct_acknowledgements_are_refused_while_somebody_reads_locally),
+        cmocka_unit_test(direct_acknowledgements_come_an_era_after_their_level),
+    };
+    int failed = cmocka_run_group_tests(acks, NULL, NULL);
+    for (size_t i = 0; engines_all[i] != NULL; i++) {
+        void *engine = (void *)(uintptr_t)engines_all[i];
+        const struct CMUnitTest tests[] = {
+            cmocka_unit_test_prestate(writes_wait_for_a_holder_only_while_its_clients_read, engine),
+            cmocka_unit_test_prestate(a_holder_that_hears_nothing_delays_writes_once, engine),
+            cmocka_unit_test_prestate(a_learner_reads_locally_even_if_its_disk_hangs, engine),
+            cmocka_unit_test_prestate(a_share_ends_with_its_era, engine),
+        };
+        failed += cmocka_run_group_tests_name(engines_all[i]->name, tests, NULL, NULL);
+    }
+    return failed;
+}
