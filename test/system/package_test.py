@@ -103,9 +103,10 @@ def try_image(engine, check):
     check.equal("the image holds one file", (engine.image["FROM"], engine.files), ("scratch", ["./usr/bin/synod"]))
     engine.start("alone", json.loads(engine.image["CMD"]), {}, engine.image["VOLUME"])
     cluster.wait_until("the image serves as it is", lambda: engine.answers("alone", 2379, "/health"))
-    for arguments in ("user add root:secret", "user grant-role root root", "auth enable"):
+    for arguments in ("user add root:secret", "user grant root root", "auth enable"):
         engine.client("alone", 2379, *arguments.split())
-    check("the static program checks passwords", "a set" in engine.client("alone", 2379, "put", "a", "1", "--user=root:secret")
+    check("the static program checks passwords", "a set" not in engine.client("alone", 2379, "put", "a", "1")
+          and "a set" in engine.client("alone", 2379, "put", "a", "1", "--user=root:secret")
           and "a set" not in engine.client("alone", 2379, "put", "a", "1", "--user=root:wrong"))
 
 
