@@ -1,17 +1,23 @@
 #!/usr/bin/python3
-"""What the operator's pages say to type works as it is printed, and prints what they show.
+"""What the guides say to type works as it is printed, and prints what they show.
 
-Each page of doc/operations/ is tried with a cluster of its own, on the addresses that it names: a
+Each page is tried with a cluster of its own, on the addresses that it names: a
 machine is a shell in namespaces of its own, with its own processes and /var/lib, and `m4$` before a
 command says on which one it is typed. What happens without anybody typing stands in comments that readers
-do not see: `<!-- try: 5 members -->`, `<!-- try: m3 dies -->`, `<!-- try: m3 starts -->`.
+do not see: `<!-- try: 5 members -->`, `<!-- try: m3 dies -->`, `<!-- try: m3 starts -->`; and
+`<!-- until: m1$ COMMAND -->`, which is repeated until it succeeds. All machines share /var/backups.
+
+A command without a prompt is a mistake, unless `<!-- run by: FILE -->` names the test or script that has it.
+Of commands in the middle of a sentence, the names and flags are checked.
 
 Ids, figures that stand alone, and who leads may be others than on the page; a line of `...` is any
 number of lines. Who looks at the status looks again until it is as shown.
 
 This needs root, for the namespaces.
 """
+import functools
 import glob
+import json
 import os
 import re
 import subprocess
@@ -24,12 +30,36 @@ import cluster
 END = "-- done --"
 TYPED = re.compile(r"    (?:(m\d)|)\$ (.*)\n")
 EVENT = re.compile(r"<!-- try: (.*) -->\n")
+UNTIL = re.compile(r"<!-- until: (m\d)?\$ (.*) -->\n")
+RUN_BY = re.compile(r"<!-- run by: (.*) -->\n")
+UNTYPED = re.compile(r" {4,}(?:\$ |sudo )?((?:(?:synod|etcdctl|redis-cli|curl|openssl|cmake|apt-get|systemctl) |script/).*?)(  .*)?\n")
+GUIDES = ["CONTRIBUTING.md", "doc/tutorial.md", "doc/choosing.md", "doc/tour.md", "doc/operations/*.md", "doc/services/*.md"]
 LOOKS = re.compile(r"synod (status|member list)\b")
 
 
+def text_of(path):
+    with open(os.path.join(cluster.ROOT, path), encoding="utf-8") as file:
+        return file.read()
+
+
+@functools.cache
+def flags_of(binary, *words):
+    """None: there is no such command."""
+    done = subprocess.run([binary, *words, "--help=json"], capture_output=True, check=False)
+    return {"help", *(flag["name"] for flag in json.loads(done.stdout)["flags"])} if done.returncode == 0 else None
+
+
+def check_mentions(run, path):
+    for words, rest in re.findall(r"`synod (?:help )?+([a-z][a-z-]*(?: [a-z]+)?)([^`]*)`", text_of(path)):
+        flags = set() if words == "help" else flags_of(run.binary, *words.split())
+        if flags is None or set(re.findall(r" --([a-z-]+)", rest.split(" -- ")[0])) - flags:
+            raise cluster.Failure(f"{path}: no such command or flag: synod {words}{rest}")
+
+
 def read_page(path):
-    """[(machine, command, what it prints)]; of what just happens, machine and output are None."""
-    steps, shown = [], None
+    """[(machine, command, what it prints)]; of what just happens, machine and output are None; of what is
+    waited for, the output."""
+    steps, shown, elsewhere = [], None, ""
     with open(path, encoding="utf-8") as file:
         for line in file:
             typed, event = TYPED.fullmatch(line), EVENT.fullmatch(line)
@@ -38,8 +68,14 @@ def read_page(path):
                 steps.append([typed[1] or "here", typed[2], shown])
             elif event:
                 steps.append([None, event[1], None])
+            elif until := UNTIL.fullmatch(line):
+                steps.append([until[1] or "here", until[2], None])
+            elif run_by := RUN_BY.fullmatch(line):
+                shown, elsewhere = None, "".join(map(text_of, run_by[1].split()))
             elif line != "\n" and not line.startswith("    "):
-                shown = None
+                shown, elsewhere = None, ""
+            elif shown is None and (untyped := UNTYPED.fullmatch(line)) and untyped[1] not in elsewhere:
+                raise cluster.Failure(f"{path}: no test runs this: {untyped[1]}")
             elif shown is not None and not shown and steps[-1][1].endswith("\\"):
                 steps[-1][1] += "\n" + line[4:-1]
             elif shown is not None:
@@ -85,6 +121,7 @@ class Machine:
         self.shell = run.spawn(["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"],
                                text=True, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                stderr=subprocess.STDOUT)
+        self.type(f"mkdir -p '{folder}/../shared' && mount --bind '{folder}/../shared' /var/backups")
         self.type(f"mount --bind '{folder}' /var/lib && cd /var/lib")
 
     def type(self, command, seconds=60):
@@ -102,6 +139,9 @@ class Machine:
                 return "".join(printed)
             printed.append(line)
         raise cluster.Failure(f"it does not end: {command}\n{''.join(printed)}")
+
+    def succeeds(self, command):
+        return self.type(f"{{ {command}\n}} >/dev/null 2>&1; echo $?").strip() == "0"
 
     def die(self):
         self.shell.kill()
@@ -126,9 +166,8 @@ class Site:
         return self.machines[name]
 
     def start(self, name):
-        """A member of the beginning, as README.md starts m1."""
-        with open(os.path.join(cluster.ROOT, "README.md"), encoding="utf-8") as file:
-            flags = re.search(r"synod serve --name m1 [^$]*?--initial-cluster ", file.read())[0]
+        """A member of the beginning, as install.md starts m1."""
+        flags = re.search(r"synod serve --name m1 [^$]*?--initial-cluster ", text_of("doc/operations/install.md"))[0]
         members = ",".join(f"m{i}=http://10.0.0.{i}:2380" for i in range(1, self.founders + 1))
         self.on(name).type(flags.replace("m1", name).replace("10.0.0.1", f"10.0.0.{name[1:]}") + members)
 
@@ -136,11 +175,12 @@ class Site:
         subject, verb = what.split()
         if verb == "members":
             self.founders = int(subject)
-        elif verb == "starts":
+        elif verb in ("boots", "starts"):  # the machine alone, or with its member
             if subject in self.gone:
                 self.gone.remove(subject)
                 reachable(subject, True)
-            self.start(subject)
+            if verb == "starts":
+                self.start(subject)
         elif verb == "dies":
             self.gone.append(subject)
             reachable(subject, False)
@@ -150,6 +190,11 @@ class Site:
 
     def type(self, name, command, shown):
         """What is wrong; None: nothing."""
+        if shown is None:
+            cluster.wait_until(command, lambda: self.on(name).succeeds(command))
+            return None
+        if "".join(shown).strip() == "...":  # whatever it prints
+            return None if self.on(name).succeeds(command) else f"{name}$ {command}\nfails"
         end = time.monotonic() + 60
         while True:
             printed = self.on(name).type(command)
@@ -167,23 +212,24 @@ class Site:
 
 
 def try_page(run, path):
+    check_mentions(run, path)
     steps = read_page(path)
     name = os.path.basename(path).removesuffix(".md")
-    if not any(shown for _, _, shown in steps):
+    if not steps:
         return None
     site = Site(run, name)
     while steps[0][0] is None and steps[0][1].endswith("members"):
         site.happen(steps.pop(0)[1])
     for number in range(1, site.founders + 1):
         site.start(f"m{number}")
-    cluster.wait_until("the cluster serves", lambda: "a set" in site.on("here").type(
+    cluster.wait_until("the cluster serves", lambda: not site.founders or "a set" in site.on("here").type(
         "synod put a 1 --endpoints 10.0.0.1:2379"))
     for name, what, shown in steps:
         problem = site.happen(what) if name is None else site.type(name, what, shown)
         if problem:
             raise cluster.Failure(f"{path}: {problem}")
     site.end()
-    return sum(name is not None for name, _, _ in steps)
+    return sum(shown is not None for _, _, shown in steps)
 
 
 def test(run):
@@ -191,7 +237,7 @@ def test(run):
     for number in range(1, 10):
         do("ip", "address", "add", f"10.0.0.{number}/32", "dev", "lo")
     pages = [os.path.join(cluster.ROOT, page) for page in run.arguments.page] or \
-        sorted(glob.glob(os.path.join(cluster.ROOT, "doc/operations/*.md")))
+        [page for guide in GUIDES for page in sorted(glob.glob(os.path.join(cluster.ROOT, guide)))]
     total = 0
     for path in pages:
         count = try_page(run, path)
