@@ -1,6 +1,7 @@
 /* synod del: deletes one key, a prefix or a range.
  *
  * Deleting nothing is a success: afterwards the keys are gone, which is what was asked for. */
+#include "cli/clock/moment.h"
 #include "cli/commands.h"
 #include "cli/json.h"
 #include "cli/print.h"
@@ -24,7 +25,7 @@ static const struct options_spec spec = {
                 "  synod del a m                             keys from a up to, not including, m\n",
     .arguments_min = 1,
     .arguments_max = 2,
-    .tables = {range_flags, flags, session_flags},
+    .tables = {range_flags, flags, commit_wait_flags, session_flags},
 };
 
 static void print_answer(const struct session *session)
@@ -65,7 +66,7 @@ static enum exit_code del(struct session *session, const struct options *options
     request.key = range.key;
     request.range_end = range.end;
     request.prev_kv = options_bool(options, "prev");
-    code = session_call(session, &rpc_delete_range, &request.base);
+    code = write_and_wait(session, options, &rpc_delete_range, &request.base);
     if (code == EXIT_CODE_OK)
         print_answer(session);
     return code;

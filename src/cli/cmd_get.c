@@ -2,6 +2,7 @@
  *
  * A terminal gets a table, a pipe gets tabs; in both a value stays on its line, because what cannot
  * be printed is escaped. */
+#include "cli/clock/moment.h"
 #include "cli/commands.h"
 #include "cli/json.h"
 #include "cli/print.h"
@@ -48,10 +49,11 @@ static const struct options_spec spec = {
                 "  synod get service/ --prefix --long\n"
                 "  synod get a m --limit 10                  keys from a up to, not including, m\n"
                 "  synod get '' --prefix --count-only        how many keys are there?\n"
+                "  synod get config --as-of 10m              as it was ten minutes ago\n"
                 "  synod get config --rev 42 --value-only > settings.json\n",
     .arguments_min = 1,
     .arguments_max = 2,
-    .tables = {range_flags, flags, session_flags},
+    .tables = {range_flags, flags, as_of_flags, session_flags},
 };
 
 static const char *const sort_fields[] = {"key", "version", "create", "modify", "value"};
@@ -75,6 +77,17 @@ static enum exit_code read_sort(const struct options *options, Etcdserverpb__Ran
     else if (order[0] != '\0')
         return usage_error(options, "--order takes ascend or descend, not \"%s\"", order);
     return EXIT_CODE_OK;
+}
+
+static enum exit_code read_revision(struct session *session, const struct options *options,
+                                    int64_t *ret_revision)
+{
+    *ret_revision = options_number(options, "rev");
+    if (!options_given(options, "as-of"))
+        return EXIT_CODE_OK;
+    if (*ret_revision != 0)
+        return usage_error(options, "give --rev or --as-of, not both");
+    return revision_as_of(session, options, ret_revision);
 }
 
 static void print_json(const Etcdserverpb__RangeResponse *response, bool with_values)
@@ -169,12 +182,13 @@ static enum exit_code get(struct session *session, const struct options *options
     enum exit_code code = range_read(options, &range);
     if (code == EXIT_CODE_OK)
         code = read_sort(options, &request);
+    if (code == EXIT_CODE_OK)
+        code = read_revision(session, options, &request.revision);
     if (code != EXIT_CODE_OK)
         return code;
     request.key = range.key;
     request.range_end = range.end;
     request.limit = options_number(options, "limit");
-    request.revision = options_number(options, "rev");
     request.serializable = options_bool(options, "serializable");
     request.keys_only = options_bool(options, "keys-only");
     request.count_only = options_bool(options, "count-only");

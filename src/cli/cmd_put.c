@@ -1,6 +1,7 @@
 /* synod put: sets one key; the value is an argument, a file or standard input.
  *
  * The value's bytes reach the server exactly as they are read; nothing is trimmed. */
+#include "cli/clock/moment.h"
 #include "cli/commands.h"
 #include "cli/json.h"
 #include "cli/print.h"
@@ -39,7 +40,7 @@ static const struct options_spec spec = {
                 "  date | synod put now\n",
     .arguments_min = 1,
     .arguments_max = 2,
-    .tables = {flags, session_flags},
+    .tables = {flags, commit_wait_flags, session_flags},
 };
 
 static void print_answer(const struct session *session, const char *key)
@@ -98,7 +99,7 @@ static enum exit_code put(struct session *session, const struct options *options
     request.ignore_lease = options_bool(options, "ignore-lease");
     enum exit_code code = read_value(options, &request.value, &owned);
     if (code == EXIT_CODE_OK)
-        code = session_call(session, &rpc_put, &request.base);
+        code = write_and_wait(session, options, &rpc_put, &request.base);
     if (code == EXIT_CODE_OK)
         print_answer(session, options->arguments[0]);
     free(owned);

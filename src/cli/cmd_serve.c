@@ -376,6 +376,8 @@ static bool open_replica(struct server *s)
         .lease_reads = strcmp(options_string(o, "read-mode"), "quorum") != 0,
         .local_reads = strcmp(options_string(o, "read-mode"), "local") == 0,
         .staleness_ns = (uint64_t)options_duration_ns(o, "max-staleness"),
+        .uncertainty_ms =
+            (uint16_t)((options_duration_ns(o, "clock-uncertainty") + 999999) / 1000000),
         .learners_max = (uint32_t)options_number(o, "max-learners"),
         .quota_bytes = s->limits.quota_bytes,
         .absent = s->absent,

@@ -1,6 +1,7 @@
 /* synod txn: compares and changes several keys in one step.
  *
  * The text is parsed whole before anything is sent: a mistake in its last line changes nothing. */
+#include "cli/clock/moment.h"
 #include "cli/commands.h"
 #include "cli/json.h"
 #include "cli/print.h"
@@ -41,7 +42,7 @@ static const struct options_spec spec = {
                 "  else get greeting\n"
                 "  END\n"
                 "  synod txn --file move.txn --require\n",
-    .tables = {flags, session_flags},
+    .tables = {flags, commit_wait_flags, session_flags},
 };
 
 static void json_results(struct json *json, const Etcdserverpb__TxnResponse *response);
@@ -140,7 +141,7 @@ static enum exit_code run_txn(struct session *session, const struct options *opt
         fprintf(stderr, "synod txn: %s, line %zu: %s\n",
                 file[0] == '-' && file[1] == '\0' ? "standard input" : file, txn.line, txn.error);
     else
-        code = session_call(session, &rpc_txn, &txn.request.base);
+        code = write_and_wait(session, options, &rpc_txn, &txn.request.base);
     txn_text_release(&txn);
     free(text);
     if (code != EXIT_CODE_OK)

@@ -21,6 +21,7 @@ const struct subcommand commands[] = {
     {"user", "add and change users, and what roles they have", cmd_user},
     {"role", "add and change roles, and which keys they may read and write", cmd_role},
     {"auth", "let the cluster ask its clients who they are, or no more", cmd_auth},
+    {"moment", "when a revision was made, or which one a time has", cmd_moment},
     {"compact", "forget the history before a revision", cmd_compact},
     {"defrag", "have members give back the space that a compaction has freed", cmd_defrag},
     {"alarm", "show the alarms of the cluster, or disarm them", cmd_alarm},

@@ -25,6 +25,7 @@ int commands_main(int argc, char **argv);
 void commands_print_help(FILE *out);
 int cmd_serve(int argc, char **argv);
 int cmd_demo(int argc, char **argv);
+int cmd_moment(int argc, char **argv);
 int cmd_put(int argc, char **argv);
 int cmd_get(int argc, char **argv);
 int cmd_del(int argc, char **argv);

@@ -250,6 +250,13 @@ const struct option serve_flags[] = {
      .hint = "DURATION",
      .help = "answer serializable reads only with what this member knows to be no older than that "
              "(0: however old it is); at least two round trips to the leader"},
+    {.name = "clock-uncertainty",
+     .kind = OPTION_DURATION,
+     .preset = "0s",
+     .maximum = INT64_C(60000000000),
+     .hint = "DURATION",
+     .help = "how far this machine's clock may be from the true time, for the moments of revisions "
+             "and --commit-wait (0: as the kernel estimates it; 250ms if nobody synchronises it)"},
 
     {.group = "Limits",
      .name = "max-learners",

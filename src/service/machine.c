@@ -193,6 +193,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
     const struct machine_events *events = &machine->events;
     int64_t revision = store_revision(machine->store);
     machine->wall_ms = header->wall_ms;
+    moments_open(machine, header);
     struct reader r = reader_of(entry);
     read_bytes(&r, BATCH_HEADER_SIZE);
     for (uint32_t i = 0; i < header->count; i++) {

@@ -119,20 +119,25 @@ static void append(struct machine *machine, const struct row *last, const struct
                  writer_bytes(&w));
 }
 
-void moments_note(struct machine *machine, const struct batch_header *header, int64_t before)
+void moments_open(struct machine *machine, const struct batch_header *header)
 {
     struct keyspace *runs = machine->keyspaces[KEYSPACE_MOMENTS];
-    struct row last;
     if (header->wall_ms > machine->moment_ms)
         machine->moment_ms = header->wall_ms;
+    if (keyspace_rows(runs) > 0)
+        return;
+    /* Of the time before, nothing is known, unless nothing was ever written. */
+    uint64_t revision = (uint64_t)store_revision(machine->store);
+    uint8_t key[KEY_SIZE];
+    keyspace_put(runs, key_of(key, revision == 1 ? 0 : machine->moment_ms, revision), BYTES_EMPTY);
+}
+
+void moments_note(struct machine *machine, const struct batch_header *header, int64_t before)
+{
     struct moment moment = {store_revision(machine->store), machine->moment_ms, 0};
+    struct row last;
     if (header->uncertainty_ms != 0)
         moment.uncertainty_ms = header->uncertainty_ms + (moment.ms - header->wall_ms);
-    if (keyspace_rows(runs) == 0) {
-        /* Of the time before, nothing is known, unless nothing was ever written. */
-        uint8_t key[KEY_SIZE];
-        keyspace_put(runs, key_of(key, before == 1 ? 0 : moment.ms, (uint64_t)before), BYTES_EMPTY);
-    }
     if (moment.revision != before && run_before(machine, UINT64_MAX, 0, &last))
         append(machine, &last, &moment);
 }

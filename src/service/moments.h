@@ -24,7 +24,9 @@ bool moment_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revis
 /* No revision to come will have an earlier moment: before this, moment_as_of is final. */
 uint64_t moments_closed(const struct machine *machine);
 
-/* A batch was applied, which found the store at the revision `before`. */
+/* A batch is about to be applied: who hears its results finds earlier moments closed. */
+void moments_open(struct machine *machine, const struct batch_header *header);
+/* It was applied, and found the store at the revision `before`. */
 void moments_note(struct machine *machine, const struct batch_header *header, int64_t before);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include <etcd_rpc.pb-c.h>
 #include <string.h>
+#include <synod_clock.pb-c.h>
 
 #define ANSWER_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
@@ -28,6 +29,7 @@ struct gateway {
 #define WATCH &etcdserverpb__watch__descriptor
 #define LEASE &etcdserverpb__lease__descriptor
 #define CLUSTER &etcdserverpb__cluster__descriptor
+#define CLOCK &synod__v1__clock__descriptor
 #define MAINTENANCE &etcdserverpb__maintenance__descriptor
 #define AUTH &etcdserverpb__auth__descriptor
 
@@ -55,6 +57,8 @@ static const struct route {
     {"/cluster/member/update", CLUSTER, "MemberUpdate"},
     {"/cluster/member/list", CLUSTER, "MemberList"},
     {"/cluster/member/promote", CLUSTER, "MemberPromote"},
+    {"/synod/v1/clock/moment", CLOCK, "Moment"},
+    {"/synod/v1/clock/asof", CLOCK, "AsOf"},
     {"/maintenance/alarm", MAINTENANCE, "Alarm"},
     {"/maintenance/status", MAINTENANCE, "Status"},
     {"/maintenance/defragment", MAINTENANCE, "Defragment"},

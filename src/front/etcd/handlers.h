@@ -45,6 +45,10 @@ void call_member_promote(struct call *call, struct bytes message);
 void call_agreement(struct call *call, struct bytes message);
 void call_change(struct call *call, struct bytes message);
 
+/* clock.c */
+void call_moment(struct call *call, struct bytes message);
+void call_as_of(struct call *call, struct bytes message);
+
 /* maintenance.c */
 void call_alarm(struct call *call, struct bytes message);
 void call_status(struct call *call, struct bytes message);

@@ -12,6 +12,7 @@
 #define MAINTENANCE "etcdserverpb.Maintenance"
 #define AUTH "etcdserverpb.Auth"
 #define HEALTH "grpc.health.v1.Health"
+#define CLOCK "synod.v1.Clock"
 #define AGREEMENT "synod.Cluster"
 
 const struct method methods[METHODS_COUNT] = {
@@ -66,6 +67,8 @@ const struct method methods[METHODS_COUNT] = {
     {AUTH, "RoleDelete", ACCESS_ASKED, .message = call_role_delete},
     {AUTH, "RoleGrantPermission", ACCESS_ROOT, .message = call_role_grant_permission},
     {AUTH, "RoleRevokePermission", ACCESS_ASKED, .message = call_role_revoke_permission},
+    {CLOCK, "Moment", ACCESS_USER, .fresh = true, .message = call_moment},
+    {CLOCK, "AsOf", ACCESS_USER, .fresh = true, .message = call_as_of},
     {AGREEMENT, "Agreement", ACCESS_USER, .message = call_agreement},
     {AGREEMENT, "Change", ACCESS_ROOT, .fresh = true, .message = call_change},
     {HEALTH, "Check", ACCESS_ANYBODY, .message = call_health_check},
