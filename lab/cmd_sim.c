@@ -248,6 +248,8 @@ static void add(struct totals *t, const struct sim_result *r)
     t->workload.operations += r->workload.operations;
     t->workload.unknown += r->workload.unknown;
     t->workload.refused += r->workload.refused;
+    t->workload.stream_answers += r->workload.stream_answers;
+    t->workload.stream_deliveries += r->workload.stream_deliveries;
     t->workload.events += r->workload.events;
     t->workload.leases += r->workload.leases;
     t->workload.history += r->workload.history;
@@ -299,6 +301,8 @@ static void print_summary(const struct campaign *c)
     printf("eras        %" PRIu64 " begun; %" PRIu64 " runs changed their engine, %" PRIu64
            " quorums, %" PRIu64 " members, %" PRIu64 " addresses\n",
            t->eras, t->changed[0], t->changed[1], t->changed[2], t->changed[3]);
+    printf("streams     %" PRIu64 " answers checked, with %" PRIu64 " deliveries\n",
+           t->workload.stream_answers, t->workload.stream_deliveries);
     printf("clients     %" PRIu64 " operations checked, %" PRIu64 " of unknown outcome, %" PRIu64
            " refused; %" PRIu64 " watch events, %" PRIu64 " leases\n",
            t->workload.operations, t->workload.unknown, t->workload.refused, t->workload.events,
@@ -348,6 +352,7 @@ static void print_json(const struct campaign *c)
     json_u64(&json, "deliveries", t->oracle.deliveries);
     json_u64(&json, "leader_changes", t->oracle.leader_changes);
     json_u64(&json, "promises", t->oracle.releases);
+    json_u64(&json, "stream_deliveries", t->workload.stream_deliveries);
     json_u64(&json, "operations", t->workload.operations);
     json_u64(&json, "unknown", t->workload.unknown);
     json_u64(&json, "refused", t->workload.refused);

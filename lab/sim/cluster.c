@@ -302,7 +302,8 @@ static const char *const oracles[] = {
     "agreement",    "answer",   "ballot",  "boot",     "compaction", "digest",
     "durability",   "index",    "leak",    "lease",    "links",      "livelock",
     "linearizable", "liveness", "model",   "monotone", "panic",      "prefix",
-    "proposal",     "stale",    "vacuous", "watch",    NULL,
+    "proposal",     "stale",    "vacuous", "watch",    "job",        "held",
+    "again",        "order",    "once",    "moment",   NULL,
 };
 
 const char *sim_oracle(size_t i)

@@ -91,6 +91,7 @@ static const struct field fields[] = {
     WIDE(down_ns, 1, 1000 * SECONDS),
     NUMBER(drift, 0, 500000),
     RATE(jump),
+    NUMBER(wall_error_ms, 0, 10000),
     WIDE(turn_ns, 0, SECONDS),
     WIDE(heartbeat_ns, MS, 100 * SECONDS),
     WIDE(election_ns, 5 * MS, 1000 * SECONDS),
@@ -106,6 +107,7 @@ static const struct field fields[] = {
     WIDE(log_keep_bytes, 0, UINT64_MAX),
     WIDE(quota_bytes, 0, UINT64_MAX),
     NUMBER(clients, 0, 1000),
+    NUMBER(stream_clients, 0, 12),
     NUMBER(keys, 1, 100000),
     NUMBER(value_bytes, 0, 1 << 20),
     WIDE(think_ns, 0, 1000 * SECONDS),
@@ -387,6 +389,18 @@ static void draw_versions(struct prng *prng, struct sim_options *o)
         o->weight_era = 1;
 }
 
+/* Where streams are used, keys are used less. */
+static void draw_streams(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 21);
+    if (!draw_percent(&prng, 30))
+        return;
+    o->stream_clients = (uint32_t)draw_between(&prng, 6, 12);
+    o->wall_error_ms = draw_percent(&prng, 70) ? (uint32_t)draw_logarithmic(&prng, 1, 100) : 0;
+    o->operations /= 2;
+    o->think_ns *= 2;
+}
+
 static void draw_ranks(struct prng *prng, struct sim_options *o)
 {
     if (o->members < 2 || draw_percent(prng, 75))
@@ -416,4 +430,5 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_ranks(&prng, options);
     draw_local_reads(&prng, options);
     options->direct_acks = draw_percent(&prng, 30) ? SIM_MILLION * 2 / 3 : 0;
+    draw_streams(options);
 }

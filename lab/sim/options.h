@@ -63,8 +63,9 @@ struct sim_options {
     uint64_t down_ns; /* mean time until it is started again */
 
     /* Clocks. */
-    uint32_t drift; /* each member's clock runs up to so many millionths faster or slower */
-    uint32_t jump;  /* negative: beyond the bound */
+    uint32_t drift;         /* each member's clock runs up to so many millionths faster or slower */
+    uint32_t jump;          /* negative: beyond the bound */
+    uint32_t wall_error_ms; /* wall clocks are within that of the true time; 0: they are anywhere */
 
     /* Limits of the members. */
     uint64_t turn_ns; /* so much input at most is handed over in one turn */
@@ -83,6 +84,7 @@ struct sim_options {
 
     /* Workload. */
     uint32_t clients;
+    uint32_t stream_clients; /* besides; if any, at least three */
     uint32_t keys;
     uint32_t value_bytes; /* at most */
     uint64_t think_ns;    /* mean pause of a client */

@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/panic.h"
+#include "sim/stream/oracle.h"
 #include "wire/message.h"
 
 #include <string.h>
@@ -119,6 +120,9 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     struct member_watch *watch = owner;
     if (slot > watch->oracle->truth->slot)
         return; /* it was delivered behind a gap */
+    if (watch->oracle->streams != NULL &&
+        truth_at_slot(watch->oracle->truth, slot)->log == watch->log)
+        stream_oracle_applied(watch->oracle->streams, machine);
     check_digest(watch, slot, machine_digest(machine));
     check_model(watch, slot, machine_store(unlocked(machine)));
 }
@@ -155,7 +159,10 @@ static void on_era(void *owner, const struct era *era)
 
 static void on_input(void *owner, const struct input *input)
 {
-    engine_on_input(owner, input);
+    struct member_watch *watch = owner;
+    if (input->kind == INPUT_PROPOSE && watch->oracle->streams != NULL)
+        stream_oracle_proposed(watch->oracle->streams, watch->place, blob_bytes(input->entry));
+    engine_on_input(watch, input);
 }
 
 static void on_effect(void *owner, const struct effect *effect)

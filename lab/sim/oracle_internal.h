@@ -95,6 +95,7 @@ struct oracle {
     struct arena arena;   /* what stays */
     struct arena scratch; /* of one comparison */
     struct truth *truth;
+    struct stream_oracle *streams; /* NULL: this run has none */
     uint32_t members;
     struct member_watch watches[MEMBERS_MAX];
     uint64_t complete;              /* this slot was the answer of a client */

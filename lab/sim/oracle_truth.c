@@ -5,6 +5,7 @@
 #include "base/panic.h"
 #include "service/service.h"
 #include "sim/oracle_internal.h"
+#include "sim/stream/model.h"
 
 #include <string.h>
 
@@ -13,6 +14,8 @@ struct truth *truth_new(struct mem *mem)
     struct truth *t = mem_zero(mem, sizeof *t);
     t->mem = mem;
     t->revision = 1;
+    t->era = 1;
+    t->level = 1;
     arena_init(&t->arena, mem);
     arena_init(&t->scratch, mem);
     map_init(&t->leases_by_id, mem);
@@ -247,6 +250,15 @@ static void apply_lessor(struct truth *t, const struct command *command)
     t->lessor_ns = t->now;
 }
 
+static void apply_era(struct truth *t, const struct era *next)
+{
+    if (next->number != t->era + 1 || t->era_slot == t->slot + 1)
+        return;
+    t->era++;
+    t->era_slot = t->slot + 1;
+    t->level = next->level > t->level ? next->level : t->level;
+}
+
 /* Who has run out of space. */
 static void alarm_note(struct truth *t, const struct command *command)
 {
@@ -290,6 +302,10 @@ static void model_cluster(struct truth *t, const struct command *command)
 {
     if (command->kind == COMMAND_LESSOR)
         apply_lessor(t, command);
+    else if (command->kind == COMMAND_ERA)
+        apply_era(t, command->era.next);
+    else if (command->kind == COMMAND_TICK)
+        stream_model_apply(t, command);
     else if (command->kind == COMMAND_ALARM)
         alarm_note(t, command);
 }
@@ -299,12 +315,14 @@ static void model_cluster(struct truth *t, const struct command *command)
 static void (*const models[SERVICES_MAX])(struct truth *t, const struct command *command) = {
     [SERVICE_OF(COMMAND_PUT)] = model_kv,
     [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
+    [SERVICE_OF(COMMAND_STREAM_ADD)] = stream_model_apply,
     [SERVICE_OF(COMMAND_LESSOR)] = model_cluster,
 };
 
 static void apply_command(struct truth *t, const struct command *command)
 {
-    if (command_check_fields(command, UINT32_MAX) != REFUSAL_NONE ||
+    if (command_level(command) > t->level ||
+        command_check_fields(command, UINT32_MAX) != REFUSAL_NONE ||
         (t->no_space_count > 0 && command_cost(command) > 0))
         return;
     if (models[SERVICE_OF(command->kind)] != NULL)
@@ -341,6 +359,7 @@ static void apply_batch(struct truth *t, struct bytes entry)
     if (batch_header_load(entry, &header) != STATUS_OK || !framed(entry, header.count) ||
         !admit(t, &header))
         return;
+    t->wall_ms = header.wall_ms;
     struct reader r = reader_of(entry);
     read_bytes(&r, BATCH_HEADER_SIZE);
     for (uint32_t i = 0; i < header.count; i++) {

@@ -86,13 +86,18 @@ struct truth {
     uint32_t leases_live;
     uint32_t open; /* events of the open revision */
     struct truth_session sessions[TRUTH_ORIGINS_MAX];
+    uint32_t era;
+    uint64_t era_slot;
+    uint16_t level;
     uint16_t lessor;
     uint64_t lessor_round;
     uint32_t lessor_era;
     uint64_t lessor_ns;                   /* since when */
     uint64_t no_space[TRUTH_ORIGINS_MAX]; /* ids of members whose alarm is on */
     uint32_t no_space_count;
-    uint64_t now; /* of the entry that is being carried out */
+    uint64_t now;                 /* of the entry that is being carried out */
+    uint64_t wall_ms;             /* in its header */
+    struct stream_model *streams; /* NULL: this run has none */
 
     void *owner;
     void (*on_lease_ended)(void *owner, const struct truth_lease *lease); /* NULL: nobody asks */

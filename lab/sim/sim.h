@@ -14,6 +14,7 @@
  *     trace.c      the trace: its hash, and its columns for people
  *     workload*.c  clients, through the same requests as production
  *     oracle*.c    what must hold at every moment
+ *     stream/      clients, model and oracles of time and streams
  *     run.c        one seed from beginning to end
  *     shrink.c     smaller options that fail alike
  *
@@ -47,6 +48,8 @@ const struct sim_options *sim_options(const struct sim *sim);
 struct prng *sim_stream(struct sim *sim, enum sim_stream stream);
 /* Virtual time, nanoseconds: the true one, which no member's clock shows exactly. */
 uint64_t sim_now(const struct sim *sim);
+/* What an exact wall clock shows then. */
+uint64_t sim_wall_ms(uint64_t ns);
 /* Calls `fn` at that time. For clients; a call can't be taken back. */
 void sim_at(struct sim *sim, uint64_t time, void (*fn)(void *owner, uint64_t argument), void *owner,
             uint64_t argument);

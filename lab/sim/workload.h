@@ -32,6 +32,8 @@ struct workload_counts {
     uint64_t history;         /* operations given to the checkers */
     uint64_t general;         /* histories that the general checker judged, */
     uint64_t general_unknown; /* and that one of the checkers gave up on */
+    uint64_t stream_answers;
+    uint64_t stream_deliveries;
 };
 
 /* `oracle` keeps the truth that answers are compared with; it outlives the workload. */

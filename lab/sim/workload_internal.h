@@ -124,6 +124,8 @@ struct workload_part {
     void (*judge)(void *part);
 };
 
+extern const struct workload_part stream_part;
+
 #define WORKLOAD_PARTS_MAX 4u
 extern const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX];
 

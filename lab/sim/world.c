@@ -3,6 +3,7 @@
  *
  * Invariant: a disk job that is under way has not happened yet. It happens whole when it is
  * reported, or in part when the process dies first. */
+#include "base/hash.h"
 #include "sim/internal.h"
 
 #include "base/panic.h"
@@ -38,9 +39,26 @@ static uint64_t op_now(struct world *world)
     return member_clock(member_of(world));
 }
 
+uint64_t sim_wall_ms(uint64_t ns)
+{
+    return UINT64_C(1700000000000) + ns / MS;
+}
+
+static uint16_t op_wall_error(struct world *world)
+{
+    return (uint16_t)member_of(world)->sim->options.wall_error_ms;
+}
+
+/* One that is synchronised is set every second, forwards or back. */
 static uint64_t op_wall(struct world *world)
 {
-    return UINT64_C(1700000000000) + member_clock(member_of(world)) / MS;
+    const struct sim_member *m = member_of(world);
+    uint64_t error = op_wall_error(world);
+    uint64_t now = m->sim->now;
+    if (error == 0)
+        return sim_wall_ms(member_clock(m));
+    uint64_t drawn = hash_u64(hash_fold(m->sim->options.seed, now / SECONDS << 8 | m->place));
+    return sim_wall_ms(now) - error + drawn % (2 * error + 1);
 }
 
 static uint64_t op_random(struct world *world)
@@ -231,6 +249,7 @@ void world_init(struct sim_member *m)
 {
     static const struct world_ops ops = {.now = op_now,
                                          .wall_ms = op_wall,
+                                         .wall_error_ms = op_wall_error,
                                          .random = op_random,
                                          .arm = op_arm,
                                          .set_peers = op_set_peers,

@@ -10,6 +10,7 @@
 
 #include "service/moments.h"
 
+/* Between TICKs without a timer: an eighth of the time without traffic, within these. */
 #define IDLE_NS_MIN                                                                                \
     SECOND /* between TICKs: an eighth of the time without traffic, within these                   \
             */

@@ -1,0 +1,240 @@
+/* The life of the clients of streams: they think, choose a member, ask, and give up when it dies or
+ * takes too long. When all is healed and the other clients have stopped, one worker waits without
+ * a limit, and has to get all that is left in the queue.
+ *
+ * Invariant: an actor has at most one request under way, and one wake-up that counts. */
+#include "sim/stream/actor.h"
+
+#include "service/moments.h"
+
+#include <inttypes.h>
+
+#define DRAW_STREAM 20u
+/* Beyond the hold, the longest delay and a change of leader: a batch that was lost before all was
+ * healed is sent again after pauses that double. */
+#define DRAIN_NS (40 * WORKLOAD_S)
+#define LAST_WORKER 2u
+
+static const struct actor_role *const roles[] = {
+    &operator_role,  &publisher_role, &worker_role,    &worker_role, &reader_role, &subscriber_role,
+    &historian_role, &worker_role,    &publisher_role, &worker_role, &reader_role, &subscriber_role,
+};
+
+static void wake(void *owner, uint64_t alarm);
+
+static void wake_in(struct actor *a, uint64_t ns)
+{
+    struct sim *sim = a->cast->w->sim;
+    sim_at(sim, sim_now(sim) + ns, wake, a, ++a->alarm);
+}
+
+static void think(struct actor *a)
+{
+    struct cast *c = a->cast;
+    uint64_t mean_ms = c->made_ns == 0 && a->index == 0 ? 10 : a->role == &worker_role ? 60 : 250;
+    a->busy = false;
+    wake_in(a, draw_exponential(&c->prng, mean_ms * WORKLOAD_MS));
+}
+
+static void on_done(struct request *request, enum status status, const struct result *result)
+{
+    struct actor *a = container_of(request, struct actor, subscription.request);
+    struct workload *w = a->cast->w;
+    struct stream_oracle *o = a->cast->oracle;
+    enum refusal refusal = result == NULL ? REFUSAL_NONE : result->refusal;
+    enum command_kind kind = a->command.kind;
+    sim_trace(w->sim, a->place, "stream answer", a->index, (uint64_t)status << 8 | refusal);
+    think(a);
+    if (status != STATUS_OK || refusal == REFUSAL_OLD_MEMBERS ||
+        refusal == REFUSAL_UNKNOWN_COMMAND || refusal == REFUSAL_NO_SPACE)
+        return;
+    struct machine *machine = replica_machine(sim_replica(w->sim, a->place));
+    w->counts.stream_answers++;
+    if (a->role->hear != NULL)
+        a->role->hear(a, machine, result);
+    if (kind != 0 && kind != COMMAND_STREAM_TAKE)
+        demand(o, stream_model_answered(o->model, machine_slot(machine) + 1, &a->command, result),
+               "model", "member %u answers command %x wrongly (refusal %d)", a->place + 1, kind,
+               refusal);
+}
+
+struct request *actor_request(struct actor *a)
+{
+    struct workload *w = a->cast->w;
+    bool impatient = draw_percent(&a->cast->prng, 10);
+    sim_trace(w->sim, a->place, "stream ask", a->index, a->command.kind);
+    a->busy = true;
+    a->asked_ns = sim_now(w->sim);
+    wake_in(a, impatient ? draw_logarithmic(&a->cast->prng, 100000, w->options->timeout_ns)
+                         : w->options->timeout_ns);
+    request_init(&a->subscription.request, on_done);
+    return &a->subscription.request;
+}
+
+static void unsubscribe(struct actor *a)
+{
+    if (a->subscribed)
+        replica_unsubscribe(a->replica, &a->subscription);
+    a->subscribed = false;
+}
+
+static void give_up(struct actor *a)
+{
+    unsubscribe(a);
+    if (a->busy)
+        replica_cancel(&a->subscription.request);
+    think(a);
+}
+
+static bool serves(struct workload *w, uint32_t place)
+{
+    return !sim_paused(w->sim, place) &&
+           (!w->stopped || (sim_belongs(w->sim, place) && !sim_gone(w->sim, place))) &&
+           workload_up(w, place);
+}
+
+/* After the others have stopped. False: the actor has nothing to ask now. */
+static bool drains(struct actor *a)
+{
+    struct cast *c = a->cast;
+    struct stream_oracle *o = c->oracle;
+    uint64_t now = sim_now(o->sim);
+    if (c->stopped_ns == 0)
+        c->stopped_ns = now;
+    if (a->index != LAST_WORKER || c->judged) {
+        give_up(a);
+        a->alarm++;
+        return false;
+    }
+    demand(o,
+           stream_oracle_drained(o) || now - c->stopped_ns < DRAIN_NS ||
+               now - o->changed_ns < DRAIN_NS,
+           "again", "a worker waits at member %u for jobs that do not come", a->place + 1);
+    if (!a->busy || a->asked_ns < c->stopped_ns || !sim_belongs(o->sim, a->place))
+        return true;
+    wake_in(a, WORKLOAD_S);
+    return false;
+}
+
+static void wake(void *owner, uint64_t alarm)
+{
+    struct actor *a = owner;
+    struct cast *c = a->cast;
+    struct workload *w = c->w;
+    if (alarm != a->alarm || sim_violated(w->sim) || (w->stopped && !drains(a)))
+        return;
+    bool waited = a->busy;
+    give_up(a);
+    if (c->made_ns == 0 && a->role != &operator_role)
+        return;
+    /* Often they gather at one member, where they share TAKEs. */
+    if (waited || a->role == &subscriber_role || !serves(w, a->place) || draw_percent(&c->prng, 15))
+        a->place = draw_percent(&c->prng, 40) ? c->actors[LAST_WORKER].place
+                                              : (uint32_t)prng_below(&c->prng, sim_members(w->sim));
+    if (!serves(w, a->place))
+        return;
+    a->replica = sim_replica(w->sim, a->place);
+    a->role->ask(a);
+}
+
+static uint64_t perhaps(struct prng *prng, uint32_t percent, uint64_t least, uint64_t most)
+{
+    return draw_percent(prng, percent) ? draw_logarithmic(prng, least, most) : 0;
+}
+
+static void draw_settings(struct cast *c)
+{
+    for (uint32_t i = JOBS; i <= NEWS; i++) {
+        struct stream_settings *s = &c->settings[i];
+        s->queue = i == JOBS;
+        s->max_length = draw_between(&c->prng, 4, 16);
+        s->max_bytes = perhaps(&c->prng, 30, 60, 300);
+        s->max_age_ms = perhaps(&c->prng, 40, 100, 2000);
+        s->repeat_window_ms = i == JOBS ? STREAM_MS_MAX : draw_logarithmic(&c->prng, 50, 2000);
+        for (uint32_t g = 0; g < GROUPS; g++) {
+            c->groups[i][g].hold_ms = draw_logarithmic(&c->prng, 20, 600);
+            c->groups[i][g].max_deliveries = (uint32_t)perhaps(&c->prng, 80, 1, 4);
+            c->groups[i][g].max_pending = (uint32_t)perhaps(&c->prng, 30, 1, 6);
+        }
+    }
+    c->settings[LETTERS] = (struct stream_settings){.queue = true, .max_length = 1};
+    c->groups[JOBS][0].dead = model_name(LETTERS);
+    c->groups[NEWS][1].hold_ms = 0;
+}
+
+static void *start(struct workload *w)
+{
+    if (w->options->stream_clients == 0)
+        return NULL;
+    struct cast *c = mem_zero(w->mem, sizeof *c);
+    c->w = w;
+    c->oracle = stream_oracle_new(w->oracle);
+    c->prng = draw_stream(w->options->seed, DRAW_STREAM);
+    c->count =
+        w->options->stream_clients > LAST_WORKER ? w->options->stream_clients : LAST_WORKER + 1;
+    c->actors = mem_zero(w->mem, c->count * sizeof *c->actors);
+    draw_settings(c);
+    for (uint32_t i = 0; i < c->count; i++) {
+        c->actors[i] = (struct actor){.cast = c, .role = roles[i], .index = i};
+        think(&c->actors[i]);
+    }
+    return c;
+}
+
+static void member_down(void *part, uint32_t place)
+{
+    struct cast *c = part;
+    for (struct actor *a = c->actors; a < c->actors + c->count; a++) {
+        if (a->place == place && (a->busy || a->subscribed))
+            give_up(a);
+    }
+}
+
+static void turn(void *part, uint32_t place)
+{
+    struct cast *c = part;
+    for (struct actor *a = c->actors; a < c->actors + c->count; a++) {
+        if (a->place != place || !a->busy || a->role != &reader_role)
+            continue;
+        bool behind =
+            stream_oracle_next(c->oracle, machine_slot(replica_machine(a->replica)), a->id) != NULL;
+        a->behind = behind ? a->behind + 1 : 0;
+        demand(c->oracle, a->behind <= 3, "order",
+               "a reader waits at member %u, which has its entry", place + 1);
+    }
+}
+
+static bool quiet(const void *part)
+{
+    const struct cast *c = part;
+    return stream_oracle_drained(c->oracle);
+}
+
+static void judge(void *part)
+{
+    struct cast *c = part;
+    struct stream_oracle *o = c->oracle;
+    c->judged = true;
+    for (uint64_t job = 1; job <= c->jobs && o->states[JOBS]->delayed == 0; job++)
+        demand(o,
+               !c->acknowledged[job] || fact_get(o->model, FACT(FACT_ENTERED, job)) ||
+                   o->slot != o->model->slot,
+               "job", "job %" PRIu64 " was acknowledged and never came", job);
+    for (uint32_t place = 0; place < sim_members(o->sim); place++) {
+        struct replica *replica = sim_replica(o->sim, place);
+        for (const struct as_of *at = c->answers;
+             replica != NULL && at < c->answers + c->answers_count; at++) {
+            struct machine *machine = replica_machine(replica);
+            int64_t revision;
+            bool known = moment_as_of(machine, at->ms, &revision);
+            demand(o,
+                   at->ms >= moments_closed(machine) ||
+                       (known ? revision == at->revision
+                              : at->revision < store_compacted(machine_store(machine))),
+                   "moment", "at member %u, %" PRIu64 " has revision %" PRId64 " no more",
+                   place + 1, at->ms, at->revision);
+        }
+    }
+}
+
+const struct workload_part stream_part = {start, member_down, turn, quiet, judge};

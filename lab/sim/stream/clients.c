@@ -1,0 +1,365 @@
+/* What the clients of time and streams ask, and what they make of the answers. */
+#include "service/moments.h"
+#include "sim/stream/actor.h"
+
+#include <inttypes.h>
+
+static bool chance(struct actor *a, uint32_t percent)
+{
+    return draw_percent(&a->cast->prng, percent);
+}
+
+static uint32_t between(struct actor *a, uint32_t first, uint32_t last)
+{
+    return (uint32_t)draw_between(&a->cast->prng, first, last);
+}
+
+static struct stream_command *begin(struct actor *a, enum command_kind kind)
+{
+    a->command = (struct command){
+        .kind = kind, .stream = {.name = model_name(a->stream), .group = model_name(a->group)}};
+    return &a->command.stream;
+}
+
+static void submit(struct actor *a)
+{
+    replica_submit(a->replica, actor_request(a), &a->command);
+}
+
+/* Into a->id: some entry of its stream, as if somebody had told it. */
+static void pick_entry(struct actor *a)
+{
+    const struct stream_state *s = a->cast->oracle->states[a->stream];
+    a->id = s->count == 0 ? s->last : s->items[between(a, 0, (uint32_t)s->count - 1)].id;
+}
+
+/* Into a->put. To the checkers of histories it is a write whose answer was lost. */
+static void draw_put(struct actor *a)
+{
+    struct workload *w = a->cast->w;
+    a->put = (struct command){.kind = COMMAND_PUT, .put.key = workload_key(w, 0)};
+    a->put.put.value = workload_value(w);
+    struct ask ask = {.workload = w,
+                      .kind = ASK_WRITE,
+                      .client = w->options->clients + a->index,
+                      .command = a->put};
+    history_note(&ask);
+    answer_lost(&ask);
+}
+
+/* --- The operator makes the streams, and then meddles ---------------------------------------- */
+
+static void change_group(struct actor *a, enum group_verb verb)
+{
+    struct stream_group *change = &begin(a, COMMAND_STREAM_GROUP)->group_change;
+    change->verb = verb;
+    change->entries_read = -1;
+    change->settings = a->cast->groups[a->stream][a->group];
+    change->consumer = model_name(between(a, 2, 3));
+}
+
+static void operate(struct actor *a)
+{
+    struct cast *c = a->cast;
+    a->stream = between(a, JOBS, NEWS);
+    a->group = 1;
+    pick_entry(a);
+    if (c->made < STREAMS) {
+        a->stream = c->made;
+        begin(a, COMMAND_STREAM_CHANGE)->change =
+            (struct stream_change){.verb = STREAM_CREATE, .settings = c->settings[a->stream]};
+    } else if (c->made_ns == 0) {
+        a->stream = JOBS;
+        a->group = 0;
+        change_group(a, GROUP_CREATE);
+    } else if (c->oracle->states[a->stream]->groups != 3 && chance(a, 70)) {
+        a->group = c->oracle->states[a->stream]->groups & 1;
+        change_group(a, GROUP_CREATE);
+    } else if (chance(a, 30)) {
+        begin(a, COMMAND_STREAM_CUT)->cut = (struct stream_cut){.ids = &a->id, .ids_count = 1};
+        fact_set(c->oracle->model, FACT(FACT_CUT, a->stream, a->id.ms, a->id.seq), 1);
+    } else if (a->stream == NEWS && chance(a, 30)) {
+        begin(a, COMMAND_STREAM_CUT)->cut =
+            (struct stream_cut){.trim = {.by = TRIM_LEAST_ID, .least = a->id}};
+    } else if (chance(a, 30)) {
+        a->group = between(a, 0, 1);
+        change_group(a, GROUP_DROP_CONSUMER);
+    } else {
+        change_group(a, chance(a, 70) ? GROUP_REVIVE : GROUP_DESTROY);
+    }
+    submit(a);
+}
+
+static void operated(struct actor *a, struct machine *machine, const struct result *result)
+{
+    (void)machine;
+    (void)result;
+    if (a->cast->made++ == STREAMS)
+        a->cast->made_ns = sim_now(a->cast->w->sim);
+}
+
+const struct actor_role operator_role = {operate, operated};
+
+/* --- Publishers ------------------------------------------------------------------------------ */
+
+static void draw_add(struct actor *a)
+{
+    struct cast *c = a->cast;
+    a->stream = chance(a, 65) ? JOBS : NEWS;
+    a->unsure = chance(a, 70);
+    struct stream_add *add = &begin(a, COMMAND_STREAM_ADD)->add;
+    *add = (struct stream_add){
+        .entries = a->entries, .producer = model_name(a->index), .guards = &a->guard};
+    add->entries_count = between(a, 1, HANDFUL);
+    for (uint32_t i = 0; i < add->entries_count; i++) {
+        a->entries[i].fields = job_fields(&c->w->arena, ++c->jobs);
+        a->entries[i].repeat_id = a->unsure ? a->entries[i].fields.encoded : BYTES_EMPTY;
+    }
+    add->delay_ms = chance(a, 25) ? between(a, 1, 800) : 0;
+    add->guards_count = chance(a, 10);
+    a->guard = (struct compare){
+        .range.key = workload_key(c->w, 1), .result = COMPARE_GREATER, .target = COMPARE_VERSION};
+    if (chance(a, 10))
+        add->trim = (struct stream_trim){.by = TRIM_LENGTH, .length = between(a, 1, 5)};
+}
+
+/* With repeat ids it sends the same until it is answered. */
+static void publish(struct actor *a)
+{
+    struct cast *c = a->cast;
+    if (c->sent + HANDFUL > ITEMS_MAX)
+        return;
+    if (!a->unsure && chance(a, 30)) {
+        a->stream = NEWS;
+        begin(a, COMMAND_STREAM_BROADCAST)->payload =
+            job_fields(&c->w->arena, ++c->broadcasts).encoded;
+    } else {
+        if (!a->unsure)
+            draw_add(a);
+        c->sent += a->command.stream.add.entries_count;
+    }
+    submit(a);
+}
+
+static void published(struct actor *a, struct machine *machine, const struct result *result)
+{
+    (void)machine;
+    a->unsure = a->unsure && chance(a, 25); /* the answer is lost on its way */
+    for (uint32_t i = 0; a->stream == JOBS && i < result->stream.ids_count; i++)
+        a->cast->acknowledged[job_of(&a->entries[i].fields)] = true;
+}
+
+const struct actor_role publisher_role = {publish, published};
+
+/* --- Workers --------------------------------------------------------------------------------- */
+
+static void settle(struct actor *a)
+{
+    static const enum stream_outcome outcomes[] = {OUTCOME_DONE,   OUTCOME_DONE,   OUTCOME_DONE,
+                                                   OUTCOME_DONE,   OUTCOME_RETRY,  OUTCOME_RETRY,
+                                                   OUTCOME_RETURN, OUTCOME_EXTEND, OUTCOME_DEAD};
+    bool last = a->cast->w->stopped;
+    uint32_t count = last ? a->holds : between(a, 1, a->holds);
+    struct stream_settlement *items = a->items + a->holds - count;
+    struct stream_settle *what = &begin(a, COMMAND_STREAM_SETTLE)->settle;
+    *what = (struct stream_settle){.items = items, .items_count = count};
+    for (struct stream_settlement *item = items; item < items + count; item++) {
+        if (last || chance(a, 10))
+            item->token = 0; /* as XACK */
+        item->outcome =
+            outcomes[item->token == 0 ? 0 : between(a, 0, sizeof outcomes / sizeof *outcomes - 1)];
+        item->ms = UINT64_C(100) * between(a, item->outcome == OUTCOME_EXTEND, 2);
+        fact_set(a->cast->oracle->model,
+                 FACT(FACT_DONE, a->stream, a->group, item->id.ms, item->id.seq),
+                 item->outcome == OUTCOME_DONE);
+    }
+    if (count == 1 && items->outcome == OUTCOME_DONE && items->token != 0 && a->stream == JOBS &&
+        a->group == 0) {
+        draw_put(a);
+        a->txn = (struct txn){.success = &a->put, .success_count = 1};
+        what->txn = &a->txn;
+    }
+    if (last ||
+        (items->outcome != OUTCOME_EXTEND && chance(a, 85))) /* or it tries them once more */
+        a->holds -= count;
+    submit(a);
+}
+
+static void take(struct actor *a, bool plain)
+{
+    struct stream_take *what = &begin(a, COMMAND_STREAM_TAKE)->take;
+    *what = (struct stream_take){
+        .sources = a->sources, .sources_count = 1, .takers = &a->taker, .takers_count = 1};
+    a->sources[0] = (struct stream_source){.name = model_name(a->stream)};
+    a->sources[1] = (struct stream_source){.name = model_name(JOBS + NEWS - a->stream)};
+    a->taker.consumer = model_name(a->index);
+    a->taker.count = between(a, 1, HANDFUL);
+    a->taker.total = between(a, 2, HANDFUL);
+    if (!plain) {
+        a->sources[0].history = chance(a, 15);
+        what->sources_count += !a->sources[0].history && chance(a, 30);
+        what->first_only = chance(a, 50);
+        what->claim = chance(a, 50);
+        what->idle_ms = 100;
+    }
+    uint64_t wait_ms =
+        a->cast->w->stopped ? STREAM_NEVER : UINT64_C(200) * between(a, 0, plain ? 4 : 1);
+    a->cast->oracle->takes++;
+    replica_take(a->replica, actor_request(a), &a->command, wait_ms);
+}
+
+static void work(struct actor *a)
+{
+    bool last = a->cast->w->stopped;
+    if (a->holds > 0 && (last || chance(a, 85))) {
+        settle(a);
+        return;
+    }
+    bool plain = last || chance(a, 40);
+    a->holds = 0; /* if it had any, it has died and come back */
+    a->stream = plain ? JOBS : between(a, JOBS, NEWS);
+    a->group = !plain && chance(a, 70);
+    if (plain || chance(a, 85)) {
+        take(a, plain);
+        return;
+    }
+    pick_entry(a);
+    begin(a, COMMAND_STREAM_CLAIM)->claim = (struct stream_claim){.consumer = model_name(a->index),
+                                                                  .idle_ms = between(a, 1, 100),
+                                                                  .ids = &a->id,
+                                                                  .ids_count = 1};
+    submit(a);
+}
+
+static void worked(struct actor *a, struct machine *machine, const struct result *result)
+{
+    struct stream_oracle *o = a->cast->oracle;
+    if (a->command.kind == COMMAND_STREAM_SETTLE)
+        stream_oracle_settled(o, machine, &a->command.stream.settle, result);
+    for (uint32_t i = 0; i < result->stream.deliveries_count; i++) {
+        const struct stream_delivery *d = &result->stream.deliveries[i];
+        uint32_t stream = d->source == 0 ? a->stream : JOBS + NEWS - a->stream;
+        stream_oracle_delivered(o, machine_slot(machine) + 1, stream, a->group,
+                                model_name(a->index).data[0], d);
+        a->cast->w->counts.stream_deliveries++;
+        if (d->source == 0 && a->holds < HANDFUL)
+            a->items[a->holds++] = (struct stream_settlement){.id = d->entry.id, .token = d->token};
+    }
+}
+
+const struct actor_role worker_role = {work, worked};
+
+/* --- Readers and subscribers ----------------------------------------------------------------- */
+
+static void follow(struct actor *a)
+{
+    a->behind = 0;
+    a->sources[0] = (struct stream_source){.name = model_name(NEWS), .after = a->id};
+    replica_await_entries(a->replica, actor_request(a), a->sources, 1, 1000);
+}
+
+static void followed(struct actor *a, struct machine *machine, const struct result *result)
+{
+    const struct keyspace *keys = machine_keyspace(machine, KEYSPACE_STREAMS);
+    struct stream_oracle *o = a->cast->oracle;
+    struct stream_info stream;
+    struct stream_entry entry;
+    (void)result;
+    for (uint32_t i = 0; i < HANDFUL && streams_find(keys, model_name(NEWS), &stream); i++) {
+        const struct published *next = stream_oracle_next(o, machine_slot(machine), a->id);
+        bool found = streams_entry_after(keys, &stream, a->id, &entry);
+        demand(o,
+               next == NULL ? !found
+                            : found && stream_id_compare(entry.id, next->id) == 0 &&
+                                  content_of(&entry.fields, 0).hash == next->hash,
+               "order", "a reader at member %u gets another entry than the next", a->place + 1);
+        if (!found)
+            return;
+        a->id = entry.id;
+    }
+}
+
+const struct actor_role reader_role = {follow, followed};
+
+static void on_message(struct subscription *subscription, struct bytes channel,
+                       struct bytes payload)
+{
+    struct actor *a = container_of(subscription, struct actor, subscription);
+    struct stream_oracle *o = a->cast->oracle;
+    uint64_t number = fact_get(o->model, FACT(FACT_BROADCAST, hash_bytes(0, payload)));
+    (void)channel;
+    demand(o, number > a->heard, "order",
+           "a subscriber at member %u hears broadcast %" PRIu64 " after %" PRIu64, a->place + 1,
+           number, a->heard);
+    a->heard = number;
+}
+
+/* It listens while it thinks, and then moves to another member at once. */
+static void subscribe(struct actor *a)
+{
+    a->subscription = (struct subscription){.channel = model_name(NEWS), .on_message = on_message};
+    a->subscribed = true;
+    actor_request(a);
+    replica_subscribe(a->replica, &a->subscription);
+}
+
+const struct actor_role subscriber_role = {subscribe, NULL};
+
+/* --- The historian writes, waits until that is over, and asks for the present ---------------- */
+
+enum {
+    STEP_WRITE,
+    STEP_WAIT,
+    STEP_AS_OF,
+    STEPS
+};
+
+static void investigate(struct actor *a)
+{
+    struct stream_oracle *o = a->cast->oracle;
+    uint64_t error = a->cast->w->options->wall_error_ms;
+    struct moment moment;
+    /* Members may differ on moments from before the level rose (service/moments.h). */
+    if (error == 0 || sim_wall_ms(sim_now(o->sim)) <= sim_wall_ms(a->cast->made_ns) + 2 * error)
+        return;
+    if (a->step == STEP_WRITE) {
+        draw_put(a);
+        replica_submit(a->replica, actor_request(a), &a->put);
+    } else if (a->step == STEP_WAIT &&
+               moment_of(replica_machine(a->replica), a->revision, &moment)) {
+        demand(o,
+               moment.ms + moment.uncertainty_ms >= sim_wall_ms(a->written_ns[0]) &&
+                   moment.ms - moment.uncertainty_ms <= sim_wall_ms(a->written_ns[1]),
+               "moment", "revision %" PRId64 " was not made within the uncertainty of its moment",
+               a->revision);
+        a->ms = moment.ms;
+        demand(o, replica_commit_wait(a->replica, actor_request(a), a->ms), "moment",
+               "commit wait is refused");
+    } else {
+        a->step = STEP_AS_OF;
+        a->ms = sim_wall_ms(sim_now(o->sim));
+        demand(o, replica_close_moment(a->replica, actor_request(a), a->ms), "moment",
+               "the present is refused");
+    }
+}
+
+static void investigated(struct actor *a, struct machine *machine, const struct result *result)
+{
+    struct cast *c = a->cast;
+    uint64_t now = sim_now(c->w->sim);
+    struct as_of answer = {.ms = a->ms};
+    if (a->step == STEP_WRITE) {
+        a->revision = result->revision;
+        a->written_ns[0] = a->asked_ns;
+        a->written_ns[1] = now;
+    } else if (a->step == STEP_WAIT) {
+        demand(c->oracle, sim_wall_ms(now) - c->w->options->wall_error_ms > a->ms, "moment",
+               "after commit wait a clock may not have passed revision %" PRId64, a->revision);
+    } else if (a->ms < moments_closed(machine) && c->answers_count < ITEMS_MAX &&
+               moment_as_of(machine, a->ms, &answer.revision)) {
+        c->answers[c->answers_count++] = answer;
+    }
+    a->step = (a->step + 1) % STEPS;
+}
+
+const struct actor_role historian_role = {investigate, investigated};

@@ -1,0 +1,572 @@
+/* Each command changes the arrays and folds what it answers into a hash: first each id, fate or
+ * delivery, then the count. */
+#include "sim/stream/model.h"
+
+#include "base/panic.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define JOB_HEAD "$3\r\njob\r\n$4\r\n"
+#define JOB_FORMAT JOB_HEAD "%04" PRIu64 "\r\n"
+
+struct bytes model_name(uint64_t index)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyz";
+    ensure(index < sizeof letters - 1);
+    return bytes_of(letters + index, 1);
+}
+
+static uint32_t index_of(struct bytes name)
+{
+    return name.size == 0 ? 0 : (uint32_t)(name.data[0] - 'a');
+}
+
+struct stream_fields job_fields(struct arena *arena, uint64_t job)
+{
+    char room[64];
+    snprintf(room, sizeof room, JOB_FORMAT, job);
+    return (struct stream_fields){1, arena_copy(arena, bytes_text(room))};
+}
+
+uint64_t job_of(const struct stream_fields *fields)
+{
+    uint64_t job = 0;
+    for (size_t i = strlen(JOB_HEAD); i < fields->encoded.size && fields->encoded.data[i] != '\r';
+         i++)
+        job = 10 * job + (uint64_t)(fields->encoded.data[i] - '0');
+    return job;
+}
+
+struct content content_of(const struct stream_fields *fields, uint64_t added)
+{
+    if (fields->pairs == 0)
+        return (struct content){0};
+    return (struct content){job_of(fields), hash_bytes(fields->pairs, fields->encoded),
+                            fields->encoded.size, added};
+}
+
+uint64_t fact_get(const struct stream_model *m, uint64_t fact)
+{
+    return (uintptr_t)map_get(&m->facts, fact);
+}
+
+uint64_t fact_set(struct stream_model *m, uint64_t fact, uint64_t value)
+{
+    uint64_t before = fact_get(m, fact);
+    if (before == 0 && value != 0)
+        map_put(&m->facts, fact, (void *)(uintptr_t)value);
+    return before;
+}
+
+struct stream_state *stream_state_new(struct mem *mem)
+{
+    return memset(mem_alloc(mem, sizeof(struct stream_state)), 0,
+                  offsetof(struct stream_state, items));
+}
+
+struct stream_model *stream_model_new(struct truth *truth)
+{
+    struct stream_model *m = mem_zero(truth->mem, sizeof *m);
+    m->truth = truth;
+    map_init(&m->facts, truth->mem);
+    for (uint32_t i = 0; i < STREAMS; i++)
+        m->streams[i] = stream_state_new(truth->mem);
+    return m;
+}
+
+struct item *item_find(struct stream_state *s, struct stream_id id)
+{
+    for (struct item *item = s->items; item < s->items + s->count; item++) {
+        if (item->id.ms == id.ms && item->id.seq == id.seq)
+            return item;
+    }
+    return NULL;
+}
+
+bool item_open(const struct stream_state *s, const struct item *item, uint32_t group)
+{
+    return item != NULL && item->content.job != 0 && (s->groups >> group & 1) != 0 &&
+           (item->hands[group].state != HAND_NONE ||
+            stream_id_compare(item->id, s->places[group]) > 0);
+}
+
+static void answer(struct stream_model *m, uint64_t part)
+{
+    m->answer = hash_fold(m->answer, part);
+}
+
+/* --- Entries come and go --------------------------------------------------------------------- */
+
+static struct stream_id append(struct stream_model *m, uint32_t stream, struct stream_fields fields)
+{
+    struct stream_state *s = m->streams[stream];
+    ensure(s->count < ITEMS_MAX);
+    if (m->truth->wall_ms > s->last.ms)
+        s->last = (struct stream_id){m->truth->wall_ms, 0};
+    else
+        s->last.seq++;
+    s->items[s->count++] =
+        (struct item){.id = s->last, .content = content_of(&fields, m->clock.now)};
+    s->length++;
+    s->bytes += fields.encoded.size;
+    return s->last;
+}
+
+static bool erase(struct stream_state *s, struct item *item)
+{
+    if (item == NULL || item->content.job == 0)
+        return false;
+    s->length--;
+    s->bytes -= item->content.size;
+    item->content = (struct content){0};
+    return true;
+}
+
+static uint64_t trim(struct stream_state *s, const struct stream_trim *how)
+{
+    uint64_t count = 0;
+    for (struct item *item = s->items; item < s->items + s->count; item++) {
+        if ((how->by == TRIM_LENGTH && s->length > how->length) ||
+            (how->by == TRIM_LEAST_ID && stream_id_compare(item->id, how->least) < 0))
+            count += erase(s, item);
+    }
+    return count;
+}
+
+static bool exceeds(uint64_t value, uint64_t limit)
+{
+    return limit != 0 && value > limit;
+}
+
+static void retain(struct stream_state *s, const struct stream_settings *limits, uint64_t now)
+{
+    for (struct item *item = s->items; item < s->items + s->count; item++) {
+        if (exceeds(s->length, limits->max_length) ||
+            (s->length > 1 && exceeds(s->bytes, limits->max_bytes)) ||
+            exceeds(now - item->content.added, limits->max_age_ms))
+            erase(s, item);
+    }
+}
+
+/* After each command: a queue keeps only what a group still needs. */
+static void sweep(struct stream_state *s, bool queue)
+{
+    uint64_t kept = 0;
+    for (struct item *item = s->items; item < s->items + s->count; item++) {
+        if (queue && s->groups != 0 && !item_open(s, item, 0) && !item_open(s, item, 1))
+            erase(s, item);
+        if (item->content.job != 0 || item->hands[0].state != HAND_NONE ||
+            item->hands[1].state != HAND_NONE)
+            s->items[kept++] = *item;
+    }
+    s->count = kept;
+}
+
+static bool is_repeat(const struct stream_model *m, uint32_t stream,
+                      const struct stream_new_entry *entry)
+{
+    const struct repeat_note *note = &m->repeats[job_of(&entry->fields)];
+    return entry->repeat_id.size > 0 && note->known &&
+           m->clock.now - note->at < m->settings[stream].repeat_window_ms;
+}
+
+static enum refusal add(struct stream_model *m, uint32_t stream, const struct stream_add *what)
+{
+    struct stream_state *s = m->streams[stream];
+    const struct stream_settings *limits = &m->settings[stream];
+    uint64_t count = 0;
+    if (what->guards_count > 0 &&
+        truth_living(truth_key(m->truth, what->guards[0].range.key)) == NULL)
+        return REFUSAL_GUARD;
+    for (uint32_t i = 0; i < what->entries_count; i++)
+        count += !is_repeat(m, stream, &what->entries[i]);
+    if (limits->queue && count > 0 &&
+        (exceeds(s->length + s->delayed + count, limits->max_length) ||
+         exceeds(s->bytes + count * what->entries[0].fields.encoded.size, limits->max_bytes)))
+        return REFUSAL_STREAM_FULL;
+    for (const struct stream_new_entry *e = what->entries; e < what->entries + what->entries_count;
+         e++) {
+        uint64_t job = job_of(&e->fields);
+        struct repeat_note *note = &m->repeats[job];
+        bool fresh = !is_repeat(m, stream, e);
+        if (fresh && what->delay_ms == 0) {
+            *note = (struct repeat_note){true, m->clock.now, 0, append(m, stream, e->fields)};
+        } else if (fresh) {
+            *note = (struct repeat_note){true, m->clock.now, ++m->tokens, STREAM_ID_ZERO};
+            m->delays[m->delays_count++] =
+                (struct delay_note){stream, note->at + what->delay_ms, note->token, job};
+            s->delayed++;
+            s->bytes += e->fields.encoded.size;
+        }
+        answer(m, hash_fold(note->id.ms, note->id.seq));
+    }
+    if (!limits->queue && count > 0) {
+        trim(s, &what->trim);
+        retain(s, limits, m->clock.now);
+    }
+    answer(m, count);
+    return REFUSAL_NONE;
+}
+
+static void end_delays(struct stream_model *m)
+{
+    while (m->delays_count > 0) {
+        struct delay_note *first = m->delays;
+        for (struct delay_note *d = m->delays; d < m->delays + m->delays_count; d++) {
+            if (d->due < first->due || (d->due == first->due && d->token < first->token))
+                first = d;
+        }
+        if (first->due > m->clock.now)
+            return;
+        struct stream_fields fields = job_fields(&m->truth->scratch, first->job);
+        struct stream_id id = append(m, first->stream, fields);
+        if (m->repeats[first->job].token == first->token)
+            m->repeats[first->job].id = id;
+        m->streams[first->stream]->delayed--;
+        m->streams[first->stream]->bytes -= fields.encoded.size;
+        *first = m->delays[--m->delays_count];
+    }
+}
+
+static void tick(struct stream_model *m, const struct stamp *stamp)
+{
+    struct clock *c = &m->clock;
+    if (stamp->keeper == 0)
+        return;
+    m->counted = stamp->keeper == c->keeper && stamp->shift == c->shift;
+    if (m->counted && c->base + stamp->ms > c->now)
+        c->now = c->base + stamp->ms;
+    if (stamp->keeper != c->keeper) {
+        *c = (struct clock){
+            .now = c->now, .keeper = stamp->keeper, .shift = c->shift + 1, .base = c->now};
+        m->idle_takes = 0;
+    }
+    end_delays(m);
+}
+
+static void cut(struct stream_model *m, struct stream_state *s, const struct stream_cut *what)
+{
+    uint64_t count = trim(s, &what->trim);
+    for (uint32_t i = 0; i < what->ids_count; i++) {
+        bool erased = erase(s, item_find(s, what->ids[i]));
+        answer(m, erased ? FATE_DONE : FATE_MISSING);
+        count += erased;
+    }
+    answer(m, count);
+}
+
+/* --- Groups ---------------------------------------------------------------------------------- */
+
+struct group {
+    struct stream_model *m;
+    struct stream_state *s;
+    uint32_t index;
+    struct group_settings *settings;
+    uint64_t now;
+};
+
+static struct group group_of(struct stream_model *m, struct bytes stream, struct bytes name)
+{
+    uint32_t at = index_of(stream);
+    return (struct group){m, m->streams[at], index_of(name), &m->group_settings[at][index_of(name)],
+                          m->clock.now};
+}
+
+static bool exists(const struct group *g)
+{
+    return (g->s->groups >> g->index & 1) != 0;
+}
+
+static void let_go(struct hand *hand, enum hand_state state, uint64_t due)
+{
+    *hand = (struct hand){state, 0, 0, hand->given, due, hand->deliveries};
+}
+
+static void bury(const struct group *g, struct item *item)
+{
+    struct hand *hand = &item->hands[g->index];
+    if (item->content.job != 0 && g->settings->dead.size == 0) {
+        let_go(hand, HAND_DEAD, STREAM_NEVER);
+        return;
+    }
+    char id[48];
+    char count[24];
+    char letter[256];
+    snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, item->id.ms, item->id.seq);
+    snprintf(count, sizeof count, "%" PRIu64, hand->deliveries);
+    snprintf(letter, sizeof letter,
+             JOB_FORMAT "$12\r\nsynod-stream\r\n$1\r\na\r\n$8\r\nsynod-id\r\n$%zu\r\n%s\r\n"
+                        "$16\r\nsynod-deliveries\r\n$%zu\r\n%s\r\n",
+             item->content.job, strlen(id), id, strlen(count), count);
+    if (item->content.job != 0)
+        append(g->m, LETTERS, (struct stream_fields){4, bytes_text(letter)});
+    *hand = (struct hand){0};
+}
+
+static uint64_t delivery_fact(struct stream_id id, uint64_t content, const struct hand *hand)
+{
+    return FACT(FACT_DELIVERY, id.ms, id.seq, content, hand->owner, hand->token, hand->due,
+                hand->deliveries);
+}
+
+static bool tell(const struct group *g, const struct item *item)
+{
+    const struct hand *hand = &item->hands[g->index];
+    fact_set(g->m, delivery_fact(item->id, item->content.hash, hand), 1);
+    answer(g->m, hand->token);
+    g->m->idle_takes = 0;
+    return true;
+}
+
+/* False: it is gone, or has had its deliveries. */
+static bool give(const struct group *g, struct item *item, uint64_t owner)
+{
+    struct hand *hand = &item->hands[g->index];
+    uint64_t due = g->settings->hold_ms == 0 ? STREAM_NEVER : g->now + g->settings->hold_ms;
+    if (item->content.job == 0 || exceeds(hand->deliveries + 1, g->settings->max_deliveries)) {
+        bury(g, item);
+        return false;
+    }
+    *hand = (struct hand){HAND_PENDING, owner, ++g->m->tokens, g->now, due, hand->deliveries + 1};
+    return tell(g, item);
+}
+
+/* What a TAKE gives next; NULL: nothing. */
+static struct item *next_of(const struct group *g, const struct stream_take *what)
+{
+    struct item *due = NULL;
+    struct item *idle = NULL;
+    struct item *fresh = NULL;
+    uint64_t pending = 0;
+    for (struct item *item = g->s->items; item < g->s->items + g->s->count; item++) {
+        const struct hand *hand = &item->hands[g->index];
+        if (hand->state == HAND_NONE && fresh == NULL && item_open(g->s, item, g->index))
+            fresh = item;
+        if (hand->state != HAND_PENDING)
+            continue;
+        pending++;
+        if (hand->due <= g->now && (due == NULL || hand->due < due->hands[g->index].due))
+            due = item;
+        if (what->claim && hand->due == STREAM_NEVER && g->now - hand->given >= what->idle_ms &&
+            (idle == NULL || hand->given < idle->hands[g->index].given))
+            idle = item;
+    }
+    if (due != NULL || idle != NULL)
+        return due != NULL ? due : idle;
+    if (fresh == NULL || exceeds(pending + 1, g->settings->max_pending))
+        return NULL;
+    g->s->places[g->index] = fresh->id;
+    return fresh;
+}
+
+static uint32_t take_from(const struct group *g, const struct stream_take *what, uint64_t owner,
+                          uint32_t most)
+{
+    uint32_t count = 0;
+    struct item *item;
+    if (!what->sources[0].history) {
+        while (count < most && (item = next_of(g, what)) != NULL)
+            count += give(g, item, owner);
+        return count;
+    }
+    for (item = g->s->items; item < g->s->items + g->s->count && count < most; item++) {
+        if (item->hands[g->index].owner == owner)
+            count += item->content.job == 0 ? tell(g, item) : give(g, item, owner);
+    }
+    return count;
+}
+
+static void take(struct stream_model *m, struct bytes name, const struct stream_take *what)
+{
+    struct group groups[STREAMS];
+    m->idle_takes++;
+    for (uint32_t i = 0; i < what->sources_count; i++) {
+        groups[i] = group_of(m, what->sources[i].name, name);
+        if (!exists(&groups[i]))
+            return;
+    }
+    for (const struct stream_taker *t = what->takers; t < what->takers + what->takers_count; t++) {
+        uint32_t left = t->total;
+        for (uint32_t i = 0; i < what->sources_count && (left == t->total || !what->first_only);
+             i++)
+            left -=
+                take_from(&groups[i], what, t->consumer.data[0], t->count < left ? t->count : left);
+    }
+}
+
+/* Of one id. */
+static void claim(const struct group *g, const struct stream_claim *what)
+{
+    struct item *item = item_find(g->s, what->ids[0]);
+    const struct hand *hand = item == NULL ? &(struct hand){0} : &item->hands[g->index];
+    uint64_t owner = what->consumer.data[0];
+    bool others = hand->owner != owner && hand->due > g->now && hand->due != STREAM_NEVER;
+    bool gone = hand->state != HAND_NONE && item->content.job == 0;
+    if (gone)
+        answer(g->m, hash_fold(item->id.ms, item->id.seq));
+    if (gone || (hand->state == HAND_PENDING && !others && g->now - hand->given >= what->idle_ms))
+        give(g, item, owner);
+    answer(g->m, 0);
+}
+
+static bool settle_one(const struct group *g, const struct stream_settlement *what)
+{
+    struct item *item = item_find(g->s, what->id);
+    if (item == NULL)
+        return false;
+    struct hand *hand = &item->hands[g->index];
+    if (hand->state == HAND_NONE || (what->token != 0 && what->token != hand->token))
+        return false;
+    if (what->outcome == OUTCOME_DONE) {
+        *hand = (struct hand){0};
+    } else if (what->outcome == OUTCOME_DEAD) {
+        bury(g, item);
+    } else if (what->outcome != OUTCOME_EXTEND) {
+        hand->deliveries -= what->outcome == OUTCOME_RETURN;
+        let_go(hand, HAND_PENDING, g->now + what->ms);
+    } else if (g->settings->hold_ms == 0) {
+        hand->given = g->now;
+    } else if (hand->due < g->now + what->ms) {
+        hand->due = g->now + what->ms;
+    }
+    return true;
+}
+
+/* With a transaction, clients name one entry. */
+static enum refusal settle(const struct group *g, const struct stream_settle *what)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < what->items_count; i++) {
+        bool settled = settle_one(g, &what->items[i]);
+        fact_set(g->m, FACT(FACT_RELEASED, what->items[i].token),
+                 what->items[i].outcome != OUTCOME_EXTEND);
+        answer(g->m, settled ? FATE_DONE : FATE_MISSING);
+        count += settled;
+    }
+    if (what->txn != NULL && count == 0)
+        return REFUSAL_TOKEN_OLD;
+    if (what->txn != NULL)
+        truth_txn(g->m->truth, what->txn);
+    answer(g->m, count);
+    return REFUSAL_NONE;
+}
+
+static enum refusal change_group(const struct group *g, const struct stream_group *what)
+{
+    uint64_t count = what->verb == GROUP_DESTROY;
+    if (what->verb == GROUP_CREATE && exists(g))
+        return REFUSAL_GROUP_EXISTS;
+    if (what->verb == GROUP_CREATE || what->verb == GROUP_DESTROY) {
+        *g->settings = what->settings; /* of `dead`, only the size is looked at */
+        g->s->groups ^= 1u << g->index;
+        fact_set(g->m, FACT(FACT_DESTROYED, g->m->slot, g->index), count);
+        g->s->places[g->index] = STREAM_ID_ZERO;
+    }
+    for (struct item *item = g->s->items; item < g->s->items + g->s->count; item++) {
+        struct hand *hand = &item->hands[g->index];
+        bool dropped = what->verb == GROUP_DROP_CONSUMER && hand->owner == what->consumer.data[0];
+        bool revived = what->verb == GROUP_REVIVE && hand->state == HAND_DEAD;
+        if (what->verb == GROUP_DESTROY || (dropped && g->settings->hold_ms == 0))
+            *hand = (struct hand){0};
+        else if (dropped)
+            let_go(hand, HAND_PENDING, hand->due);
+        else if (revived)
+            *hand = (struct hand){.state = HAND_PENDING, .given = g->now, .due = g->now};
+        count += dropped || revived;
+    }
+    answer(g->m, count);
+    return REFUSAL_NONE;
+}
+
+/* --- Commands and their answers -------------------------------------------------------------- */
+
+static enum refusal carry_out(struct stream_model *m, enum command_kind kind,
+                              const struct stream_command *c)
+{
+    uint32_t stream = index_of(c->name);
+    struct group g = group_of(m, c->name, c->group);
+    switch (kind) {
+    case COMMAND_STREAM_ADD:
+        return add(m, stream, &c->add);
+    case COMMAND_STREAM_TAKE:
+        take(m, c->group, &c->take);
+        break;
+    case COMMAND_STREAM_SETTLE:
+        return exists(&g) ? settle(&g, &c->settle) : REFUSAL_NO_GROUP;
+    case COMMAND_STREAM_CLAIM:
+        claim(&g, &c->claim);
+        return exists(&g) ? REFUSAL_NONE : REFUSAL_NO_GROUP;
+    case COMMAND_STREAM_CUT:
+        cut(m, g.s, &c->cut);
+        break;
+    case COMMAND_STREAM_GROUP:
+        return exists(&g) || c->group_change.verb == GROUP_CREATE
+                   ? change_group(&g, &c->group_change)
+                   : REFUSAL_NO_GROUP;
+    case COMMAND_STREAM_CHANGE:
+        answer(m, !m->made[stream]);
+        m->made[stream] = true;
+        m->settings[stream] = c->change.settings;
+        break;
+    default:
+        fact_set(m, FACT(FACT_BROADCAST, hash_bytes(0, c->payload)), ++m->broadcasts);
+    }
+    return REFUSAL_NONE;
+}
+
+static uint64_t answer_fact(const struct stream_model *m, uint64_t slot,
+                            const struct command *command, enum refusal refusal)
+{
+    struct buffer encoded;
+    buffer_init(&encoded, m->truth->mem, UINT32_MAX);
+    command_encode(&encoded, command);
+    uint64_t hash = hash_bytes(0, buffer_bytes(&encoded));
+    buffer_release(&encoded);
+    return FACT(FACT_ANSWER, slot, hash, refusal == REFUSAL_NONE ? m->answer : refusal);
+}
+
+void stream_model_apply(struct truth *truth, const struct command *command)
+{
+    struct stream_model *m = truth->streams;
+    if (m == NULL)
+        return;
+    m->slot = truth->slot + 1;
+    m->answer = 0;
+    if (command->kind == COMMAND_TICK) {
+        tick(m, &command->tick);
+        return;
+    }
+    enum refusal refusal = carry_out(m, command->kind, &command->stream);
+    fact_set(m, answer_fact(m, m->slot, command, refusal), 1);
+    for (uint32_t i = 0; i < STREAMS; i++)
+        sweep(m->streams[i], m->settings[i].queue);
+}
+
+bool stream_model_answered(struct stream_model *m, uint64_t slot, const struct command *command,
+                           const struct result *result)
+{
+    const struct stream_result *r = &result->stream;
+    m->answer = 0;
+    for (uint32_t i = 0; i < r->ids_count; i++)
+        answer(m, hash_fold(r->ids[i].ms, r->ids[i].seq));
+    for (uint32_t i = 0; i < r->fates_count; i++)
+        answer(m, r->fates[i]);
+    for (uint32_t i = 0; i < r->deliveries_count; i++)
+        answer(m, r->deliveries[i].token);
+    if (command->kind != COMMAND_STREAM_BROADCAST) /* whose count is the member's own */
+        answer(m, r->count);
+    return fact_get(m, answer_fact(m, slot, command, result->refusal)) != 0;
+}
+
+bool stream_model_delivered(const struct stream_model *m, const struct stream_delivery *delivery,
+                            uint64_t owner)
+{
+    const struct hand hand = {.owner = owner,
+                              .token = delivery->token,
+                              .due = delivery->due_ms,
+                              .deliveries = delivery->deliveries};
+    return fact_get(m, delivery_fact(delivery->entry.id,
+                                     content_of(&delivery->entry.fields, 0).hash, &hand)) != 0;
+}
