@@ -11,9 +11,7 @@
 #include "service/moments.h"
 
 /* Between TICKs without a timer: an eighth of the time without traffic, within these. */
-#define IDLE_NS_MIN                                                                                \
-    SECOND /* between TICKs: an eighth of the time without traffic, within these                   \
-            */
+#define IDLE_NS_MIN (2 * SECOND)
 #define IDLE_NS_MAX (60 * SECOND)
 #define TICK_AGAIN_NS (100 * MILLISECOND)
 #define UNCERTAINTY_MS_ASSUMED 250u /* if neither the operator nor the kernel says anything */

@@ -23,6 +23,9 @@ static void restore(struct bytes bytes)
     users_init(&users, fake_mem());
     (void)database_users(&database, &users, &error);
     users_release(&users);
+    struct machine *machine = machine_new(fake_mem(), &(struct era){.number = 1, .level = 1});
+    (void)database_extras(&database, machine, &error);
+    machine_free(machine);
     struct store *store = store_new(fake_mem());
     if (database_restore(&database, &change, store, &error) == STATUS_OK) {
         struct buffer saved;
@@ -49,13 +52,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct buffer file;
-    /* Of the keys, or of the users; the first byte also says which of them has the first page. */
-    static const char *const names[2][3] = {{"key", "lease", "meta"},
-                                            {"auth", "authRoles", "authUsers"}};
+    /* Of the keys, the users or the extras; the first byte also says which of them has the first
+     * page. */
+    static const char *const names[3][3] = {{"key", "lease", "meta"},
+                                            {"auth", "authRoles", "authUsers"},
+                                            {"key", "meta", DATABASE_EXTRAS}};
     struct bolt_bucket buckets[3];
     for (unsigned i = 0; i < 3; i++)
-        buckets[i] =
-            (struct bolt_bucket){names[data[0] % 2][i], BOLT_HEAD_PAGES + (i + data[0]) % 3};
+        buckets[i] = (struct bolt_bucket){names[data[0] >= 192 ? 2 : data[0] % 2][i],
+                                          BOLT_HEAD_PAGES + (i + data[0]) % 3};
     uint64_t pages = BOLT_HEAD_PAGES + 3 + size / BOLT_PAGE;
     buffer_init(&file, fake_mem(), SIZE_MAX / 2);
     bolt_head(&file, fake_mem(), buckets, 3, pages);
