@@ -6,7 +6,6 @@ static int setup(void **state)
 {
     static struct feed feed;
     feed_init(&feed);
-    feed_apply(&feed, &(struct command){.kind = COMMAND_LEVEL, .level = {CLOCK_LEVEL}});
     *state = &feed;
     return 0;
 }
