@@ -9,6 +9,7 @@
 #include "front/etcd/front.h"
 #include "front/etcd/jwt.h"
 #include "journal/journal.h"
+#include "monitor/monitor.h"
 #include "world/mem_system.h"
 #include "world/panic_hook.h"
 #include "world/real.h"
@@ -56,6 +57,7 @@ struct server {
     member_set absent;
     struct replica *replica;
     struct etcd_front *front;
+    struct monitor *monitor;
     struct compactor *compactor;
     struct jwt *jwt; /* signs tokens; NULL: they are simple */
     uv_signal_t terminate;
@@ -401,6 +403,18 @@ static enum audit_mode audit_mode(const struct options *options)
                                       : AUDIT_ADMIN;
 }
 
+static void open_monitor(struct server *s, const char *directory)
+{
+    size_t count;
+    const char *const *urls = options_list(&s->options, "listen-metrics-urls", &count);
+    s->monitor = monitor_open(&(struct monitor_config){.loop = &s->loop,
+                                                       .world = real_world_world(s->real),
+                                                       .replica = s->replica,
+                                                       .mem = s->mem,
+                                                       .directory = directory,
+                                                       .metrics_url = count > 0 ? urls[0] : ""});
+}
+
 static bool open_front(struct server *s)
 {
     const struct options *o = &s->options;
@@ -414,6 +428,9 @@ static bool open_front(struct server *s)
         .world = real_world_world(s->real),
         .replica = s->replica,
         .mem = s->mem,
+        .monitor = s->monitor,
+        .client_urls = s->client_urls,
+        .client_urls_count = s->client_urls_count,
         .listen_urls = s->listen_urls,
         .listen_urls_count = s->listen_urls_count,
         .pages_urls_count = (uint32_t)pages_urls,
@@ -434,6 +451,7 @@ static bool open_front(struct server *s)
         .connections_max = s->limits.connections,
         .leaderless_ns_max = 3 * (uint64_t)options_number(o, "election-timeout") * 1000000,
     };
+    config.hosts = options_list(o, "host-whitelist", &config.hosts_count);
     return etcd_front_open(&config, &s->error, &s->front) == STATUS_OK;
 }
 
@@ -474,6 +492,7 @@ static bool start(struct server *s)
     real_world_set_self(s->real, identity_link(&s->identity), s->identity.self);
     if (!open_replica(s))
         return false;
+    open_monitor(s, directory);
     s->compactor = compactor_open(&s->loop, s->replica, s->mem, &s->options, &s->error);
     if (s->error.size > 0 || !open_front(s) ||
         real_world_start_links(s->real, &s->error) != STATUS_OK)
@@ -495,6 +514,7 @@ static void on_world_drained(void *owner)
 static void on_front_closed(void *owner)
 {
     struct server *s = owner;
+    monitor_close(s->monitor);
     compactor_close(s->compactor);
     jwt_close(s->jwt);
     replica_halt(s->replica);

@@ -56,7 +56,13 @@ const struct option serve_flags[] = {
     {.name = "listen-metrics-urls",
      .kind = OPTION_LIST,
      .hint = "URL,...",
-     .help = "further addresses for health checks and metrics"},
+     .help = "further addresses for health checks, metrics, and the dashboard without keys and "
+             "actions"},
+    {.name = "host-whitelist",
+     .kind = OPTION_LIST,
+     .hint = "HOST,...",
+     .help = "further host names under which the dashboard may show keys and act; other clients "
+             "are not restricted"},
     {.name = "snapshot-count",
      .kind = OPTION_NUMBER,
      .preset = "0",
@@ -399,7 +405,6 @@ const struct option serve_flags_unused[] = {
     {.name = "client-cert-file", .kind = OPTION_STRING}, /* of etcd's gateway, towards itself */
     {.name = "client-key-file", .kind = OPTION_STRING},
     {.name = "peer-skip-client-san-verification", .kind = OPTION_BOOL},
-    {.name = "host-whitelist", .kind = OPTION_STRING},
     {.name = "logger", .kind = OPTION_STRING},
     {.name = "log-outputs", .kind = OPTION_LIST},
     {.name = "log-package-levels", .kind = OPTION_STRING},

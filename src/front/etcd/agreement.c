@@ -1,4 +1,4 @@
-/* The service synod.Cluster: how the cluster agrees, and changing that. */
+/* The service synod.Cluster: how the cluster is, how it agrees, and changing that. */
 #include "front/etcd/audit.h"
 #include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
@@ -6,6 +6,21 @@
 
 #include <string.h>
 #include <synod.pb-c.h>
+
+void call_cluster_health(struct call *call, struct bytes message)
+{
+    const Synod__HealthRequest *request =
+        call_decode(call, &synod__health_request__descriptor, message);
+    Synod__HealthResponse reply = SYNOD__HEALTH_RESPONSE__INIT;
+    struct buffer document;
+    if (request == NULL)
+        return;
+    http_status_write(call_front(call)->http,
+                      bytes_of(request->query, strnlen(request->query, HTTP_HEAD_MAX)), &document);
+    reply.json = (ProtobufCBinaryData){document.size, document.data};
+    call_reply(call, &reply.base);
+    buffer_release(&document);
+}
 
 static void agreement_reply(struct call *call)
 {

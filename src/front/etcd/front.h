@@ -20,6 +20,7 @@
 
 struct etcd_front;
 struct jwt;
+struct monitor;
 
 /* Which changes of clients are noted in the log. */
 enum audit_mode {
@@ -32,7 +33,13 @@ struct etcd_front_config {
     uv_loop_t *loop;
     struct world *world; /* for log lines; may be NULL */
     struct replica *replica;
+    struct monitor *monitor; /* for the status; may be NULL */
     struct mem *mem;
+    /* The dashboard may act under the host names of the advertised URLs, and under `hosts`. */
+    const char *const *client_urls;
+    uint32_t client_urls_count;
+    const char *const *hosts;
+    size_t hosts_count;
     /* http://host:port, host an address or localhost; or unix:///path. At the same address https
      * may be spoken too. */
     const char *const *listen_urls;

@@ -262,7 +262,11 @@ bool gateway_post(void *owner, const struct http_request *request, struct bytes 
     bool several = route->service == WATCH || strcmp(route->method, "LeaseKeepAlive") == 0;
     gateway->type = method->output;
     timer_clear(&socket->io->timers, &socket->timer); /* the call has its own limits */
-    if (has_too_many_values(body))
+    if (!gateway_origin_allowed(socket, request))
+        refuse(gateway, GRPC_PERMISSION_DENIED,
+               "synod: only this member's own page may send requests: open it by its address, or "
+               "add its name to --host-whitelist");
+    else if (has_too_many_values(body))
         refuse(gateway, GRPC_INVALID_ARGUMENT, "etcdserver: request is too large");
     else if (read_body(body, method->input, several, &messages, &error))
         begin(gateway, route, request->authorization, buffer_bytes(&messages));

@@ -21,5 +21,7 @@ bool gateway_busy(const struct gateway *gateway);
 /* Ends it as when the service stops: streams are over. NULL is allowed, here and below. */
 void gateway_stop(struct gateway *gateway);
 void gateway_close(struct gateway *gateway);
+/* Does the request come from no page in a browser, or from this member's own? (origin.c) */
+bool gateway_origin_allowed(const struct front_socket *socket, const struct http_request *request);
 
 #endif

@@ -42,6 +42,7 @@ void call_member_update(struct call *call, struct bytes message);
 void call_member_promote(struct call *call, struct bytes message);
 
 /* agreement.c */
+void call_cluster_health(struct call *call, struct bytes message);
 void call_agreement(struct call *call, struct bytes message);
 void call_change(struct call *call, struct bytes message);
 

@@ -69,6 +69,7 @@ const struct method methods[METHODS_COUNT] = {
     {AUTH, "RoleRevokePermission", ACCESS_ASKED, .message = call_role_revoke_permission},
     {CLOCK, "Moment", ACCESS_USER, .fresh = true, .message = call_moment},
     {CLOCK, "AsOf", ACCESS_USER, .fresh = true, .message = call_as_of},
+    {AGREEMENT, "Health", ACCESS_ANYBODY, .message = call_cluster_health},
     {AGREEMENT, "Agreement", ACCESS_USER, .message = call_agreement},
     {AGREEMENT, "Change", ACCESS_ROOT, .fresh = true, .message = call_change},
     {HEALTH, "Check", ACCESS_ANYBODY, .message = call_health_check},

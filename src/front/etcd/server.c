@@ -210,6 +210,7 @@ enum status etcd_front_open(const struct etcd_front_config *config, struct text 
     front->handles = 1; /* that I/O thread */
     front->http =
         http_front_new(&(struct http_front_config){.replica = config->replica,
+                                                   .monitor = config->monitor,
                                                    .mem = config->mem,
                                                    .api_version = ETCD_API_VERSION,
                                                    .owner = front,

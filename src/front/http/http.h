@@ -1,12 +1,13 @@
 /* The HTTP front: the small pages that people, probes and Prometheus read (health, version,
- * metrics), over HTTP/1.1; and what is posted, for somebody else to answer. It owns no socket:
- * whoever does feeds it bytes and takes its output.
+ * metrics, the dashboard), over HTTP/1.1; and what is posted, for somebody else to answer. It owns
+ * no socket: whoever does feeds it bytes and takes its output.
  *
  * Invariant: requests of one session are answered one after the other, in order. */
 #ifndef SYNOD_FRONT_HTTP_HTTP_H
 #define SYNOD_FRONT_HTTP_HTTP_H
 
 #include "front/http/parser.h"
+#include "monitor/monitor.h"
 #include "replica/request.h"
 
 struct http_front;
@@ -14,6 +15,7 @@ struct http_session;
 
 struct http_front_config {
     struct replica *replica;
+    struct monitor *monitor; /* NULL: the status is empty */
     struct mem *mem;
     const char *api_version; /* of etcd's API, for /version */
     void *owner;
@@ -31,6 +33,9 @@ struct http_front_config {
 struct http_front *http_front_new(const struct http_front_config *config);
 /* After its sessions. NULL is allowed. */
 void http_front_free(struct http_front *front);
+
+/* What /status.json answers to this query, in a buffer that the caller releases. */
+void http_status_write(struct http_front *front, struct bytes query, struct buffer *ret_document);
 
 /* `on_output` is called when an answer is ready that had to wait. */
 struct http_session *http_session_new(struct http_front *front, void *owner,

@@ -47,6 +47,12 @@ struct http_answer {
 };
 
 void http_answer(struct http_session *session, const struct http_answer *answer);
+/* With further header fields, each ended by CR LF. */
+void http_answer_with(struct http_session *session, const struct http_answer *answer,
+                      const char *fields);
+/* To the request for /, and for /status.json. */
+void http_dashboard_answer(struct http_session *session);
+void http_status_answer(struct http_session *session);
 
 /* --- Health pages -----------------------------------------------------------------------------*/
 

@@ -337,6 +337,18 @@ static void write_round_trips(const struct replica_status *status, struct buffer
     }
 }
 
+static void write_verdict(struct monitor *monitor, struct buffer *out)
+{
+    uint32_t tolerated;
+    if (monitor == NULL)
+        return;
+    metric_gauge(out, "synod_health",
+                 "This member's verdict: 0 healthy, 1 degraded, 2 unavailable.",
+                 monitor_health(monitor, &tolerated));
+    metric_gauge(out, "synod_failures_tolerated",
+                 "How many more members may fail, whichever they are.", tolerated);
+}
+
 void http_metrics_write(struct http_front *front, struct buffer *out)
 {
     struct replica_status status;
@@ -357,6 +369,7 @@ void http_metrics_write(struct http_front *front, struct buffer *out)
     write_round_trips(&status, out);
     http_health_metrics(front, out);
     http_process_metrics(front, out);
+    write_verdict(front->config.monitor, out);
     if (front->config.metrics != NULL)
         front->config.metrics(front->config.owner, out);
 }

@@ -134,9 +134,10 @@ static bool parse_field(struct bytes line, struct http_request *request, unsigne
         !all(line, is_field_content))
         return false;
     struct bytes value = trim(line);
-    if (equal_ignoring_case(name, "host"))
+    if (equal_ignoring_case(name, "host")) {
         ++*hosts;
-    else if (equal_ignoring_case(name, "transfer-encoding")) {
+        request->host = value;
+    } else if (equal_ignoring_case(name, "transfer-encoding")) {
         request->has_body = request->chunked = true;
         return ++*lengths == 1 && equal_ignoring_case(value, "chunked");
     } else if (equal_ignoring_case(name, "content-length"))
@@ -145,9 +146,10 @@ static bool parse_field(struct bytes line, struct http_request *request, unsigne
         request->authorization = value;
     else if (equal_ignoring_case(name, "expect"))
         request->waits = equal_ignoring_case(value, "100-continue");
-    else if (equal_ignoring_case(name, "origin"))
+    else if (equal_ignoring_case(name, "origin")) {
         request->from_page = true;
-    else if (equal_ignoring_case(name, "connection") && equal_ignoring_case(value, "close"))
+        request->origin = value;
+    } else if (equal_ignoring_case(name, "connection") && equal_ignoring_case(value, "close"))
         request->keep_alive = false;
     else if (equal_ignoring_case(name, "connection") && equal_ignoring_case(value, "keep-alive"))
         request->keep_alive = true;
@@ -236,22 +238,44 @@ enum http_parsed http_parse_body(struct bytes input, const struct http_request *
     return HTTP_PARSED_REQUEST;
 }
 
-bool http_query_has(struct bytes query, const char *name, const char *value)
+/* Takes parameters up to the next one of this name; false if there is none. */
+static bool query_next(struct bytes *query, const char *name, struct bytes *ret_value)
 {
-    while (query.size > 0) {
-        struct bytes pair;
-        if (!take_until(&query, '&', &pair)) {
-            pair = query;
-            query.size = 0;
+    while (query->size > 0) {
+        if (!take_until(query, '&', ret_value)) {
+            *ret_value = *query;
+            query->size = 0;
         }
         struct bytes key;
-        if (!take_until(&pair, '=', &key)) {
-            key = pair;
-            pair = BYTES_EMPTY;
+        if (!take_until(ret_value, '=', &key)) {
+            key = *ret_value;
+            *ret_value = BYTES_EMPTY;
         }
-        if (bytes_equal(key, bytes_text(name)) &&
-            (value == NULL || bytes_equal(pair, bytes_text(value))))
+        if (bytes_equal(key, bytes_text(name)))
             return true;
     }
     return false;
+}
+
+bool http_query_has(struct bytes query, const char *name, const char *value)
+{
+    struct bytes found;
+    while (query_next(&query, name, &found)) {
+        if (value == NULL || bytes_equal(found, bytes_text(value)))
+            return true;
+    }
+    return false;
+}
+
+bool http_query_number(struct bytes query, const char *name, int64_t *ret_number)
+{
+    struct bytes text;
+    uint64_t size;
+    if (!query_next(&query, name, &text) || text.size == 0)
+        return false;
+    bool negative = text.data[0] == '-';
+    if (!parse_size(bytes_of(text.data + negative, text.size - negative), 10, &size))
+        return false;
+    *ret_number = negative ? -(int64_t)size : (int64_t)size;
+    return true;
 }

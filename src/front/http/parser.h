@@ -20,6 +20,8 @@ struct http_request {
     uint64_t body_size; /* so many bytes */
     bool waits;         /* to be told to go on before it sends the body */
     bool from_page;     /* a browser sends it for a page: it names the page's origin */
+    struct bytes origin;
+    struct bytes host;
 };
 
 enum http_parsed {
@@ -39,5 +41,7 @@ enum http_parsed http_parse_body(struct bytes input, const struct http_request *
                                  struct buffer *room, struct bytes *ret_body, size_t *used);
 /* Does the query have the parameter, and if `value` is not NULL, with that value? */
 bool http_query_has(struct bytes query, const char *name, const char *value);
+/* The value of a parameter; false if it is missing, or no decimal number. */
+bool http_query_number(struct bytes query, const char *name, int64_t *ret_number);
 
 #endif

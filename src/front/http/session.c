@@ -99,17 +99,21 @@ static const char *status_phrase(unsigned status)
 
 void http_answer(struct http_session *session, const struct http_answer *answer)
 {
-    char head[384];
+    http_answer_with(session, answer, answer->status == 405 ? "Allow: GET\r\n" : "");
+}
+
+void http_answer_with(struct http_session *session, const struct http_answer *answer,
+                      const char *fields)
+{
+    char head[768];
     int size = snprintf(head, sizeof head,
                         "HTTP/1.1 %u %s\r\n"
-                        "Access-Control-Allow-Origin: *\r\n"
                         "Content-Type: %s\r\n"
                         "Content-Length: %zu\r\n"
                         "X-Content-Type-Options: nosniff\r\n"
                         "%s%s\r\n",
                         answer->status, status_phrase(answer->status), answer->type,
-                        answer->body.size, answer->status == 405 ? "Allow: GET\r\n" : "",
-                        session->ended ? "Connection: close\r\n" : "");
+                        answer->body.size, fields, session->ended ? "Connection: close\r\n" : "");
     if (size > 0)
         buffer_append(&session->output, bytes_of(head, (size_t)size));
     buffer_append(&session->output, answer->body);
@@ -218,17 +222,11 @@ void http_session_piece(struct http_session *session, struct bytes json)
         session->on_output(session->owner);
 }
 
-/* A page in a browser may send requests to where its user can, but not read what they do: so it
- * would write without being allowed to. Nothing but browsers names an origin. */
 static void session_post(struct http_session *session, struct bytes body)
 {
     const struct http_front_config *config = &session->front->config;
     session->waiting = true;
-    if (session->head.from_page) {
-        http_session_reply(session, 403,
-                           bytes_text("{\"error\":\"pages may not send requests\",\"code\":7,"
-                                      "\"message\":\"pages may not send requests\"}"));
-    } else if (!config->post(session->owner, &session->head, body)) {
+    if (!config->post(session->owner, &session->head, body)) {
         http_session_reply(
             session, 404,
             bytes_text("{\"error\":\"Not Found\",\"code\":5,\"message\":\"Not Found\"}"));
@@ -289,6 +287,10 @@ static void session_answer(struct http_session *session)
     }
     if (!bytes_equal(session->head.method, bytes_text("GET")))
         answer_text(session, 405, "Method Not Allowed\n");
+    else if (bytes_equal(path, bytes_text("/")))
+        http_dashboard_answer(session);
+    else if (bytes_equal(path, bytes_text("/status.json")))
+        http_status_answer(session);
     else if (bytes_equal(path, bytes_text("/version")))
         answer_version(session);
     else if (bytes_equal(path, bytes_text("/metrics")))

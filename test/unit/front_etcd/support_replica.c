@@ -394,6 +394,12 @@ void replica_status(struct replica *replica, struct replica_status *ret_status)
         ret_status->leaderless_ns = UINT64_C(60000000000);
 }
 
+void replica_report(struct replica *replica, struct bytes report)
+{
+    (void)replica;
+    (void)report;
+}
+
 int64_t replica_lease_ttl_min(const struct replica *replica)
 {
     (void)replica;

@@ -1,0 +1,302 @@
+/* Findings: each thing that can be wrong, how it is told from the others, and what helps. Every
+ * sentence of advice that an operator reads is in this file. */
+#include "monitor/verdict.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#define FROZEN_MS 7000 /* by then TCP has given up a host that is gone (world/peer.c) */
+#define SLOW_SYNC_US 100000
+#define CLOCK_OFF_MS 1000
+#define QUOTA_PERCENT 90
+#define HALF_A_DAY_MS UINT64_C(43200000)
+
+/* Takes a member out of the set. Places follow ids; people look for names in their order. */
+static uint32_t take_first(const struct view *view, member_set *set)
+{
+    uint32_t first = (uint32_t)__builtin_ctzll(*set);
+    for (uint32_t i = first; i < MEMBERS_MAX; i++) {
+        if ((*set & PLACE(i)) && strverscmp(view->members[i].name, view->members[first].name) < 0)
+            first = i;
+    }
+    *set &= ~PLACE(first);
+    return first;
+}
+
+struct names view_names(const struct view *view, member_set set, const char *last)
+{
+    struct names names;
+    struct text text = text_of(names.text, sizeof names.text);
+    while (set != 0) {
+        uint32_t first = take_first(view, &set);
+        text_add(&text, text.size == 0 ? "" : set == 0 ? last : ", ");
+        text_add(&text, view->members[first].name);
+    }
+    return names;
+}
+
+/* The format has two lines: what is wrong, and the advice. */
+__attribute__((format(printf, 4, 5))) static void
+add(struct cluster_verdict *verdict, const char *kind, member_set members, const char *format, ...)
+{
+    char both[4096];
+    if (verdict->findings_count == FINDINGS_MAX)
+        return;
+    struct finding *finding = &verdict->findings[verdict->findings_count++];
+    struct text text = text_of(finding->text, sizeof finding->text);
+    struct text advice = text_of(finding->advice, sizeof finding->advice);
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(both, sizeof both, format, arguments);
+    va_end(arguments);
+    size_t size = strcspn(both, "\n");
+    finding->kind = kind;
+    finding->members = members;
+    text_bytes(&text, bytes_of(both, size));
+    text_add(&advice, both + size + (both[size] != '\0'));
+}
+
+/* --- Members that are not heard ---------------------------------------------------------------*/
+
+static void say_since(const struct view *view, uint64_t silent_ms, char *ret_text, size_t capacity)
+{
+    struct tm parts;
+    char clock[32];
+    time_t then = (time_t)((view->wall_ms - silent_ms) / 1000) + (time_t)view->zone_minutes * 60;
+    ret_text[0] = '\0';
+    if (silent_ms < SILENT_EVER && gmtime_r(&then, &parts) != NULL &&
+        strftime(clock, sizeof clock, silent_ms < HALF_A_DAY_MS ? "%H:%M" : "%F %H:%M", &parts) > 0)
+        (void)snprintf(ret_text, capacity, " since %s%s", clock, view->zoned ? "" : " UTC");
+}
+
+/* Of two members that refuse each other, the one that gets on with nobody is to blame. */
+static void find_refusal(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const struct view_member *member = &view->members[place];
+    const char *self = view->members[view->self].name;
+    member_set blamed = PLACE(place) | (verdict->alive == PLACE(view->self) ? verdict->alive : 0);
+    struct names names = view_names(view, blamed, " or ");
+    if (member->trouble == LINK_TLS)
+        add(verdict, "certificate", blamed,
+            "%s has a wrong certificate: %s dials %s, and says \"%s\"\n"
+            "Give it a valid certificate of the cluster's authority for its address "
+            "(--peer-cert-file, --peer-key-file), and that authority (--peer-trusted-ca-file). "
+            "Files that change are read again, without a restart.",
+            names.text, self, member->name, member->reason);
+    else
+        add(verdict, "rejected", blamed,
+            "%s does not accept %s as its peer: %s\n"
+            "Check what listens at %s, and read the logs of both.",
+            member->name, self, member->reason, member->peer_url);
+}
+
+static void find_absent(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const struct view_member *member = &view->members[place];
+    const char *name = member->name;
+    char since[64];
+    uint64_t silent = verdict->silent_ms[place];
+    bool connected =
+        report_peer(&view->members[view->self].report, view->configuration->members[place].node)
+            .connected;
+    say_since(view, silent, since, sizeof since);
+    if (view->running & PLACE(place))
+        add(verdict, "cut off", PLACE(place),
+            "%s is cut off%s: it runs and answers you, but is not heard by %s\n"
+            "Repair the network between them: check firewalls and routes to and from %s.",
+            name, since, view_names(view, verdict->alive, " or ").text, member->peer_url);
+    else if (member->trouble == LINK_CLOSED)
+        add(verdict, "down", PLACE(place),
+            "%s is silent%s: its machine is up, but the process is not running\n"
+            "Start %s as always, even if its data directory is lost; the end of its log says why "
+            "it stopped.",
+            name, since, name);
+    else if (member->trouble == LINK_MUTE ||
+             (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))
+        add(verdict, "frozen", PLACE(place),
+            "%s is silent%s: its machine keeps connections open, so the process is frozen, or a "
+            "proxy before it is\n"
+            "Resume %s if it was paused (`kill -CONT`); otherwise kill it and start it again.",
+            name, since, name);
+    else
+        add(verdict, "silent", PLACE(place),
+            "%s is silent%s: nothing answers at %s\n"
+            "Check its machine and the network, and start %s. %s",
+            name, since, member->peer_url, name,
+            verdict->leader >= 0 ? "If it is gone for good, replace it (`synod help member`)."
+                                 : "It may be serving where you cannot see it: only if a quorum is "
+                                   "gone for good, see `synod help recover`.");
+}
+
+/* --- Links between members that are alive -----------------------------------------------------*/
+
+/* Whom a member does not hear; a link that is cut both ways counts for its first end only. */
+static member_set unheard(const struct cluster_verdict *verdict, uint32_t place, bool one_way)
+{
+    member_set found = 0;
+    for (uint32_t i = one_way ? 0 : place; i < MEMBERS_MAX && (verdict->alive & PLACE(place)); i++)
+        found |= ((verdict->hears[i] & PLACE(place)) != 0) == one_way ? PLACE(i) : 0;
+    return found & verdict->alive & ~verdict->hears[place];
+}
+
+/* Members that miss the same others share a finding. */
+static void find_cuts(const struct view *view, bool one_way, struct cluster_verdict *verdict)
+{
+    member_set told = 0;
+    for (uint32_t a = 0; a < view->configuration->count; a++) {
+        member_set senders = unheard(verdict, a, one_way);
+        member_set deaf = 0;
+        if (senders == 0 || (told & PLACE(a)))
+            continue;
+        for (uint32_t b = a; b < view->configuration->count; b++)
+            deaf |= unheard(verdict, b, one_way) == senders ? PLACE(b) : 0;
+        told |= deaf;
+        struct names from = view_names(view, senders, " and ");
+        struct names to = view_names(view, deaf, " and ");
+        add(verdict, one_way ? "cut one way" : "cut link", one_way ? deaf : deaf | senders,
+            "%s cannot hear %s: the network between them is cut%s\n"
+            "Repair the network from %s to %s%s: check firewalls and routes to %s.",
+            to.text, from.text, one_way ? " one way, the other direction works" : "", from.text,
+            to.text, one_way ? "" : " and back", view->members[a].peer_url);
+    }
+}
+
+/* --- What members say of themselves -----------------------------------------------------------*/
+
+static void find_disk(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const struct report *report = &view->members[place].report;
+    const char *name = view->members[place].name;
+    bool stuck = report->disk_wait_ms >= STUCK_MS;
+    if (report->directory_lost)
+        add(verdict, "lost directory", PLACE(place),
+            "%s has lost its data directory: it still runs, but what it writes will not be found "
+            "again\n"
+            "Restart %s with the flags of its first start: it learns everything from the others. "
+            "If they have no quorum without it, `synod snapshot save FILE` first.",
+            name, name);
+    else if (report->disk_full)
+        add(verdict, "full disk", PLACE(place),
+            "the disk of %s is full: it refuses writes\n"
+            "Make room on that disk, but delete nothing in the data directory. It goes on by "
+            "itself.",
+            name);
+    else if (stuck || report->sync_median_us >= SLOW_SYNC_US)
+        add(verdict, "slow disk", PLACE(place),
+            "%s has a slow disk: a sync takes %s %" PRIu64 " ms, and should take under 10\n"
+            "Stop whatever else keeps the disk of %s busy, or move its data directory to a faster "
+            "one.",
+            name, stuck ? "over" : "about",
+            stuck ? report->disk_wait_ms : report->sync_median_us / 1000, name);
+}
+
+static void find_state(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const struct view_member *member = &view->members[place];
+    const struct report *report = &member->report;
+    const char *name = member->name;
+    bool voter = (configuration_voters(view->configuration) & PLACE(place)) ||
+                 view->configuration->members[place].awaits;
+    if (report->diverged || (view->corrupt & PLACE(place)))
+        add(verdict, "corrupt", PLACE(place),
+            "%s has diverged: its state was found to differ from the others'\n"
+            "Stop %s, set its data directory aside, and start it with an empty one; then `synod "
+            "alarm disarm`.",
+            name, name);
+    else if (voter && !report->votes)
+        add(verdict, "no vote", PLACE(place),
+            "%s has no vote yet: its data directory is new, or was lost or damaged\n"
+            "Keep all other members running: it learns from them, and then votes. Its log says "
+            "whom it waits for. If most members lost their data, see `synod help recover`.",
+            name);
+    else if (member->lag_s >= LAGGING_S)
+        add(verdict, "lagging", PLACE(place),
+            "%s is lagging: it is %" PRIu64 " slots and at least %" PRIu64 " s behind\n"
+            "If that does not shrink, and nothing above explains it, give %s more network "
+            "bandwidth or processor time, or write less.",
+            name, member->lag_slots, member->lag_s, name);
+}
+
+/* A clock is off unless most clocks agree with it; the judge's own is no better than another. */
+static void find_clock(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const struct view_member *member = &view->members[place];
+    int agreeing = 0;
+    int64_t ahead = INT64_MAX;
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        int64_t difference = member->clock_ahead_ms - view->members[i].clock_ahead_ms;
+        if (!view->members[i].reported)
+            continue;
+        agreeing += llabs(difference) < CLOCK_OFF_MS ? 1 : -1;
+        if (llabs(difference) >= CLOCK_OFF_MS && llabs(difference) < llabs(ahead))
+            ahead = difference;
+    }
+    if (agreeing <= 0)
+        add(verdict, "clock off", PLACE(place),
+            "the clock of %s is off: it is %lld s %s the others\n"
+            "Set the clock of %s, and keep it set by NTP. Consensus does not depend on it; "
+            "certificates, tokens and timestamps do.",
+            member->name, (llabs(ahead) + 500) / 1000, ahead > 0 ? "ahead of" : "behind",
+            member->name);
+}
+
+static void find_quota(const struct view *view, struct cluster_verdict *verdict)
+{
+    static const char more[] =
+        "If it stays full, delete keys first, or raise --quota-backend-bytes.";
+    uint64_t used = 0;
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        const struct report *report = &view->members[i].report;
+        if (view->members[i].reported && report->quota_bytes != 0 &&
+            report->store_bytes * 100 / report->quota_bytes > used)
+            used = report->store_bytes * 100 / report->quota_bytes;
+    }
+    if (view->no_space)
+        add(verdict, "full quota", 0,
+            "writes are refused for a full quota: the alarm NOSPACE is raised, and %" PRIu64
+            "%% are used now\n"
+            "Drop old revisions with `synod compact now`, then clear the alarm with `synod alarm "
+            "disarm`. %s",
+            used, more);
+    else if (used >= QUOTA_PERCENT)
+        add(verdict, "low quota", 0,
+            "the quota is nearly full: %" PRIu64 "%% are used\n"
+            "Drop old revisions with `synod compact now`. %s",
+            used, more);
+}
+
+/* Causes come before what follows from them: a cut link or a slow disk before the lag. */
+void verdict_find(const struct view *view, struct cluster_verdict *verdict)
+{
+    static void (*const checks[])(const struct view *, uint32_t,
+                                  struct cluster_verdict *) = {find_disk, find_state, find_clock};
+    if (view->no_space)
+        find_quota(view, verdict);
+    for (member_set left = configuration_all(view->configuration); left != 0;) {
+        uint32_t i = take_first(view, &left);
+        const struct view_member *member = &view->members[i];
+        if (member->trouble == LINK_TLS || member->trouble == LINK_REJECTED)
+            find_refusal(view, i, verdict);
+        else if (!(verdict->alive & PLACE(i)))
+            find_absent(view, i, verdict);
+        else if (!member->reported && !member->older && (verdict->hears[view->self] & PLACE(i)))
+            add(verdict, "no report", PLACE(i),
+                "%s does not report yet: it is connected, and may be starting or catching up\n"
+                "If this lasts, read its log.",
+                member->name);
+    }
+    find_cuts(view, true, verdict);
+    find_cuts(view, false, verdict);
+    for (size_t check = 0; check < sizeof checks / sizeof *checks; check++) {
+        for (uint32_t i = 0; i < view->configuration->count; i++) {
+            if (view->members[i].reported)
+                checks[check](view, i, verdict);
+        }
+    }
+    if (!view->no_space)
+        find_quota(view, verdict);
+}

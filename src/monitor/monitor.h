@@ -1,0 +1,40 @@
+/* The monitor: watches one member, reports to the others, keeps ten minutes of history, and says
+ * how the cluster is (doc/monitor.md). It runs on the core thread, and only reads the replica. */
+#ifndef SYNOD_MONITOR_MONITOR_H
+#define SYNOD_MONITOR_MONITOR_H
+
+#include "replica/request.h"
+
+#include <uv.h>
+
+struct monitor;
+
+/* All of it is borrowed for the monitor's life, but for the two texts, which are copied. */
+struct monitor_config {
+    uv_loop_t *loop;
+    struct world *world;
+    struct replica *replica;
+    struct mem *mem;
+    const char *directory;   /* of the member's data */
+    const char *metrics_url; /* where it serves pages alone; empty: nowhere */
+};
+
+/* What whoever asks knows, and wants. All zero is a question too. */
+struct monitor_question {
+    uint32_t era;       /* places are those of this one: */
+    member_set running; /* members that have answered the asker */
+    bool history;
+    bool zoned; /* times are told for a zone so far east of UTC: */
+    int zone_minutes;
+};
+
+struct monitor *monitor_open(const struct monitor_config *config);
+/* It touches the replica no more, and is freed when the loop has turned. */
+void monitor_close(struct monitor *monitor);
+/* Appends the document /status.json. */
+void monitor_document(struct monitor *monitor, const struct monitor_question *question,
+                      struct buffer *out);
+/* The verdict in figures: returns 0 if healthy, 1 if degraded, 2 if unavailable. */
+unsigned monitor_health(struct monitor *monitor, uint32_t *ret_failures_tolerated);
+
+#endif

@@ -1,0 +1,83 @@
+/* One table lists the figures, for the wire and for /status.json. New ones go at its end. */
+#include "monitor/report.h"
+
+#include <stddef.h>
+
+#define FIGURE_MAX (UINT64_C(1) << 53) /* JSON's readers count no further */
+#define FIGURE(name) #name, offsetof(struct report, name)
+#define FIGURES (sizeof figures / sizeof *figures)
+
+static const struct {
+    const char *name;
+    size_t at;
+} figures[] = {
+    {FIGURE(leader)},         {FIGURE(term)},           {FIGURE(slot)},
+    {FIGURE(revision)},       {FIGURE(votes)},          {FIGURE(diverged)},
+    {FIGURE(disk_full)},      {FIGURE(directory_lost)}, {FIGURE(disk_wait_ms)},
+    {FIGURE(sync_median_us)}, {FIGURE(sync_p99_us)},    {FIGURE(writes)},
+    {FIGURE(write_p99_us)},   {FIGURE(stalled_ms)},     {FIGURE(store_bytes)},
+    {FIGURE(quota_bytes)},    {FIGURE(uptime_s)},       {FIGURE(state_age_ms)},
+};
+
+const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)
+{
+    if (index >= FIGURES)
+        return NULL;
+    uint64_t value = *(const uint64_t *)((const char *)report + figures[index].at);
+    *ret_value = value < FIGURE_MAX ? value : FIGURE_MAX;
+    return figures[index].name;
+}
+
+struct report_peer report_peer(const struct report *report, uint16_t node)
+{
+    for (uint32_t i = 0; i < report->peers_count; i++) {
+        if (report->peers[i].node == node)
+            return report->peers[i];
+    }
+    return (struct report_peer){.node = node, .silent_ms = SILENT_EVER};
+}
+
+void report_encode(struct writer *w, const struct report *report)
+{
+    uint64_t value;
+    write_u8(w, FIGURES);
+    for (size_t i = 0; report_figure(report, i, &value) != NULL; i++)
+        write_varint(w, value);
+    write_sized(w, bytes_text(report->version));
+    write_sized(w, bytes_text(report->metrics_url));
+    write_u8(w, (uint8_t)report->peers_count);
+    for (uint32_t i = 0; i < report->peers_count; i++) {
+        write_u16(w, report->peers[i].node);
+        write_u8(w, report->peers[i].connected);
+        write_varint(w, report->peers[i].silent_ms);
+    }
+}
+
+static uint64_t read_up_to(struct reader *r, uint64_t max)
+{
+    uint64_t value = read_varint(r);
+    r->failed |= value > max;
+    return r->failed ? 0 : value;
+}
+
+bool report_decode(struct bytes bytes, struct report *ret_report)
+{
+    struct reader r = reader_of(bytes);
+    *ret_report = (struct report){0};
+    struct text version = text_of(ret_report->version, sizeof ret_report->version);
+    struct text url = text_of(ret_report->metrics_url, sizeof ret_report->metrics_url);
+    for (size_t i = 0, count = read_u8(&r); i < count; i++) {
+        uint64_t value = read_up_to(&r, FIGURE_MAX);
+        if (i < FIGURES)
+            *(uint64_t *)((char *)ret_report + figures[i].at) = value;
+    }
+    text_bytes(&version, read_sized(&r));
+    text_bytes(&url, read_sized(&r));
+    ret_report->peers_count = (uint32_t)read_up_to(&r, MEMBERS_MAX);
+    for (uint32_t i = 0; i < ret_report->peers_count; i++) {
+        ret_report->peers[i].node = read_u16(&r);
+        ret_report->peers[i].connected = read_u8(&r) != 0;
+        ret_report->peers[i].silent_ms = read_up_to(&r, SILENT_EVER);
+    }
+    return !r.failed;
+}

@@ -1,0 +1,47 @@
+/* Report: what a member tells all others about itself, every second. Format: doc/monitor.md. */
+#ifndef SYNOD_MONITOR_REPORT_H
+#define SYNOD_MONITOR_REPORT_H
+
+#include "base/text.h"
+#include "quorum/members.h"
+
+#define SILENT_EVER (UINT64_C(1) << 40) /* as a silence in ms: it was never heard */
+
+struct report {
+    uint64_t leader; /* the node that it believes to lead; 0: none */
+    uint64_t term;
+    uint64_t slot; /* applied */
+    uint64_t revision;
+    uint64_t votes; /* this and the next three: 0 or 1 */
+    uint64_t diverged;
+    uint64_t disk_full;
+    uint64_t directory_lost;
+    uint64_t disk_wait_ms;   /* since records wait, and none becomes durable */
+    uint64_t sync_median_us; /* of the last ten seconds; 0: there was no sync */
+    uint64_t sync_p99_us;    /* of the last minute in which there was one */
+    uint64_t writes;         /* that it took in the last second, */
+    uint64_t write_p99_us;   /* and how long their batches took */
+    uint64_t stalled_ms;     /* since writes wait here, and no slot is applied */
+    uint64_t store_bytes;
+    uint64_t quota_bytes;
+    uint64_t uptime_s;
+    uint64_t state_age_ms; /* rounded up; 0: unknown (replica_age) */
+    char version[32];
+    char metrics_url[128];
+    uint32_t peers_count;
+    struct report_peer {
+        uint16_t node;
+        bool connected;     /* its connection to the reporter is open */
+        uint64_t silent_ms; /* at most SILENT_EVER */
+    } peers[MEMBERS_MAX];
+};
+
+void report_encode(struct writer *w, const struct report *report);
+/* False: it is malformed. What a later version adds is passed over. */
+bool report_decode(struct bytes bytes, struct report *ret_report);
+/* The figures one by one, from 0: returns the name, or NULL behind the last. */
+const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value);
+/* What it says of a peer; of one that it does not know, that it never heard it. */
+struct report_peer report_peer(const struct report *report, uint16_t node);
+
+#endif

@@ -1,0 +1,220 @@
+/* The verdict, of views that are made by hand; and the reports that views are made of. */
+#include "monitor/verdict.h"
+#include "quorum/quorum_text.h"
+#include "replica/request.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct configuration configuration;
+static struct view view;
+static struct cluster_verdict verdict;
+
+/* All is well at 14:03, and m1 leads and judges. */
+static void begin(uint32_t count, const char *quorums)
+{
+    const char *names[MEMBERS_MAX];
+    char room[256];
+    struct text error = text_of(room, sizeof room);
+    configuration.count = count;
+    view = (struct view){.configuration = &configuration, .wall_ms = 50560000, .zoned = true};
+    for (uint32_t i = 0; i < count; i++) {
+        struct view_member *member = &view.members[i];
+        configuration.members[i].node = (uint16_t)(i + 1);
+        snprintf(member->name, sizeof member->name, "m%u", i + 1);
+        names[i] = member->name;
+        member->reported = true;
+        member->report = (struct report){.leader = 1, .votes = 1, .peers_count = count};
+        for (uint32_t k = 0; k < count; k++)
+            member->report.peers[k] = (struct report_peer){k == i ? 0 : (uint16_t)(k + 1), true, 0};
+    }
+    assert_true(quorum_text_parse(quorums, names, count, &configuration.quorums, &error));
+}
+
+static void cut(uint32_t from, uint32_t to)
+{
+    view.members[to - 1].report.peers[from - 1].silent_ms = 30000;
+    view.members[from - 1].reported &= to != 1;
+}
+
+static void stop(uint32_t number)
+{
+    for (uint32_t i = 1; i <= configuration.count; i++)
+        cut(number, i);
+    view.members[number - 1].trouble = LINK_CLOSED;
+}
+
+static const char *headline(void)
+{
+    verdict_reach(&view, &verdict);
+    return verdict.headline;
+}
+
+#define SILENT(name) "Degraded: " name " is silent since 14:02, "
+#define GROUPS "groups m1+m2+m3 m4+m5+m6 m7+m8+m9"
+
+static void it_speaks_of_the_quorums_that_the_cluster_has(void **state)
+{
+    static const struct {
+        uint32_t count;
+        const char *quorums, *stopped, *headline;
+    } cases[] = {
+        {1, "majority", "", "Healthy: no failure is safe"},
+        {3, "majority", "", "Healthy: one more failure is safe"},
+        {3, "majority", "3", SILENT("m3") "no further failure is safe"},
+        {3, "majority", "23", "No quorum: start m2 or m3"},
+        {5, "majority", "5", SILENT("m5") "one more failure is safe"},
+        {5, "majority", "2345", "No quorum: start two of m2, m3, m4 and m5"},
+        {13, "majority", "", "Healthy: six more failures are safe"},
+        {32, "majority", "", "Healthy: at least three more failures are safe"},
+        {5, "q1=4 q2=2", "", "Healthy: one more failure is safe"},
+        {5, "q1=4 q2=2", "345", SILENT("m3") "no further failure is safe"},
+        {3, "weights m1=1 m2=3 m3=1", "", "Healthy: m2 must not fail"},
+        {3, "weights m1=1 m2=3 m3=1", "23", "No quorum: start m2"},
+        {9, GROUPS, "", "Healthy: three more failures are safe"},
+        {9, GROUPS, "36789", SILENT("m3") "no further failure is safe"},
+        {9, GROUPS, "356789", "No quorum: start m5 or m6"},
+        {9, GROUPS, "456789", "No quorum: start m4 and m5"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin(cases[i].count, cases[i].quorums);
+        for (const char *digit = cases[i].stopped; *digit != '\0'; digit++)
+            stop((uint32_t)(*digit - '0'));
+        assert_string_equal(headline(), cases[i].headline);
+    }
+}
+
+static void the_margin_is_what_trying_every_set_gives(void **state)
+{
+    static const uint64_t rows[] = {0x07, 0x18, 0x60};
+    static const uint8_t weights[] = {1, 3, 2, 1, 1, 2, 1};
+    const struct quorum_system systems[] = {
+        quorum_majority_of(0x1f),    quorum_flexible(7, 5, 3),     quorum_flexible(7, 3, 5),
+        quorum_weighted(7, weights), quorum_hierarchical(rows, 3), quorum_grid(rows, 3)};
+    (void)state;
+    for (const struct quorum_system *system = systems; system < systems + 6; system++) {
+        for (unsigned up = 1; up < 128; up += 2) {
+            int fatal = 7;
+            begin(7, "majority");
+            configuration.quorums = *system;
+            for (unsigned down = 127 & ~up; down != 0; down &= down - 1)
+                stop((uint32_t)__builtin_ctz(down) + 1);
+            for (unsigned lost = 0; lost < 128; lost++) {
+                if (__builtin_popcount(lost) < fatal &&
+                    !(quorum_phase1(system, up & ~lost) && quorum_phase2(system, up & ~lost)))
+                    fatal = __builtin_popcount(lost);
+            }
+            verdict_reach(&view, &verdict);
+            assert_int_equal(verdict.tolerated, fatal > 0 ? fatal - 1 : 0);
+            assert_int_equal(verdict.health != HEALTH_UNAVAILABLE, quorum_phase2(system, up));
+        }
+    }
+}
+
+static void links_count_as_members_do(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    cut(2, 3);
+    assert_string_equal(headline(), "Degraded: m3 cannot hear m2, m1 must not fail");
+    cut(1, 3);
+    assert_string_equal(headline(),
+                        "Degraded: m3 cannot hear m1 and m2, no further failure is safe");
+    cut(1, 2);
+    assert_string_equal(headline(), "No quorum: reconnect m2 or m3");
+    begin(3, "majority");
+    stop(3);
+    view.running = PLACE(2);
+    view.zone_minutes = -90;
+    assert_string_equal(headline(),
+                        "Degraded: m3 is cut off since 12:32, no further failure is safe");
+}
+
+static void a_death_is_no_cut_while_the_others_have_not_reported_it(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.members[0].report.peers[2] = (struct report_peer){3, false, 900};
+    view.members[2].reported = false;
+    assert_string_equal(headline(), SILENT("m3") "no further failure is safe");
+}
+
+static void a_member_that_runs_may_still_be_of_no_use(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.members[1].report.votes = 0;
+    assert_string_equal(headline(), "Degraded: m2 has no vote yet, no further failure is safe");
+    view.members[2].report.disk_full = 1;
+    assert_string_equal(headline(), "No quorum: repair m2 or m3");
+    stop(3);
+    assert_string_equal(headline(), "No quorum: start m3");
+    begin(3, "majority");
+    view.members[1].report.stalled_ms = 20000;
+    assert_non_null(strstr(headline(), "Stalled:"));
+    view.members[0].report.leader = 0;
+    assert_non_null(strstr(headline(), "No leader:"));
+    view.self = 3;
+    assert_non_null(strstr(headline(), "Not a member:"));
+}
+
+static void the_judge_finds_its_own_clock_off(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.members[1].clock_ahead_ms = view.members[2].clock_ahead_ms = 5000;
+    verdict_reach(&view, &verdict);
+    assert_int_equal(verdict.findings_count, 1);
+    assert_string_equal(verdict.findings[0].text,
+                        "the clock of m1 is off: it is 5 s behind the others");
+}
+
+static void members_of_an_older_version_count_without_reports(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.members[0].report.leader = 2;
+    view.members[1].reported = view.members[2].reported = false;
+    view.members[1].older = view.members[2].older = true;
+    assert_string_equal(headline(), "Healthy: one more failure is safe");
+}
+
+static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
+{
+    uint8_t raw[REPORT_SIZE_MAX];
+    struct writer w = writer_of(raw, sizeof raw);
+    struct report report;
+    (void)state;
+    memset(&report, 'x', sizeof report);
+    report.version[sizeof report.version - 1] = '\0';
+    report.metrics_url[sizeof report.metrics_url - 1] = '\0';
+    report.peers_count = MEMBERS_MAX;
+    for (uint16_t i = 0; i < MEMBERS_MAX; i++)
+        report.peers[i] = (struct report_peer){i, true, SILENT_EVER};
+    report_encode(&w, &report);
+    assert_false(w.failed);
+    for (size_t size = 0; size < writer_size(&w); size++)
+        assert_false(report_decode(bytes_of(raw, size), &report));
+    assert_true(report_decode(writer_bytes(&w), &report));
+    assert_true(report_peer(&report, 31).connected);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(it_speaks_of_the_quorums_that_the_cluster_has),
+        cmocka_unit_test(the_margin_is_what_trying_every_set_gives),
+        cmocka_unit_test(links_count_as_members_do),
+        cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
+        cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
+        cmocka_unit_test(the_judge_finds_its_own_clock_off),
+        cmocka_unit_test(members_of_an_older_version_count_without_reports),
+        cmocka_unit_test(the_largest_report_fits_and_no_part_of_it_is_taken),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
