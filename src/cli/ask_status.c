@@ -34,22 +34,28 @@ struct target *targets_ask(struct session *session, const struct rpc_method *met
                            const struct grpc_endpoint *endpoints, size_t count)
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT; /* it has no fields */
+    if (session->client.token == NULL)
+        (void)session_login(session); /* if that fails, the members say why */
+    return targets_call(session, method, &request.base, session->timeout_ms, endpoints, count);
+}
+
+struct target *targets_call(struct session *session, const struct rpc_method *method,
+                            const ProtobufCMessage *request, uint64_t timeout_ms,
+                            const struct grpc_endpoint *endpoints, size_t count)
+{
     struct target *targets = calloc(count + 1, sizeof *targets);
     if (targets == NULL)
         panic("out of memory");
-    if (session->client.token == NULL)
-        (void)session_login(session); /* if that fails, the members say why */
     uv_update_time(&session->client.loop);
     for (size_t i = 0; i < count; i++) {
         struct target *target = &targets[i];
         target->endpoint = &endpoints[i];
         target->connection.endpoints = target->endpoint;
         target->connection.endpoints_count = 1;
-        target->connection.dial_timeout_ms = session->timeout_ms / 2;
+        target->connection.dial_timeout_ms = timeout_ms / 2;
         rpc_init(&target->rpc);
         grpc_connection_open(&target->connection, &session->client);
-        (void)rpc_start(&target->rpc, &target->connection, method, &request.base,
-                        session->timeout_ms);
+        (void)rpc_start(&target->rpc, &target->connection, method, request, timeout_ms);
     }
     for (size_t i = 0; i < count; i++)
         while (!targets[i].rpc.done)

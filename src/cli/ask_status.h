@@ -13,7 +13,6 @@ struct target {
     const struct grpc_endpoint *endpoint; /* borrowed */
     struct grpc_connection connection;
     struct rpc rpc;
-    const char *name; /* of the member, for who asks */
 };
 
 /* Where the members take clients; those that say so. Free with free(). */
@@ -22,6 +21,10 @@ struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *r
  * will not. One target for each. */
 struct target *targets_ask(struct session *session, const struct rpc_method *method,
                            const struct grpc_endpoint *endpoints, size_t count);
+/* The same with any request and timeout, and without logging in. */
+struct target *targets_call(struct session *session, const struct rpc_method *method,
+                            const ProtobufCMessage *request, uint64_t timeout_ms,
+                            const struct grpc_endpoint *endpoints, size_t count);
 /* To rpc_status. NULL: it did not answer; rpc.status says why. */
 const Etcdserverpb__StatusResponse *target_response(const struct target *target);
 void targets_free(struct session *session, struct target *targets, size_t count);

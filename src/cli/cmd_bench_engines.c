@@ -5,14 +5,12 @@
 #include "cli/demo.h"
 #include "cli/engine_choice.h"
 #include "cli/exit_code.h"
-#include "cli/far_links.h"
 #include "cli/json.h"
 #include "cli/print.h"
 #include "cli/scrape.h"
 
 #include "quorum/regions.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -96,7 +94,6 @@ struct race {
     bool far;
     struct demo demo;
     struct bench bench;
-    struct far_links links;
     struct result near[ENGINES_MAX];
     struct result apart[ENGINES_MAX];
 };
@@ -183,15 +180,6 @@ static bool measure_loads(struct race *race, struct result *result)
            measure_puts(race, 0, race->members, CONNECTIONS, STREAMS, &result->per_second) != 0;
 }
 
-/* Nodes are numbered in the order of the members' ids. */
-static uint16_t node_of(const struct demo *demo, const struct demo_member *member)
-{
-    unsigned node = 1;
-    for (size_t i = 0; i < demo->members_count; i++)
-        node += demo->members[i].id < member->id ? 1 : 0;
-    return (uint16_t)node;
-}
-
 /* Sends the members to their regions; returns the longest round trip. */
 static uint32_t spread(struct race *race)
 {
@@ -200,26 +188,12 @@ static uint32_t spread(struct race *race)
     for (size_t a = 0; a < race->members; a++) {
         for (size_t b = 0; b < a; b++) {
             uint32_t ms = region_round_trip_ms(race->regions[a], race->regions[b]);
-            far_links_set(&race->links, node_of(demo, &demo->members[a]),
-                          node_of(demo, &demo->members[b]), ms);
+            far_links_set(&race->demo.links, member_node(demo, &demo->members[a]),
+                          member_node(demo, &demo->members[b]), ms);
             longest = ms > longest ? ms : longest;
         }
     }
     return longest;
-}
-
-/* Members reach each other by doors on the ports behind all others. */
-static bool open_doors(struct race *race)
-{
-    struct far_door doors[DEMO_MEMBERS_MAX];
-    for (size_t i = 0; i < race->members; i++) {
-        struct demo_member *member = &race->demo.members[i];
-        member->reach_port = race->port + 2 * (unsigned)race->members + (unsigned)i;
-        doors[i] = (struct far_door){(uint16_t)member->reach_port, (uint16_t)member->peer_port};
-    }
-    return cluster_ports_free(&race->demo) &&
-           (far_links_open(&race->links, doors, (uint32_t)race->members) ||
-            show_failed(&race->demo, "cannot start the links: %s", strerror(errno)));
 }
 
 /* Lines can only be compared if the same member leads in all: the first. */
@@ -237,7 +211,7 @@ static bool lead_from_first(struct demo *demo, struct demo_member *leader)
 static bool measure(struct race *race, struct result *result)
 {
     struct demo *demo = &race->demo;
-    if (!cluster_make_directory(demo, "") || (race->far && !open_doors(race)) ||
+    if (!cluster_make_directory(demo, "") || (race->far && !cluster_open_links(&race->demo)) ||
         !cluster_ports_free(demo) || !lead_from_first(demo, step_start(demo)))
         return false;
     uint64_t longest = race->far ? spread(race) : 0;
@@ -266,7 +240,6 @@ static bool run_engine(struct race *race, const char *engine, struct result *res
     demo_prepare(demo, race->port);
     bool held = measure(race, result);
     demo_finish(demo, held);
-    far_links_close(&race->links);
     return demo->failure[0] == '\0';
 }
 

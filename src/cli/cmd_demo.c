@@ -17,8 +17,8 @@ static const struct option flags[] = {
      .kind = OPTION_NUMBER,
      .preset = "2379",
      .minimum = 1,
-     .maximum = 65535 - 2 * DEMO_MEMBERS_MAX,
-     .help = "member i serves clients on port + 2(i-1) and members on the port after that"},
+     .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
+     .help = "the first of three ports for each member; member i serves clients on port + 2(i-1)"},
     {.name = "engine",
      .kind = OPTION_STRING,
      .preset = "multipaxos",
@@ -46,7 +46,11 @@ static const struct options_spec spec = {
         "Starts the members as processes of their own, writes and reads, ends the leader with\n"
         "SIGKILL while it writes, measures how long writes stand still, starts the member again,\n"
         "waits until it has caught up, and checks that no acknowledged write is missing. Then it\n"
-        "keeps the cluster running until Ctrl-C.\n"
+        "keeps the cluster running until Ctrl-C, shows its status, and takes commands:\n"
+        "  kill 1     end m1 with SIGKILL        cut 1,2   cut the link between m1 and m2\n"
+        "  freeze 2   stop m2 with SIGSTOP       cut 1>2   only from m1 to m2\n"
+        "  start 1    let m1 run again           cut 3     cut m3 off from all others\n"
+        "  quit       as Ctrl-C                  heal      undo every cut and freeze\n"
         "Exit codes: 0 every step held, 1 a step failed (it is named), 2 usage.\n",
     .examples = "  synod demo\n"
                 "  synod demo --once                         for scripts\n"
@@ -78,16 +82,15 @@ int cmd_demo(int argc, char **argv)
     if (result != OPTIONS_RUN)
         return options_exit_code(result);
     read_options(&demo, &options);
-    bool held = cluster_ports_free(&demo) &&
+    bool once = options_bool(&options, "once");
+    bool held = (once ? cluster_ports_free(&demo) : cluster_open_links(&demo)) &&
                 cluster_make_directory(&demo, options_string(&options, "data-dir")) &&
                 demonstrate(&demo);
-    bool once = options_bool(&options, "once");
     if (demo.json && !once)
         show_json(&demo);
     if (held && !once) {
         show_connect(&demo);
-        while (!demo.interrupted)
-            uv_run(&demo.client.loop, UV_RUN_ONCE);
+        demo_play(&demo);
     }
     demo_finish(&demo, held);
     if (demo.json && once)

@@ -5,8 +5,9 @@
 #include "cli/membership.h"
 #include "cli/print.h"
 #include "cli/quorum_show.h"
-#include "cli/session.h"
+#include "cli/status/survey.h"
 
+#include "quorum/members.h"
 #include "quorum/quorum_text.h"
 
 #include "synod.pb-c.h"
@@ -31,9 +32,8 @@ static const struct options_spec spec = {
     .arguments = "list | add NAME | promote MEMBER | remove MEMBER | update MEMBER |\n"
                  "        rank MEMBER N | engine [NAME] | quorum [SYSTEM] | acks [MODE]",
     .description =
-        "list says who has a vote, who only learns, and who has not started yet. A MEMBER is "
-        "named\n"
-        "by its name or its id; before it has started it only has an id.\n"
+        "list says who has a vote, who only learns, who has not started yet, and who is down.\n"
+        "A MEMBER is named by its name or its id; before it has started it only has an id.\n"
         "add tells the cluster of a new member, and prints the command that starts it. To replace "
         "a\n"
         "member that is lost, remove it first, then add another.\n"
@@ -79,20 +79,26 @@ static const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
 static const struct rpc_method rpc_change = {
     "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member engine"};
 
-static void print_list(const struct membership *list)
+static void print_list(const struct membership *list, const char *const *states,
+                       const char *verdict)
 {
     static const char *const titles[] = {"MEMBER", "ID",      "STATE", ">RANK",
                                          "PEERS",  "CLIENTS", NULL};
     char room[256];
     struct text text = text_of(room, sizeof room);
     struct table table;
+    bool missing = false;
     table_init(&table, titles);
     for (size_t i = 0; i < list->count; i++) {
         const Etcdserverpb__Member *member = list->members[i];
         table_cell(&table, "%s", member->name[0] != '\0' ? member->name : "-");
         table_cell(&table, "%" PRIx64, member->id);
+        bool down = states != NULL && strcmp(states[i], "down") == 0;
+        missing |= down && member->name[0] != '\0';
         table_cell(&table, "%s%s", member->islearner ? "learns" : "votes",
-                   member->name[0] != '\0' ? "" : ", not started");
+                   member->name[0] == '\0' ? ", not started"
+                   : down                  ? ", down"
+                                           : "");
         table_cell(&table, "%" PRId32, member_rank(member));
         table_cell(&table, "%s", member->n_peerurls > 0 ? member->peerurls[0] : "");
         table_cell(&table, "%s", member->n_clienturls > 0 ? member->clienturls[0] : "");
@@ -100,26 +106,49 @@ static void print_list(const struct membership *list)
     table_print(&table, stdout);
     table_release(&table);
     membership_describe(list, &text);
-    printf("\n%s\n", room);
+    printf("\n%s\n", missing ? verdict : room);
 }
 
-static enum exit_code member_list(struct session *session)
+static void show_list(const struct session *session, const json_t *status)
 {
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    request.linearizable = true;
-    enum exit_code code = session_call(session, &rpc_member_list, &request.base);
-    if (code != EXIT_CODE_OK)
-        return code;
     const Etcdserverpb__MemberListResponse *response = session_response(session);
     struct membership list = {response->members, response->n_members};
+    const char *states[MEMBERS_MAX];
+    bool known = status != NULL && list.count <= MEMBERS_MAX;
+    for (size_t i = 0; known && i < list.count; i++) {
+        char id[20];
+        snprintf(id, sizeof id, "%" PRIx64, list.members[i]->id);
+        states[i] =
+            json_is_true(json_object_get(survey_member(status, id), "alive")) ? "up" : "down";
+    }
     if (session->json) {
         struct json json = json_of(stdout);
-        json_members(&json, NULL, &list);
+        json_members(&json, NULL, &list, known ? states : NULL);
         json_line(&json);
     } else {
-        print_list(&list);
+        print_list(&list, known ? states : NULL,
+                   survey_text(json_object_get(status, "verdict"), "text"));
     }
-    return EXIT_CODE_OK;
+}
+
+/* Without a quorum the list cannot be confirmed, and who is down matters most. */
+static enum exit_code member_list(struct session *session)
+{
+    struct survey survey = {0};
+    Synod__HealthRequest question = survey_question(&survey);
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    enum exit_code code = session_try(session, &rpc_health, &question.base);
+    if (code == EXIT_CODE_UNREACHABLE) {
+        session_print_error(session, &session->rpc.status);
+        return code;
+    }
+    survey_add(&survey, "", &session->rpc);
+    request.linearizable = strcmp(survey_verdict(&survey, "health"), "unavailable") != 0;
+    code = session_call(session, &rpc_member_list, &request.base);
+    if (code == EXIT_CODE_OK)
+        show_list(session, survey.best);
+    survey_release(&survey);
+    return code;
 }
 
 static const char *acks_of(const Synod__AgreementResponse *response)

@@ -7,6 +7,7 @@
 #ifndef SYNOD_CLI_DEMO_H
 #define SYNOD_CLI_DEMO_H
 
+#include "cli/far_links.h"
 #include "cli/grpc_client.h"
 #include "cli/options.h"
 #include "cli/session.h"
@@ -22,6 +23,7 @@ struct demo_member {
     unsigned reach_port; /* and where the others find it: the same, or a link that leads there */
     pid_t pid;           /* 0: not running */
     bool killed;         /* by us: its end is no surprise */
+    bool frozen;
     struct grpc_endpoint endpoint;
     struct grpc_connection connection;
     struct rpc rpc;
@@ -63,6 +65,8 @@ struct demo {
     bool unicode;
     bool interrupted;
     bool stopping;
+    bool playing; /* a table shows how the members are */
+    struct far_links links;
     uv_signal_t interrupt;
     uv_signal_t terminate;
     uv_signal_t child;
@@ -81,6 +85,11 @@ struct demo {
 /* --- demo_cluster.c: processes and files ----------------------------------------------------- */
 bool cluster_make_directory(struct demo *demo, const char *given);
 bool cluster_ports_free(struct demo *demo);
+/* Before the members start: they will listen on the ports behind all others, and reach each other
+ * through `links`. */
+bool cluster_open_links(struct demo *demo);
+/* Its number on the links, once all members have answered. */
+uint16_t member_node(const struct demo *demo, const struct demo_member *member);
 bool cluster_start(struct demo *demo, struct demo_member *member);
 void cluster_kill(struct demo *demo, struct demo_member *member, int number);
 /* Collects the ends of children; prints those that are surprises. */
@@ -130,6 +139,10 @@ struct demo_member *step_kill(struct demo *demo, struct demo_member *leader);
 bool step_return(struct demo *demo);
 /* Every write that was acknowledged is there. */
 bool step_check(struct demo *demo);
+
+/* --- demo_play.c ----------------------------------------------------------------------------- */
+/* Shows the status and obeys commands, until Ctrl-C or quit. The links are open. */
+void demo_play(struct demo *demo);
 
 /* --- demo_show.c ----------------------------------------------------------------------------- */
 void show_line(const struct demo *demo, const char *format, ...)

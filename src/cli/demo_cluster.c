@@ -104,6 +104,30 @@ bool cluster_ports_free(struct demo *demo)
     return true;
 }
 
+bool cluster_open_links(struct demo *demo)
+{
+    struct far_door doors[DEMO_MEMBERS_MAX];
+    if (!cluster_ports_free(demo))
+        return false;
+    for (size_t i = 0; i < demo->members_count; i++) {
+        struct demo_member *member = &demo->members[i];
+        member->peer_port = demo->members[0].client_port + (unsigned)(2 * demo->members_count + i);
+        doors[i] = (struct far_door){(uint16_t)member->reach_port, (uint16_t)member->peer_port};
+    }
+    return cluster_ports_free(demo) &&
+           (far_links_open(&demo->links, doors, (uint32_t)demo->members_count) ||
+            show_failed(demo, "cannot start the links: %s", strerror(errno)));
+}
+
+/* Nodes are numbered in the order of the members' ids. */
+uint16_t member_node(const struct demo *demo, const struct demo_member *member)
+{
+    unsigned node = 1;
+    for (size_t i = 0; i < demo->members_count; i++)
+        node += demo->members[i].id < member->id ? 1 : 0;
+    return (uint16_t)node;
+}
+
 static void initial_cluster(const struct demo *demo, char *ret_text, size_t capacity)
 {
     size_t size = 0;
@@ -213,7 +237,7 @@ void cluster_kill(struct demo *demo, struct demo_member *member, int number)
 
 static void report_end(struct demo *demo, const struct demo_member *member, int status)
 {
-    if (member->killed || demo->stopping)
+    if (member->killed || demo->stopping || demo->playing)
         return;
     if (WIFSIGNALED(status))
         show_line(demo, "%s was ended by signal %d; the others go on", member->name,

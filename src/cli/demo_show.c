@@ -113,6 +113,7 @@ void show_connect(const struct demo *demo)
     show_line(demo, "  %s get greeting", synod);
     show_line(demo, "  %s watch greeting --rev 1\n", synod);
     show_line(demo, "etcdctl and other clients of etcd find it at the same endpoints.");
+    show_line(demo, "The dashboard: http://127.0.0.1:%u/", demo->members[0].client_port);
     show_line(demo, "Logs and data: %s%s", demo->directory,
               demo->directory_is_ours ? " (removed at the end)" : "");
     show_line(demo, "Ctrl-C stops all members.");

@@ -259,6 +259,7 @@ void demo_finish(struct demo *demo, bool held)
         grpc_connection_close(&demo->members[i].connection);
         rpc_release(&demo->members[i].rpc);
     }
+    far_links_close(&demo->links);
     grpc_call_release(&demo->writer.call);
     grpc_client_release(&demo->client);
 }

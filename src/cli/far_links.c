@@ -18,6 +18,7 @@
 #include <uv.h>
 
 #define WAY_BYTES_MAX (64u << 20) /* under way; then its sender waits */
+#define CUT_LOOK_MS 50
 #define BACKLOG 64
 #define NS_PER_US UINT64_C(1000)
 #define NS_PER_MS UINT64_C(1000000)
@@ -91,12 +92,24 @@ static void road_close(struct road *road)
 
 /* The node numbers stand in the greeting, the first thing that is said on a connection. Who has no
  * number yet is near. */
+static bool road_ends(const struct road *road, struct greeting *ret_greeting)
+{
+    return road->greeting_size == GREETING_SIZE &&
+           greeting_decode(road->greeting, ret_greeting) == STATUS_OK &&
+           ret_greeting->from < FAR_LINKS_NODES && ret_greeting->to < FAR_LINKS_NODES;
+}
+
+/* A member speaks only on roads that it made. */
+static bool is_cut(const struct road *road)
+{
+    struct greeting greeting;
+    return road_ends(road, &greeting) && (road->distances->cut[greeting.from] >> greeting.to & 1);
+}
+
 static uint64_t delay_ns(const struct road *road)
 {
     struct greeting greeting;
-    if (road->greeting_size < GREETING_SIZE ||
-        greeting_decode(road->greeting, &greeting) != STATUS_OK ||
-        greeting.from >= FAR_LINKS_NODES || greeting.to >= FAR_LINKS_NODES)
+    if (!road_ends(road, &greeting))
         return 0;
     return road->distances->us[greeting.from][greeting.to] * NS_PER_US / 2;
 }
@@ -130,6 +143,10 @@ static void on_due(uv_timer_t *timer)
     struct road *road = timer->data;
     struct way *way = timer == &road->there.timer ? &road->there : &road->back;
     uint64_t now = uv_hrtime();
+    if (is_cut(road)) {
+        uv_timer_start(timer, on_due, CUT_LOOK_MS, 0);
+        return;
+    }
     while (way->first != NULL && way->first->due_ns <= now) {
         struct chunk *chunk = way->first;
         uv_buf_t bytes = uv_buf_init((char *)chunk->bytes, (unsigned)chunk->size);
@@ -274,6 +291,18 @@ void far_links_set(struct far_links *links, uint16_t a, uint16_t b, uint32_t rou
     ensure(a < FAR_LINKS_NODES && b < FAR_LINKS_NODES);
     links->distances->us[a][b] = round_trip_ms * 1000;
     links->distances->us[b][a] = round_trip_ms * 1000;
+}
+
+void far_links_cut(struct far_links *links, uint16_t from, uint16_t to)
+{
+    ensure(from < FAR_LINKS_NODES && to < FAR_LINKS_NODES);
+    links->distances->cut[from] |= 1U << to;
+}
+
+void far_links_heal(struct far_links *links)
+{
+    for (unsigned node = 0; node < FAR_LINKS_NODES; node++)
+        links->distances->cut[node] = 0;
 }
 
 void far_links_close(struct far_links *links)

@@ -15,6 +15,7 @@
 /* Microseconds there and back, by the node numbers of both. */
 struct far_distances {
     _Atomic uint32_t us[FAR_LINKS_NODES][FAR_LINKS_NODES];
+    _Atomic uint32_t cut[FAR_LINKS_NODES]; /* bit n: what this one says to node n is held back */
 };
 
 struct far_links {
@@ -32,6 +33,9 @@ struct far_door {
 bool far_links_open(struct far_links *links, const struct far_door *doors, uint32_t count);
 /* From now on; both ways. */
 void far_links_set(struct far_links *links, uint16_t a, uint16_t b, uint32_t round_trip_ms);
+/* Nothing more gets from the one to the other, until all are healed. */
+void far_links_cut(struct far_links *links, uint16_t from, uint16_t to);
+void far_links_heal(struct far_links *links);
 /* Harmless if there are none. */
 void far_links_close(struct far_links *links);
 

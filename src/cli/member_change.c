@@ -53,7 +53,7 @@ static void print_json(uint64_t id, const struct membership *after,
     struct json json = json_of(stdout);
     json_object_begin(&json, NULL);
     json_id(&json, "id", id);
-    json_members(&json, "members", after);
+    json_members(&json, "members", after, NULL);
     json_u64(&json, "may_fail", membership_spare(after));
     if (command != NULL) {
         json_array_begin(&json, "serve");

@@ -47,7 +47,8 @@ static void json_urls(struct json *json, const char *name, char *const *urls, si
     json_array_end(json);
 }
 
-void json_members(struct json *json, const char *key, const struct membership *list)
+void json_members(struct json *json, const char *key, const struct membership *list,
+                  const char *const *states)
 {
     json_array_begin(json, key);
     for (size_t i = 0; i < list->count; i++) {
@@ -58,6 +59,8 @@ void json_members(struct json *json, const char *key, const struct membership *l
         json_bool(json, "is_learner", member->islearner);
         json_i64(json, "rank", member_rank(member));
         json_bool(json, "started", member->name[0] != '\0');
+        if (states != NULL)
+            json_text(json, "state", states[i]);
         json_urls(json, "peer_urls", member->peerurls, member->n_peerurls);
         json_urls(json, "client_urls", member->clienturls, member->n_clienturls);
         json_object_end(json);

@@ -23,8 +23,9 @@ uint32_t membership_spare(const struct membership *list);
 /* The same as a sentence: "3 members: any 1 may fail". */
 void membership_describe(const struct membership *list, struct text *out);
 
-/* An array of objects. */
-void json_members(struct json *json, const char *key, const struct membership *list);
+/* An array of objects; with a state for each member, unless `states` is NULL. */
+void json_members(struct json *json, const char *key, const struct membership *list,
+                  const char *const *states);
 
 /* Could the others decide without this member? up[i] says whether members[i] can vote now. If not,
  * says why; if so, who of them is down, or nothing. */

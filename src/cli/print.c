@@ -218,6 +218,8 @@ static void print_row(const struct table *table, const size_t *widths, const cha
                       FILE *out)
 {
     for (size_t c = 0; c < table->columns; c++) {
+        if (table->hidden[c])
+            continue;
         size_t pad = widths[c] - text_width(cells[c]);
         bool last = c + 1 == table->columns;
         fprintf(out, "%*s%s%*s%s", table->right[c] ? (int)pad : 0, "", cells[c],
@@ -225,9 +227,8 @@ static void print_row(const struct table *table, const size_t *widths, const cha
     }
 }
 
-void table_print(const struct table *table, FILE *out)
+static void table_measure(const struct table *table, size_t *widths)
 {
-    size_t widths[TABLE_COLUMNS_MAX];
     ensure(table->columns > 0);
     for (size_t c = 0; c < table->columns; c++)
         widths[c] = text_width(table->titles[c]);
@@ -236,6 +237,28 @@ void table_print(const struct table *table, FILE *out)
         if (width > widths[i % table->columns])
             widths[i % table->columns] = width;
     }
+}
+
+void table_hide(struct table *table, const char *title)
+{
+    for (size_t c = 0; c + 1 < table->columns; c++)
+        table->hidden[c] |= strcmp(table->titles[c], title) == 0;
+}
+
+size_t table_width(const struct table *table)
+{
+    size_t widths[TABLE_COLUMNS_MAX];
+    size_t width = 0;
+    table_measure(table, widths);
+    for (size_t c = 0; c < table->columns; c++)
+        width += table->hidden[c] ? 0 : widths[c] + 2;
+    return width - 2;
+}
+
+void table_print(const struct table *table, FILE *out)
+{
+    size_t widths[TABLE_COLUMNS_MAX];
+    table_measure(table, widths);
     print_row(table, widths, table->titles, out);
     for (size_t i = 0; i + table->columns <= table->cells_count; i += table->columns)
         print_row(table, widths, (const char *const *)table->cells + i, out);

@@ -32,6 +32,7 @@ bool terminal_stdout(void);
 struct table {
     const char *titles[TABLE_COLUMNS_MAX];
     bool right[TABLE_COLUMNS_MAX]; /* numbers */
+    bool hidden[TABLE_COLUMNS_MAX];
     size_t columns;
     char **cells; /* row by row; owned */
     size_t cells_count;
@@ -44,6 +45,10 @@ void table_release(struct table *table);
 /* Adds the next cell, of the next row when one is full. */
 void table_cell(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void table_bytes(struct table *table, struct bytes bytes);
+/* table_print leaves out the column of this title, which is not the last. */
+void table_hide(struct table *table, const char *title);
+/* Of the longest line that table_print would print, at most. */
+size_t table_width(const struct table *table);
 /* Aligned, with titles. */
 void table_print(const struct table *table, FILE *out);
 /* Cells between tabs, no titles: for cut and awk. */

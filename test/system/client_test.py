@@ -34,7 +34,7 @@ def ports_in_a_row(run, count):
 
 
 def demonstration(run, check):
-    demo = run.spawn([run.binary, "demo", "--port", ports_in_a_row(run, 6)], text=True,
+    demo = run.spawn([run.binary, "demo", "--port", ports_in_a_row(run, 9)], text=True,
                      stdout=subprocess.PIPE)
     lines = []
     for line in demo.stdout:
@@ -79,9 +79,10 @@ def members(run, check):
     for arguments, wanted, part in MEMBERS:
         if arguments == "-":
             made.members[2].kill()
+            made.leader()
             status, output = shell(run, f"{synod} status --cluster")
             check("status: m3 does not answer",
-                  status == 1 and re.search(rf"{made.members[2].endpoint} +m3 +-", output), output)
+                  status == 1 and re.search(r"m3 +down +-", output), output)
             continue
         for member in made.members:
             arguments = arguments.replace("{" + member.name + "}", member.peer_url)

@@ -86,14 +86,13 @@ def read_page(path):
 def plain(text):
     """Without what differs from one time to the next. How many may fail does not."""
     def word(found):
-        return re.sub(r"^([0-9a-f]{13,16}|\d+(\.\d+)?)(?=[,:]?$)", "#",
+        return re.sub(r"^([0-9a-f]{13,16}|\d+(\.\d+)?)(?=[,:%]?$)", "#",
                       "follower" if found == "leader" else found)
     text = re.sub(r"(?<![\d.])\d+\.\d+\.\d+(?![\d.])", "VERSION", text.strip())
-    text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", "TIME", text)
+    text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|(?<=since )\d\d:\d\d", "TIME", text)
     lines = [" ".join(line.split() if "may fail" in line else map(word, line.split()))
              for line in text.splitlines()]
-    # Members come in the order of their ids.
-    return "\n".join(sorted(lines) if text.startswith("ENDPOINT") else lines)
+    return "\n".join(lines)
 
 
 def as_shown(found, shown):

@@ -71,7 +71,7 @@ def check_rights(check, shell):
     check("members are for root", refused(shell("member", "remove", "m3", "--force", user="app"),
                                           "permission denied"))
     check("a password behind the name comes first", shell("get", "app/x", "--password=old", user="app")[0] == 0)
-    check("the status is for users", shell("status", user="app")[0] == 0)
+    check("the members are listed for users", shell("member", "list", user="app")[0] == 0)
 
 
 def token_of(member, name):

@@ -169,7 +169,7 @@ static void programs_read_who_votes_and_who_has_started(void **state)
     struct json json = json_of(out);
     cluster_make(&cluster, MEMBERS);
     cluster.list = (struct membership){cluster.pointers + 3, 2};
-    json_members(&json, NULL, &cluster.list);
+    json_members(&json, NULL, &cluster.list, NULL);
     fclose(out);
     assert_string_equal(
         text, "[{\"name\":\"m4\",\"id\":\"a4\",\"is_learner\":true,\"rank\":1,"

@@ -1,0 +1,205 @@
+/* A survey for people: never wider than 80 columns, and the verdict comes last, where the eye is.
+ */
+#include "base/panic.h"
+#include "cli/print.h"
+#include "cli/status/survey.h"
+#include "quorum/members.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#define COLUMNS 80
+#define NAME_COLUMNS 24
+
+/* Lines break at spaces, but not within a command between backticks. */
+static void print_wrapped(FILE *out, const char *first, const char *text)
+{
+    size_t indent = strlen(first);
+    for (; *text != '\0'; first = "") {
+        size_t size = strnlen(text, COLUMNS - indent);
+        size_t end = size;
+        bool quoted = false;
+        for (size_t i = 1; text[size] != '\0' && i <= size; i++) {
+            quoted ^= text[i - 1] == '`';
+            end = text[i] == ' ' && !quoted ? i : end;
+        }
+        fprintf(out, "%-*s%.*s\n", (int)indent, first, (int)end, text);
+        text += end + (text[end] == ' ');
+    }
+}
+
+static double figure(const json_t *object, const char *key)
+{
+    return json_number_value(json_object_get(object, key));
+}
+
+static void cell(struct table *table, bool known, int decimals, double value, const char *unit)
+{
+    if (known)
+        table_cell(table, "%.*f%s", decimals, value, unit);
+    else
+        table_cell(table, "-");
+}
+
+static void add_row(struct table *table, const json_t *member, double furthest)
+{
+    const json_t *report = json_object_get(member, "report");
+    const char *name = survey_text(member, "name");
+    const char *state = survey_text(member, "state");
+    bool heard = json_object_get(member, "hears") != NULL;
+    bool known = report != NULL;
+    double quota = figure(report, "quota_bytes");
+    if (strlen(name) > NAME_COLUMNS) /* long names differ at either end */
+        table_cell(table, "%.11s..%s", name, name + strlen(name) - 11);
+    else
+        table_cell(table, "%s", name);
+    table_cell(table, "%s",
+               known                               ? survey_text(report, "role")
+               : strcmp(state, "certificate") == 0 ? "refused"
+                                                   : state);
+    cell(table, known, 0, figure(report, "term"), "");
+    cell(table, known, 0, figure(report, "revision"), "");
+    cell(table, known, 0, figure(report, "slot"), "");
+    cell(table, known, 0, heard ? figure(member, "lag_slots") : furthest - figure(report, "slot"),
+         "");
+    cell(table, json_object_get(member, "silent_ms") != NULL, 1, figure(member, "silent_ms") / 1000,
+         " s");
+    cell(table, figure(report, "sync_p99_us") > 0, 1, figure(report, "sync_p99_us") / 1000, " ms");
+    cell(table, quota > 0, 0, quota > 0 ? figure(report, "store_bytes") * 100 / quota : 0, "%");
+    cell(table, figure(report, "state_age_ms") > 0, 1, figure(report, "state_age_ms") / 1000, " s");
+    table_cell(table, "%s", known ? survey_text(report, "version") : "-");
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strverscmp(survey_text(*(json_t *const *)a, "name"),
+                      survey_text(*(json_t *const *)b, "name"));
+}
+
+static void print_members(const json_t *members, FILE *out)
+{
+    static const char *const titles[] = {"MEMBER", "ROLE", ">TERM",    ">REVISION",
+                                         ">SLOTS", ">LAG", ">CONTACT", ">SYNC P99",
+                                         ">QUOTA", ">AGE", "VERSION",  NULL};
+    static const char *const spare[] = {"REVISION", "TERM", "SLOTS", "QUOTA",
+                                        "SYNC P99", "AGE",  NULL};
+    const void *sorted[MEMBERS_MAX];
+    size_t count = 0;
+    double furthest = 0;
+    bool aged = false;
+    struct table table;
+    for (; count < MEMBERS_MAX && count < json_array_size(members); count++) {
+        sorted[count] = json_array_get(members, count);
+        const json_t *report = json_object_get(sorted[count], "report");
+        furthest = figure(report, "slot") > furthest ? figure(report, "slot") : furthest;
+        aged |= figure(report, "state_age_ms") > 0;
+    }
+    qsort(sorted, count, sizeof *sorted, by_name);
+    table_init(&table, titles);
+    for (size_t i = 0; i < count; i++)
+        add_row(&table, sorted[i], furthest);
+    if (!aged)
+        table_hide(&table, "AGE");
+    for (size_t i = 0; spare[i] != NULL && table_width(&table) > COLUMNS; i++)
+        table_hide(&table, spare[i]);
+    table_print(&table, out);
+    table_release(&table);
+    fputc('\n', out);
+}
+
+/* That a member does not answer here is news only if the others hear it. */
+static bool is_explained(const json_t *members, const char *endpoint)
+{
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *host = strstr(survey_text(member, "client_url"), "://");
+        if (host != NULL && strcmp(host + 3, endpoint) == 0)
+            return json_is_false(json_object_get(member, "alive"));
+    }
+    return false;
+}
+
+static void print_unanswered(const struct survey *survey, const json_t *members, FILE *out)
+{
+    for (void *at = json_object_iter(survey->unanswered); at != NULL;
+         at = json_object_iter_next(survey->unanswered, at)) {
+        const char *endpoint = json_object_iter_key(at);
+        const char *why = json_string_value(json_object_iter_value(at));
+        bool named = strncmp(why, endpoint, strlen(endpoint)) == 0;
+        char line[640];
+        if (is_explained(members, endpoint))
+            continue;
+        snprintf(line, sizeof line, "No status from %s%s%s", named ? "" : endpoint,
+                 named ? "" : ": ", why);
+        print_wrapped(out, "? ", line);
+        fputc('\n', out);
+    }
+}
+
+static const char *headline(const struct survey *survey)
+{
+    return survey->best != NULL ? survey_verdict(survey, "text")
+           : survey->older ? "No verdict from this version: use `etcdctl endpoint status --cluster`"
+                           : "No answer: start the members, or check --endpoints";
+}
+
+void survey_print(struct survey *survey, FILE *out)
+{
+    const json_t *members = json_object_get(survey_document(survey), "members");
+    const json_t *verdict = json_object_get(survey->best, "verdict");
+    const json_t *findings = json_object_get(verdict, "findings");
+    const char *health = survey_text(verdict, "health");
+    bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
+    if (members != NULL)
+        print_members(members, out);
+    print_unanswered(survey, members, out);
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        print_wrapped(out, "! ", survey_text(json_array_get(findings, i), "text"));
+        print_wrapped(out, "  ", survey_text(json_array_get(findings, i), "advice"));
+        fputc('\n', out);
+    }
+    if (coloured)
+        fputs(strcmp(health, "healthy") == 0    ? "\033[1;32m"
+              : strcmp(health, "degraded") == 0 ? "\033[1;33m"
+                                                : "\033[1;31m",
+              out);
+    print_wrapped(out, "", headline(survey));
+    fputs(coloured ? "\033[0m" : "", out);
+}
+
+/* The cursor has to find the first line again: so none wraps, and none scrolls out of sight. */
+static void redraw(struct live *live, const char *text)
+{
+    struct winsize size = {0};
+    (void)ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
+    if (live->lines > 0)
+        printf("\033[%zuA", live->lines);
+    live->lines = 0;
+    for (const char *at = text; *at != '\0'; at++)
+        live->lines += *at == '\n';
+    for (; size.ws_row > 0 && live->lines >= size.ws_row; live->lines--)
+        text += strcspn(text, "\n") + 1;
+    printf("\r\033[J\033[?7l%s\033[?7h", text);
+}
+
+void survey_print_live(struct survey *survey, struct live *live, const char *footer)
+{
+    char *text = NULL;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    if (out == NULL)
+        panic("out of memory");
+    fputc('\n', out);
+    survey_print(survey, out);
+    fputs(terminal_stdout() ? footer : "", out);
+    fclose(out);
+    if (terminal_stdout())
+        redraw(live, text);
+    else if (strcmp(live->verdict, headline(survey)) != 0)
+        fputs(text, stdout);
+    snprintf(live->verdict, sizeof live->verdict, "%s", headline(survey));
+    fflush(stdout);
+    free(text);
+}

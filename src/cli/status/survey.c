@@ -1,0 +1,165 @@
+/* Jansson's getters take NULL and values of the wrong kind, so no answer has to be checked first.
+ */
+#include "cli/status/survey.h"
+
+#include "cli/ask_status.h"
+#include "quorum/members.h"
+
+#include <string.h>
+#include <time.h>
+
+#define PATIENCE_MS 2000 /* for members that nobody asked for by name: the others speak of them */
+#define SETTLE_MS 250    /* for the reports of what has just happened */
+
+const struct rpc_method rpc_health = {"/synod.Cluster/Health", &synod__health_response__descriptor,
+                                      NULL};
+
+const char *survey_text(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+    return text != NULL ? text : "";
+}
+
+const char *survey_verdict(const struct survey *survey, const char *key)
+{
+    return survey_text(json_object_get(survey->best, "verdict"), key);
+}
+
+static json_t *member_at(const json_t *document, size_t place)
+{
+    return place < MEMBERS_MAX ? json_array_get(json_object_get(document, "members"), place) : NULL;
+}
+
+json_t *survey_member(const json_t *document, const char *id)
+{
+    json_t *member;
+    for (size_t i = 0; (member = member_at(document, i)) != NULL; i++) {
+        if (strcmp(survey_text(member, "id"), id) == 0)
+            break;
+    }
+    return member;
+}
+
+static json_t *answer_of(const struct survey *survey, const json_t *member)
+{
+    return json_object_get(survey->answers, survey_text(member, "id"));
+}
+
+void survey_release(struct survey *survey)
+{
+    json_decref(survey->answers);
+    json_decref(survey->unanswered);
+    json_decref(survey->best);
+    *survey = (struct survey){0};
+}
+
+Synod__HealthRequest survey_question(struct survey *survey)
+{
+    Synod__HealthRequest request = SYNOD__HEALTH_REQUEST__INIT;
+    unsigned long long running = 0;
+    time_t now = time(NULL);
+    struct tm local = {0};
+    localtime_r(&now, &local);
+    for (size_t i = 0; member_at(survey->best, i) != NULL; i++)
+        running |= answer_of(survey, member_at(survey->best, i)) != NULL ? 1ULL << i : 0;
+    snprintf(survey->query, sizeof survey->query, "zone=%ld&era=%lld&running=%llu",
+             local.tm_gmtoff / 60, json_integer_value(json_object_get(survey->best, "era")),
+             running);
+    request.query = survey->query;
+    return request;
+}
+
+static json_int_t weight_of(const json_t *document)
+{
+    return json_integer_value(json_object_get(json_object_get(document, "verdict"), "weight"));
+}
+
+void survey_add(struct survey *survey, const char *endpoint, const struct rpc *rpc)
+{
+    const Synod__HealthResponse *response = (const void *)rpc->response;
+    json_t *document = response == NULL ? NULL
+                                        : json_loadb((const char *)response->json.data,
+                                                     response->json.len, 0, NULL);
+    const char *problem = response == NULL           ? rpc->status.message
+                          : weight_of(document) == 0 ? "its answer makes no sense"
+                                                     : NULL;
+    if (survey->answers == NULL) {
+        survey->answers = json_object();
+        survey->unanswered = json_object();
+    }
+    if (problem == NULL && survey->best != NULL &&
+        strcmp(survey_text(document, "cluster"), survey_text(survey->best, "cluster")) != 0)
+        problem = "it belongs to another cluster";
+    if (rpc->status.code == GRPC_UNIMPLEMENTED) {
+        survey->older = true;
+        problem = "it is etcd, or an older Synod";
+    }
+    if (problem != NULL) {
+        json_object_set_new(survey->unanswered, endpoint, json_string(problem));
+        json_decref(document);
+        return;
+    }
+    json_object_set_new(survey->answers, survey_text(document, "member"), document);
+    if (weight_of(document) >= weight_of(survey->best) ||
+        strcmp(survey_text(document, "member"), survey_text(survey->best, "member")) == 0) {
+        json_decref(survey->best);
+        survey->best = json_incref(document);
+    }
+}
+
+/* `judge` is kept at the endpoint that the best answer came from. */
+static void ask(struct survey *survey, struct session *session,
+                const struct grpc_endpoint *endpoints, size_t count, uint64_t timeout_ms,
+                struct grpc_endpoint *judge)
+{
+    Synod__HealthRequest request = survey_question(survey);
+    struct target *targets =
+        targets_call(session, &rpc_health, &request.base, timeout_ms, endpoints, count);
+    for (size_t i = 0; i < count; i++) {
+        json_t *before = json_incref(survey->best);
+        survey_add(survey, endpoints[i].text, &targets[i].rpc);
+        if (survey->best != before)
+            *judge = endpoints[i];
+        json_decref(before);
+    }
+    targets_free(session, targets, count);
+}
+
+void survey_take(struct survey *survey, struct session *session)
+{
+    struct grpc_endpoint others[MEMBERS_MAX];
+    struct grpc_endpoint judge;
+    size_t count = 0;
+    char error[400];
+    json_t *earlier = json_incref(survey->best);
+    const json_t *member;
+    survey_release(survey);
+    ask(survey, session, session->endpoints, session->endpoints_count,
+        earlier != NULL ? PATIENCE_MS : session->timeout_ms, &judge);
+    for (size_t i = 0;
+         (member = member_at(survey->best != NULL ? survey->best : earlier, i)) != NULL; i++) {
+        const char *url = survey_text(member, "client_url");
+        if (answer_of(survey, member) == NULL && url[0] != '\0' &&
+            grpc_endpoint_parse(url, false, &others[count], error, sizeof error) &&
+            json_object_get(survey->unanswered, others[count].text) == NULL)
+            count++;
+    }
+    json_decref(earlier);
+    ask(survey, session, others, count, PATIENCE_MS, &judge);
+    if (survey->best == NULL || strcmp(survey_verdict(survey, "health"), "healthy") == 0)
+        return;
+    /* Once more: only now can it be told who runs, and tell a cut from a death. */
+    uv_sleep(SETTLE_MS);
+    ask(survey, session, &judge, 1, PATIENCE_MS, &judge);
+}
+
+json_t *survey_document(struct survey *survey)
+{
+    json_t *member;
+    for (size_t i = 0; (member = member_at(survey->best, i)) != NULL; i++) {
+        json_t *own = survey_member(answer_of(survey, member), survey_text(member, "id"));
+        json_object_set(member, "report", json_object_get(own, "report"));
+    }
+    json_object_set(survey->best, "unanswered", survey->unanswered);
+    return survey->best;
+}

@@ -1,0 +1,54 @@
+/* Survey: what the members say of their cluster, each in its /status.json (doc/monitor.md). Nothing
+ * is judged here: the verdict that is shown is that of the member that knows most. */
+#ifndef SYNOD_CLI_STATUS_SURVEY_H
+#define SYNOD_CLI_STATUS_SURVEY_H
+
+#include "cli/session.h"
+
+#include "synod.pb-c.h"
+
+#include <jansson.h>
+
+extern const struct rpc_method rpc_health;
+
+/* All zero is an empty one. */
+struct survey {
+    json_t *answers;    /* documents, by the id of who gave them */
+    json_t *unanswered; /* why, by endpoint */
+    json_t *best;       /* of the answers; NULL: there is none */
+    bool older;         /* some endpoint answers, and knows no such question */
+    char query[96];
+};
+
+void survey_release(struct survey *survey);
+/* The question for the next member: it tells who has answered so far. Borrows from the survey. */
+Synod__HealthRequest survey_question(struct survey *survey);
+/* Takes the outcome of a call of rpc_health. */
+void survey_add(struct survey *survey, const char *endpoint, const struct rpc *rpc);
+/* Asks the session's endpoints, and all members that they name or that the survey has held before.
+ */
+void survey_take(struct survey *survey, struct session *session);
+/* A member as a document has it; NULL: it has none with this id. */
+json_t *survey_member(const json_t *document, const char *id);
+/* The best document, and in it the reports of members that only the asker has heard. Borrowed. */
+json_t *survey_document(struct survey *survey);
+/* A field that is a text; empty if it is none. */
+const char *survey_text(const json_t *object, const char *key);
+/* The same of the best verdict: its "health" or "text". */
+const char *survey_verdict(const struct survey *survey, const char *key);
+
+/* show.c */
+/* The members, the findings and the verdict, in 80 columns. */
+void survey_print(struct survey *survey, FILE *out);
+
+/* A survey that is shown again and again. All zero at first. */
+struct live {
+    size_t lines; /* that stand on the terminal */
+    char verdict[1024];
+};
+
+/* On a terminal, draws it in the place of the last one, with `footer` below. Elsewhere prints it
+ * whenever the verdict is another. */
+void survey_print_live(struct survey *survey, struct live *live, const char *footer);
+
+#endif
