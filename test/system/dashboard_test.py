@@ -1,0 +1,203 @@
+#!/usr/bin/python3
+"""The dashboard, but for the failures that it names (incident_test.py).
+
+ - Over HTTP: what a foreign page can read and do, and what the address for metrics serves.
+ - With --browser, in a Chromium: curves, matrix, keys, queues, locks, actions, users, TLS, the keyboard, every
+   width, and a member that is cut off. With --keep, screenshots stay.
+"""
+import glob
+import http.client
+import json
+import re
+import signal
+import subprocess
+import sys
+
+import cluster
+import etcd_api as api
+from browser import Browser
+from incident_test import HEALTHY, page_says
+from tls_test import Authority, command
+
+MARKUP = "<img src=x onerror=window.hit=1>"
+
+
+def ask(port, path, body=None, **fields):
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+    connection.request("GET" if body is None else "POST", path, body, fields)
+    reply = connection.getresponse()
+    return reply.status, reply.headers, reply.read()
+
+
+def over_http(check, m):
+    for port in (m.client_port, m.metrics_port):
+        status, fields, page = ask(port, "/")
+        check(f"the page has {len(page)} bytes, and may not be framed",
+              status == 200 and 1000 < len(page) < 40000 and "frame-ancestors 'none'" in fields["Content-Security-Policy"])
+        readable = [path for path, body in (("/", None), ("/status.json", None), ("/metrics", None), ("/v3/kv/range", '{"key":"YQ=="}'))
+                    if "Access-Control-Allow-Origin" in ask(port, path, body)[1]]
+        check.equal("other origins read the status alone", readable, ["/status.json"])
+    own, metrics = m.endpoint, f"127.0.0.1:{m.metrics_port}"
+    for port, host, origin, wanted in (
+            (m.client_port, own, f"http://{own}", 200), (m.client_port, "[::1]", "http://[::1]", 200),
+            (m.client_port, "synod.example", "https://synod.example", 200),
+            (m.client_port, own, f"http://{metrics}", 403), (m.client_port, own, "null", 403), (m.client_port, own, "", 403),
+            (m.client_port, "rebound.example:2379", "http://rebound.example:2379", 403),
+            (m.client_port, "rebound.example:2379", "https://rebound.example:2379", 403),
+            (m.metrics_port, metrics, f"http://{metrics}", 404)):
+        check.equal(f"a page of '{origin}' at {host}", ask(port, "/v3/kv/range", '{"key":"YQ=="}', Host=host, Origin=origin)[0], wanted)
+    for query in ("zone=-", "zone=99999999999999999&era=1&running=-1", "history&&=&era"):
+        check.equal(f"the status with ?{query}", len(json.loads(ask(m.metrics_port, f"/status.json?{query}")[2])["members"]), 3)
+    cluster.wait_until("the verdict is in the metrics", lambda: b"\nsynod_failures_tolerated 1\n" in ask(m.metrics_port, "/metrics")[2], pause=0.2)
+
+
+class Visit:
+    def __init__(self, run, check, made):
+        self.run, self.check, self.made = run, check, made
+        self.browser = Browser(run, "--ignore-certificate-errors")
+        self.browser.resize(1280)
+
+    def line(self, *arguments):
+        return [self.run.binary, arguments[0], "--endpoints", ",".join(self.made.endpoints), *arguments[1:]]
+
+    def synod(self, *arguments):
+        status, output = command(self.run, *self.line(*arguments))
+        if status:
+            raise cluster.Failure(f"synod {arguments}: {output}")
+
+    def sees(self, what, selector, pattern):
+        try:
+            cluster.wait_until(what, lambda: re.search(pattern, self.browser.text(selector), re.S), pause=0.3)
+        except cluster.Failure as failure:
+            raise cluster.Failure(f"{failure}\n{self.browser.text()}\n{self.browser.errors}") from None
+        self.check(what, True)
+
+    def tab_to(self, name):
+        cluster.wait_until(f"Tab leads to {name}", lambda: self.browser.press("Tab") or self.browser.evaluate("document.activeElement.id") == name)
+
+    def act(self, name):
+        self.tab_to(name)
+        self.browser.press("Enter")
+
+    def widths(self, name):
+        for width, dark in ((360, True), (770, False), (1110, False), (1600, True), (1280, False)):
+            self.browser.resize(width, dark)
+            self.check.equal(f"nothing is wider than {width} pixels", self.browser.evaluate(
+                "[...document.querySelectorAll('html, section')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.innerText)"), [])
+            self.check.equal("it is dark" if dark else "it is light", self.browser.evaluate(
+                r"getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128"), dark)
+            if self.run.arguments.keep:
+                self.browser.screenshot(f"{self.run.folder}/{name}-{width}.png")
+
+    def keys(self):
+        leader = self.made.leader()
+        self.browser.open(leader.client_url)
+        page_says(self.browser, HEALTHY)
+        self.sees("all believe in one leader", "#matrix", "^([^●✕?]*●){3}[^●✕?]*$")
+        for key, value in ((MARKUP.encode(), MARKUP.encode()), (b"app/a", b"first"), (b"bytes\xff", b"\0\n" * 50), (b"large", bytes(1 << 20))):
+            leader.api.Put(api.PutRequest(key=key, value=value), timeout=30)
+        self.sees("keys and values are shown as text", "#rows", rf"{MARKUP}\s+{MARKUP}.*first.*bytes\\xff.*1 MiB")
+        self.sees("writes make a curve", "#writes", r"max \d")
+        self.sees("so does their latency", "#latency", r"max [\d.]+ m?s")
+        self.widths("healthy")
+        self.browser.press("/")
+        self.browser.type("app/")
+        self.synod("put", "app/a", "second")
+        self.sees("a prefix narrows them, and changes show", "#rows tbody", r"^app/a\s+second\s+\d+\s*$")
+
+    def actions(self):
+        leader = self.made.leader()
+        self.browser.open(leader.client_url)
+        self.browser.call("Page.setDownloadBehavior", behavior="allow", downloadPath=self.run.folder)
+        self.act("save")
+        saved = cluster.wait_until("a download", lambda: glob.glob(f"{self.run.folder}/synod-*.db"))
+        self.check.equal("the snapshot can be restored", command(
+            self.run, self.run.binary, "snapshot", "restore", saved[0], "--data-dir", f"{self.run.folder}/restored")[0], 0)
+        leader.api.Alarm(api.AlarmRequest(action=1, memberID=leader.status(30).header.member_id, alarm=1), timeout=30)
+        page_says(self.browser, ".*full quota.*")
+        self.act("disarm")
+        page_says(self.browser, HEALTHY)
+        self.act("move")
+        self.sees("the leader is moved", "#outcome", "leads now")
+        self.check("to the one that was chosen", self.made.leader().name in self.browser.text("#outcome") and self.made.leader() is not leader)
+        self.sees("and that is counted", "#changes", "max [1-9]")
+
+    def cut_off(self):
+        m1, m2, m3 = self.made.members
+        self.browser.open(f"http://127.0.0.1:{m3.metrics_port}/")
+        self.sees("the address for metrics offers neither keys nor actions", "#access", "not served")
+        self.browser.evaluate(f"""fetch("{m1.client_url}/v3/kv/put", {{method: "POST", mode: "no-cors", body: '{{"key":"eA=="}}'}})""")
+        self.check.equal("a page of another origin has not written", m1.api.Range(api.RangeRequest(key=b"x"), timeout=30).count, 0)
+        for other in ("m1", "m2"):
+            self.made.proxy.cut(other, "m3")
+            self.made.proxy.cut("m3", other)
+        verdict = r"Degraded: m3 is cut off since \d\d:\d\d, no further failure is safe"
+        page_says(self.browser, verdict)
+        self.browser.open(m3.client_url)
+        self.sees("the page of a member that is cut off tells the truth", "#verdict", verdict)
+        self.check("though that member sees no quorum", b"No quorum" in ask(m3.client_port, "/status.json")[2])
+        self.check.equal("synod status at that member says the same", command(
+            self.run, self.run.binary, "status", "--endpoints", m3.endpoint)[1].splitlines()[-1], self.browser.text("#verdict"))
+        self.sees("the matrix shows the cut", "#matrix", "(✕.*){4}")
+        self.widths("cut")
+        self.made.proxy.heal()
+        for number, verdict in ((signal.SIGSTOP, "No answer: .*"), (signal.SIGCONT, HEALTHY)):
+            for member in (m1, m2, m3):
+                member.send(number)
+            page_says(self.browser, verdict)
+
+    def log_in(self, name, password):
+        self.tab_to("user")
+        self.browser.type(name)
+        self.browser.press("Tab")
+        self.browser.type(password)
+        self.browser.press("Enter")
+
+    def users(self):
+        for path, body in (("user/add", {"name": "root", "password": "r"}), ("user/add", {"name": "app", "password": "a"}),
+                           ("role/add", {"name": "app"}), ("role/grant", {"name": "app", "perm": {"key": "YXBwLw==", "range_end": "YXBwMA=="}}),
+                           ("user/grant", {"user": "app", "role": "app"}), ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
+            assert ask(self.made.members[0].client_port, f"/v3/auth/{path}", json.dumps(body))[0] == 200, path
+        self.browser.open(f"https://{self.made.members[0].endpoint}/")
+        page_says(self.browser, HEALTHY)
+        self.log_in("app", "wrong")
+        self.sees("over TLS and with users, a wrong password is refused", "#access", "authentication failed")
+        self.check.equal("and nothing is offered", self.browser.text("#browser") + self.browser.text("#actions"), "")
+        self.log_in("app", "a")
+        self.sees("a user does not see all keys", "#count", "Permission denied")
+        self.browser.type("app/")
+        self.sees("but those that are granted", "#rows", "second")
+        self.check.equal("and no actions", self.browser.text("#actions"), "")
+        self.act("logout")
+        self.log_in("root", "r")
+        self.sees("root has them", "#actions", "snapshot")
+
+    def end(self):
+        ports = "|".join(f"{m.client_port}|{m.metrics_port}" for m in self.made.members)
+        self.check.equal(f"none of {len(self.browser.requests)} requests went anywhere else",
+                         [url for url in self.browser.requests if not re.match(rf"data:|https?://127\.0\.0\.1:({ports})/", url)], [])
+        self.check.equal("the page threw nothing", self.browser.errors, [])
+        self.browser.close()
+
+
+def test(run):
+    check = cluster.Checks()
+    authority = Authority(run.folder, "authority")
+    authority.issue("server")
+    made = run.cluster(proxied=True, extra=["--host-whitelist", "synod.example", "--bcrypt-cost", "4", "--cert-file", authority.file("server"),
+                                            "--key-file", authority.file("server", "key")])
+    for m in made.members:
+        m.metrics_port, = run.take_ports(1)
+        m.start("--listen-metrics-urls", f"http://0.0.0.0:{m.metrics_port}", "--listen-client-urls", f"https://{m.endpoint}")
+    over_http(check, made.wait_ready().members[0])
+    if run.arguments.browser and not check.bad:
+        visit = Visit(run, check, made)
+        for part in (visit.keys, visit.actions, visit.cut_off, visit.users, visit.end):
+            part()
+    check.finish()
+
+
+if __name__ == "__main__":
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--browser", action="store_true")
+    cluster.main(test, parser.parse_args(sys.argv[1:]))
