@@ -565,7 +565,7 @@ static bool all_reached(struct sim *sim, uint64_t slot)
 }
 
 /* Whoever lost its vote gets it back, once all are healed; or once those are who can decide without
- * it, as long as they hear each other. */
+ * it, as long as they hear each other, and the leader, who gives it back, hears that member. */
 static bool all_vote(struct sim *sim)
 {
     uint32_t healed = machines_healed(sim);
@@ -575,7 +575,7 @@ static bool all_vote(struct sim *sim)
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
         if (m->healed && m->state == MEMBER_UP && member_belongs(m) && members_vote(m->replica) &&
-            m->replica->metadata.standing != STANDING_WHOLE)
+            m->replica->metadata.standing != STANDING_WHOLE && (all || !excused(sim, m)))
             return false;
     }
     return true;
