@@ -102,7 +102,7 @@ void proposals_release(struct replica *r)
 static void close_batch(struct replica *r)
 {
     struct proposals *p = &r->proposals;
-    ensure(p->open_count > 0 && p->open_count <= BATCH_COMMANDS_MAX);
+    ensure(p->open_count > 0 && p->open_count <= REPLICA_TOGETHER_MAX + 1);
     struct batch_header header = {.origin = r->config.identity->self,
                                   .incarnation = metadata_start(r),
                                   .sequence = p->sequence_next++,
@@ -122,42 +122,63 @@ static void close_batch(struct replica *r)
     open_batch(r, batch->entry->size);
 }
 
-/* A batch that is not full yet has room for the largest command behind what it holds. */
-static enum status open_add(struct replica *r, struct request *request,
-                            const struct command *command)
+/* Encodes a command into the open batch; `request` may be NULL. */
+static void open_encode(struct proposals *p, struct request *request, const struct command *command)
+{
+    struct command asked;
+    if (request != NULL && request->who != NULL) {
+        asked = *command;
+        asked.who = request->who;
+        command = &asked;
+    }
+    command_encode(&p->open, command);
+    ensure(!p->open.failed);
+}
+
+/* All or none. A batch that is not full yet has room for the largest command behind what it holds.
+ * `requests` is NULL, or has one for each command. */
+static enum status open_add(struct replica *r, struct request *const *requests,
+                            const struct command *commands, uint32_t count)
 {
     struct proposals *p = &r->proposals;
-    if (blob_begun(&p->open) >= p->batch_target || p->open_count + 1 >= BATCH_COMMANDS_MAX)
+    if (p->open_count > 0 &&
+        (blob_begun(&p->open) >= p->batch_target || p->open_count + count >= BATCH_COMMANDS_MAX))
         close_batch(r);
     if (p->open_count == 0)
         p->open_ns = replica_clock(r);
     size_t before = p->open.size;
-    bool tick = p->timed != p->sequence_next && command_type(command->kind)->timed;
+    bool tick = false;
+    for (uint32_t i = 0; i < count && p->timed != p->sequence_next; i++)
+        tick |= command_type(commands[i].kind)->timed;
     if (tick)
         command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
-    command_encode(&p->open, command);
-    ensure(!p->open.failed);
-    if (p->open.size - before > p->entry_max - p->batch_target) {
-        p->open.size = before;
-        return STATUS_TOO_LARGE;
+    for (uint32_t i = 0; i < count; i++) {
+        open_encode(p, requests != NULL ? requests[i] : NULL, &commands[i]);
+        if (p->open.size - before > p->entry_max - p->batch_target) {
+            p->open.size = before;
+            return STATUS_TOO_LARGE;
+        }
     }
     if (tick) {
         p->timed = p->sequence_next;
         p->timed_ns = p->open_ns;
         p->open_count++;
     }
-    if (request != NULL) {
-        request->sequence = p->sequence_next;
-        request->index = p->open_count;
-        list_push(&p->open_requests, &request->link);
+    uint64_t deadline = requests != NULL ? replica_clock(r) + r->request_timeout_ns : 0;
+    for (uint32_t i = 0; i < count && requests != NULL; i++) {
+        requests[i]->kind = REQUEST_WRITE;
+        requests[i]->deadline = deadline;
+        requests[i]->sequence = p->sequence_next;
+        requests[i]->index = p->open_count + i;
+        list_push(&p->open_requests, &requests[i]->link);
     }
-    p->open_count++;
+    p->open_count += count;
     return STATUS_OK;
 }
 
 void propose_internal(struct replica *r, const struct command *command)
 {
-    enum status status = open_add(r, NULL, command);
+    enum status status = open_add(r, NULL, command, 1);
     ensure(status == STATUS_OK);
 }
 
@@ -177,32 +198,35 @@ bool propose_crowded(const struct replica *r)
     return p->backlog_bytes + blob_begun(&p->open) > space_backlog(r) / 2;
 }
 
-void replica_submit(struct replica *r, struct request *request, const struct command *command)
+void replica_submit_together(struct replica *r, struct request *const *requests,
+                             const struct command *commands, uint32_t count)
 {
+    static const struct result old_members = {.refusal = REFUSAL_OLD_MEMBERS};
     enum status status = replica_serving(r);
+    uint16_t level = 0;
+    ensure(count > 0 && count <= REPLICA_TOGETHER_MAX);
     if (status == STATUS_OK &&
         r->proposals.backlog_bytes + blob_begun(&r->proposals.open) > space_backlog(r))
         status = STATUS_BUSY;
-    if (status == STATUS_OK && !space_admits(r, command))
-        status = STATUS_NO_SPACE;
-    if (status == STATUS_OK && !level_reach(r, command_level(command))) {
-        request_finish(request, STATUS_OK, &(struct result){.refusal = REFUSAL_OLD_MEMBERS});
-        return;
+    for (const struct command *command = commands; command < commands + count; command++) {
+        if (status == STATUS_OK && !space_admits(r, command))
+            status = STATUS_NO_SPACE;
+        uint16_t needed = command_level(command);
+        level = needed > level ? needed : level;
     }
-    if (status == STATUS_OK) {
-        request->kind = REQUEST_WRITE;
-        request->deadline = replica_clock(r) + r->request_timeout_ns;
-        struct command asked;
-        if (request->who != NULL) {
-            asked = *command;
-            asked.who = request->who;
-            command = &asked;
-        }
-        status = open_add(r, request, command);
+    if (status == STATUS_OK && level_reach(r, level)) {
+        status = open_add(r, requests, commands, count);
+        if (status == STATUS_OK)
+            return;
     }
-    r->writes_failed += status != STATUS_OK;
-    if (status != STATUS_OK)
-        request_finish(request, status, NULL);
+    r->writes_failed += status != STATUS_OK ? count : 0;
+    for (uint32_t i = 0; i < count; i++)
+        request_finish(requests[i], status, status == STATUS_OK ? &old_members : NULL);
+}
+
+void replica_submit(struct replica *r, struct request *request, const struct command *command)
+{
+    replica_submit_together(r, &request, command, 1);
 }
 
 /* Where several members propose, one that has timed commands still sends through the leader, whose

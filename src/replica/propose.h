@@ -10,9 +10,9 @@
 
 /* Links and the log take no larger entry; a batch is closed at an eighth of it. */
 #define ENTRY_BYTES_MAX (4u * 1024 * 1024)
-#define BATCH_COMMANDS_MAX 8192u
-#define BATCHES_INFLIGHT_MAX 8u /* own batches on their way at once */
-#define RESEND_NS (2 * SECOND)  /* and twice as long with every time in vain, up to */
+#define BATCH_COMMANDS_MAX 8192u /* unless more were submitted together */
+#define BATCHES_INFLIGHT_MAX 8u  /* own batches on their way at once */
+#define RESEND_NS (2 * SECOND)   /* and twice as long with every time in vain, up to */
 #define RESEND_NS_MAX (32 * SECOND)
 
 /* A closed batch of this member, from its first sending until it is applied here. */

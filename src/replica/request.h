@@ -90,6 +90,11 @@ struct request {
  * returns. */
 void replica_submit(struct replica *replica, struct request *request,
                     const struct command *command);
+/* Several, side by side in one entry of the log: nothing is applied between them, and all are done
+ * with the same status, in their order. Inside `done` the state is that behind its command. */
+void replica_submit_together(struct replica *replica, struct request *const *requests,
+                             const struct command *commands, uint32_t count);
+#define REPLICA_TOGETHER_MAX 10240u
 /* A linearizable read: done with OK when the local state contains everything that was complete when
  * this was called; the front then reads it inside `done`. */
 void replica_read(struct replica *replica, struct request *request);
