@@ -136,6 +136,7 @@ void code_pending(struct codec *c, struct pending_info *pending)
 /* --- Lists ----------------------------------------------------------------------------------- */
 
 union item {
+    struct bytes name;
     struct stream_id id;
     struct stream_new_entry entry;
     struct stream_source source;
@@ -170,6 +171,11 @@ static const void *code_list(struct codec *c, const void *items, uint32_t *count
 static void item_id(struct codec *c, union item *item)
 {
     code_id(c, &item->id);
+}
+
+static void item_name(struct codec *c, union item *item)
+{
+    code_bytes(c, &item->name);
 }
 
 static void item_entry(struct codec *c, union item *item)
@@ -311,6 +317,7 @@ static void code_change(struct codec *c, struct stream_change *change)
     code_id(c, &change->last);
     code_id(c, &change->max_deleted);
     code_i64(c, &change->added);
+    CODE_LIST(c, change->also, item_name);
 }
 
 static void code_command(struct codec *c, enum command_kind kind, struct stream_command *command)

@@ -221,7 +221,7 @@ struct stream_group {
     bool make_stream; /* CREATE, CONFIGURE */
     bool at_end;      /* `$`, instead of `place` */
     struct stream_id place;
-    int64_t entries_read; /* -1: not known */
+    int64_t entries_read; /* -1: not known; more than were added counts as that */
     struct bytes consumer;
     uint32_t changes; /* enum stream_setting */
     struct group_settings settings;
@@ -233,7 +233,7 @@ enum stream_verb {
     STREAM_CREATE,     /* settings. `count`: 1, or 0 if it was there, and then nothing changes */
     STREAM_CONFIGURE,  /* changes, settings; if it is missing, as CREATE, unless `no_create` */
     STREAM_SET_ID,     /* XSETID. ID_BELOW_DELETED, ID_NOT_GREATER, ADDED_BELOW_LENGTH */
-    STREAM_DELETE,     /* `count`: 1, or 0 if there was none */
+    STREAM_DELETE,     /* also. `count` of those that were there */
     STREAM_DELETE_ALL, /* for root alone. `count`, `more` */
 };
 
@@ -246,6 +246,8 @@ struct stream_change {
     struct stream_id last;
     struct stream_id max_deleted; /* 0-0: as it is */
     int64_t added;                /* -1: as it is */
+    const struct bytes *also;     /* further streams */
+    uint32_t also_count;
 };
 
 struct stream_command {

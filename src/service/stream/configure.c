@@ -26,6 +26,8 @@ static void group_set_place(struct apply *a, const struct stream_group *change)
 {
     a->group.place = change->at_end ? a->stream.last : change->place;
     a->group.entries_read = change->entries_read;
+    if (change->entries_read > 0 && (uint64_t)change->entries_read > a->stream.added)
+        a->group.entries_read = (int64_t)a->stream.added;
 }
 
 static void group_destroy(struct apply *a)
@@ -154,14 +156,17 @@ enum refusal apply_change(struct apply *a, const struct stream_command *command)
         while (a->result->count < STREAM_WORK_MAX && streams_next(a->keys, NULL, &a->stream))
             delete_stream(a);
         a->result->more = a->result->count == STREAM_WORK_MAX;
+    } else if (change->verb == STREAM_DELETE) {
+        for (uint32_t i = 0; i <= change->also_count; i++) {
+            if (streams_find(a->keys, i == 0 ? command->name : change->also[i - 1], &a->stream))
+                delete_stream(a);
+        }
     } else if (streams_find(a->keys, command->name, &a->stream)) {
         if (change->verb == STREAM_SET_ID)
             return set_id(a, change);
         if (change->verb == STREAM_CONFIGURE)
             configure(a, change);
-        else if (change->verb == STREAM_DELETE)
-            delete_stream(a);
-    } else if (change->verb != STREAM_DELETE) {
+    } else {
         if (change->verb == STREAM_SET_ID || change->no_create)
             return REFUSAL_NO_STREAM;
         a->stream.number = apply_number(a);

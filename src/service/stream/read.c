@@ -126,7 +126,7 @@ int64_t streams_lag(const struct stream_info *stream, const struct group_info *g
     int64_t read = group->entries_read;
     if (stream->added == 0 || read == -1 || streams_has_holes(stream, group->place))
         read = streams_position(stream, group->place);
-    return read == -1 ? -1 : (int64_t)(stream->added - (uint64_t)read);
+    return read == -1 ? STREAM_LAG_UNKNOWN : (int64_t)(stream->added - (uint64_t)read);
 }
 
 static uint64_t unread(const struct keyspace *keys, const struct stream_info *stream,

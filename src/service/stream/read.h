@@ -81,7 +81,8 @@ bool streams_group(const struct keyspace *keys, const struct stream_info *stream
                    struct group_info *ret_group);
 bool streams_group_next(const struct keyspace *keys, const struct stream_info *stream,
                         const struct bytes *after, struct group_info *ret_group);
-/* Entries that the group has yet to read, as Redis estimates them; -1 where Redis does not know. */
+/* Entries that the group has yet to read, as Redis estimates them: after XSETID even below 0. */
+#define STREAM_LAG_UNKNOWN INT64_MIN
 int64_t streams_lag(const struct stream_info *stream, const struct group_info *group);
 
 struct group_backlog {

@@ -97,6 +97,9 @@ static enum refusal check(const struct command *command, uint32_t txn_ops_max)
     } else if (command->kind == COMMAND_STREAM_CHANGE) {
         check_ms(&refusal, s->change.settings.max_age_ms);
         check_ms(&refusal, s->change.settings.repeat_window_ms);
+        check_count(&refusal, s->change.also_count);
+        for (uint32_t i = 0; i < s->change.also_count; i++)
+            check_name(&refusal, s->change.also[i]);
     }
     return refusal;
 }
@@ -135,6 +138,9 @@ static enum refusal authorize(const struct authority *authority, const struct co
     bool diverts = command->kind == COMMAND_STREAM_GROUP && s->group_change.settings.dead.size > 0;
     refusal = may_change(authority, command->who, s->name,
                          diverts || command->kind == COMMAND_STREAM_CLAIM);
+    uint32_t further = command->kind == COMMAND_STREAM_CHANGE ? s->change.also_count : 0;
+    for (uint32_t i = 0; i < further && refusal == REFUSAL_NONE; i++)
+        refusal = may_change(authority, command->who, s->change.also[i], false);
     if (refusal == REFUSAL_NONE && diverts)
         refusal = may_change(authority, command->who, s->group_change.settings.dead, false);
     if (refusal == REFUSAL_NONE && stream_txn(command, &txn))
