@@ -63,6 +63,18 @@ const char *net_address_parse(const char *url, struct net_address *ret_address)
     return "it must begin with http://, https://, unix:// or unixs://";
 }
 
+const char *net_address_parse_as(const char *url, const char *scheme,
+                                 struct net_address *ret_address)
+{
+    char room[2 * NET_HOST_MAX];
+    struct text http = text_of(room, sizeof room);
+    if (strncmp(url, scheme, strlen(scheme)) != 0)
+        return net_address_parse(url, ret_address);
+    text_add(&http, "http");
+    text_add(&http, url + strlen(scheme));
+    return net_address_parse(http.truncated ? url : room, ret_address);
+}
+
 bool net_address_equal(const struct net_address *a, const struct net_address *b)
 {
     return a->port == b->port && a->local == b->local && a->tls == b->tls &&

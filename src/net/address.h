@@ -24,6 +24,9 @@ struct net_address {
  * a host with colons stands in brackets, and nothing follows the port. Returns NULL, or what is
  * wrong with it, and then the address is all zero. */
 const char *net_address_parse(const char *url, struct net_address *ret_address);
+/* The same, where `scheme` ("redis") is understood as http is, and with an "s" as https. */
+const char *net_address_parse_as(const char *url, const char *scheme,
+                                 struct net_address *ret_address);
 /* Both lead to the same place, spoken to in the same way. */
 bool net_address_equal(const struct net_address *a, const struct net_address *b);
 /* As a person would write it, without the scheme. */

@@ -33,6 +33,8 @@ static enum refusal identify(struct call *call)
     const struct users *users = call_users(call);
     struct bytes token = buffer_bytes(&call->stream.token);
     struct bytes certified = call->stream.session->certified;
+    if (call->proved)
+        return REFUSAL_NONE;
     if (token.size > 0)
         return identify_token(call, token);
     call->who = (struct principal){BYTES_EMPTY, 0};
@@ -60,19 +62,6 @@ static bool guarded(struct call *call, struct authority *ret_authority)
     *ret_authority =
         (struct authority){.users = users, .store = front_store(front), .arena = &front->reply};
     return true;
-}
-
-enum refusal access_method(struct call *call)
-{
-    enum access access = call_method(call)->access;
-    struct authority authority;
-    if (access == ACCESS_ANYBODY || access == ACCESS_ASKED || !guarded(call, &authority))
-        return REFUSAL_NONE;
-    enum refusal refusal = identify(call);
-    if (refusal != REFUSAL_NONE)
-        return refusal;
-    return access == ACCESS_USER ? authorize_user(&authority, &call->who)
-                                 : authorize_root(&authority, &call->who);
 }
 
 enum refusal access_command(struct call *call, const struct command *command)
@@ -112,6 +101,15 @@ enum refusal access_lease(struct call *call, int64_t id, enum permission_kind ki
     return refusal == REFUSAL_NONE ? authorize_lease(&authority, &call->who, id, kind) : refusal;
 }
 
+enum refusal access_any_user(struct call *call)
+{
+    struct authority authority;
+    if (!guarded(call, &authority))
+        return REFUSAL_NONE;
+    enum refusal refusal = identify(call);
+    return refusal == REFUSAL_NONE ? authorize_user(&authority, &call->who) : refusal;
+}
+
 static enum refusal access_root(struct call *call)
 {
     struct authority authority;
@@ -119,6 +117,14 @@ static enum refusal access_root(struct call *call)
         return REFUSAL_NONE;
     enum refusal refusal = identify(call);
     return refusal == REFUSAL_NONE ? authorize_root(&authority, &call->who) : refusal;
+}
+
+enum refusal access_method(struct call *call)
+{
+    enum access access = call_method(call)->access;
+    if (access == ACCESS_ANYBODY || access == ACCESS_ASKED)
+        return REFUSAL_NONE;
+    return access == ACCESS_USER ? access_any_user(call) : access_root(call);
 }
 
 enum refusal access_user(struct call *call, struct bytes name)

@@ -14,6 +14,7 @@ const struct principal *access_who(const struct call *call);
 /* NONE, or why not: TOKEN_INVALID, USER_EMPTY, USER_CHANGED, DENIED. All are about the state of
  * now. What the table says that the call's method needs. */
 enum refusal access_method(struct call *call);
+enum refusal access_any_user(struct call *call);
 enum refusal access_command(struct call *call, const struct command *command);
 /* To read it. */
 enum refusal access_range(struct call *call, const struct key_range *range);

@@ -56,3 +56,13 @@ void audit_end(struct call *call, enum grpc_code code)
     describe_text(&line, "outcome", bytes_text(open ? "InDoubt" : grpc_code_name(code)));
     front_log(front, LOG_INFO, "audit", room);
 }
+
+void audit_raw(struct call *call, const char *command, struct bytes name, enum grpc_code code)
+{
+    char room[FIELDS_MAX];
+    struct text fields = text_of(room, sizeof room);
+    describe_text(&fields, "command", bytes_text(command));
+    describe_text(&fields, "name", name);
+    audit_fields(call, &fields);
+    audit_end(call, code);
+}

@@ -15,5 +15,7 @@ void audit_command(struct call *call, const struct command *command);
 void audit_fields(struct call *call, const struct text *fields);
 /* The call ends with this code. */
 void audit_end(struct call *call, enum grpc_code code);
+/* A whole line, for one of the many commands of a raw connection; `name` is what it was about. */
+void audit_raw(struct call *call, const char *command, struct bytes name, enum grpc_code code);
 
 #endif

@@ -12,7 +12,6 @@
 
 #include <string.h>
 
-#define MESSAGE_SMALL ((size_t)8 * 1024)
 #define POSTING_KEPT ((size_t)1024 * 1024)
 /* So little is not kept back, */
 #define OUTPUT_TINY ((size_t)1024)
@@ -173,7 +172,7 @@ static bool has_room_for(const struct etcd_front *front, size_t size)
 {
     uint64_t held = atomic_load_explicit(&front->input_bytes, memory_order_relaxed);
     return size <= CALL_ROOM || !front_input_full(front) ||
-           (size <= MESSAGE_SMALL && held / 2 <= front->config.input_bytes_max);
+           (size <= FRONT_INPUT_SMALL && held / 2 <= front->config.input_bytes_max);
 }
 
 void call_message(struct call *call, struct bytes message)

@@ -27,6 +27,7 @@ struct call {
     bool written;           /* it has submitted a write */
     struct login *login;    /* whose token it shows; NULL: nobody's, or nobody has looked */
     struct principal who;   /* whom access.h has found */
+    bool proved;            /* to be that user by a password, on a raw connection */
     char *audit;            /* what the audit log will say; NULL: nothing */
     struct list leader;     /* in front->leader_calls */
     struct answer *answer;  /* output that is kept until there is room (answer.h) */

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "front/etcd/method.h"
 #include "net/tls.h"
 #include "replica/request.h"
 #include "world/world.h"
@@ -29,6 +30,12 @@ enum audit_mode {
     AUDIT_ALL,
 };
 
+/* Another protocol, whose connections this front carries (raw.h). */
+struct front_protocol {
+    struct method method; /* its name is the scheme of the protocol's URLs; with an "s", in TLS */
+    uint8_t first_byte;   /* by which its clients are known on a port that is shared */
+};
+
 struct etcd_front_config {
     uv_loop_t *loop;
     struct world *world; /* for log lines; may be NULL */
@@ -45,8 +52,11 @@ struct etcd_front_config {
     const char *const *listen_urls;
     uint32_t listen_urls_count;
     uint32_t pages_urls_count; /* the last so many of them show health and metrics, and no API */
-    struct net_tls *tls;       /* for https; borrowed; NULL: none */
-    const struct net_tls *members_tls; /* only to tell when its certificate ends; or NULL */
+    /* For each URL the protocol that alone is spoken there, or NULL; the array may be NULL. */
+    struct front_protocol *const *listen_protocols;
+    struct front_protocol *shared_protocol; /* is spoken beside gRPC; may be NULL */
+    struct net_tls *tls;                    /* for https; borrowed; NULL: none */
+    const struct net_tls *members_tls;      /* only to tell when its certificate ends; or NULL */
     /* Zero means the default that is named. */
     uint64_t request_bytes_max;    /* of a write; 1.5 MiB */
     uint32_t txn_ops_max;          /* 128 */

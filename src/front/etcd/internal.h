@@ -25,6 +25,8 @@
 #define FRONT_GATHER_SIZE ((size_t)256 * 1024)
 /* A streaming call makes no more output while so much of its own waits. */
 #define FRONT_OUTPUT_HIGH ((size_t)256 * 1024)
+/* So little input is taken even when others have used up the budget for it. */
+#define FRONT_INPUT_SMALL ((size_t)8 * 1024)
 #define FRONT_LEADER_CHECK_MS 250
 #define FRONT_MESSAGE_SLACK ((uint64_t)512 * 1024) /* above a write's size, as etcd has it */
 

@@ -42,7 +42,7 @@ static void io_read_on(struct io_thread *io)
     }
 }
 
-static void io_adopt(struct io_thread *io, struct bytes bytes)
+static void io_adopt(struct io_thread *io, struct front_protocol *protocol, struct bytes bytes)
 {
     struct net_passage passage;
     memcpy(&passage, bytes.data, sizeof passage);
@@ -50,7 +50,7 @@ static void io_adopt(struct io_thread *io, struct bytes bytes)
     if (io->closing)
         net_passage_end(&passage);
     else
-        front_socket_adopt(io, &passage, read);
+        front_socket_adopt(io, &passage, protocol, read);
 }
 
 static void read_order(void *owner, const struct mail *order, struct bytes bytes)
@@ -58,7 +58,7 @@ static void read_order(void *owner, const struct mail *order, struct bytes bytes
     struct io_thread *io = owner;
     switch ((enum order)order->kind) {
     case ORDER_ADOPT:
-        io_adopt(io, bytes);
+        io_adopt(io, order->about, bytes);
         break;
     case ORDER_STOP:
         io_stop(io);

@@ -9,6 +9,7 @@
 struct front_listener {
     struct etcd_front *front;
     struct net_address address;
+    struct front_protocol *protocol; /* NULL: the first bytes tell */
     bool open;
     bool pages_only;
     bool plain; /* is spoken there; */
@@ -21,7 +22,8 @@ static void on_connection(uv_stream_t *stream, int status)
     struct front_listener *listener = stream->data;
     struct net_tls *tls = listener->tls ? listener->front->config.tls : NULL;
     if (status == 0)
-        front_socket_accept(listener->front, stream, tls, listener->plain, listener->pages_only);
+        front_socket_accept(listener->front, stream, tls, listener->plain, listener->pages_only,
+                            listener->protocol);
 }
 
 /* The listener that an earlier URL has made at the same place: the two differ in http and https. */
@@ -39,7 +41,8 @@ static struct front_listener *listener_there(const struct front_listener *listen
 static const char *listener_open(struct front_listener *listener, const char *url)
 {
     struct sockaddr_storage at;
-    const char *problem = net_address_parse(url, &listener->address);
+    const char *scheme = listener->protocol != NULL ? listener->protocol->method.name : "http";
+    const char *problem = net_address_parse_as(url, scheme, &listener->address);
     if (problem != NULL)
         return problem;
     if (!net_address_numeric(&listener->address, &at))
@@ -47,6 +50,8 @@ static const char *listener_open(struct front_listener *listener, const char *ur
     if (listener->address.tls && listener->front->config.tls == NULL)
         return "TLS needs --cert-file and --key-file, or --auto-tls";
     struct front_listener *there = listener_there(listener);
+    if (there != NULL && there->protocol != listener->protocol)
+        return "it is in use for another protocol; choose another port";
     if (there != NULL && there->pages_only != listener->pages_only)
         return "it is an address for clients, who get the metrics there too";
     if (there != NULL) {
@@ -71,6 +76,8 @@ enum status front_listeners_open(struct etcd_front *front, struct text *error)
         const char *url = front->config.listen_urls[i];
         front->listeners[i].front = front;
         front->listeners[i].pages_only = i + front->config.pages_urls_count >= count;
+        if (front->config.listen_protocols != NULL)
+            front->listeners[i].protocol = front->config.listen_protocols[i];
         const char *problem = listener_open(&front->listeners[i], url);
         if (problem == NULL)
             continue;

@@ -35,6 +35,7 @@ struct method {
     void (*woken)(struct call *call);
     /* The call is over, for whatever reason: give back what `state` holds. May be NULL. */
     void (*over)(struct call *call);
+    bool raw; /* not in the table: it is a whole connection of another protocol (raw.h) */
 };
 
 /* May a call go on for ever? Then it is not timed, and does not hold up a member that stops. */

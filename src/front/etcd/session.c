@@ -244,6 +244,9 @@ struct front_session *front_session_open_plain(struct front_socket *socket, stru
     session->socket = socket;
     session->io = socket->io;
     session->gateway = gateway;
+    if (gateway == NULL)
+        session->certified = certified_name(socket);
+    session->secure = socket->stream.secure != NULL;
     session->holds = 1;
     list_init(&session->streams);
     list_init(&session->crowded);
@@ -260,7 +263,6 @@ struct front_session *front_session_open(struct front_socket *socket)
     session->resets = RESETS_BURST;
     session->pings = PINGS_BURST;
     session->bucket_ms = uv_now(io->loop);
-    session->certified = certified_name(socket);
     session_memory_open(&session->memory, io->mem);
     nghttp2_mem memory = session_memory_functions(&session->memory);
     int failed = nghttp2_session_server_new3(&session->http2, front->callbacks, session,

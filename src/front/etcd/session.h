@@ -20,6 +20,7 @@ struct front_session {
      * as the session. */
     struct bytes certified;
     char remote[64]; /* its address */
+    bool secure;     /* it speaks TLS */
     struct list streams;
     struct list crowded; /* the core's: calls that wait until more of the output was taken */
     uint32_t holds;      /* the socket's, and one for each call that the core has not released */
@@ -37,7 +38,7 @@ enum status front_session_setup(struct etcd_front *front) MUST_CHECK;
 void front_session_teardown(struct etcd_front *front);
 
 struct front_session *front_session_open(struct front_socket *socket);
-/* One without HTTP/2 (gateway.h). */
+/* One without HTTP/2 (gateway.h; without a gateway, raw.h). */
 struct front_session *front_session_open_plain(struct front_socket *socket,
                                                struct gateway *gateway);
 void front_session_close(struct front_session *session);

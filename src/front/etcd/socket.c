@@ -4,7 +4,8 @@
 #include "front/etcd/socket.h"
 
 #include "front/etcd/gateway.h"
-#include "front/etcd/session.h"
+#include "front/etcd/raw.h"
+#include "front/etcd/stream.h"
 
 #include <string.h>
 
@@ -65,6 +66,7 @@ void front_socket_close(struct front_socket *socket)
     if (socket->http != NULL)
         http_session_free(socket->http);
     socket->session = NULL;
+    socket->raw = NULL;
     socket->gateway = NULL;
     socket->http = NULL;
     net_stream_close(&socket->stream);
@@ -98,10 +100,22 @@ static void receive_known(struct front_socket *socket, struct bytes bytes)
 {
     if (bytes.size == 0 || socket->ending)
         return;
-    if (socket->session != NULL)
+    if (socket->raw != NULL)
+        raw_receive(socket->raw, bytes);
+    else if (socket->session != NULL)
         receive_http2(socket, bytes);
     else
         receive_http(socket, bytes);
+}
+
+static void socket_open_session(struct front_socket *socket)
+{
+    if (socket->protocol == NULL) {
+        socket->session = front_session_open(socket);
+        return;
+    }
+    socket->raw = raw_open(socket);
+    front_socket_established(socket);
 }
 
 /* Lets another I/O thread have the connection, with what was read of it; false: it stays here. */
@@ -116,7 +130,9 @@ static bool socket_move(struct front_socket *socket, struct bytes bytes)
     buffer_append(mail, bytes_of(&passage, sizeof passage));
     buffer_append(mail, bytes_of(socket->sniffed, socket->sniffed_size));
     buffer_append(mail, bytes);
-    io_order(io, &(struct mail){.kind = ORDER_ADOPT, .size = (uint32_t)mail->size},
+    io_order(io,
+             &(struct mail){
+                 .kind = ORDER_ADOPT, .about = socket->protocol, .size = (uint32_t)mail->size},
              buffer_bytes(mail));
     socket->moved = true;
     front_socket_close(socket);
@@ -143,6 +159,11 @@ static void refusing(struct io_thread *io)
 /* Looks at the first bytes; what was looked at is handed on to whoever they are for. */
 static void receive_unknown(struct front_socket *socket, struct bytes bytes)
 {
+    const struct etcd_front *front = socket->io->front;
+    struct front_protocol *shared = socket->pages_only ? NULL : front->config.shared_protocol;
+    if (socket->protocol == NULL && shared != NULL && socket->sniffed_size == 0 && bytes.size > 0 &&
+        bytes.data[0] == shared->first_byte)
+        socket->protocol = shared;
     size_t at = 0;
     while (at < bytes.size && socket->sniffed_size + at < sizeof preface &&
            bytes.data[at] == preface[socket->sniffed_size + at])
@@ -152,8 +173,7 @@ static void receive_unknown(struct front_socket *socket, struct bytes bytes)
         socket->sniffed_size = (uint8_t)(socket->sniffed_size + at);
         return;
     }
-    if (socket->sniffed_size + at == sizeof preface) {
-        const struct etcd_front *front = socket->io->front;
+    if (socket->protocol != NULL || socket->sniffed_size + at == sizeof preface) {
         if (front_connections(front) > front->config.connections_max) {
             refusing(socket->io);
             front_socket_close(socket);
@@ -161,7 +181,7 @@ static void receive_unknown(struct front_socket *socket, struct bytes bytes)
         }
         if (!socket->pages_only && socket_move(socket, bytes))
             return;
-        socket->session = front_session_open(socket);
+        socket_open_session(socket);
     } else {
         socket->http = http_session_new(socket->io->front->http, socket, on_http_output);
     }
@@ -220,12 +240,19 @@ static void on_lost(struct net_stream *stream, int error)
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
     if (error == UV_EPROTO)
         rejecting(socket, error);
-    front_socket_close(socket);
+    if (error != UV_EOF || socket->raw == NULL || stream->secure != NULL || socket->ending) {
+        front_socket_close(socket);
+        return;
+    }
+    front_socket_stop(socket); /* it may still listen, as netcat does */
+    timer_set(&socket->io->timers, &socket->timer, HANDSHAKE_MS);
 }
 
 void front_socket_read(struct front_socket *socket, bool on)
 {
-    if (!socket->closing && !socket->stream.writing)
+    if (socket->raw != NULL)
+        (void)net_stream_read(&socket->stream, on && raw_wants_input(socket->raw));
+    else if (!socket->closing && !socket->stream.writing)
         (void)net_stream_read(&socket->stream, on);
 }
 
@@ -245,6 +272,8 @@ static void on_written(struct net_stream *stream)
     timer_clear(&socket->io->timers, &socket->timer);
     if (socket->http != NULL && !gateway_busy(socket->gateway))
         timer_set(&socket->io->timers, &socket->timer, IDLE_HTTP_MS);
+    else if (socket->raw != NULL && socket->ending)
+        timer_set(&socket->io->timers, &socket->timer, HANDSHAKE_MS);
     front_socket_read(socket, !socket->io->waiting);
     front_socket_touch(socket);
 }
@@ -267,7 +296,9 @@ static bool socket_produce(struct front_socket *socket)
 {
     struct buffer *gather = &socket->io->gather;
     buffer_clear(gather);
-    if (socket->session != NULL)
+    if (socket->raw != NULL)
+        raw_produce(socket->raw);
+    else if (socket->session != NULL)
         return front_session_produce(socket->session);
     if (socket->gateway != NULL)
         gateway_produce(socket->gateway);
@@ -281,6 +312,8 @@ static bool socket_produce(struct front_socket *socket)
 
 static bool socket_done(const struct front_socket *socket)
 {
+    if (socket->raw != NULL)
+        return socket->raw->finished;
     if (socket->session != NULL)
         return front_session_done(socket->session);
     if (socket->http != NULL && http_session_waiting(socket->http))
@@ -290,6 +323,8 @@ static bool socket_done(const struct front_socket *socket)
 
 void front_socket_flush(struct front_socket *socket)
 {
+    if (socket->raw != NULL && socket->raw->code != GRPC_OK)
+        front_socket_close(socket);
     if (socket->stream.writing || socket->closing)
         return;
     bool alive = socket_produce(socket);
@@ -298,6 +333,8 @@ void front_socket_flush(struct front_socket *socket)
         alive = false;
     if (!alive || (!socket->stream.writing && socket_done(socket)))
         front_socket_close(socket);
+    else if (socket->raw != NULL)
+        front_socket_read(socket, !socket->io->waiting);
     else if (bytes.size >= FRONT_GATHER_SIZE)
         front_socket_touch(socket); /* there may be more */
 }
@@ -335,16 +372,18 @@ static void socket_refuse(struct io_thread *io, uv_stream_t *listener)
 }
 
 void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct net_tls *tls,
-                         bool plain_too, bool pages_only)
+                         bool plain_too, bool pages_only, struct front_protocol *protocol)
 {
     struct io_thread *io = &front->core;
-    if (io->stopping || front_connections(front) >= front->config.connections_max + PROBES_MAX) {
+    uint32_t probes = protocol == NULL ? PROBES_MAX : 0;
+    if (io->stopping || front_connections(front) >= front->config.connections_max + probes) {
         socket_refuse(io, listener);
         return;
     }
     struct front_socket *socket = socket_new(io);
     atomic_fetch_add_explicit(&front->connections, 1, memory_order_relaxed);
     socket->pages_only = pages_only;
+    socket->protocol = protocol;
     stat_add(&io->stats.connections_accepted, 1);
     io_handle_opened(io);
     int error = net_stream_accept(&socket->stream, &io->net, listener, &events);
@@ -355,10 +394,12 @@ void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct
         return;
     }
     net_stream_tune(&socket->stream, KEEPALIVE_S);
-    timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
+    if (protocol == NULL || tls != NULL) /* pools connect long before they have something to say */
+        timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
 }
 
-void front_socket_adopt(struct io_thread *io, const struct net_passage *passage, struct bytes bytes)
+void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
+                        struct front_protocol *protocol, struct bytes bytes)
 {
     struct front_socket *socket = socket_new(io);
     io_handle_opened(io);
@@ -367,7 +408,8 @@ void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
         return;
     }
     timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
-    socket->session = front_session_open(socket);
+    socket->protocol = protocol;
+    socket_open_session(socket);
     receive_known(socket, bytes); /* counted where they were read */
     if (!io->waiting && net_stream_read(&socket->stream, true) != 0)
         front_socket_close(socket);
@@ -393,7 +435,7 @@ void front_socket_stop(struct front_socket *socket)
 {
     if (socket->closing)
         return;
-    if (socket->session != NULL)
+    if (socket->session != NULL && socket->raw == NULL)
         front_session_stop(socket->session);
     else
         socket->ending = true;

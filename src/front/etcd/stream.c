@@ -443,6 +443,10 @@ void stream_half_close(struct stream *stream)
 void stream_next(struct stream *stream)
 {
     stream->held = false;
+    if (stream->method->raw && !stream->finished) {
+        front_socket_touch(stream->session->socket);
+        return;
+    }
     bool more = stream->backlog.size > 0 || (stream->half_closed && !stream->half_closed_told);
     if (!more || stream->finished || !list_empty(&stream->woken))
         return;

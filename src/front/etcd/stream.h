@@ -34,6 +34,7 @@ struct stream {
     /* what comes in */
     struct framing framing;
     struct buffer backlog; /* bytes that arrived while a message was held; their window is shut */
+    size_t backlog_taken;  /* of a raw connection: so much of it was handed over */
     bool held;             /* a message is with the core, and the next one has to wait */
     bool taken;            /* a unary call has its message */
     bool half_closed;      /* the client sends no more */
