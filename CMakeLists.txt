@@ -110,6 +110,7 @@ synod_embed(synod_front_http dashboard_page src/front/http/dashboard.html)
 synod_module(front_etcd src/front/etcd synod_front_http synod_net synod_replica synod_bolt synod_proto PkgConfig::NGHTTP2
     PkgConfig::UV PkgConfig::CRYPTO PkgConfig::JANSSON)
 target_link_libraries(synod_front_etcd PUBLIC crypt)
+synod_module(front_redis src/front/redis synod_front_etcd)
 
 # What every program needs of the command line: flags, tables, JSON.
 set(cli ${PROJECT_SOURCE_DIR}/src/cli)
@@ -121,7 +122,7 @@ target_link_libraries(synod_cli PUBLIC synod_consensus synod_net synod_base syno
 file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${cli}/*.c)
 list(REMOVE_ITEM cli_sources ${cli_common})
 add_executable(synod ${cli_sources})
-target_link_libraries(synod PRIVATE synod_cli synod_front_etcd synod_front_http synod_replica synod_world synod_proto
+target_link_libraries(synod PRIVATE synod_cli synod_front_redis synod_front_etcd synod_front_http synod_replica synod_world synod_proto
     PkgConfig::NGHTTP2 PkgConfig::UV m)
 
 add_compile_options(-fno-lto) # what follows is not part of the program

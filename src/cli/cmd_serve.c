@@ -8,6 +8,7 @@
 #include "cli/serve.h"
 #include "front/etcd/front.h"
 #include "front/etcd/jwt.h"
+#include "front/redis/front.h"
 #include "journal/journal.h"
 #include "monitor/monitor.h"
 #include "world/mem_system.h"
@@ -58,6 +59,7 @@ struct server {
     struct replica *replica;
     struct etcd_front *front;
     struct monitor *monitor;
+    struct front_protocol *redis;
     struct compactor *compactor;
     struct jwt *jwt; /* signs tokens; NULL: they are simple */
     uv_signal_t terminate;
@@ -67,6 +69,7 @@ struct server {
     const char *client_urls[LISTEN_MAX];
     uint32_t client_urls_count;
     const char *listen_urls[LISTEN_MAX];
+    struct front_protocol *listen_protocols[LISTEN_MAX];
     uint32_t listen_urls_count;
     int stopping; /* the signal; 0: running */
     char text[1024];
@@ -130,6 +133,24 @@ static bool read_urls(struct server *s, const char *flag, const char **urls, uin
     return true;
 }
 
+static bool read_redis_urls(struct server *s)
+{
+    size_t listed;
+    const char *const *list = options_list(&s->options, "listen-redis-urls", &listed);
+    s->redis = redis_front_new(s->mem);
+    for (size_t i = 0; i < listed; i++) {
+        struct net_address address;
+        if (net_address_parse_as(list[i], "redis", &address) != NULL)
+            return complain(s, "--listen-redis-urls takes URLs such as redis://127.0.0.1:6379, "
+                               "rediss://... for TLS, or unix:///path");
+        if (s->listen_urls_count == LISTEN_MAX)
+            return complain(s, "too many URLs in one list");
+        s->listen_protocols[s->listen_urls_count] = s->redis;
+        s->listen_urls[s->listen_urls_count++] = list[i];
+    }
+    return true;
+}
+
 static bool read_listen_flags(struct server *s, struct real_world_config *config)
 {
     const char *peer_urls[LISTEN_MAX];
@@ -139,6 +160,7 @@ static bool read_listen_flags(struct server *s, struct real_world_config *config
         return complain(s, "--advertise-client-urls is required when --listen-client-urls is set "
                            "explicitly");
     if (!read_urls(s, "listen-client-urls", s->listen_urls, &s->listen_urls_count) ||
+        !read_redis_urls(s) ||
         !read_urls(s, "listen-metrics-urls", s->listen_urls, &s->listen_urls_count) ||
         !read_urls(s, "advertise-client-urls", s->client_urls, &s->client_urls_count) ||
         !read_urls(s, "listen-peer-urls", peer_urls, &peers))
@@ -434,6 +456,8 @@ static bool open_front(struct server *s)
         .listen_urls = s->listen_urls,
         .listen_urls_count = s->listen_urls_count,
         .pages_urls_count = (uint32_t)pages_urls,
+        .listen_protocols = s->listen_protocols,
+        .shared_protocol = s->redis,
         .tls = s->tls.clients,
         .members_tls = s->tls.members_in,
         .request_bytes_max = (uint64_t)options_number(o, "max-request-bytes"),
@@ -516,6 +540,7 @@ static void on_front_closed(void *owner)
     struct server *s = owner;
     monitor_close(s->monitor);
     compactor_close(s->compactor);
+    redis_front_free(s->redis);
     jwt_close(s->jwt);
     replica_halt(s->replica);
     real_world_close(s->real, on_world_drained, NULL, s);

@@ -109,6 +109,7 @@ void show_connect(const struct demo *demo)
     show_line(demo, "  export SYNOD_ENDPOINTS=%s", endpoints);
     show_line(demo, "  %s status", synod);
     show_line(demo, "  %s put greeting hello", synod);
+    show_line(demo, "  redis-cli -p %u XADD jobs '*' data hello", demo->members[0].client_port);
     show_line(demo, "  kill -9 %d", (int)demo->members[0].pid);
     show_line(demo, "  %s get greeting", synod);
     show_line(demo, "  %s watch greeting --rev 1\n", synod);

@@ -53,6 +53,11 @@ const struct option serve_flags[] = {
      .preset = "http://localhost:2380",
      .hint = "URL,...",
      .help = "addresses to take other members on"},
+    {.name = "listen-redis-urls",
+     .kind = OPTION_LIST,
+     .hint = "URL,...",
+     .help = "further addresses for Redis's clients, as redis://127.0.0.1:6379 (rediss:// for "
+             "TLS); they are served at the client addresses too"},
     {.name = "listen-metrics-urls",
      .kind = OPTION_LIST,
      .hint = "URL,...",

@@ -1,0 +1,530 @@
+/* Clients: from bytes to requests, and in which order these begin and are answered. Requests begin
+ * only in client_go_on, never inside a callback of the replica. */
+#include "front/redis/internal.h"
+
+#include "base/panic.h"
+#include "front/etcd/admit.h"
+#include "front/etcd/audit.h"
+
+#include <openssl/crypto.h>
+#include <string.h>
+
+#define BEGUN_MAX 1024u /* writes of one client that are under way, and their bytes */
+#define BEGUN_BYTES_MAX ((size_t)4 * 1024 * 1024)
+#define SLICE_NS 1000000u                    /* for one client, before the others have their turn */
+#define BEHIND_MAX ((size_t)8 * 1024 * 1024) /* of messages that wait for a subscriber */
+
+/* --- Requests ---------------------------------------------------------------------------------*/
+
+bool redis_hold(struct redis_client *client, size_t more, size_t less)
+{
+    client->held += more - less;
+    return front_hold(client->front->carrier, more, less) || client->held <= FRONT_INPUT_SMALL;
+}
+
+static void unblock(struct redis_request *request)
+{
+    request->client->front->blocked -= request->blocked;
+    request->blocked = false;
+}
+
+void redis_block(struct redis_request *request)
+{
+    request->blocked = true;
+    request->client->front->blocked++;
+}
+
+static void audit(struct redis_request *request, enum grpc_code code)
+{
+    const struct redis_command *command = request->command;
+    enum audit_mode mode = request->client->front->carrier->config.audit;
+    if (mode == AUDIT_NONE || (mode == AUDIT_ADMIN && command->plan != redis_flush))
+        return;
+    uint32_t at = strchr(command->name, '|') != NULL ? 2 : 1;
+    struct bytes name = at < request->count ? request->words[at] : BYTES_EMPTY;
+    audit_raw(request->client->call, command->name,
+              request->sources != NULL ? request->sources[0].name : name, code);
+}
+
+void redis_request_free(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    size_t size = request->block_size;
+    size_t sources_size = request->sources_count * sizeof *request->sources;
+    if (request->unsure)
+        audit(request, GRPC_CANCELED);
+    replica_cancel(&request->request);
+    unblock(request);
+    list_remove(&request->link);
+    mem_free(client->front->mem, request->sources, sources_size);
+    if (request->command != NULL && (request->command->flags & REDIS_ANYBODY) != 0)
+        OPENSSL_cleanse(request, size); /* it may hold a password */
+    mem_free(client->front->mem, request, size);
+    (void)redis_hold(client, 0, size + sources_size);
+}
+
+/* Copies the request that was scanned; NULL if it has no words. */
+static struct redis_request *request_new(struct redis_client *client, const uint8_t *bytes)
+{
+    const struct resp_scan *scan = &client->scan;
+    size_t size = sizeof(struct redis_request) + scan->words * sizeof(struct bytes) + scan->size;
+    struct redis_request *request = mem_alloc(client->front->mem, size);
+    *request = (struct redis_request){
+        .client = client, .arrival = client->arrivals, .size = scan->size, .block_size = size};
+    list_init(&request->link);
+    request_init(&request->request, NULL);
+    (void)redis_hold(client, size, 0);
+    uint8_t *copy = memcpy(request->words + scan->words, bytes, scan->size);
+    if (!resp_words(copy, scan, request->words, &request->count))
+        client->farewell = "ERR Protocol error: unbalanced quotes in request";
+    if (client->farewell != NULL || request->count == 0) {
+        redis_request_free(request);
+        return NULL;
+    }
+    redis_look_up(request);
+    return request;
+}
+
+/* Makes sure of `next`; false: there is no whole request. */
+static bool parse_next(struct redis_client *client)
+{
+    size_t most = client->front->carrier->config.request_bytes_max + FRONT_MESSAGE_SLACK;
+    while (client->next == NULL && client->farewell == NULL &&
+           client->input_taken < client->input.size) {
+        struct bytes rest = bytes_of(client->input.data + client->input_taken,
+                                     client->input.size - client->input_taken);
+        enum resp_parsed parsed = resp_scan(&client->scan, rest, most);
+        if (parsed == RESP_BAD)
+            client->farewell = "ERR Protocol error: a request is an array of bulk strings, and no "
+                               "larger than --max-request-bytes";
+        if (parsed != RESP_WHOLE)
+            break;
+        client->next = request_new(client, rest.data);
+        client->input_taken += client->scan.size;
+        client->scan = (struct resp_scan){0};
+    }
+    return client->next != NULL;
+}
+
+/* --- Answers ----------------------------------------------------------------------------------*/
+
+struct resp *redis_out(struct redis_client *client)
+{
+    struct resp *out = &client->front->out;
+    if (out->bytes.capacity > FRONT_OUTPUT_HIGH)
+        buffer_release(&out->bytes);
+    buffer_clear(&out->bytes);
+    out->version3 = client->version3;
+    return out;
+}
+
+static bool has_flag(const struct redis_request *request, unsigned flags)
+{
+    return request->command != NULL && (request->command->flags & flags) != 0;
+}
+
+struct redis_request *redis_oldest(const struct redis_client *client)
+{
+    ensure(client->begun_count > 0);
+    return container_of(client->begun.next, struct redis_request, link);
+}
+
+void redis_send(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    struct resp *out = &client->front->out;
+    if (out->bytes.failed)
+        redis_fail(request, redis_too_much);
+    if (request->error != NULL)
+        redis_write_error(request, redis_out(client));
+    if ((!client->silent && client->skipped == 0) ||
+        (request->error == NULL && has_flag(request, REDIS_PUSHED)))
+        call_write(client->call, buffer_bytes(&out->bytes));
+}
+
+void redis_push(struct redis_client *client)
+{
+    struct bytes push = buffer_bytes(&client->front->out.bytes);
+    if (client->call->finished)
+        return;
+    if (client->call->held > BEHIND_MAX || client->front->out.bytes.failed) {
+        client->front->carrier->calls_cut++;
+        call_fail(client->call, failure_not_taken);
+    } else if (client->pushes.size > 0 ||
+               (client->begun_count > 0 && has_flag(redis_oldest(client), REDIS_BEFORE_PUSHES))) {
+        buffer_append(&client->pushes, push);
+        call_hold(client->call, push.size, 0);
+    } else {
+        call_write(client->call, push);
+    }
+}
+
+static void send_pushes(struct redis_client *client)
+{
+    if (client->pushes.size == 0)
+        return;
+    call_hold(client->call, 0, client->pushes.size);
+    call_write(client->call, buffer_bytes(&client->pushes));
+    buffer_release(&client->pushes);
+}
+
+void redis_finish(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    do {
+        redis_send(request);
+        client->skipped = (uint8_t)(client->skipped - (client->skipped > 0));
+        if (!list_empty(&request->link)) {
+            ensure(request == redis_oldest(client));
+            client->begun_count--;
+            call_wake(client->call);
+        }
+        redis_request_free(request);
+        request = client->begun_count > 0 ? redis_oldest(client) : NULL;
+    } while (request != NULL && request->failed);
+    send_pushes(client);
+}
+
+/* --- Waiting ----------------------------------------------------------------------------------*/
+
+struct request *redis_begin(struct redis_request *request, request_done_fn done)
+{
+    struct redis_client *client = request->client;
+    ensure(request == client->next);
+    client->next = NULL;
+    list_push(&client->begun, &request->link);
+    client->begun_count++;
+    request->confirms = client->arrivals;
+    request_init(&request->request, done);
+    request->request.who = access_who(client->call);
+    return &request->request;
+}
+
+void redis_again(struct redis_request *request)
+{
+    ensure(request->client->begun_count == 1);
+    unblock(request);
+    request->client->resumes = true;
+    call_wake(request->client->call);
+}
+
+void redis_on_waited(struct request *waited, enum status status, const struct result *result)
+{
+    struct redis_request *request = container_of(waited, struct redis_request, request);
+    (void)result;
+    (void)redis_succeeded(request, status, false);
+    redis_again(request);
+}
+
+static void on_fresh(struct request *read, enum status status, const struct result *result)
+{
+    struct redis_request *request = container_of(read, struct redis_request, request);
+    struct redis_client *client = request->client;
+    if (status == STATUS_OK && replica_read_holds(client->front->carrier->replica, read))
+        client->confirmed = request->confirms;
+    redis_on_waited(read, status, result);
+}
+
+bool redis_leaderless(struct redis_front *front)
+{
+    const struct replica_status *status = front_status(front->carrier);
+    return status->leader == 0 && status->leaderless_ns > front->carrier->config.leaderless_ns_max;
+}
+
+bool redis_fresh(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    if (client->confirmed >= request->arrival)
+        return redis_allowed(request, call_standing(client->call));
+    if (redis_leaderless(client->front))
+        return redis_succeeded(request, STATUS_NO_LEADER, false);
+    replica_read(client->front->carrier->replica, redis_begin(request, on_fresh));
+    return false;
+}
+
+/* --- Carrying out -----------------------------------------------------------------------------*/
+
+static void rewind_words(struct redis_request *request)
+{
+    request->at = strchr(request->command->name, '|') != NULL ? 2 : 1;
+}
+
+void redis_run(struct redis_request *request)
+{
+    struct resp *out = redis_out(request->client);
+    rewind_words(request);
+    if (request->command->run != NULL)
+        request->command->run(request, out);
+    else
+        buffer_append(&out->bytes, bytes_text(request->command->reply));
+}
+
+bool redis_plan(struct redis_request *request, struct command *ret_command)
+{
+    struct redis_front *front = request->client->front;
+    memset(ret_command, 0, sizeof *ret_command);
+    rewind_words(request);
+    request->command->plan(request, ret_command);
+    return request->error == NULL &&
+           redis_allowed(request, front_admit(front->carrier, ret_command, request->size));
+}
+
+void redis_tell(struct redis_request *request, enum status status, const struct result *result)
+{
+    struct resp *out = redis_out(request->client);
+    request->unsure = false;
+    if (redis_succeeded(request, status, true)) {
+        request->total += result->refusal == REFUSAL_NONE ? result->stream.count : 0;
+        request->command->tell(request, result, out);
+    }
+    if (status != STATUS_OK)
+        audit(request, failure_of_status(status).code);
+    else
+        audit(request,
+              result->refusal == REFUSAL_NONE ? GRPC_OK : failure_of_refusal(result->refusal).code);
+}
+
+/* Results come in order; only a refusal by this member can overtake them. */
+static void on_written(struct request *write, enum status status, const struct result *result)
+{
+    struct redis_request *request = container_of(write, struct redis_request, request);
+    struct redis_client *client = request->client;
+    bool applied = status == STATUS_OK && result->refusal == REFUSAL_NONE;
+    bool takes = request->sources != NULL;
+    if (applied && !takes)
+        client->confirmed = request->confirms;
+    redis_tell(request, status, result);
+    if (applied && !takes && result->stream.more && has_flag(request, REDIS_LARGE)) {
+        redis_again(request);
+    } else if (request == redis_oldest(client)) {
+        redis_finish(request);
+    } else {
+        ensure(request->error != NULL);
+        request->failed = true;
+    }
+}
+
+static void submit(struct redis_request *request)
+{
+    struct redis_front *front = request->client->front;
+    struct command command;
+    if (!redis_plan(request, &command))
+        return;
+    if (redis_leaderless(front)) {
+        (void)redis_succeeded(request, STATUS_NO_LEADER, false);
+        return;
+    }
+    struct request *write = redis_begin(request, on_written);
+    request->unsure = true;
+    if (request->wait_ms > 0)
+        redis_block(request);
+    if (command.kind == COMMAND_STREAM_TAKE)
+        replica_take(front->carrier->replica, write, &command, request->wait_ms);
+    else
+        replica_submit(front->carrier->replica, write, &command);
+}
+
+static bool is_plain_write(const struct redis_request *request)
+{
+    return request->command != NULL && request->command->plan != NULL &&
+           !has_flag(request, REDIS_LARGE);
+}
+
+/* May a further write join those that are under way? */
+static bool has_room_beside(const struct redis_client *client)
+{
+    return is_plain_write(redis_oldest(client)) && client->begun_count < BEGUN_MAX &&
+           client->held < BEGUN_BYTES_MAX && !front_input_full(client->front->carrier);
+}
+
+static bool is_admitted(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    if (!has_flag(request, REDIS_ANYBODY))
+        (void)redis_allowed(request, access_any_user(client->call));
+    if (client->subscribed > 0 && !client->version3 && !has_flag(request, REDIS_SUBSCRIBED))
+        redis_fail(request, "ERR Can't execute '%n': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
+                            "/ QUIT / RESET are allowed in this context");
+    return request->error == NULL;
+}
+
+/* Begins `next`, queues it or answers it. False: it has to wait for those before it. */
+static bool start_next(struct redis_client *client)
+{
+    struct redis_request *request = client->next;
+    if (client->begun_count > 0 && (!is_plain_write(request) || request->error != NULL))
+        return false;
+    client->work = 0;
+    if (!is_admitted(request))
+        client->multi.spoiled = client->multi.open;
+    else if (client->multi.open && !has_flag(request, REDIS_UNQUEUED))
+        multi_queue(request);
+    else if (request->command->plan != NULL)
+        submit(request);
+    else if (!has_flag(request, REDIS_READ) || redis_fresh(request))
+        redis_run(request);
+    arena_reset(&client->front->arena);
+    if (client->next != NULL && client->begun_count == 0) {
+        client->next = NULL;
+        if (request->command != NULL && request->command->run == redis_exec)
+            multi_clear(client);
+        redis_finish(request);
+    }
+    return true;
+}
+
+/* Starts requests as long as it can. True: there is no whole one left. */
+static bool start_requests(struct redis_client *client)
+{
+    uint64_t end = uv_hrtime() + SLICE_NS;
+    while (!client->call->finished) {
+        if (client->resumes) {
+            ensure(client->next == NULL);
+            client->next = redis_oldest(client);
+            list_remove(&client->next->link);
+            client->begun_count = 0;
+            client->resumes = false;
+        }
+        if (client->begun_count > 0 && !has_room_beside(client))
+            break;
+        if (!parse_next(client))
+            return true;
+        if (!call_has_room(client->call) || !start_next(client))
+            break;
+        if (uv_hrtime() > end) {
+            call_wake(client->call);
+            break;
+        }
+    }
+    return false;
+}
+
+static void drop_taken_input(struct redis_client *client)
+{
+    size_t taken = client->farewell != NULL ? client->input.size : client->input_taken;
+    if (taken == 0 || taken < client->input.size / 2)
+        return;
+    (void)redis_hold(client, 0, taken);
+    struct buffer rest;
+    buffer_init(&rest, client->input.mem, client->input.limit);
+    buffer_append(&rest, bytes_of(client->input.data + taken, client->input.size - taken));
+    buffer_release(&client->input);
+    client->input = rest;
+    client->input_taken = 0;
+}
+
+/* Returns whether more input is welcome. */
+static bool client_go_on(struct redis_client *client)
+{
+    bool starved = start_requests(client);
+    drop_taken_input(client);
+    bool idle = client->begun_count == 0 ? starved : redis_oldest(client)->blocked;
+    if (idle && client->farewell != NULL) {
+        struct resp *out = redis_out(client);
+        resp_line(out, RESP_ERROR, bytes_text(client->farewell));
+        call_write(client->call, buffer_bytes(&out->bytes));
+    }
+    if (idle && (client->ending || client->farewell != NULL))
+        call_finish(client->call);
+    return starved || client->input.size - client->input_taken < FRONT_READ_SIZE;
+}
+
+/* --- The connection's call --------------------------------------------------------------------*/
+
+static struct redis_client *client_of(struct call *call)
+{
+    if (call->state != NULL)
+        return call->state;
+    struct redis_front *front =
+        container_of(call_method(call), struct redis_front, protocol.method);
+    struct redis_client *client = call_state(call, sizeof *client);
+    front->carrier = call_front(call);
+    front->clients++;
+    client->front = front;
+    client->call = call;
+    client->id = ++front->clients_ever;
+    buffer_init(&client->name, front->mem, STREAM_NAME_MAX);
+    buffer_init(&client->user, front->mem, INT32_MAX);
+    buffer_init(&client->input, front->mem, SIZE_MAX / 2);
+    buffer_init(&client->pushes, front->mem, INT32_MAX);
+    list_init(&client->begun);
+    list_init(&client->multi.steps);
+    list_init(&client->subscriptions);
+    map_init(&client->subscription_of, front->mem);
+    return client;
+}
+
+static void on_bytes(struct call *call, struct bytes bytes)
+{
+    struct redis_client *client = client_of(call);
+    client->arrivals++;
+    buffer_append(&client->input, bytes);
+    if (!redis_hold(client, bytes.size, 0))
+        client->farewell = redis_busy;
+    call->busy = !client_go_on(client);
+}
+
+static void on_woken(struct call *call)
+{
+    if (client_go_on(client_of(call)) && call->busy)
+        call_resume(call);
+}
+
+static void on_half_closed(struct call *call)
+{
+    client_of(call)->ending = true;
+    on_woken(call);
+}
+
+static void on_over(struct call *call)
+{
+    struct redis_client *client = call->state;
+    if (client->password != NULL)
+        password_cancel(client->password);
+    pubsub_leave(client);
+    multi_clear(client);
+    list_each (at, &client->begun)
+        redis_request_free(container_of(at, struct redis_request, link));
+    if (client->next != NULL)
+        redis_request_free(client->next);
+    (void)redis_hold(client, 0, client->input.size);
+    ensure(client->held == 0);
+    call_hold(call, 0, client->pushes.size);
+    call->who = (struct principal){BYTES_EMPTY, 0};
+    buffer_release(&client->name);
+    buffer_release(&client->user);
+    buffer_release(&client->input);
+    buffer_release(&client->pushes);
+    map_release(&client->subscription_of);
+    client->front->clients--;
+}
+
+struct front_protocol *redis_front_new(struct mem *mem)
+{
+    struct redis_front *front = mem_zero(mem, sizeof *front);
+    front->protocol.first_byte = RESP_ARRAY;
+    front->protocol.method = (struct method){.name = "redis",
+                                             .access = ACCESS_ASKED,
+                                             .stream = true,
+                                             .raw = true,
+                                             .message = on_bytes,
+                                             .half_closed = on_half_closed,
+                                             .woken = on_woken,
+                                             .over = on_over};
+    front->mem = mem;
+    buffer_init(&front->out.bytes, mem, ANSWER_BYTES_MAX);
+    arena_init(&front->arena, mem);
+    pubsub_init(front);
+    return &front->protocol;
+}
+
+void redis_front_free(struct front_protocol *protocol)
+{
+    if (protocol == NULL)
+        return;
+    struct redis_front *front = container_of(protocol, struct redis_front, protocol);
+    ensure(front->clients == 0);
+    buffer_release(&front->out.bytes);
+    arena_release(&front->arena);
+    mem_free(front->mem, front, sizeof *front);
+}

@@ -1,0 +1,148 @@
+/* The table of commands, the busiest first. */
+#include "front/redis/internal.h"
+
+#include <string.h>
+
+#define OK "+OK\r\n"
+#define SUBSCRIBING (REDIS_SUBSCRIBED | REDIS_PUSHED | REDIS_NO_MULTI)
+#define ALWAYS (REDIS_ANYBODY | REDIS_SUBSCRIBED | REDIS_UNQUEUED)
+
+static redis_run_fn help;
+
+static const struct redis_command commands[] = {
+    {"xadd", -5, .plan = redis_xadd, .tell = redis_tell_added},
+    {"xack", -4, .plan = redis_xack, .tell = redis_tell_count},
+    {"xreadgroup", -7, REDIS_LARGE, .plan = redis_xreadgroup, .tell = redis_tell_taken},
+    {"xread", -4, REDIS_READ, .run = redis_xread},
+    {"publish", 3, REDIS_BEFORE_PUSHES, .plan = redis_publish, .tell = redis_tell_count},
+    {"xackdel", -6, .plan = redis_xackdel, .tell = redis_tell_fates},
+    {"xnack", -7, .plan = redis_xnack, .tell = redis_tell_nacked},
+    {"xdel", -3, .plan = redis_xdel, .tell = redis_tell_count},
+    {"xdelex", -5, .plan = redis_xdelex, .tell = redis_tell_fates},
+    {"xtrim", -4, REDIS_LARGE, .plan = redis_xtrim, .tell = redis_tell_count},
+    {"xclaim", -6, REDIS_LARGE, .plan = redis_xclaim, .tell = redis_tell_claimed},
+    {"xautoclaim", -6, REDIS_LARGE, .plan = redis_xautoclaim, .tell = redis_tell_autoclaimed},
+    {"xsetid", -3, .plan = redis_xsetid, .tell = redis_tell_changed},
+    {"xcfgset", -4, .plan = redis_xcfgset, .tell = redis_tell_changed},
+    {"xlen", 2, REDIS_READ, .run = redis_xlen},
+    {"xrange", -4, REDIS_READ, .run = redis_xrange},
+    {"xrevrange", -4, REDIS_READ, .run = redis_xrange},
+    {"xpending", -3, REDIS_READ, .run = redis_xpending},
+    {"xgroup", -2, .flags = REDIS_FAMILY},
+    {"xgroup|create", -5, .plan = redis_xgroup_create, .tell = redis_tell_group},
+    {"xgroup|setid", -5, .plan = redis_xgroup_setid, .tell = redis_tell_group},
+    {"xgroup|destroy", 4, .plan = redis_xgroup_destroy, .tell = redis_tell_group},
+    {"xgroup|createconsumer", 5, .plan = redis_xgroup_consumer, .tell = redis_tell_group},
+    {"xgroup|delconsumer", 5, REDIS_LARGE, .plan = redis_xgroup_consumer, .tell = redis_tell_group},
+    {"xgroup|help", 2, .run = help},
+    {"xinfo", -2, .flags = REDIS_FAMILY},
+    {"xinfo|stream", -3, REDIS_READ, .run = redis_xinfo_stream},
+    {"xinfo|groups", 3, REDIS_READ, .run = redis_xinfo_groups},
+    {"xinfo|consumers", 4, REDIS_READ, .run = redis_xinfo_consumers},
+    {"xinfo|help", 2, .run = help},
+
+    {"multi", 1, REDIS_UNQUEUED, .run = redis_multi},
+    {"exec", 1, REDIS_UNQUEUED | REDIS_BEFORE_PUSHES, .run = redis_exec},
+    {"discard", 1, REDIS_UNQUEUED, .run = redis_discard},
+
+    {"del", -2, .plan = redis_del, .tell = redis_tell_count},
+    {"unlink", -2, .plan = redis_del, .tell = redis_tell_count},
+    {"flushall", -1, REDIS_LARGE, .plan = redis_flush, .tell = redis_tell_changed},
+    {"flushdb", -1, REDIS_LARGE, .plan = redis_flush, .tell = redis_tell_changed},
+    {"exists", -2, REDIS_READ, .run = redis_exists},
+    {"type", 2, REDIS_READ, .run = redis_type},
+    {"keys", 2, REDIS_READ, .run = redis_keys},
+    {"scan", -2, REDIS_READ, .run = redis_scan},
+
+    {"subscribe", -2, SUBSCRIBING, .run = redis_subscribe},
+    {"psubscribe", -2, SUBSCRIBING, .run = redis_subscribe},
+    {"unsubscribe", -1, REDIS_SUBSCRIBED | REDIS_PUSHED, .run = redis_unsubscribe},
+    {"punsubscribe", -1, REDIS_SUBSCRIBED | REDIS_PUSHED, .run = redis_unsubscribe},
+    {"pubsub", -2, .flags = REDIS_FAMILY},
+    {"pubsub|channels", -2, .run = redis_pubsub_channels},
+    {"pubsub|numsub", -2, .run = redis_pubsub_numsub},
+    {"pubsub|numpat", 2, .run = redis_pubsub_numpat},
+    {"pubsub|help", 2, .run = help},
+
+    {"sentinel", -2, .flags = REDIS_FAMILY},
+    {"sentinel|get-master-addr-by-name", 3, .run = redis_sentinel_address},
+    {"sentinel|masters", 2, .run = redis_sentinel_masters},
+    {"sentinel|master", 3, .run = redis_sentinel_master},
+    {"sentinel|sentinels", 3, .run = redis_sentinel_sentinels},
+    {"sentinel|replicas", 3, .run = redis_sentinel_replicas},
+    {"sentinel|slaves", 3, .run = redis_sentinel_replicas},
+    {"sentinel|help", 2, .run = help},
+
+    {"ping", -1, REDIS_SUBSCRIBED, .run = redis_ping},
+    {"hello", -1, REDIS_ANYBODY | REDIS_NO_MULTI, .run = redis_hello},
+    {"auth", -2, REDIS_ANYBODY | REDIS_NO_MULTI, .run = redis_auth},
+    {"quit", -1, ALWAYS, .run = redis_quit},
+    {"reset", 1, ALWAYS, .run = redis_reset},
+    {"echo", 2, .run = redis_echo},
+    {"select", 2, .run = redis_select},
+    {"time", 1, .run = redis_time},
+    {"info", -1, .run = redis_info},
+    {"wait", 3, .run = redis_wait},
+    {"role", 1, .reply = "*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n"}, /* every member takes writes */
+    {"cluster", -2, .reply = "-ERR This instance has cluster support disabled\r\n"},
+    {"command", -1, .run = redis_command},
+    {"client", -2, .flags = REDIS_FAMILY},
+    {"client|id", 2, .run = redis_client_id},
+    {"client|setname", 3, .run = redis_client_setname},
+    {"client|getname", 2, .run = redis_client_getname},
+    {"client|setinfo", 4, .reply = OK},
+    {"client|reply", 3, REDIS_NO_MULTI, .run = redis_client_reply},
+    {"client|help", 2, .run = help},
+    {"config", -2, .flags = REDIS_FAMILY},
+    {"config|get", -3, .run = redis_config_get},
+    {"config|set", -4, .run = redis_config_set},
+    {"config|resetstat", 2, .reply = OK},
+    {"config|help", 2, .run = help},
+    {"function", -2, .flags = REDIS_FAMILY},
+    {"function|flush", -2, .reply = OK}, /* there are none */
+    {"function|help", 2, .run = help},
+    /* A web page can make a browser post to this port, and the body would be typed commands. */
+    {"post", -1, ALWAYS, .run = redis_hang_up},
+    {"host:", -1, ALWAYS, .run = redis_hang_up},
+};
+
+/* NULL for a row that is no subcommand. */
+static const char *subcommand_of(const struct redis_command *command)
+{
+    const char *bar = strchr(command->name, '|');
+    return bar == NULL ? NULL : bar + 1;
+}
+
+/* It is the last of its family. */
+static void help(struct redis_request *request, struct resp *out)
+{
+    const struct redis_command *at = request->command;
+    while (subcommand_of(at) != NULL)
+        at--;
+    resp_head(out, RESP_ARRAY, request->command - at + 1);
+    resp_status(out, "Subcommands, with the arguments that they have in Redis:");
+    while (at < request->command)
+        resp_status(out, subcommand_of(++at));
+}
+
+void redis_look_up(struct redis_request *request)
+{
+    const struct redis_command *at = commands;
+    while (!word_is(request->words[0], at->name) || subcommand_of(at) != NULL) {
+        if (++at == commands + sizeof commands / sizeof *commands) {
+            redis_fail(request, "ERR unknown command '%0', with args beginning with: %*");
+            return;
+        }
+    }
+    if (at->flags == REDIS_FAMILY && request->count > 1) {
+        while (!word_is(request->words[1], subcommand_of(++at))) {
+            if (at->run == help) {
+                redis_fail(request, "ERR unknown subcommand '%1'. Try %U HELP.");
+                return;
+            }
+        }
+    }
+    request->command = at;
+    if (at->arity > 0 ? (int)request->count != at->arity : (int)request->count < -at->arity)
+        redis_fail(request, redis_arity);
+}

@@ -1,0 +1,302 @@
+/* What clients say when they connect, and ask about the server. */
+#include "front/redis/internal.h"
+
+#include "front/etcd/audit.h"
+
+#include <openssl/crypto.h>
+#include <string.h>
+
+#define DEFAULT_USER "default" /* of who gives a password alone */
+#define MILLION 1000000u
+
+static const char wrong_password[] =
+    "WRONGPASS invalid username-password pair or user is disabled.";
+
+/* --- Who the client is ------------------------------------------------------------------------*/
+
+static void on_compared(struct call *call, const char *hash)
+{
+    struct redis_client *client = call->state;
+    struct redis_request *request = redis_oldest(client);
+    client->password = NULL;
+    if (hash == NULL)
+        redis_fail(request, wrong_password);
+    audit_raw(call, "auth", request->culprit, hash != NULL ? GRPC_OK : GRPC_UNAUTHENTICATED);
+    redis_again(request);
+}
+
+static void compare(struct redis_request *request, const struct user *user, struct bytes password)
+{
+    char room[PASSWORD_MAX + 1];
+    struct text text = text_of(room, sizeof room);
+    text_bytes(&text, password);
+    /* Cut at a NUL byte or at the limit, it would be another password. */
+    bool possible = user != NULL && strlen(room) == password.size;
+    request->client->password = password_compare(
+        request->client->call, room, possible ? user->password : BYTES_EMPTY, on_compared);
+    OPENSSL_cleanse(room, sizeof room);
+    if (request->client->password == NULL)
+        redis_fail(request, redis_busy);
+    else
+        (void)redis_begin(request, NULL);
+}
+
+/* True when the client is that user; otherwise the request waits, or has an error. Users may log in
+ * before anybody has to, so that programs can be given their passwords first. */
+static bool log_in(struct redis_request *request, struct bytes name, struct bytes password)
+{
+    struct redis_client *client = request->client;
+    if (!redis_fresh(request))
+        return false;
+    const struct users *users = machine_users(replica_machine(client->front->carrier->replica));
+    const struct user *user = users_find(users, name);
+    if (user == NULL && !users->enabled && bytes_equal(name, bytes_text(DEFAULT_USER)))
+        return request->count > 2 ||
+               redis_fail(request, "ERR AUTH <password> called without any password configured for "
+                                   "the default user. Are you sure your configuration is correct?");
+    if (request->revision == 0 || user == NULL || user->since > request->revision) {
+        request->revision = users->revision;
+        request->culprit = name;
+        compare(request, user, password);
+        return false;
+    }
+    buffer_clear(&client->user);
+    buffer_append(&client->user, name);
+    client->call->who = (struct principal){buffer_bytes(&client->user), request->revision};
+    client->call->proved = true;
+    return true;
+}
+
+void redis_auth(struct redis_request *request, struct resp *out)
+{
+    struct bytes name = request->count == 2 ? bytes_text(DEFAULT_USER) : word_next(request);
+    if (request->count > 3)
+        redis_fail(request, redis_syntax);
+    else if (log_in(request, name, word_next(request)))
+        resp_status(out, "OK");
+}
+
+static bool set_name(struct redis_request *request, struct bytes name)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        if (name.data[i] <= ' ' || name.data[i] > '~')
+            return redis_fail(request, "ERR Client names cannot contain spaces, newlines or "
+                                       "special characters.");
+    }
+    if (name.size > STREAM_NAME_MAX)
+        return redis_allowed(request, REFUSAL_TOO_LARGE);
+    buffer_clear(&request->client->name);
+    buffer_append(&request->client->name, name);
+    return true;
+}
+
+void redis_hello(struct redis_request *request, struct resp *out)
+{
+    struct redis_client *client = request->client;
+    const struct bytes *login = NULL;
+    const struct bytes *name = NULL;
+    int64_t version = client->version3 ? 3 : 2;
+    if (words_left(request) > 0)
+        version = word_integer(request, "ERR Protocol version is not an integer or out of range");
+    if (version != 2 && version != 3)
+        redis_fail(request, "NOPROTO unsupported protocol version");
+    while (words_left(request) > 0) {
+        if (word_option(request, "auth", 2)) {
+            login = &request->words[request->at];
+            request->at += 2;
+        } else if (word_option(request, "setname", 1)) {
+            name = &request->words[request->at++];
+        } else {
+            redis_fail_for(request, "ERR Syntax error in HELLO option '%w'", word_next(request));
+        }
+    }
+    if (request->error != NULL || (login != NULL && !log_in(request, login[0], login[1])) ||
+        !redis_allowed(request, access_any_user(client->call)) ||
+        (name != NULL && !set_name(request, *name)))
+        return;
+    out->version3 = client->version3 = version == 3;
+    resp_head(out, RESP_MAP, 7);
+    resp_named_text(out, "server", "redis");
+    resp_named_text(out, "version", REDIS_VERSION);
+    resp_named_count(out, "proto", (uint64_t)version);
+    resp_named_count(out, "id", client->id);
+    resp_named_text(out, "mode", "standalone");
+    resp_named_text(out, "role", "master");
+    resp_text(out, "modules");
+    resp_head(out, RESP_ARRAY, 0);
+}
+
+/* --- The connection ---------------------------------------------------------------------------*/
+
+void redis_client_id(struct redis_request *request, struct resp *out)
+{
+    resp_count(out, request->client->id);
+}
+
+void redis_client_setname(struct redis_request *request, struct resp *out)
+{
+    if (set_name(request, word_next(request)))
+        resp_status(out, "OK");
+}
+
+void redis_client_getname(struct redis_request *request, struct resp *out)
+{
+    if (request->client->name.size == 0)
+        resp_null(out, RESP_BULK);
+    else
+        resp_bulk(out, buffer_bytes(&request->client->name));
+}
+
+void redis_client_reply(struct redis_request *request, struct resp *out)
+{
+    struct redis_client *client = request->client;
+    client->skipped = 0;
+    if (word_option(request, "skip", 0))
+        client->skipped = 2; /* its own answer, and the next */
+    else if (word_option(request, "off", 0))
+        client->silent = true;
+    else if (word_option(request, "on", 0))
+        client->silent = false;
+    else
+        redis_fail(request, redis_syntax);
+    resp_status(out, "OK");
+}
+
+void redis_echo(struct redis_request *request, struct resp *out)
+{
+    resp_bulk(out, word_next(request));
+}
+
+void redis_ping(struct redis_request *request, struct resp *out)
+{
+    if (request->count > 2) {
+        redis_fail(request, redis_arity);
+    } else if (request->client->subscribed > 0 && !out->version3) {
+        resp_head(out, RESP_ARRAY, 2);
+        resp_text(out, "pong");
+        resp_bulk(out, request->count == 2 ? word_next(request) : BYTES_EMPTY);
+    } else if (request->count == 2) {
+        redis_echo(request, out);
+    } else {
+        resp_status(out, "PONG");
+    }
+}
+
+void redis_select(struct redis_request *request, struct resp *out)
+{
+    (void)word_within(request, 0, 0, "ERR DB index is out of range");
+    resp_status(out, "OK");
+}
+
+void redis_hang_up(struct redis_request *request, struct resp *out)
+{
+    (void)out;
+    call_finish(request->client->call);
+}
+
+void redis_quit(struct redis_request *request, struct resp *out)
+{
+    resp_status(out, "OK");
+    redis_send(request);
+    redis_hang_up(request, out);
+}
+
+void redis_reset(struct redis_request *request, struct resp *out)
+{
+    struct redis_client *client = request->client;
+    multi_clear(client);
+    pubsub_leave(client);
+    buffer_release(&client->name);
+    client->version3 = client->silent = client->call->proved = false;
+    client->call->who = (struct principal){BYTES_EMPTY, 0};
+    resp_status(out, "RESET");
+}
+
+/* --- The server -------------------------------------------------------------------------------*/
+
+uint64_t redis_wall_us(void)
+{
+    uv_timeval64_t now = {0};
+    (void)uv_gettimeofday(&now);
+    return (uint64_t)now.tv_sec * MILLION + (uint64_t)now.tv_usec;
+}
+
+void redis_time(struct redis_request *request, struct resp *out)
+{
+    uint64_t now = redis_wall_us();
+    (void)request;
+    resp_head(out, RESP_ARRAY, 2);
+    resp_decimal(out, now / MILLION);
+    resp_decimal(out, now % MILLION);
+}
+
+/* Begins a section of INFO if it is asked for. */
+static bool section(const struct redis_request *request, const char *name, struct text *text,
+                    const char *lines)
+{
+    bool wanted = request->count == 1;
+    for (uint32_t i = 1; i < request->count; i++) {
+        struct bytes word = request->words[i];
+        wanted |= word_is(word, name) || word_is(word, "all") || word_is(word, "default") ||
+                  word_is(word, "everything");
+    }
+    text_add(text, wanted && text->size > 0 ? "\r\n" : "");
+    text_add(text, wanted ? lines : "");
+    return wanted;
+}
+
+void redis_info(struct redis_request *request, struct resp *out)
+{
+    char room[512];
+    struct text text = text_of(room, sizeof room);
+    section(request, "server", &text,
+            "# Server\r\nredis_version:" REDIS_VERSION "\r\nsynod_version:" SYNOD_VERSION
+            "\r\nredis_mode:standalone\r\narch_bits:64\r\n");
+    if (section(request, "clients", &text, "# Clients\r\nconnected_clients:")) {
+        text_u64(&text, request->client->front->clients);
+        text_add(&text, "\r\nblocked_clients:");
+        text_u64(&text, request->client->front->blocked);
+        text_add(&text, "\r\n");
+    }
+    section(request, "persistence", &text,
+            "# Persistence\r\nloading:0\r\naof_rewrite_in_progress:0\r\n");
+    section(request, "replication", &text, "# Replication\r\nrole:master\r\n");
+    section(request, "cluster", &text, "# Cluster\r\ncluster_enabled:0\r\n");
+    resp_text(out, room);
+}
+
+/* What was answered is on a quorum already. */
+void redis_wait(struct redis_request *request, struct resp *out)
+{
+    struct replica_agreement agreement;
+    (void)word_integer(request, NULL);
+    (void)word_integer(request, NULL);
+    replica_agreement(request->client->front->carrier->replica, &agreement);
+    resp_count(out, agreement.voters / 2);
+}
+
+/* Given an error for COMMAND DOCS, redis-cli falls back on the help that it has itself. */
+void redis_command(struct redis_request *request, struct resp *out)
+{
+    if (request->count > 1)
+        redis_fail(request, "ERR unknown subcommand '%1'");
+    resp_head(out, RESP_ARRAY, 0);
+}
+
+void redis_config_get(struct redis_request *request, struct resp *out)
+{
+    (void)request;
+    resp_head(out, RESP_MAP, 0);
+}
+
+/* What tunes Redis means nothing here, and is passed over; but not what a client would rely on. */
+void redis_config_set(struct redis_request *request, struct resp *out)
+{
+    for (uint32_t i = 2; i < request->count; i += 2) {
+        if (word_is(request->words[i], "requirepass"))
+            redis_fail(request, "ERR passwords are those of users: see `synod user --help`");
+        if (word_is(request->words[i], "notify-keyspace-events"))
+            redis_fail(request, "ERR there are no keyspace notifications: use XREAD BLOCK");
+    }
+    resp_status(out, "OK");
+}

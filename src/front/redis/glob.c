@@ -1,0 +1,58 @@
+#include "front/redis/glob.h"
+
+/* The byte at `*at`, or the one that it escapes; steps over it. */
+static uint8_t literal(struct bytes pattern, size_t *at)
+{
+    if (pattern.data[*at] == '\\' && *at + 1 < pattern.size)
+        ++*at;
+    return pattern.data[(*at)++];
+}
+
+/* Does the element at `*at`, which is no star, match the byte? Steps over it. */
+static bool element_matches(struct bytes pattern, size_t *at, uint8_t c)
+{
+    uint8_t first = pattern.data[*at];
+    if (first != '[')
+        return literal(pattern, at) == c || first == '?';
+    bool negated = ++*at < pattern.size && pattern.data[*at] == '^';
+    bool found = false;
+    for (*at += negated; *at < pattern.size && pattern.data[*at] != ']';) {
+        uint8_t from = literal(pattern, at);
+        uint8_t to = from;
+        if (*at + 1 < pattern.size && pattern.data[*at] == '-') {
+            to = pattern.data[*at + 1];
+            *at += 2;
+        }
+        found |= (from <= c && c <= to) || (to <= c && c <= from);
+    }
+    *at += *at < pattern.size;
+    return found != negated;
+}
+
+/* After a mismatch only the last star has to take one byte more. */
+bool glob_matches(struct bytes pattern, struct bytes name)
+{
+    size_t at = 0;
+    size_t matched = 0;
+    size_t behind_star = 0; /* 0: there was none */
+    size_t star_matched = 0;
+    for (size_t steps = pattern.size; steps < GLOB_STEPS_MAX;) {
+        size_t before = at;
+        if (at < pattern.size && pattern.data[at] == '*') {
+            behind_star = ++at;
+            star_matched = matched;
+            continue;
+        }
+        if (matched == name.size || (behind_star > 0 && behind_star == pattern.size))
+            return at == pattern.size;
+        bool fits = at < pattern.size && element_matches(pattern, &at, name.data[matched++]);
+        steps += at - before;
+        if (fits)
+            continue;
+        if (behind_star == 0)
+            return false;
+        at = behind_star;
+        matched = ++star_matched;
+    }
+    return false;
+}

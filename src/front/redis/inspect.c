@@ -1,0 +1,384 @@
+/* Commands that tell about streams, groups and consumers. Times are kept by the log's clock; where
+ * Redis shows a time of day, that is this member's, less the age. */
+#include "front/redis/glob.h"
+#include "front/redis/internal.h"
+
+#include <string.h>
+
+#define FULL_COUNT_DEFAULT 10u
+#define SCAN_STREAMS 1000u /* that one SCAN looks at */
+
+static uint64_t log_time(const struct redis_request *request)
+{
+    return replica_log_time(request->client->front->carrier->replica);
+}
+
+static uint64_t age_of(const struct redis_request *request, uint64_t then_ms)
+{
+    uint64_t now = log_time(request);
+    return now - at_most(then_ms, now);
+}
+
+static int64_t time_of_day(uint64_t age_ms)
+{
+    uint64_t now = redis_wall_us() / 1000;
+    return (int64_t)(now - at_most(age_ms, now));
+}
+
+static void named_id(struct resp *out, const char *name, struct stream_id id)
+{
+    resp_text(out, name);
+    resp_id(out, id);
+}
+
+/* The head of a map whose first member is a name. */
+static void begin_named(struct resp *out, int members, struct bytes name)
+{
+    resp_head(out, RESP_MAP, members);
+    resp_text(out, "name");
+    resp_bulk(out, name);
+}
+
+/* Steps through the consumers of a group; `consumer` begins zeroed. */
+static bool next_consumer(struct redis_request *request, const struct group_info *group,
+                          struct consumer_info *consumer, uint64_t *ret_pending)
+{
+    const struct keyspace *streams = redis_streams(request);
+    if (!redis_spend(request, REDIS_WORK_SEARCH) ||
+        !streams_consumer_next(streams, group, consumer->number == 0 ? NULL : &consumer->name,
+                               consumer))
+        return false;
+    *ret_pending = streams_consumer_pending(streams, group, consumer->number);
+    return true;
+}
+
+/* --- Pending entries --------------------------------------------------------------------------*/
+
+struct pending_query {
+    struct redis_range range;
+    uint64_t consumer; /* its number; 0: anybody */
+    uint64_t idle_ms;  /* at least */
+    bool full;         /* in the form of XINFO STREAM FULL */
+};
+
+static void write_pending(struct redis_request *request, const struct group_info *group,
+                          struct pending_query query, struct resp *out)
+{
+    const struct keyspace *streams = redis_streams(request);
+    bool with_owner = !query.full || query.consumer == 0;
+    uint64_t now = log_time(request);
+    size_t begin = out->bytes.size;
+    uint64_t count = 0;
+    struct pending_info pending;
+    while (count < query.range.count &&
+           streams_pending_from(streams, group, query.consumer, query.range.least, &pending) &&
+           stream_id_compare(pending.id, query.range.greatest) <= 0 && redis_spend(request, 2)) {
+        uint64_t idle = streams_idle(&pending, now);
+        if (idle >= query.idle_ms) {
+            int64_t time = query.full ? time_of_day(idle) : (int64_t)idle;
+            int64_t never = query.full ? 0 : -1; /* of what was given back */
+            resp_head(out, RESP_ARRAY, with_owner ? 4 : 3);
+            resp_id(out, pending.id);
+            if (with_owner)
+                resp_bulk(out, streams_consumer_name(streams, group, pending.consumer));
+            resp_head(out, RESP_INTEGER, pending.consumer == 0 ? never : time);
+            resp_count(out, pending.dead ? INT64_MAX : pending.deliveries);
+            count++;
+        }
+        query.range.least = pending.id;
+        if (!stream_id_next(&query.range.least))
+            break;
+    }
+    resp_head_at(out, begin, RESP_ARRAY, (int64_t)count);
+}
+
+static void write_summary(struct redis_request *request, const struct group_info *group,
+                          struct resp *out)
+{
+    struct pending_info first;
+    struct pending_info last;
+    resp_head(out, RESP_ARRAY, 4);
+    resp_count(out, group->pending);
+    if (!streams_pending_from(redis_streams(request), group, 0, STREAM_ID_ZERO, &first) ||
+        !streams_pending_last(redis_streams(request), group, &last)) {
+        resp_null(out, RESP_BULK);
+        resp_null(out, RESP_BULK);
+        resp_null(out, RESP_ARRAY);
+        return;
+    }
+    resp_id(out, first.id);
+    resp_id(out, last.id);
+    struct consumer_info consumer = {.number = 0};
+    size_t begin = out->bytes.size;
+    int64_t count = 0;
+    for (uint64_t pending; next_consumer(request, group, &consumer, &pending);) {
+        if (pending == 0)
+            continue;
+        resp_head(out, RESP_ARRAY, 2);
+        resp_bulk(out, consumer.name);
+        resp_decimal(out, pending);
+        count++;
+    }
+    resp_head_at(out, begin, RESP_ARRAY, count);
+}
+
+void redis_xpending(struct redis_request *request, struct resp *out)
+{
+    const struct keyspace *streams = redis_streams(request);
+    struct pending_query query = {.full = false};
+    struct stream_info stream;
+    struct group_info group;
+    struct consumer_info consumer = {.number = 0};
+    request->at = 3;
+    if (request->count > 3) {
+        if (request->count < 6 || request->count > 9)
+            redis_fail(request, redis_syntax);
+        if (word_option(request, "idle", 1))
+            query.idle_ms = word_count(request, NULL);
+        struct bytes least = word_next(request);
+        struct bytes greatest = word_next(request);
+        query.range.count = word_count(request, NULL);
+        query.range.least = word_as_bound(request, least, false);
+        query.range.greatest = word_as_bound(request, greatest, true);
+    }
+    if (!redis_find(request, request->words[1], &stream) ||
+        !streams_group(streams, &stream, request->words[2], &group)) {
+        redis_fail(request, redis_no_group);
+    } else if (request->count == 3) {
+        write_summary(request, &group, out);
+    } else if (words_left(request) > 0 &&
+               !streams_consumer(streams, &group, word_next(request), &consumer)) {
+        resp_head(out, RESP_ARRAY, 0);
+    } else {
+        query.consumer = consumer.number;
+        write_pending(request, &group, query, out);
+    }
+}
+
+/* --- XINFO ------------------------------------------------------------------------------------*/
+
+/* Three members of a map. */
+static void write_progress(const struct stream_info *stream, const struct group_info *group,
+                           struct resp *out)
+{
+    const int64_t values[] = {group->entries_read, streams_lag(stream, group)};
+    named_id(out, "last-delivered-id", group->place);
+    for (size_t i = 0; i < 2; i++) {
+        resp_text(out, i == 0 ? "entries-read" : "lag");
+        if (values[i] == (i == 0 ? -1 : STREAM_LAG_UNKNOWN))
+            resp_null(out, RESP_BULK);
+        else
+            resp_head(out, RESP_INTEGER, values[i]);
+    }
+}
+
+static void write_group_fully(struct redis_request *request, const struct group_info *group,
+                              const struct redis_range *range, struct resp *out)
+{
+    struct pending_query query = {.range = *range, .full = true};
+    struct consumer_info consumer = {.number = 0};
+    resp_named_count(out, "pel-count", group->pending);
+    resp_text(out, "pending");
+    write_pending(request, group, query, out);
+    resp_text(out, "consumers");
+    resp_head(out, RESP_ARRAY, (int64_t)group->consumers);
+    for (uint64_t pending; next_consumer(request, group, &consumer, &pending);) {
+        bool active = consumer.active_ms != STREAM_NEVER;
+        begin_named(out, 5, consumer.name);
+        resp_text(out, "seen-time");
+        resp_head(out, RESP_INTEGER, time_of_day(age_of(request, consumer.seen_ms)));
+        resp_text(out, "active-time");
+        resp_head(out, RESP_INTEGER,
+                  active ? time_of_day(age_of(request, consumer.active_ms)) : -1);
+        resp_named_count(out, "pel-count", pending);
+        resp_text(out, "pending");
+        query.consumer = consumer.number;
+        write_pending(request, group, query, out);
+    }
+}
+
+/* `full`: with so many pending entries and with their consumers; NULL: in short. */
+static void write_groups(struct redis_request *request, const struct stream_info *stream,
+                         const struct redis_range *full, struct resp *out)
+{
+    struct group_info group;
+    resp_head(out, RESP_ARRAY, (int64_t)stream->groups);
+    for (const struct bytes *after = NULL;
+         redis_spend(request, REDIS_WORK_SEARCH) &&
+         streams_group_next(redis_streams(request), stream, after, &group);
+         after = &group.name) {
+        begin_named(out, full != NULL ? 7 : 6, group.name);
+        if (full == NULL) {
+            resp_named_count(out, "consumers", group.consumers);
+            resp_named_count(out, "pending", group.pending);
+        }
+        write_progress(stream, &group, out);
+        if (full != NULL)
+            write_group_fully(request, &group, full, out);
+    }
+}
+
+static bool word_stream(struct redis_request *request, struct stream_info *ret_stream)
+{
+    if (redis_find(request, word_next(request), ret_stream))
+        return true;
+    redis_fail(request, redis_no_key);
+    return false;
+}
+
+void redis_xinfo_stream(struct redis_request *request, struct resp *out)
+{
+    struct redis_range range = {.greatest = STREAM_ID_MAX, .count = FULL_COUNT_DEFAULT};
+    struct stream_info stream;
+    if (!word_stream(request, &stream))
+        return;
+    bool full = word_option(request, "full", 0);
+    if (full && words_left(request) == 2 && word_option(request, "count", 1)) {
+        int64_t count = word_integer(request, NULL);
+        range.count = count < 0 ? FULL_COUNT_DEFAULT : or_unlimited((uint64_t)count);
+    }
+    if (words_left(request) > 0)
+        redis_fail(request, redis_subcommand_syntax);
+    uint64_t blocks = (stream.length + REDIS_BLOCK - 1) / REDIS_BLOCK;
+    resp_head(out, RESP_MAP, full ? 9 : 10);
+    resp_named_count(out, "length", stream.length);
+    resp_named_count(out, "radix-tree-keys", blocks); /* there is no such tree; clients expect it */
+    resp_named_count(out, "radix-tree-nodes", blocks + 1);
+    named_id(out, "last-generated-id", stream.last);
+    named_id(out, "max-deleted-entry-id", stream.max_deleted);
+    resp_named_count(out, "entries-added", stream.added);
+    named_id(out, "recorded-first-entry-id", stream.first);
+    if (full) {
+        resp_text(out, "entries");
+        (void)redis_write_range(request, &stream, range, out);
+        resp_text(out, "groups");
+        write_groups(request, &stream, &range, out);
+        return;
+    }
+    resp_named_count(out, "groups", stream.groups);
+    for (int last = 0; last < 2; last++) {
+        struct stream_entry entry;
+        resp_text(out, last ? "last-entry" : "first-entry");
+        if (streams_range(redis_streams(request), &stream, range.least, range.greatest, last,
+                          &entry, 1) == 1)
+            resp_entry(out, &entry);
+        else
+            resp_null(out, RESP_BULK);
+    }
+}
+
+void redis_xinfo_groups(struct redis_request *request, struct resp *out)
+{
+    struct stream_info stream;
+    if (word_stream(request, &stream))
+        write_groups(request, &stream, NULL, out);
+}
+
+void redis_xinfo_consumers(struct redis_request *request, struct resp *out)
+{
+    struct stream_info stream;
+    struct group_info group;
+    struct consumer_info consumer = {.number = 0};
+    if (!word_stream(request, &stream) ||
+        !streams_group(redis_streams(request), &stream, word_next(request), &group)) {
+        redis_fail(request, redis_no_group_for_key);
+        return;
+    }
+    resp_head(out, RESP_ARRAY, (int64_t)group.consumers);
+    for (uint64_t pending; next_consumer(request, &group, &consumer, &pending);) {
+        bool active = consumer.active_ms != STREAM_NEVER;
+        begin_named(out, 4, consumer.name);
+        resp_named_count(out, "pending", pending);
+        resp_named_count(out, "idle", age_of(request, consumer.seen_ms));
+        resp_text(out, "inactive");
+        resp_head(out, RESP_INTEGER, active ? (int64_t)age_of(request, consumer.active_ms) : -1);
+    }
+}
+
+/* --- Which streams there are ------------------------------------------------------------------*/
+
+void redis_exists(struct redis_request *request, struct resp *out)
+{
+    struct stream_info stream;
+    uint64_t count = 0;
+    while (words_left(request) > 0)
+        count += redis_find(request, word_next(request), &stream);
+    resp_count(out, count);
+}
+
+void redis_type(struct redis_request *request, struct resp *out)
+{
+    struct stream_info stream;
+    resp_status(out, redis_find(request, word_next(request), &stream) ? "stream" : "none");
+}
+
+bool redis_list_name(struct redis_request *request, struct bytes pattern, struct bytes name,
+                     struct resp *out)
+{
+    bool listed =
+        redis_spend(request, 2 + at_most(pattern.size * name.size, GLOB_STEPS_MAX) / 256) &&
+        glob_matches(pattern, name) && redis_readable(request, name) == REFUSAL_NONE;
+    if (listed)
+        resp_bulk(out, name);
+    return listed;
+}
+
+/* Lists those among so many streams behind `after` that match. False if that was the last one;
+ * otherwise `ret_last` is the last that was looked at. */
+static bool write_names(struct redis_request *request, struct bytes pattern,
+                        const struct bytes *after, uint32_t most, struct bytes *ret_last)
+{
+    struct resp *out = &request->client->front->out;
+    struct stream_info stream;
+    size_t begin = out->bytes.size;
+    int64_t count = 0;
+    for (;
+         most > 0 && request->error == NULL && streams_next(redis_streams(request), after, &stream);
+         most--, after = ret_last) {
+        count += redis_list_name(request, pattern, stream.name, out);
+        *ret_last = stream.name;
+    }
+    resp_head_at(out, begin, RESP_ARRAY, count);
+    return most == 0;
+}
+
+void redis_keys(struct redis_request *request, struct resp *out)
+{
+    struct bytes last;
+    (void)out;
+    (void)write_names(request, word_next(request), NULL, UINT32_MAX, &last);
+}
+
+/* A cursor is a number, and a place among streams is a name: the member remembers the last few. A
+ * cursor that it does not know begins anew, since SCAN may repeat names but not miss any. */
+void redis_scan(struct redis_request *request, struct resp *out)
+{
+    struct redis_front *front = request->client->front;
+    uint64_t number = word_count(request, "ERR invalid cursor");
+    struct bytes pattern = bytes_text("*");
+    bool wanted = true;
+    while (words_left(request) > 0) {
+        if (word_option(request, "match", 1))
+            pattern = word_next(request);
+        else if (word_option(request, "type", 1))
+            wanted = word_is(word_next(request), "stream");
+        else if (!word_option(request, "count", 1) || word_integer(request, NULL) < 1)
+            redis_fail(request, redis_syntax);
+    }
+    struct redis_cursor *cursor = &front->cursors[number % REDIS_CURSORS];
+    struct bytes last = bytes_of(cursor->name, cursor->size);
+    const struct bytes *after = number != 0 && number == cursor->number ? &last : NULL;
+    number = 0;
+    if (write_names(request, pattern, after, wanted ? SCAN_STREAMS : 0, &last) && wanted) {
+        number = 1 + (replica_random(front->carrier->replica) >> 12); /* exact in a double */
+        cursor = &front->cursors[number % REDIS_CURSORS];
+        cursor->number = number;
+        cursor->size = at_most(last.size, sizeof cursor->name);
+        memcpy(cursor->name, last.data, cursor->size);
+    }
+    struct bytes names = arena_copy(&front->arena, buffer_bytes(&out->bytes));
+    buffer_clear(&out->bytes);
+    resp_head(out, RESP_ARRAY, 2);
+    resp_decimal(out, number);
+    buffer_append(&out->bytes, names);
+}

@@ -1,0 +1,166 @@
+/* MULTI and EXEC. The writes of a transaction stand side by side in one entry of the log, so all of
+ * them are applied or none, and nothing comes between. Its reads are made while that entry is being
+ * applied here: each when the command before it has its result. A TICK in front gives the first
+ * reads such a command. */
+#include "front/redis/internal.h"
+
+#include <string.h>
+
+#define BYTES_PER_WORK (ANSWER_BYTES_MAX / REDIS_WORK_MAX)
+
+void multi_clear(struct redis_client *client)
+{
+    list_each (at, &client->multi.steps)
+        redis_request_free(container_of(at, struct redis_request, link));
+    client->multi = (struct redis_multi){0};
+    list_init(&client->multi.steps);
+}
+
+void redis_multi(struct redis_request *request, struct resp *out)
+{
+    if (request->client->multi.open)
+        redis_fail(request, "ERR MULTI calls can not be nested");
+    request->client->multi.open = true;
+    resp_status(out, "OK");
+}
+
+void redis_discard(struct redis_request *request, struct resp *out)
+{
+    if (!request->client->multi.open)
+        redis_fail(request, "ERR DISCARD without MULTI");
+    multi_clear(request->client);
+    resp_status(out, "OK");
+}
+
+void multi_queue(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    struct redis_multi *multi = &client->multi;
+    const struct etcd_front_config *config = &client->front->carrier->config;
+    multi->count++;
+    multi->large += (request->command->flags & REDIS_LARGE) != 0;
+    multi->bytes += request->size;
+    if ((request->command->flags & REDIS_NO_MULTI) != 0)
+        redis_fail(request, "ERR Command not allowed inside a transaction");
+    if (multi->count >= REPLICA_TOGETHER_MAX || multi->large > config->txn_ops_max ||
+        multi->bytes > config->request_bytes_max)
+        redis_fail(request, "ERR the transaction is too large: split it, or use a plain pipeline");
+    if (!redis_hold(client, 0, 0))
+        redis_fail(request, redis_busy);
+    if (request->error != NULL) {
+        multi->spoiled = true;
+        return;
+    }
+    resp_status(redis_out(client), "QUEUED");
+    redis_send(request);
+    request->queued = true;
+    list_push(&multi->steps, &request->link);
+    client->next = NULL;
+}
+
+/* All answers of a transaction share the budget of one. */
+static void step_finish(struct redis_request *step)
+{
+    struct redis_client *client = step->client;
+    size_t work = client->front->out.bytes.size / BYTES_PER_WORK;
+    if (work > 0 && client->work > REDIS_WORK_MAX)
+        redis_fail(step, "ERR it was done, but the answers of this transaction are too large");
+    client->work += work;
+    redis_send(step);
+    redis_request_free(step);
+}
+
+/* Answers the steps up to the next one that is in the log. */
+static void run_steps(struct redis_request *exec)
+{
+    struct redis_client *client = exec->client;
+    if (!client->multi.answering) {
+        resp_head(redis_out(client), RESP_ARRAY, client->multi.count);
+        redis_send(exec);
+        client->multi.answering = true;
+    }
+    list_each (at, &client->multi.steps) {
+        struct redis_request *step = container_of(at, struct redis_request, link);
+        if (step->unsure)
+            break;
+        (void)redis_out(client);
+        if (redis_spend(step, 1))
+            redis_run(step);
+        step_finish(step);
+    }
+    (void)redis_out(client);
+}
+
+/* The commands share their fate: if the TICK has none, EXEC is answered by one error. */
+static void on_result(struct request *write, enum status status, const struct result *result)
+{
+    struct redis_request *step = container_of(write, struct redis_request, request);
+    struct redis_client *client = step->client;
+    struct redis_request *exec = redis_oldest(client);
+    if (step != exec)
+        redis_tell(step, status, result);
+    else if (redis_succeeded(exec, status, true))
+        (void)redis_allowed(exec, result->refusal);
+    if (exec->error == NULL) {
+        if (step != exec)
+            step_finish(step);
+        run_steps(exec);
+    }
+    if (--client->multi.under_way > 0)
+        return;
+    multi_clear(client);
+    redis_finish(exec);
+}
+
+/* Plans the writes behind the TICK; returns how many commands there are with it. As in Redis, a
+ * step with wrong arguments fails alone, and one without the rights stops all. */
+static uint32_t plan_steps(struct redis_request *exec, struct request **requests,
+                           struct command *commands)
+{
+    struct redis_client *client = exec->client;
+    uint32_t count = 1;
+    memset(commands, 0, sizeof *commands);
+    commands[0].kind = COMMAND_TICK;
+    list_each (at, &client->multi.steps) {
+        struct redis_request *step = container_of(at, struct redis_request, link);
+        if (step->command->plan == NULL || !redis_plan(step, &commands[count]))
+            continue;
+        if (access_command(client->call, &commands[count]) != REFUSAL_NONE)
+            redis_fail_for(exec, "EXECABORT Transaction discarded because of: NOPERM for '%w'",
+                           bytes_text(step->command->name));
+        request_init(&step->request, on_result);
+        step->request.who = access_who(client->call);
+        requests[count++] = &step->request;
+    }
+    return count;
+}
+
+void redis_exec(struct redis_request *request, struct resp *out)
+{
+    struct redis_client *client = request->client;
+    struct redis_multi *multi = &client->multi;
+    struct arena *arena = &client->front->arena;
+    (void)out;
+    if (!multi->open)
+        redis_fail(request, "ERR EXEC without MULTI");
+    if (multi->spoiled)
+        redis_fail(request, "EXECABORT Transaction discarded because of previous errors.");
+    if (redis_leaderless(client->front))
+        (void)redis_succeeded(request, STATUS_NO_LEADER, false);
+    /* Rights are judged here, so they have to be those of now. */
+    if (request->error != NULL || (access_who(client->call) != NULL && !redis_fresh(request)))
+        return;
+    struct request **requests = arena_alloc(arena, (multi->count + 1) * sizeof(struct request *));
+    struct command *commands = arena_alloc(arena, (multi->count + 1) * sizeof *commands);
+    uint32_t count = plan_steps(request, requests, commands);
+    if (count == 1 && redis_fresh(request))
+        run_steps(request);
+    if (count == 1 || request->error != NULL)
+        return;
+    for (uint32_t i = 1; i < count; i++)
+        container_of(requests[i], struct redis_request, request)->unsure = true;
+    requests[0] = redis_begin(request, on_result);
+    requests[0]->who = NULL; /* the TICK is this member's own */
+    multi->under_way = count;
+    replica_submit_together(client->front->carrier->replica, requests, commands, count);
+}

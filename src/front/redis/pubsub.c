@@ -1,0 +1,333 @@
+/* Publish and subscribe. The replica hands out broadcasts (replica/streams.h); here is who has
+ * subscribed to what, for PUBSUB and for the counts in confirmations. The channel of sentinels is
+ * this member's own: it is not in the log, so nobody can publish a false leader. */
+#include "front/redis/glob.h"
+#include "front/redis/internal.h"
+
+#include "base/panic.h"
+
+#include <search.h>
+#include <string.h>
+
+#define SUBSCRIPTIONS_MAX 16384u /* of a client */
+#define PATTERNS_MAX 1024u       /* subscriptions of a member: each message is tried on all */
+
+/* Or a pattern. It exists as long as it has subscribers. */
+struct channel {
+    struct list link;
+    struct list subscribers;
+    uint32_t count;
+    bool pattern;
+    struct bytes name; /* behind this structure */
+};
+
+struct subscriber {
+    struct subscription subscription;
+    struct redis_client *client;
+    struct channel *channel;
+    struct list of_client;
+    struct list of_channel;
+    bool confirmed;
+};
+
+/* --- Channels ---------------------------------------------------------------------------------*/
+
+static int channel_compare(const void *left, const void *right)
+{
+    const struct channel *a = left;
+    const struct channel *b = right;
+    return a->pattern != b->pattern ? a->pattern - b->pattern : bytes_compare(a->name, b->name);
+}
+
+static struct channel *channel_find(struct redis_front *front, bool pattern, struct bytes name)
+{
+    struct channel wanted = {.pattern = pattern, .name = name};
+    struct channel **found = tfind(&wanted, &front->channels_by_name, channel_compare);
+    return found == NULL ? NULL : *found;
+}
+
+static bool is_sentinels(const struct channel *channel)
+{
+    return !channel->pattern && bytes_equal(channel->name, bytes_text(SENTINEL_CHANNEL));
+}
+
+static struct channel *channel_open(struct redis_front *front, bool pattern, struct bytes name)
+{
+    struct channel *channel = channel_find(front, pattern, name);
+    if (channel != NULL)
+        return channel;
+    if (list_empty(&front->channels)) {
+        front->leader = front_status(front->carrier)->leader;
+        timer_set(front_timers(front->carrier), &front->leader_timer, FRONT_LEADER_CHECK_MS);
+    }
+    channel = mem_zero(front->mem, sizeof *channel + name.size);
+    channel->pattern = pattern;
+    channel->name = bytes_of(memcpy(channel + 1, name.data, name.size), name.size);
+    front->patterns += pattern;
+    list_init(&channel->subscribers);
+    list_push(&front->channels, &channel->link);
+    if (tsearch(channel, &front->channels_by_name, channel_compare) == NULL)
+        panic("out of memory");
+    return channel;
+}
+
+static void channel_close(struct redis_front *front, struct channel *channel)
+{
+    (void)tdelete(channel, &front->channels_by_name, channel_compare);
+    front->patterns -= channel->pattern;
+    list_remove(&channel->link);
+    mem_free(front->mem, channel, sizeof *channel + channel->name.size);
+    if (list_empty(&front->channels))
+        timer_clear(front_timers(front->carrier), &front->leader_timer);
+}
+
+static struct redis_client *client_at(struct list *of_channel)
+{
+    return container_of(of_channel, struct subscriber, of_channel)->client;
+}
+
+/* At a member that is cut off subscribers would hear nothing, and not know it: they are closed. */
+static void on_leader_check(struct timer *timer)
+{
+    struct redis_front *front = container_of(timer, struct redis_front, leader_timer);
+    struct channel *sentinels = channel_find(front, false, bytes_text(SENTINEL_CHANNEL));
+    uint64_t leader = front_status(front->carrier)->leader;
+    timer_set(front_timers(front->carrier), timer, FRONT_LEADER_CHECK_MS);
+    if (redis_leaderless(front)) {
+        list_each (channel, &front->channels) {
+            list_each (at, &container_of(channel, struct channel, link)->subscribers)
+                call_fail(client_at(at)->call, failure_no_leader);
+        }
+    }
+    if (leader == 0 || leader == front->leader)
+        return;
+    /* A push may close any client but its own, so the next one is looked up after it. */
+    struct list *all = sentinels != NULL ? &sentinels->subscribers : NULL;
+    for (struct list *at = all != NULL ? all->next : NULL; at != all; at = at->next)
+        sentinel_announce(client_at(at), front->leader, leader);
+    front->leader = leader;
+}
+
+void pubsub_init(struct redis_front *front)
+{
+    list_init(&front->channels);
+    timer_init(&front->leader_timer, on_leader_check);
+}
+
+/* --- Subscribers ------------------------------------------------------------------------------*/
+
+static bool is_of_patterns(const struct redis_request *request)
+{
+    return request->command->name[0] == 'p';
+}
+
+static struct subscriber *subscriber_find(const struct redis_request *request, struct bytes name)
+{
+    struct channel *channel = channel_find(request->client->front, is_of_patterns(request), name);
+    return map_get(&request->client->subscription_of, (uintptr_t)channel);
+}
+
+/* With what the replica keeps for it. */
+static size_t subscriber_weight(struct bytes name)
+{
+    return 2 * (sizeof(struct subscriber) + name.size);
+}
+
+static void subscriber_free(struct subscriber *subscriber)
+{
+    struct redis_client *client = subscriber->client;
+    struct redis_front *front = client->front;
+    struct channel *channel = subscriber->channel;
+    if (!is_sentinels(channel))
+        replica_unsubscribe(front->carrier->replica, &subscriber->subscription);
+    client->subscribed -= subscriber->confirmed;
+    front->pattern_subscriptions -= channel->pattern;
+    (void)map_take(&client->subscription_of, (uintptr_t)channel);
+    (void)redis_hold(client, 0, subscriber_weight(channel->name));
+    list_remove(&subscriber->of_client);
+    list_remove(&subscriber->of_channel);
+    mem_free(front->mem, subscriber, sizeof *subscriber);
+    if (--channel->count == 0)
+        channel_close(front, channel);
+}
+
+void pubsub_leave(struct redis_client *client)
+{
+    list_each (at, &client->subscriptions)
+        subscriber_free(container_of(at, struct subscriber, of_client));
+}
+
+static void on_message(struct subscription *subscription, struct bytes channel,
+                       struct bytes payload)
+{
+    struct subscriber *subscriber = container_of(subscription, struct subscriber, subscription);
+    bool pattern = subscriber->channel->pattern;
+    if (!subscriber->confirmed || subscriber->client->call->finished)
+        return;
+    struct resp *out = redis_out(subscriber->client);
+    resp_head(out, RESP_PUSH, pattern ? 4 : 3);
+    resp_text(out, pattern ? "pmessage" : "message");
+    if (pattern)
+        resp_bulk(out, subscription->channel);
+    resp_bulk(out, channel);
+    resp_bulk(out, payload);
+    redis_push(subscriber->client);
+}
+
+/* `name` NULL: there was nothing to end. */
+static void confirm(const struct redis_request *request, const struct bytes *name, uint32_t count,
+                    struct resp *out)
+{
+    resp_head(out, RESP_PUSH, 3);
+    resp_text(out, request->command->name);
+    if (name == NULL)
+        resp_null(out, RESP_BULK);
+    else
+        resp_bulk(out, *name);
+    resp_count(out, count);
+}
+
+/* `total` counts what the request waits for. All of its channels are confirmed, or none. */
+static void subscribe_step(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    if (--request->total > 0)
+        return;
+    struct resp *out = redis_out(client);
+    for (uint32_t i = 1; i < request->count; i++) {
+        struct subscriber *subscriber = subscriber_find(request, request->words[i]);
+        if (request->error == NULL) {
+            client->subscribed += !subscriber->confirmed;
+            subscriber->confirmed = true;
+            confirm(request, &request->words[i], client->subscribed, out);
+        } else if (subscriber != NULL && !subscriber->confirmed) {
+            subscriber_free(subscriber);
+        }
+    }
+    redis_finish(request);
+}
+
+static void on_subscribed(struct request *done, enum status status, const struct result *result)
+{
+    struct redis_request *request =
+        redis_oldest(container_of(done, struct subscriber, subscription.request)->client);
+    if (redis_succeeded(request, status, false))
+        (void)redis_allowed(request, result->refusal);
+    subscribe_step(request);
+}
+
+static void subscriber_add(struct redis_request *request, struct bytes name)
+{
+    struct redis_client *client = request->client;
+    struct redis_front *front = client->front;
+    struct channel *channel = channel_open(front, is_of_patterns(request), name);
+    struct subscriber *subscriber = mem_zero(front->mem, sizeof *subscriber);
+    struct subscription *subscription = &subscriber->subscription;
+    subscriber->client = client;
+    subscriber->channel = channel;
+    list_push(&client->subscriptions, &subscriber->of_client);
+    list_push(&channel->subscribers, &subscriber->of_channel);
+    map_put(&client->subscription_of, (uintptr_t)channel, subscriber);
+    channel->count++;
+    front->pattern_subscriptions += channel->pattern;
+    if (!redis_hold(client, subscriber_weight(name), 0))
+        redis_fail(request, redis_busy);
+    if (is_sentinels(channel))
+        return;
+    request_init(&subscription->request, on_subscribed);
+    subscription->request.who = &client->call->who;
+    subscription->channel = channel->name;
+    subscription->matches = channel->pattern ? glob_matches : NULL;
+    subscription->on_message = on_message;
+    request->total++;
+    replica_subscribe(front->carrier->replica, subscription);
+}
+
+/* --- Commands ---------------------------------------------------------------------------------*/
+
+void redis_publish(struct redis_request *request, struct command *command)
+{
+    command->kind = COMMAND_STREAM_BROADCAST;
+    command->stream.name = word_next(request);
+    command->stream.payload = word_next(request);
+}
+
+void redis_subscribe(struct redis_request *request, struct resp *out)
+{
+    struct redis_client *client = request->client;
+    (void)out;
+    if (words_left(request) > STREAM_ITEMS_MAX) {
+        (void)redis_allowed(request, REFUSAL_TOO_MANY_OPS);
+        return;
+    }
+    (void)redis_begin(request, NULL);
+    request->total = 1;
+    while (words_left(request) > 0) {
+        struct bytes name = word_next(request);
+        if (subscriber_find(request, name) != NULL)
+            continue;
+        if (name.size > STREAM_NAME_MAX)
+            (void)redis_allowed(request, REFUSAL_TOO_LARGE);
+        else if (client->subscription_of.count >= SUBSCRIPTIONS_MAX ||
+                 (is_of_patterns(request) && client->front->pattern_subscriptions >= PATTERNS_MAX))
+            redis_fail(request, "ERR too many subscriptions: a connection may have 16384, and a "
+                                "member 1024 to patterns");
+        else
+            subscriber_add(request, name);
+    }
+    subscribe_step(request);
+}
+
+void redis_unsubscribe(struct redis_request *request, struct resp *out)
+{
+    struct redis_client *client = request->client;
+    for (uint32_t i = 1; i < request->count; i++) {
+        struct subscriber *subscriber = subscriber_find(request, request->words[i]);
+        if (subscriber != NULL)
+            subscriber_free(subscriber);
+        confirm(request, &request->words[i], client->subscribed, out);
+    }
+    if (request->count > 1 || !redis_spend(request, client->subscribed))
+        return;
+    list_each (at, &client->subscriptions) {
+        struct subscriber *subscriber = container_of(at, struct subscriber, of_client);
+        if (subscriber->channel->pattern != is_of_patterns(request))
+            continue;
+        confirm(request, &subscriber->channel->name, client->subscribed - 1, out);
+        subscriber_free(subscriber);
+    }
+    if (out->bytes.size == 0)
+        confirm(request, NULL, client->subscribed, out);
+}
+
+void redis_pubsub_channels(struct redis_request *request, struct resp *out)
+{
+    struct bytes pattern = request->count > 2 ? word_next(request) : bytes_text("*");
+    int64_t count = 0;
+    if (words_left(request) > 0)
+        redis_fail(request, redis_subcommand_syntax);
+    list_each (at, &request->client->front->channels) {
+        const struct channel *channel = container_of(at, struct channel, link);
+        if (request->error != NULL)
+            return;
+        count += !channel->pattern && redis_list_name(request, pattern, channel->name, out);
+    }
+    resp_head_at(out, 0, RESP_ARRAY, count);
+}
+
+void redis_pubsub_numsub(struct redis_request *request, struct resp *out)
+{
+    resp_head(out, RESP_ARRAY, 2 * (int64_t)words_left(request));
+    while (words_left(request) > 0 && redis_spend(request, REDIS_WORK_SEARCH)) {
+        struct bytes name = word_next(request);
+        const struct channel *channel = channel_find(request->client->front, false, name);
+        (void)redis_allowed(request, redis_readable(request, name));
+        resp_bulk(out, name);
+        resp_count(out, channel == NULL ? 0 : channel->count);
+    }
+}
+
+void redis_pubsub_numpat(struct redis_request *request, struct resp *out)
+{
+    resp_count(out, request->client->front->patterns);
+}

@@ -1,0 +1,231 @@
+/* The words of a request, and what is wrong with it. Where Redis has an error, its text is used
+ * letter by letter: clients compare them. */
+#include "front/redis/internal.h"
+
+#define QUOTED_MAX 128u /* of arguments that the error for an unknown command repeats */
+
+const char redis_syntax[] = "ERR syntax error";
+const char redis_arity[] = "ERR wrong number of arguments for '%n' command";
+const char redis_no_key[] = "ERR no such key";
+const char redis_no_group[] = "NOGROUP No such key '%1' or consumer group '%2'";
+const char redis_no_group_for_key[] = "NOGROUP No such consumer group '%3' for key name '%2'";
+const char redis_subcommand_syntax[] =
+    "ERR unknown subcommand or wrong number of arguments for '%1'. Try %U HELP.";
+const char redis_too_much[] =
+    "ERR the answer is too large to be made at once: ask for less, as with COUNT";
+const char redis_busy[] = "TRYAGAIN too many requests; nothing was changed";
+static const char no_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
+static const char too_large[] = "ERR too large: a name may have 1024 bytes, a request or a "
+                                "transaction as many as --max-request-bytes says";
+
+/* --- Errors -----------------------------------------------------------------------------------*/
+
+bool redis_fail(struct redis_request *request, const char *error)
+{
+    if (request->error == NULL)
+        request->error = error;
+    return false;
+}
+
+bool redis_fail_for(struct redis_request *request, const char *error, struct bytes culprit)
+{
+    if (request->error == NULL)
+        request->culprit = culprit;
+    return redis_fail(request, error);
+}
+
+bool redis_allowed(struct redis_request *request, enum refusal refusal)
+{
+    switch (refusal) {
+    case REFUSAL_NONE:
+        return true;
+    case REFUSAL_USER_EMPTY:
+    case REFUSAL_USER_CHANGED:
+        return redis_fail(request, "NOAUTH Authentication required.");
+    case REFUSAL_DENIED:
+        return redis_fail(request, "NOPERM No permissions to access a key");
+    case REFUSAL_NO_SPACE:
+    case REFUSAL_STREAM_FULL:
+        return redis_fail(request, no_memory);
+    case REFUSAL_TOO_LARGE:
+        return redis_fail(request, too_large);
+    case REFUSAL_TOO_MANY_OPS:
+        return redis_fail(request, "ERR a command may name 4096 ids or channels, or 256 streams");
+    case REFUSAL_NO_STREAM:
+        return redis_fail(request, redis_no_key);
+    case REFUSAL_GROUP_EXISTS:
+        return redis_fail(request, "BUSYGROUP Consumer Group name already exists");
+    case REFUSAL_IDS_EXHAUSTED:
+        return redis_fail(request, "ERR The stream has exhausted the last possible ID, unable to "
+                                   "add more items");
+    case REFUSAL_ID_BELOW_DELETED:
+        return redis_fail(request, "ERR The ID specified in XSETID is smaller than current "
+                                   "max_deleted_entry_id");
+    case REFUSAL_ADDED_BELOW_LENGTH:
+        return redis_fail(request, "ERR The entries_added specified in XSETID is smaller than the "
+                                   "target stream length");
+    default:
+        return redis_fail_for(request, "ERR %w", bytes_text(failure_of_refusal(refusal).text));
+    }
+}
+
+/* Libraries repeat a command after TRYAGAIN, so that is said only where it cannot count twice. */
+bool redis_succeeded(struct redis_request *request, enum status status, bool written)
+{
+    if (status == STATUS_OK)
+        return true;
+    if (status == STATUS_NO_SPACE || status == STATUS_TOO_LARGE)
+        return redis_fail(request, status == STATUS_NO_SPACE ? no_memory : too_large);
+    bool unsure = written && status != STATUS_NO_LEADER && status != STATUS_BUSY;
+    return redis_fail_for(request,
+                          unsure ? "ERR outcome unknown: %w; it may have been done, or may still be"
+                                 : "TRYAGAIN %w; nothing was changed",
+                          bytes_text(status_text(status)));
+}
+
+static struct bytes cut(struct bytes word, size_t most)
+{
+    return bytes_of(word.data, at_most(word.size, most));
+}
+
+static void add_placeholder(const struct redis_request *request, char which, struct text *text)
+{
+    size_t begin = text->size;
+    if (which == 'w') {
+        text_bytes(text, cut(request->culprit, STREAM_NAME_MAX));
+    } else if (which == 'n') {
+        text_add(text, request->command->name);
+    } else if (which == 'g') {
+        text_bytes(text, request->group);
+    } else if (which == 'U') {
+        text_bytes(text, request->words[0]);
+        for (size_t i = begin; i < text->size; i++)
+            text->data[i] &= ~0x20; /* the names of commands are letters */
+    } else if (which == '*') {
+        for (uint32_t i = 1; i < request->count && text->size - begin < QUOTED_MAX; i++) {
+            struct bytes word = cut(request->words[i], QUOTED_MAX - (text->size - begin));
+            text_add(text, "'");
+            text_bytes(text, word);
+            text_add(text, "' ");
+        }
+    } else {
+        text_bytes(text, cut(request->words[which - '0'], STREAM_NAME_MAX));
+    }
+}
+
+void redis_write_error(const struct redis_request *request, struct resp *out)
+{
+    char room[3 * STREAM_NAME_MAX];
+    struct text text = text_of(room, sizeof room);
+    for (const char *at = request->error; *at != '\0'; at++) {
+        if (*at == '%')
+            add_placeholder(request, *++at, &text);
+        else
+            text_bytes(&text, bytes_of(at, 1));
+    }
+    resp_line(out, RESP_ERROR, bytes_of(room, text.size));
+}
+
+bool redis_spend(struct redis_request *request, uint64_t work)
+{
+    struct redis_client *client = request->client;
+    client->work += work;
+    if (client->work > REDIS_WORK_MAX || client->front->out.bytes.failed)
+        redis_fail(request, redis_too_much);
+    return request->error == NULL;
+}
+
+/* --- Arguments --------------------------------------------------------------------------------*/
+
+bool word_is(struct bytes word, const char *lower)
+{
+    for (size_t i = 0; i < word.size; i++) {
+        uint8_t c = word.data[i];
+        if (lower[i] == '\0' || (c >= 'A' && c <= 'Z' ? c | 0x20 : c) != lower[i])
+            return false;
+    }
+    return lower[word.size] == '\0';
+}
+
+uint32_t words_left(const struct redis_request *request)
+{
+    return request->error == NULL ? request->count - request->at : 0;
+}
+
+struct bytes word_next(struct redis_request *request)
+{
+    if (words_left(request) > 0)
+        return request->words[request->at++];
+    redis_fail(request, redis_syntax);
+    return BYTES_EMPTY;
+}
+
+bool word_option(struct redis_request *request, const char *lower, uint32_t behind)
+{
+    bool is = words_left(request) > behind && word_is(request->words[request->at], lower);
+    request->at += is;
+    return is;
+}
+
+int64_t word_integer(struct redis_request *request, const char *error)
+{
+    int64_t number = 0;
+    if (!resp_number(word_next(request), &number))
+        redis_fail(request, error != NULL ? error : "ERR value is not an integer or out of range");
+    return number;
+}
+
+uint64_t word_count(struct redis_request *request, const char *error)
+{
+    int64_t number = word_integer(request, error);
+    return number < 0 ? 0 : (uint64_t)number;
+}
+
+uint64_t word_ms(struct redis_request *request, const char *error)
+{
+    return at_most(word_count(request, error), STREAM_MS_MAX);
+}
+
+uint64_t word_within(struct redis_request *request, int64_t least, int64_t most, const char *error)
+{
+    int64_t number = word_integer(request, NULL);
+    if (number >= least && number <= most)
+        return (uint64_t)number;
+    redis_fail(request, error);
+    return 0;
+}
+
+struct stream_id word_as_id(struct redis_request *request, struct bytes word, uint64_t missing_seq)
+{
+    struct stream_id id = STREAM_ID_ZERO;
+    if (!stream_id_parse(word, missing_seq, &id))
+        redis_fail(request, "ERR Invalid stream ID specified as stream command argument");
+    return id;
+}
+
+struct stream_id word_id(struct redis_request *request)
+{
+    return word_as_id(request, word_next(request), 0);
+}
+
+struct stream_id word_as_bound(struct redis_request *request, struct bytes word, bool upper)
+{
+    if (word_is(word, "-") || word_is(word, "+"))
+        return word.data[0] == '-' ? STREAM_ID_ZERO : STREAM_ID_MAX;
+    bool open = word.size > 1 && word.data[0] == '(';
+    if (open)
+        word = bytes_of(word.data + 1, word.size - 1);
+    struct stream_id id = word_as_id(request, word, upper ? UINT64_MAX : 0);
+    if (open && !(upper ? stream_id_previous(&id) : stream_id_next(&id)))
+        redis_fail(request, upper ? "ERR invalid end ID for the interval"
+                                  : "ERR invalid start ID for the interval");
+    return id;
+}
+
+struct stream_id *word_ids(struct redis_request *request, uint32_t count)
+{
+    struct stream_id *ids = arena_alloc(&request->client->front->arena, count * sizeof *ids);
+    for (uint32_t i = 0; i < count; i++)
+        ids[i] = word_id(request);
+    return ids;
+}
