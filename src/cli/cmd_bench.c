@@ -124,7 +124,8 @@ static const struct option watch_flags[] = {
 static const struct options_spec spec = {
     .command = "bench",
     .summary = "measure throughput and latency",
-    .arguments = "put | get | range | mixed | watch | lease [grant | keepalive] | engines",
+    .arguments =
+        "put | get | range | mixed | watch | lease [grant | keepalive] | queue | topic | engines",
     .description =
         "Runs against any etcd v3 endpoint. connections x streams requests are in flight. With\n"
         "--rate, a latency counts from when the request was due, so that a stall of the server\n"
@@ -133,6 +134,7 @@ static const struct options_spec spec = {
         "engines compares the consensus algorithms, on clusters that it starts itself; it has "
         "flags of\n"
         "its own: synod bench engines --help.\n"
+        "queue and topic measure streams, also beside Redis: synod bench queue --help.\n"
         "Exit codes: 0 done, 1 every request failed, 2 usage, 4 cannot connect.\n",
     .examples =
         "  synod bench put --connections 100 --streams 10 --total 100000\n"
@@ -217,7 +219,7 @@ static enum exit_code read_config(const struct options *options, struct bench_co
     if (!find_load(options, config))
         return usage_error(options,
                            "there is no load \"%s%s%s\"; there are put, get, range, mixed, "
-                           "watch, lease grant and lease keepalive",
+                           "watch, queue, topic, lease grant and lease keepalive",
                            options->arguments[0], options->arguments_count > 1 ? " " : "",
                            options->arguments_count > 1 ? options->arguments[1] : "");
     config->connections = (size_t)options_number(options, "connections");
@@ -285,6 +287,8 @@ int cmd_bench(int argc, char **argv)
 {
     if (argc > 1 && strcmp(argv[1], "engines") == 0)
         return cmd_bench_engines(argc - 1, argv + 1);
+    if (argc > 1 && (strcmp(argv[1], "queue") == 0 || strcmp(argv[1], "topic") == 0))
+        return cmd_bench_stream(argc, argv);
     struct options options;
     enum options_result result = options_parse(&options, &spec, argc, argv);
     if (result != OPTIONS_RUN)

@@ -44,6 +44,7 @@ int cmd_status(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);
 int cmd_backup(int argc, char **argv);
 int cmd_bench(int argc, char **argv);
+int cmd_bench_stream(int argc, char **argv);
 int cmd_bench_engines(int argc, char **argv);
 int cmd_journal(int argc, char **argv);
 int cmd_recover(int argc, char **argv);
