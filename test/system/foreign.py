@@ -13,6 +13,7 @@ import cluster
 SOURCES = os.path.join(cluster.ROOT, "test/system/foreign")
 ETCD = "v3.7.4"
 ETCDCTL_3_5 = "v3.5.36"
+REDIS_PY = "8.2.1"
 
 
 def make(name, tools, fetch, build="true"):
@@ -73,3 +74,11 @@ def node_client():
 
 def rust_client():
     return [os.path.join(make("rust", ["cargo", "protoc"], "cargo fetch", "cargo build"), "target/debug/client")]
+
+
+def redis_py_source():
+    """The folder of redis-py's source package, which has its tests."""
+    name = f"redis-{REDIS_PY}"
+    folder = make("redis-py", ["pip"], f"test -d {name} || (pip download -q --no-deps --no-binary redis "
+                                       f"redis=={REDIS_PY} && tar xf {name}.tar.gz)")
+    return os.path.join(folder, name)
