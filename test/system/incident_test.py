@@ -31,11 +31,12 @@ SILENT = r"Degraded: {0} is silent since \d\d:\d\d, no further failure is safe"
 
 
 class Site:
-    """Three machines with TLS and a proxy between them, and a client that keeps writing."""
+    """Three machines with TLS between them, and a client that keeps writing."""
+    opening = threading.Lock()  # thirty first starts at once overwhelm a small machine
 
-    def __init__(self, run, name, authority):
+    def __init__(self, run, name, authority, proxied=True):
         self.run, self.authority, self.name = run, authority, name
-        self.made = run.cluster(name=name, proxied=True, extra=["--quota-backend-bytes", str(8 << 20)])
+        self.made = run.cluster(name=name, proxied=proxied, extra=["--quota-backend-bytes", str(8 << 20)])
         self.members = {m.name: m for m in self.made.members}
         self.drawn = run.random.sample(self.made.members, 3)
         self.ended = threading.Event()
@@ -44,8 +45,10 @@ class Site:
         for m in self.drawn:
             m.peer_url, m.advertised = (url.replace("http:", "https:") for url in (m.peer_url, m.advertised))
             self.certify(m)
-        for m in self.drawn:
-            self.start(m)
+        with self.opening:
+            for m in self.drawn:
+                self.start(m)
+            self.made.wait_healthy()
         self.made.wait_ready()
         self.wait_for(0, HEALTHY)
         threading.Thread(target=self.write, daemon=True).start()
@@ -60,7 +63,8 @@ class Site:
     def close(self):
         self.ended.set()
         self.made.stop()
-        self.made.proxy.end()
+        if self.made.proxy:
+            self.made.proxy.end()
 
     def synod(self, *arguments):
         return command(self.run, self.run.binary, *arguments, "--endpoints", ",".join(self.made.endpoints), "--timeout", "2s")
@@ -96,10 +100,11 @@ class Site:
         m.send(signal.SIGCONT)
 
     def reconnect(self, source, sink):
-        self.made.proxy.cut(source.name, sink.name, "pass")
+        if self.made.proxy:
+            self.made.proxy.cut(source.name, sink.name, "pass")
 
     def widen(self, m, rate=0):
-        for other in self.members.keys() - {m.name}:
+        for other in self.members.keys() - {m.name} if self.made.proxy else ():
             self.made.proxy.slow(other, m.name, rate=rate)
 
     def relieve(self, m):
@@ -142,6 +147,10 @@ def fill(site, m, _):
     cluster.wait_until("the alarm", refused)
 
 
+def cut(site, m, other):
+    site.made.proxy.cut(other.name, m.name)
+
+
 def throttle(site, m, other):
     site.made.make_leader(other)
     site.widen(m, rate=3000)
@@ -156,8 +165,7 @@ def forge(site, m, _):
 FAILURES = [
     ("dead", lambda site, m, _: m.kill(), 1, SILENT, "the process is not running"),
     ("frozen", lambda site, m, _: m.send(signal.SIGSTOP), 1, SILENT, "the process is frozen"),
-    ("cut off one way", lambda site, m, other: site.made.proxy.cut(other.name, m.name), 1,
-     "Degraded: {0} cannot hear {1}, .*", "cut one way"),
+    ("cut off one way", cut, 1, "Degraded: {0} cannot hear {1}, .*", "cut one way"),
     ("slow disk", lambda site, m, _: pathlib.Path(f"{m.data}.disk").touch(), 1,
      "Degraded: {0} has a slow disk, one more failure is safe", r"a sync takes about \d\d\d ms"),
     ("full quota", fill, 1, "Degraded: writes are refused for a full quota, one more failure is safe", "NOSPACE"),
@@ -235,7 +243,7 @@ def test(run):
     browser = Browser(run) if run.arguments.browser else None
     if browser:
         browser.resize(1280)
-    sites = [Site(run, f"site{number}", authority) for number in numbers]
+    sites = [Site(run, f"site{number}", authority, FAILURES[number - 1][1] in (cut, throttle)) for number in numbers]
     with concurrent.futures.ThreadPoolExecutor(1 if browser else len(sites)) as pool:
         list(pool.map(lambda site, number: incident(site, number, browser), sites, numbers))
     if browser:

@@ -88,6 +88,8 @@ class Upgrade:
     def story(self):
         one, two, three = self.made.members
         self.install(one, "new")
+        cluster.wait_until("a new member finds a cluster with old ones healthy", lambda: subprocess.run(
+            [self.run.binary, "status", "--endpoints", one.endpoint], capture_output=True, check=False).returncode == 0, pause=0.5)
         self.install(two, "old", empty=True)  # it learns from both
         self.install(one, "new", empty=True)
         self.command("member", "engine", "raft")
