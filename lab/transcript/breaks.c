@@ -50,6 +50,13 @@ static bool break_clock(struct command *c)
 {
     struct host *h = host_of(c);
     uint16_t which = live(c, 1);
+    if (c->count > 2) {
+        uint32_t jump = (uint32_t)number(c, 2);
+        h->members[which].ahead += jump * MS;
+        host_draw(h, STORY_FAULT, which, 0, "has a clock that jumps by %u ms", jump);
+        host_fire(h, which);
+        return true;
+    }
     h->members[which].stopped = host_clock(h, which);
     host_draw(h, STORY_FAULT, which, 0, "has a clock that stands still");
     return true;

@@ -90,6 +90,7 @@ bool command_era(struct command *c)
         return wrong(c, "era N ENGINE: once, and from one engine of a log to another");
     h->eras[1] = next;
     h->era_first = which;
+    h->era_round = host_status(h, which).ballot.round;
     host_draw(h, STORY_CLIENT, which, 0, "is asked to change to %s", next->name);
     propose(h, which, HOST_ERA_END);
     return true;

@@ -79,7 +79,7 @@ static bool do_cluster(struct command *c)
         return wrong(c, "a cluster has 1 to 7 members");
     if (*c->host != NULL)
         host_free(*c->host);
-    struct host *h = host_new(ops, (uint32_t)members, c->stage);
+    struct host *h = host_new(ops, (uint16_t)members, c->stage);
     host_enter(h);
     *c->host = h;
     h->quiet = c->quiet;
@@ -92,6 +92,7 @@ static bool do_cluster(struct command *c)
     h->config.seed = option_number(c, "seed", h->config.seed);
     h->config.lease_ns = option_number(c, "lease", 0) * MS;
     h->config.lease_reads = h->config.lease_ns > 0;
+    h->config.local_reads = option_number(c, "local-reads", 0) != 0;
     if (__builtin_popcount(h->config.window_slots) != 1 || h->config.window_slots > SLOTS_MAX ||
         h->config.tail_slots > SLOTS_MAX)
         return wrong(c, "window is a power of two; window and tail are at most 1024");
@@ -102,7 +103,7 @@ static bool do_cluster(struct command *c)
             quorum_flexible((uint32_t)members, (uint32_t)phase1, (uint32_t)phase2);
     if (!quorum_system_valid(&h->configuration.quorums, (uint32_t)members))
         return wrong(c, "these quorums do not meet");
-    for (uint16_t i = 1; i <= members; i++)
+    for (uint16_t i = 1; i <= h->count; i++)
         host_start(h, i);
     return true;
 }
@@ -309,8 +310,12 @@ static bool do_elect(struct command *c)
     struct command settle = {.host = c->host, .stage = c->stage, .count = 1};
     for (uint32_t i = 0; c->wrong == NULL && do_settle(&settle); i++) {
         struct engine_status status = host_status(h, which);
-        if (status.role == ROLE_LEADER)
+        if (status.role == ROLE_LEADER) {
+            h->quiet = false; /* a change of leaders is drawn, if only as this */
+            if (c->quiet)
+                host_draw(h, STORY_NOTE, which, 0, "wins an election (not drawn)");
             return true;
+        }
         if (i == CAMPAIGN_TICKS_MAX)
             return wrong(c, "it does not get to lead");
         tick(h, which);
@@ -419,6 +424,8 @@ static bool do_transfer(struct command *c)
 {
     uint16_t which = live(c, 1);
     uint16_t to = c->count > 2 ? node(c, 2) : NODE_NONE;
+    host_draw(host_of(c), STORY_CLIENT, which, 0, "is told by an operator to %s",
+              host_of(c)->eras[0] == &engine_manual ? "lead" : "hand over");
     if (c->wrong == NULL)
         host_step(host_of(c), which, (struct input){.kind = INPUT_TRANSFER, .node = to});
     return true;

@@ -8,7 +8,7 @@
 static bool omitted(const struct stage *stage, const char *word)
 {
     char name[32];
-    snprintf(name, sizeof name, "%.*s", (int)strcspn(word, " ="), word);
+    snprintf(name, sizeof name, "%.*s", (int)strcspn(word, " =,"), word);
     return stage->step->omitted != NULL && host_has_word(stage->step->omitted, name);
 }
 
@@ -22,6 +22,8 @@ void host_draw(struct host *h, enum story_kind kind, uint16_t from, uint16_t to,
     vsnprintf(all, sizeof all, format, arguments);
     va_end(arguments);
     if (kind != STORY_VIOLATION && (h->quiet || omitted(h->stage, all)))
+        return;
+    if (kind == STORY_LOST && omitted(h->stage, "lost"))
         return;
     bool has_fields = to != 0 || kind == STORY_DISK;
     struct text text = text_of(kept, sizeof kept);
@@ -41,6 +43,9 @@ static const char *note_of(const struct host *h, uint16_t node)
     const struct host_member *m = &h->members[node];
     char room[64];
     struct text cut = text_of(room, sizeof room);
+    uint32_t unreached = 0;
+    if (m->lost)
+        return "may not vote";
     if (m->stopped != 0)
         return "clock stopped";
     if (host_up(h, node) && m->lease_until > host_clock(h, node))
@@ -50,13 +55,14 @@ static const char *note_of(const struct host *h, uint16_t node)
         if (to != node && h->cut[node][to]) {
             text_add(&cut, " ");
             text_u64(&cut, to);
+            unreached++;
         }
     }
-    if (cut.size > 0)
+    if (2 * unreached >= h->count) /* the larger side is not the unusual one */
         return story_text(h->stage->story, "cut off from%s", room);
     if (m->era > 0)
         return story_text(h->stage->story, "era %u: %s", m->era + 1, m->host.ops->name);
-    return m->lies ? "disk lies" : m->lost ? "may not vote" : m->manual ? "slow disk" : NULL;
+    return m->lies ? "disk lies" : m->manual ? "slow disk" : NULL;
 }
 
 static void portray_log(const struct host *h, uint16_t node, struct story_member *into)
@@ -68,7 +74,7 @@ static void portray_log(const struct host *h, uint16_t node, struct story_member
         struct story_cell cell = {slot, STORY_COMMITTED, host_applied(h, node, slot)};
         if (record == NULL && !host_up(h, node))
             continue;
-        if (slot > m->host.applied.slot) {
+        if (slot > m->host.applied.slot && !(h->broken.eras && m->values[slot][0] != '\0')) {
             if (record == NULL || slot >= m->next_slot)
                 continue;
             cell.standing = record->lsn > m->host.durable ? STORY_WRITING : STORY_ACCEPTED;

@@ -125,7 +125,8 @@ static void do_deliver(struct host *h, const struct engine_host *m, const struct
         h->chosen[slot] = m->node;
         snprintf(h->values[slot], HOST_VALUE_MAX, "%s", words);
     } else if (strcmp(h->values[slot], words) != 0) {
-        host_violation(h, HOST_AGREEMENT, "in slot %llu, %u committed %s and %u commits %s",
+        host_violation(h, HOST_AGREEMENT,
+                       "in slot %llu, member %u committed %s and member %u commits %s",
                        (unsigned long long)slot, h->chosen[slot], h->values[slot], m->node, words);
     }
     if (slot > h->chosen_max)
@@ -167,10 +168,11 @@ void host_read(struct host *h, uint16_t node, uint64_t token, uint64_t slot)
     else
         host_draw(h, STORY_CLIENT, node, 0, "will answer once it has slot %llu", at);
     if (slot < floor)
-        host_violation(h, HOST_LINEARIZABILITY,
-                       "a stale read: %u answers %s (slot %llu), but %s (slot %llu) was committed "
-                       "before it was asked",
-                       node, state_at(h, slot), at, state_at(h, floor), floor);
+        host_violation(
+            h, HOST_LINEARIZABILITY,
+            "a stale read: member %u answers %s (slot %llu), but %s (slot %llu) was committed "
+            "before it was asked",
+            node, state_at(h, slot), at, state_at(h, floor), floor);
 }
 
 static void do_effect(struct engine_host *m, const struct effect *effect)
@@ -214,7 +216,7 @@ static void do_effect(struct engine_host *m, const struct effect *effect)
 
 /* --- Members --------------------------------------------------------------------------------- */
 
-struct host *host_new(const struct engine_ops *ops, uint32_t count, struct stage *stage)
+struct host *host_new(const struct engine_ops *ops, uint16_t count, struct stage *stage)
 {
     static const struct host_user user = {host_send, host_hold, do_effect};
     struct host *h = calloc(1, sizeof *h);
@@ -333,6 +335,7 @@ void host_start(struct host *h, uint16_t node)
     config.seed = h->config.seed * 1000 + node;
     if (m->era > 0) {
         config.begin_slot = m->era_end;
+        config.begin_round = h->era_round;
         config.first = h->era_first;
     }
     m->lease_until = 0;

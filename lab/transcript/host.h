@@ -60,11 +60,12 @@ struct host {
     struct mem mem;
     struct stage *stage;
     const struct engine_ops *eras[2]; /* the second: NULL unless somebody has asked for it, */
-    uint16_t era_first;               /* who is to lead it */
+    uint16_t era_first;               /* who is to lead it, */
+    uint64_t era_round;               /* in a round above this */
     struct configuration configuration;
     struct engine_config config;
     uint64_t now;
-    uint32_t count;
+    uint16_t count;
     struct host_member members[HOST_MEMBERS_MAX + 1]; /* by node */
     bool cut[HOST_MEMBERS_MAX + 1][HOST_MEMBERS_MAX + 1];
     struct host_message *network; /* oldest first */
@@ -89,7 +90,7 @@ struct host {
 extern const struct engine_ops engine_naive;
 extern const struct engine_ops engine_manual;
 
-struct host *host_new(const struct engine_ops *ops, uint32_t count, struct stage *stage);
+struct host *host_new(const struct engine_ops *ops, uint16_t count, struct stage *stage);
 void host_free(struct host *h);
 bool host_up(const struct host *h, uint16_t node);
 /* A line of the transcript, unless it is quiet. */

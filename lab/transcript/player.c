@@ -41,19 +41,24 @@ static void free_hosts(struct player *p)
 /* NULL, or what is wrong with a command. */
 static const char *run_commands(struct player *p, const struct story_step *step, uint32_t scene)
 {
+    char *rest = story_text(p->story, "%s", step->commands == NULL ? "" : step->commands);
+    const char *wrong = NULL;
+    char *line = NULL;
+    while (wrong == NULL && (line = strsep(&rest, "\n")) != NULL)
+        if (line[0] != '#')
+            wrong = command_run(&p->hosts[scene], &p->stage, line);
+    if (p->hosts[scene] != NULL)
+        host_portray(p->hosts[scene]);
+    return wrong == NULL ? NULL : story_text(p->story, "%s: %s", line, wrong);
+}
+
+static const char *run_guarded(struct player *p, const struct story_step *step, uint32_t scene)
+{
     if (setjmp(p->exit) != 0) {
         p->hosts[scene] = NULL; /* an engine that has panicked cannot be trusted to end */
         return p->panic;
     }
-    char *rest = story_text(p->story, "%s", step->commands == NULL ? "" : step->commands);
-    for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
-        const char *wrong = line[0] == '#' ? NULL : command_run(&p->hosts[scene], &p->stage, line);
-        if (wrong != NULL)
-            return story_text(p->story, "%s: %s", line, wrong);
-    }
-    if (p->hosts[scene] != NULL)
-        host_portray(p->hosts[scene]);
-    return NULL;
+    return run_commands(p, step, scene);
 }
 
 static const char *play_scene(struct player *p, struct story_step *step, uint32_t scene)
@@ -67,7 +72,7 @@ static const char *play_scene(struct player *p, struct story_step *step, uint32_
     if (p->hosts[scene] != NULL)
         host_enter(p->hosts[scene]);
     panic_set_hook(on_panic);
-    const char *wrong = run_commands(p, step, scene);
+    const char *wrong = run_guarded(p, step, scene);
     panic_set_hook(NULL);
     if (wrong == NULL && step->violates != NULL && stage->violated == NULL)
         wrong = story_text(p->story, "it does not violate %s", step->violates);
