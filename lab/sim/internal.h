@@ -317,6 +317,9 @@ void trace_begin(struct sim *sim);
 void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t place, uint64_t a, uint64_t b);
 void trace_message(struct sim *sim, enum trace_kind kind, uint32_t place, uint32_t peer,
                    struct bytes head, uint64_t entry_size);
+/* For a witness alone: a message will never arrive; an engine writes or delivers an entry. */
+void trace_loss(struct sim *sim, uint32_t from, uint32_t to, struct bytes head);
+void trace_effect(struct sim *sim, uint32_t place, const struct effect *effect);
 /* A line of text for people alone. */
 void trace_note(struct sim *sim, uint32_t place, const char *what, const char *more);
 

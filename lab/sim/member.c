@@ -126,6 +126,7 @@ static void on_effect(void *owner, const struct effect *effect)
                   : effect->role == ROLE_CANDIDATE ? "campaigns"
                                                    : "follows",
                   effect->to, effect->ballot.round);
+    trace_effect(m->sim, m->place, effect);
     if (o->on_effect != NULL)
         o->on_effect(o->owner, effect);
 }

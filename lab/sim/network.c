@@ -243,9 +243,12 @@ void network_send(struct sim *sim, uint32_t from, uint32_t to, struct bytes head
     const struct sim_options *o = &sim->options;
     struct link *link = &sim->links[from][to];
     trace_message(sim, TRACE_SEND, from, to, head, blob_bytes(entry).size);
-    if (!link->up || link->cut || sim->packets_flying > PACKETS_FLYING_MAX)
+    if (!link->up || link->cut || sim->packets_flying > PACKETS_FLYING_MAX) {
+        trace_loss(sim, from, to, head);
         return;
+    }
     if (!link_sound(sim, from, to)) {
+        trace_loss(sim, from, to, head);
         /* The other side is another process now, and says so. */
         if (process_there(&sim->members[to]))
             link_plan(sim, from, to, 1 + draw_exponential(prng_of(sim), o->delay_ns));
@@ -253,6 +256,7 @@ void network_send(struct sim *sim, uint32_t from, uint32_t to, struct bytes head
     }
     bool fails = faulty(sim, from, to);
     if (fails && draw_chance(prng_of(sim), o->loss)) {
+        trace_loss(sim, from, to, head);
         sim->result->faults++;
         return;
     }
@@ -277,11 +281,12 @@ void network_deliver(struct sim *sim, void *at)
     if (!packet->late &&
         (m->life != packet->life_to || sim->members[packet->from].life != packet->life_from))
         alive = false;
+    struct bytes head = bytes_of(packet->bytes, packet->head_size);
     if (!alive) {
+        trace_loss(sim, packet->from, packet->to, head);
         network_drop(sim, packet);
         return;
     }
-    struct bytes head = bytes_of(packet->bytes, packet->head_size);
     trace_message(sim, TRACE_ARRIVE, packet->to, packet->from, head, packet->entry_size);
     struct blob *entry = NULL;
     if (packet->has_entry)

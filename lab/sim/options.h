@@ -109,8 +109,9 @@ struct sim_options {
     bool lease_reads;       /* leaders read by leases */
 
     /* How it is run. */
-    bool columns;        /* print the trace */
-    const char *without; /* this oracle is switched off; NULL: none */
+    bool columns;                /* print the trace */
+    const char *without;         /* this oracle is switched off; NULL: none */
+    struct sim_witness *witness; /* witness.h; NULL: none */
 };
 
 /* Draws everything from the seed. */

@@ -7,11 +7,14 @@
 
 #include "base/hash.h"
 #include "replica/internal.h"
+#include "sim/witness.h"
 #include "wire/message.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+#define WORDS_MAX 256
 
 static const char *const message_names[] = {
     "?",         "engine",     "forward",  "fetch",         "log",
@@ -68,32 +71,33 @@ void trace_begin(struct sim *sim)
     printf("| what\n");
 }
 
-static void print_message(struct sim *sim, struct bytes head)
+/* Puts a message into words. False: it is a heartbeat, or as routine as one. */
+static bool describe(const struct sim *sim, struct bytes head, char line[WORDS_MAX])
 {
     struct message m;
     if (message_decode(head, &m) != STATUS_OK) {
-        printf("malformed");
-        return;
+        snprintf(line, WORDS_MAX, "malformed");
+        return true;
     }
     const struct engine_ops *ops = engine_by_id(sim->engines[m.era % SIM_ERAS]);
     if (m.kind == MESSAGE_GREET) {
-        printf("greet %s%s start=%" PRIx64 " behind=%" PRIx64 "/%" PRIu64 " met=%" PRIx64
-               "/%" PRIu64 " ballot=%" PRIu64 ".%u slot=%" PRIu64,
-               standing_names[m.standing % 4], m.ask ? " asks" : "", m.start, m.previous, m.records,
-               m.met, m.met_log, m.round, m.node, m.slot);
-        return;
+        snprintf(line, WORDS_MAX,
+                 "greet %s%s start=%" PRIx64 " behind=%" PRIx64 "/%" PRIu64 " met=%" PRIx64
+                 "/%" PRIu64 " ballot=%" PRIu64 ".%u slot=%" PRIu64,
+                 standing_names[m.standing % 4], m.ask ? " asks" : "", m.start, m.previous,
+                 m.records, m.met, m.met_log, m.round, m.node, m.slot);
+        return true;
     }
     if (m.kind != MESSAGE_ENGINE || ops == NULL || ops->messages == NULL) {
         uint32_t kind = (uint32_t)m.kind;
-        printf("%s id=%" PRIu64 " slot=%" PRIu64 " offset=%" PRIu64,
-               message_names[kind < sizeof message_names / sizeof message_names[0] ? kind : 0],
-               m.id, m.slot, m.offset);
-        return;
+        snprintf(line, WORDS_MAX, "%s id=%" PRIu64 " slot=%" PRIu64 " offset=%" PRIu64,
+                 message_names[kind < sizeof message_names / sizeof message_names[0] ? kind : 0],
+                 m.id, m.slot, m.offset);
+        return m.kind != MESSAGE_REPORT;
     }
-    char line[256];
-    struct text text = text_of(line, sizeof line);
+    struct text text = text_of(line, WORDS_MAX);
     head_describe(ops->messages, m.inner, &text);
-    printf("%s", line);
+    return !head_is_heartbeat(ops->messages, m.inner);
 }
 
 static const char *const disk_names[] = {"create",         "open",           "close",  "read",
@@ -110,6 +114,45 @@ static void print_fold(enum trace_kind kind, uint64_t a, uint64_t b)
     else if (kind == TRACE_APPLIED)
         printf("applied %" PRIu64 ", digest %016" PRIx64, a, b);
     printf("\n");
+}
+
+/* --- For a witness --------------------------------------------------------------------------- */
+
+static void show(struct sim *sim, struct sim_sight sight)
+{
+    if (sim->options.witness != NULL)
+        sim->options.witness->see(sim->options.witness, sim, &sight);
+}
+
+static void show_message(struct sim *sim, enum sight_kind kind, uint32_t place, uint32_t peer,
+                         struct bytes head)
+{
+    char line[WORDS_MAX];
+    if (sim->options.witness != NULL && describe(sim, head, line))
+        show(sim, (struct sim_sight){.kind = kind, .place = place, .what = line, .a = peer});
+}
+
+void trace_loss(struct sim *sim, uint32_t from, uint32_t to, struct bytes head)
+{
+    show_message(sim, SIGHT_LOSS, from, to, head);
+}
+
+void trace_effect(struct sim *sim, uint32_t place, const struct effect *effect)
+{
+    bool delivers = effect->kind == EFFECT_DELIVER;
+    if (delivers || (effect->kind == EFFECT_PERSIST && effect->type == RECORD_ENTRY))
+        show(sim, (struct sim_sight){delivers ? SIGHT_DELIVERY : SIGHT_ENTRY, place, "",
+                                     effect->slot, 0, effect->entry});
+}
+
+bool sim_member_status(const struct sim *sim, uint32_t place, struct engine_status *ret_status)
+{
+    const struct sim_member *m = &sim->members[place];
+    if (m->replica == NULL || (m->state != MEMBER_UP && m->state != MEMBER_STOPPING))
+        return false;
+    *ret_status = (struct engine_status){
+        .role = m->replica->role, .leader = m->replica->leader, .ballot = m->replica->ballot};
+    return true;
 }
 
 /* --- What is traced -------------------------------------------------------------------------- */
@@ -131,11 +174,14 @@ void trace_message(struct sim *sim, enum trace_kind kind, uint32_t place, uint32
     if (head.size >= 24)
         ends = hash_fold(ends, load_u64(head.data + 16));
     fold(sim, (uint64_t)kind | (uint64_t)peer << 8, place, entry_size << 16 | head.size, ends);
+    show_message(sim, kind == TRACE_SEND ? SIGHT_SEND : SIGHT_ARRIVAL, place, peer, head);
     if (!sim->options.columns)
         return;
     line_begin(sim, place);
     printf("m%u %s m%u ", place + 1, kind == TRACE_SEND ? "->" : "<-", peer + 1);
-    print_message(sim, head);
+    char line[WORDS_MAX];
+    (void)describe(sim, head, line);
+    printf("%s", line);
     if (entry_size > 0)
         printf(" +%" PRIu64, entry_size);
     printf("\n");
@@ -152,6 +198,7 @@ void trace_note(struct sim *sim, uint32_t place, const char *what, const char *m
 void sim_trace(struct sim *sim, uint32_t place, const char *what, uint64_t a, uint64_t b)
 {
     fold(sim, hash_bytes(TRACE_KINDS, bytes_text(what)), place, a, b);
+    show(sim, (struct sim_sight){SIGHT_NOTE, place, what, a, b, NULL});
     if (!sim->options.columns)
         return;
     line_begin(sim, place);
