@@ -51,7 +51,8 @@ endforeach()
 if(TARGET synod_consensus)
     add_executable(engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine/transcript.c)
     target_link_libraries(engine_transcript PRIVATE synod_transcript)
-    add_test(NAME unit.transcripts COMMAND engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine)
+    add_test(NAME unit.transcripts COMMAND engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine
+        ${PROJECT_SOURCE_DIR}/lab/learn/stories)
 endif()
 
 # test/crash: what a power cut or damage may leave of the journal and the snapshots.
