@@ -64,12 +64,15 @@ function(synod_module name folder)
     endif()
 endfunction()
 
-# synod_embed(target symbol files...): the files, one after the other, as `const struct bytes <symbol>` in the target
+# synod_embed(target symbol [NAMED] files...): the files, one after the other, as `const struct bytes <symbol>` in the target.
+# NAMED: each as its path, a zero byte, its text, a zero byte.
 function(synod_embed target symbol)
+    cmake_parse_arguments(embed NAMED "" "" ${ARGN})
     set(source ${PROJECT_BINARY_DIR}/embedded/${symbol}.c)
-    list(TRANSFORM ARGN PREPEND ${PROJECT_SOURCE_DIR}/ OUTPUT_VARIABLE files)
+    list(TRANSFORM embed_UNPARSED_ARGUMENTS PREPEND ${PROJECT_SOURCE_DIR}/ OUTPUT_VARIABLE files)
     add_custom_command(OUTPUT ${source}
-        COMMAND ${CMAKE_COMMAND} -DSYMBOL=${symbol} "-DFILES=${files}" -DSOURCE=${source} -P ${PROJECT_SOURCE_DIR}/script/embed.cmake
+        COMMAND ${CMAKE_COMMAND} -DSYMBOL=${symbol} "-DFILES=${files}" -DSOURCE=${source} -DNAMED=${embed_NAMED}
+            -P ${PROJECT_SOURCE_DIR}/script/embed.cmake
         DEPENDS ${files} ${PROJECT_SOURCE_DIR}/script/embed.cmake VERBATIM)
     target_sources(${target} PRIVATE ${source})
 endfunction()
@@ -130,9 +133,22 @@ synod_module(transcript lab/transcript synod_consensus synod_base)
 synod_module(check lab/check synod_base)
 synod_module(sim lab/sim synod_check synod_replica synod_base)
 synod_module(explore lab/explore synod_replica synod_base)
+synod_module(learn lab/learn synod_transcript synod_sim synod_cli synod_front_http synod_net)
+
+# The lessons, their page, the glossary, and every source file that a lesson points to.
+file(GLOB taught RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS lab/learn/stories/*.txt lab/learn/page/*)
+foreach(file ${taught})
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
+    file(STRINGS ${file} links REGEX "^source: ")
+    list(TRANSFORM links REPLACE "^source: ([^ ]+).*" "\\1")
+    list(APPEND taught ${links})
+endforeach()
+list(REMOVE_DUPLICATES taught)
+synod_embed(synod_learn learn_files NAMED ${taught} doc/glossary.md)
+
 file(GLOB lab_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/lab/*.c)
 add_executable(synod-lab ${lab_sources})
-target_link_libraries(synod-lab PRIVATE synod_cli synod_sim synod_explore synod_check synod_replica synod_world m)
+target_link_libraries(synod-lab PRIVATE synod_learn synod_cli synod_sim synod_explore synod_check synod_replica synod_world m)
 
 enable_testing()
 add_subdirectory(test)

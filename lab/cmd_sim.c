@@ -6,6 +6,7 @@
 #include "cli/options.h"
 #include "consensus/engine.h"
 #include "lab.h"
+#include "learn/learn.h"
 #include "sim_jobs.h"
 
 #include <inttypes.h>
@@ -73,6 +74,12 @@ static const struct option flags[] = {
      .maximum = 1024,
      .help = "processes side by side; 0: one for each processor"},
     {.name = "columns", .kind = OPTION_BOOL, .help = "print the whole trace of --seed"},
+    {.name = "learn",
+     .kind = OPTION_BOOL,
+     .help = "play the end of --seed as a story, as `synod learn` does"},
+    {.name = "until",
+     .kind = OPTION_DURATION,
+     .help = "with --learn: end the story at this simulated time"},
     {.name = "shrink",
      .kind = OPTION_BOOL,
      .help = "if --seed fails, look for smaller options that fail alike"},
@@ -100,8 +107,9 @@ static const struct options_spec spec = {
                 "  synod sim --engine multipaxos --minutes 10 --jobs 2\n"
                 "  synod sim --engine raft --seed 4711 --columns | less\n"
                 "  synod sim --engine raft --seed 4711 --shrink\n"
+                "  synod sim --engine raft --seed 4711 --learn\n"
                 "  synod sim --engine multipaxos --seed 4711 --set members=3 --set crash=0\n",
-    .tables = {flags},
+    .tables = {flags, learn_flags},
 };
 
 struct totals {
@@ -442,6 +450,26 @@ static void on_tried(void *owner, const struct sim_options *options, bool kept)
                 options->members, options->operations, kept ? " (kept)" : "");
 }
 
+static int play(const struct campaign *c, const struct sim_options *options, bool failed)
+{
+    int64_t until = options_duration_ns(c->flags, "until");
+    struct story *story = learn_seed(options, until > 0 ? (uint64_t)until : UINT64_MAX);
+    int code = learn_show(&(struct course){.stories = &story, .count = 1}, c->flags);
+    story_free(story);
+    return code != 0 ? code : failed;
+}
+
+/* NULL, or what is wrong with the flags about stories. */
+static const char *judge_learning(const struct options *given)
+{
+    if (options_bool(given, "learn"))
+        return options_given(given, "seed") ? NULL : "--learn plays one run: name it with --seed";
+    bool shown = options_given(given, "until");
+    for (const struct option *flag = learn_flags; flag->name != NULL; flag++)
+        shown |= options_given(given, flag->name);
+    return shown ? "--until, --web, --port and --plain need --learn" : NULL;
+}
+
 static int run_one(struct campaign *c, const char *text)
 {
     struct sim_result result;
@@ -473,7 +501,11 @@ static int run_one(struct campaign *c, const char *text)
         }
         if (!c->json)
             print_failure(&options, &result);
+        if (options_bool(c->flags, "learn"))
+            break;
     }
+    if (options_bool(c->flags, "learn"))
+        return play(c, &options, failed);
     if (c->json)
         print_json(c);
     else if (!c->hash)
@@ -502,6 +534,8 @@ int cmd_sim(int argc, char **argv)
     sim_options_draw(&probe, 1, 1);
     if (!choose_engines(c))
         options_complain(&spec, "--engine: there is no such engine");
+    else if (judge_learning(&options) != NULL)
+        options_complain(&spec, "%s", judge_learning(&options));
     else if (choose_oracle(c) && apply_sets(&options, &probe))
         code = seed[0] != '\0' ? run_one(c, seed) : run_many(c);
     options_release(&options);

@@ -3,6 +3,7 @@
 #ifndef SYNOD_LAB_LAB_H
 #define SYNOD_LAB_LAB_H
 
+int cmd_learn(int argc, char **argv);
 int cmd_sim(int argc, char **argv);
 int cmd_explore(int argc, char **argv);
 int cmd_check(int argc, char **argv);

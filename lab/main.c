@@ -8,7 +8,8 @@
 static const struct {
     const char *name;
     int (*run)(int argc, char **argv);
-} commands[] = {{"sim", cmd_sim}, {"explore", cmd_explore}, {"check", cmd_check}};
+} commands[] = {
+    {"learn", cmd_learn}, {"sim", cmd_sim}, {"explore", cmd_explore}, {"check", cmd_check}};
 
 int main(int argc, char **argv)
 {
@@ -18,6 +19,7 @@ int main(int argc, char **argv)
     bool asked = argc == 2 && strcmp(argv[1], "--help") == 0;
     fprintf(asked ? stdout : stderr,
             "Usage:\n"
+            "  synod-lab learn     watch consensus at work, step by step\n"
             "  synod-lab sim       run simulated clusters through faults, from seeds\n"
             "  synod-lab explore   visit every state of a small cluster\n"
             "  synod-lab check     say whether a recorded history is linearizable\n"

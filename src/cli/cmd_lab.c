@@ -1,5 +1,5 @@
-/* synod sim, explore, check: handed to synod-lab, as git does with its commands. It stands beside
- * this program, or somewhere in PATH. */
+/* synod learn, sim, explore, check: handed to synod-lab, as git does with its commands. It stands
+ * beside this program, or somewhere in PATH. */
 #include "cli/commands.h"
 
 #include <errno.h>

@@ -39,6 +39,7 @@ const struct subcommand commands[] = {
 
 /* Of another program, synod-lab: what proves Synod, and is not needed to run it. */
 static const struct subcommand laboratory[] = {
+    {"learn", "watch consensus at work, step by step", cmd_lab},
     {"sim", "run simulated clusters through faults, from seeds", cmd_lab},
     {"explore", "visit every state of a small cluster", cmd_lab},
     {"check", "say whether a recorded history is linearizable", cmd_lab},
@@ -69,6 +70,7 @@ void commands_print_help(FILE *out)
             "\nBegin with:\n"
             "  synod demo                     a cluster of three, with a failure, explained\n"
             "  synod put greeting hello       then: synod get greeting\n"
+            "  synod learn                    how consensus works, in stories\n"
             "  synod help COMMAND             flags and examples of a command\n"
             "\nWhat proves it is another program, synod-lab: synod help sim, explore, check.\n");
 }

@@ -1,0 +1,131 @@
+/* synod learn: plays the lessons, or any transcript. */
+#include "cli/exit_code.h"
+#include "lab.h"
+#include "learn/learn.h"
+#include "learn/library.h"
+#include "transcript/player.h"
+
+#include <errno.h>
+#include <string.h>
+
+static const struct option flags[] = {
+    {.name = "json", .kind = OPTION_BOOL, .help = "print all of it as JSON"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "learn",
+    .arguments = "[STORY]",
+    .arguments_max = 1,
+    .summary = "watch consensus at work, step by step",
+    .description =
+        "Split brain, Paxos, duelling proposers, leases: short stories, played by the engines "
+        "that\n"
+        "`synod serve` runs. Each has a rule, and a key that breaks it to show what it is for.\n"
+        "STORY is a name or a number from the list, \"all\", or the file of a transcript.\n"
+        "\n"
+        "Keys: space next, b back (or the arrows), p play, 1-4 answer, x break the rule,\n"
+        "g glossary and legend, s papers and source, m menu, q quit.\n"
+        "\n"
+        "Exit code: 0 played as written; 1 it went otherwise; 2 wrong command line; 3 no such "
+        "story.\n",
+    .examples = "  synod learn\n"
+                "  synod learn paxos\n"
+                "  synod learn --web\n"
+                "  synod learn all | less\n"
+                "  synod learn test/engine/raft/a-log-is-cut-where-it-differs.txt\n",
+    .tables = {learn_flags, flags},
+};
+
+/* Says so if a story did not go as it is written. */
+static bool went_wrong(const struct story *story)
+{
+    if (story->error != NULL) {
+        fprintf(stderr, "synod learn: %s\n", story->error);
+        return true;
+    }
+    for (uint32_t i = 0; i < story->count; i++) {
+        if (transcript_differs(&story->steps[i])) {
+            fprintf(stderr,
+                    "synod learn: %s:%u: the file expects something else than what happened:\n%s",
+                    story->name, story->steps[i].line, story->steps[i].found);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The name of a test's file is its claim. */
+static const char *claim_of(struct story *story)
+{
+    const char *file = basename(story->name);
+    char *claim = story_text(story, "%.*s", (int)strcspn(file, "."), file);
+    for (char *dash = claim; (dash = strchr(dash, '-')) != NULL;)
+        *dash = ' ';
+    return claim;
+}
+
+static int show_file(const char *path, const struct options *options)
+{
+    static char text[TRANSCRIPT_BYTES_MAX + 1];
+    FILE *file = fopen(path, "r");
+    size_t size = file == NULL ? 0 : fread(text, 1, sizeof text, file);
+    int error = file == NULL || ferror(file) ? errno : 0;
+    if (file != NULL)
+        fclose(file);
+    if (error != 0) {
+        fprintf(stderr,
+                "synod learn: \"%s\" is neither a story nor a file to read (%s).\n`synod learn` "
+                "lists the stories.\n",
+                path, strerror(error));
+        return EXIT_CODE_NOTHING;
+    }
+    struct story *story = transcript_play(path, bytes_of(text, size));
+    if (story->title == story->name)
+        story->title = claim_of(story);
+    int code = story->count == 0
+                   ? 0
+                   : learn_show(&(struct course){.stories = &story, .count = 1}, options);
+    if (code == 0 && went_wrong(story))
+        code = EXIT_CODE_FAILED;
+    story_free(story);
+    return code;
+}
+
+static int show(struct course course, const struct options *options)
+{
+    const char *wanted = options->arguments_count > 0 ? options->arguments[0] : "all";
+    course.contents = options->arguments_count == 0;
+    if (strcmp(wanted, "all") != 0) {
+        int64_t number = 0;
+        bool numbered = number_parse(wanted, &number);
+        while (course.first < course.count &&
+               (numbered ? number != course.first + 1
+                         : strcmp(course.stories[course.first]->name, wanted) != 0))
+            course.first++;
+        if (course.first == course.count)
+            return show_file(wanted, options);
+        if (!learn_interactive(options))
+            course = (struct course){.stories = course.stories + course.first, .count = 1};
+    }
+    for (uint32_t i = 0; i < course.count; i++)
+        if (went_wrong(course.stories[i]))
+            return EXIT_CODE_FAILED;
+    return learn_show(&course, options);
+}
+
+int cmd_learn(int argc, char **argv)
+{
+    struct options options;
+    struct story *lessons[LESSONS_MAX];
+    enum options_result parsed = options_parse(&options, &spec, argc, argv);
+    if (parsed != OPTIONS_RUN)
+        return options_exit_code(parsed);
+    bool file = options.arguments_count > 0 && strchr(options.arguments[0], '/') != NULL;
+    uint32_t count = file ? 0 : library_lessons(lessons);
+    int code = show((struct course){.stories = lessons, .count = count}, &options);
+    while (count > 0)
+        story_free(lessons[--count]);
+    options_release(&options);
+    return code;
+}

@@ -1,0 +1,209 @@
+/* The end of a simulated run as a story. The seed runs twice, and does the same both times: once to
+ * count its events, and once to record the last of them. */
+#include "base/hash.h"
+#include "learn/learn.h"
+#include "sim/run.h"
+#include "sim/witness.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define STEP_EVENTS 12u
+#define STEPS 12u
+#define SLOTS_KEPT 1024u
+#define SLOTS_SHOWN 2u /* on each side of the last one delivered */
+
+_Static_assert(SIM_MEMBERS_MAX <= STORY_MEMBERS_MAX, "every member has a lane");
+
+struct held {
+    uint64_t slot;
+    uint16_t hash; /* of the entry; 0: a no-op */
+};
+
+struct recorder {
+    struct sim_witness witness;
+    const struct sim_options *options;
+    struct story *story;
+    uint64_t until_ns;
+    uint64_t seen;
+    uint64_t skipped; /* so many events come before the story */
+    uint64_t step_ns; /* when the step began */
+    struct held logs[SIM_MEMBERS_MAX][SLOTS_KEPT];
+    uint64_t delivered[SIM_MEMBERS_MAX];
+};
+
+/* The trace's shorthand, for those who do not know it by heart. */
+static const struct {
+    const char *what;
+    enum story_kind kind;
+    const char *words; /* "A" and "B" stand for its two numbers */
+} phrases[] = {
+    {"ask", STORY_CLIENT, "gets request B from client A"},
+    {"answer", STORY_CLIENT, "answers request A"},
+    {"unanswered", STORY_CLIENT, "leaves request B unanswered"},
+    {"leads", STORY_NOTE, "leads in round B"},
+    {"campaigns", STORY_NOTE, "runs for leader in round B"},
+    {"follows", STORY_NOTE, "follows A (0: nobody)"},
+    {"link up", STORY_NOTE, "is connected to A"},
+    {"mended", STORY_NOTE, "can reach A again"},
+    {"phase", STORY_NOTE, "and all others enter stage A of the run"},
+    {"ready", STORY_NOTE, "is ready for clients"},
+    {"boot", STORY_NOTE, "starts"},
+    {"recovered", STORY_DISK, "has read its log up to record A"},
+    {"installed", STORY_DISK, "installs a snapshot of slot A"},
+    {"era", STORY_NOTE, "is in era A"},
+    {"with", STORY_NOTE, "knows member A, with B vote"},
+    {"link down", STORY_FAULT, "loses its connection to A"},
+    {"cut", STORY_FAULT, "no longer reaches A"},
+    {"clog", STORY_FAULT, "has a stalled link to A"},
+    {"paused", STORY_FAULT, "is paused"},
+    {"loses power", STORY_FAULT, "loses power"},
+    {"is killed", STORY_FAULT, "is killed"},
+    {"wiped", STORY_FAULT, "has lost its disk"},
+};
+
+static void phrase(struct story *story, const struct sim_sight *sight, struct story_event *event)
+{
+    char room[128];
+    struct text text = text_of(room, sizeof room);
+    for (size_t i = 0; i < sizeof phrases / sizeof phrases[0]; i++) {
+        if (strcmp(phrases[i].what, sight->what) != 0)
+            continue;
+        for (const char *at = phrases[i].words; *at != '\0'; at++) {
+            if (*at == 'A' || *at == 'B')
+                text_u64(&text, *at == 'A' ? sight->a : sight->b);
+            else
+                text_bytes(&text, bytes_of(at, 1));
+        }
+        event->kind = phrases[i].kind;
+        event->text = story_text(story, "%s", room);
+        return;
+    }
+    if (sight->a != 0 || sight->b != 0)
+        event->text = story_text(story, "%s %" PRIu64 " %" PRIu64, sight->what, sight->a, sight->b);
+}
+
+static const char *value_of(const struct recorder *r, uint32_t place, uint64_t slot)
+{
+    uint16_t hash = r->logs[place][slot % SLOTS_KEPT].hash;
+    return hash == 0 ? "no-op" : story_text(r->story, "%04x", hash);
+}
+
+static struct story_event event_of(const struct recorder *r, const struct sim_sight *sight)
+{
+    uint16_t here = (uint16_t)(sight->place + 1);
+    uint16_t peer = (uint16_t)(sight->a + 1);
+    struct story_event event = {.kind = STORY_NOTE, .from = here, .text = sight->what};
+    if (sight->kind == SIGHT_SEND)
+        return (struct story_event){NULL, STORY_SENT, here, peer, sight->what};
+    if (sight->kind == SIGHT_LOSS)
+        return (struct story_event){NULL, STORY_LOST, here, peer, sight->what};
+    if (sight->kind == SIGHT_ARRIVAL)
+        return (struct story_event){NULL, STORY_ARRIVED, peer, here, sight->what};
+    if (sight->kind == SIGHT_NOTE) {
+        phrase(r->story, sight, &event);
+        return event;
+    }
+    bool commits = sight->kind == SIGHT_DELIVERY;
+    event.kind = commits ? STORY_COMMIT : STORY_DISK;
+    event.text = story_text(r->story, "%s %s in slot %" PRIu64, commits ? "commits" : "stores",
+                            value_of(r, sight->place, sight->a), sight->a);
+    return event;
+}
+
+static void portray(const struct recorder *r, const struct sim *sim, struct story_scene *scene)
+{
+    scene->members_count = r->options->members;
+    for (uint32_t place = 0; place < scene->members_count; place++) {
+        struct story_member *m = &scene->members[place];
+        struct engine_status status;
+        uint64_t last = r->delivered[place];
+        *m = (struct story_member){.role = "down"};
+        if (sim_member_status(sim, place, &status))
+            story_role(r->story, m, &status);
+        m->note = sim_paused(sim, place)     ? "paused"
+                  : !sim_belongs(sim, place) ? "not a member"
+                                             : NULL;
+        for (uint64_t slot = last < SLOTS_SHOWN ? 1 : last - SLOTS_SHOWN + 1;
+             slot <= last + SLOTS_SHOWN; slot++)
+            if (r->logs[place][slot % SLOTS_KEPT].slot == slot)
+                story_log(m,
+                          (struct story_cell){slot, slot <= last ? STORY_COMMITTED : STORY_ACCEPTED,
+                                              value_of(r, place, slot)});
+    }
+}
+
+static void follow_log(struct recorder *r, const struct sim_sight *sight)
+{
+    if (sight->kind == SIGHT_ENTRY || sight->kind == SIGHT_DELIVERY) {
+        uint64_t hash =
+            sight->entry == NULL ? 0 : hash_bytes(0, blob_bytes(sight->entry)) % UINT16_MAX + 1;
+        r->logs[sight->place][sight->a % SLOTS_KEPT] = (struct held){sight->a, (uint16_t)hash};
+    }
+    if (sight->kind == SIGHT_DELIVERY || strcmp(sight->what, "installed") == 0)
+        r->delivered[sight->place] = sight->a;
+    if (strcmp(sight->what, "boot") ==
+        0) { /* what its disk has kept shows when it delivers again */
+        memset(r->logs[sight->place], 0, sizeof r->logs[0]);
+        r->delivered[sight->place] = 0;
+    }
+}
+
+static void see(struct sim_witness *witness, const struct sim *sim, const struct sim_sight *sight)
+{
+    struct recorder *r = container_of(witness, struct recorder, witness);
+    struct story *story = r->story;
+    if (sim_violated(sim) || sim_now(sim) > r->until_ns)
+        return;
+    follow_log(r, sight);
+    if (r->seen++ < r->skipped)
+        return;
+    if ((r->seen - 1 - r->skipped) % STEP_EVENTS == 0) {
+        story_scene(story, &story->steps[story->count++]);
+        r->step_ns = sim_now(sim);
+    }
+    struct story_step *step = &story->steps[story->count - 1];
+    step->text = story_text(story, "From %.3f to %.3f ms.", (double)r->step_ns / 1e6,
+                            (double)sim_now(sim) / 1e6);
+    story_add(story, step->scenes[0], event_of(r, sight));
+    portray(r, sim, step->scenes[0]);
+}
+
+struct story *learn_seed(const struct sim_options *options, uint64_t until_ns)
+{
+    static struct recorder r;
+    struct story *story = story_new("seed");
+    struct sim_options witnessed = *options;
+    struct sim_result result;
+    uint64_t skipped = UINT64_MAX;
+    witnessed.witness = &r.witness;
+    for (int run = 0; run < 2; run++) {
+        r = (struct recorder){.witness = {see},
+                              .options = options,
+                              .story = story,
+                              .until_ns = until_ns,
+                              .skipped = skipped};
+        sim_run(&witnessed, &result);
+        skipped = r.seen > STEPS * STEP_EVENTS ? r.seen - STEPS * STEP_EVENTS : 0;
+    }
+    if (story->count == 0) {
+        story_scene(story, &story->steps[story->count++]);
+        story->steps[0].text = "Nothing has happened yet.";
+    }
+    struct story_event end = {.kind = STORY_VERDICT,
+                              .text = "VERDICT: no oracle objects to this run"};
+    if (result.failed)
+        end = (struct story_event){
+            .kind = STORY_VIOLATION,
+            .text = story_text(story, "VIOLATION of %s %s", result.oracle, result.violation)};
+    story_add(story, story->steps[story->count - 1].scenes[0], end);
+    story->title = story_text(story, "Seed %" PRIu64 " (%s)", options->seed,
+                              engine_by_id(options->engine)->name);
+    story->steps[0].text = story_text(story,
+                                      "The last %" PRIu64 " of %" PRIu64
+                                      " events, without heartbeats; --until shows earlier ones. An "
+                                      "entry is named by its hash. The run ends in this %s\n%s",
+                                      r.seen - skipped, r.seen, end.text, story->steps[0].text);
+    story->fork = story->broken = story->count;
+    return story;
+}

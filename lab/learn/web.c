@@ -1,0 +1,160 @@
+/* Serves the page and the course to browsers on this machine: four fixed files, one request on each
+ * connection. All has been played before; no request makes anything run. */
+#include "base/list.h"
+#include "base/panic.h"
+#include "front/http/parser.h"
+#include "learn/learn.h"
+#include "learn/library.h"
+#include "net/stream.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define VISITORS_MAX 64 /* the next one displaces the oldest */
+
+struct server {
+    struct net_loop net;
+    union net_handle listener;
+    struct bytes course;
+    struct visitor *visitors[VISITORS_MAX];
+    uint32_t visits;
+};
+
+struct visitor {
+    struct net_stream stream;
+    struct server *server;
+    uint32_t seat;
+    size_t size;
+    char head[HTTP_HEAD_MAX]; /* of the request, then of the answer */
+};
+
+static struct visitor *visitor_of(struct net_stream *stream)
+{
+    return container_of(stream, struct visitor, stream);
+}
+
+static void dismiss(struct net_stream *stream)
+{
+    if (stream->closing)
+        return;
+    visitor_of(stream)->server->visitors[visitor_of(stream)->seat] = NULL;
+    net_stream_close(stream);
+}
+
+static void answer(struct visitor *v, const char *status, const char *type, struct bytes body)
+{
+    int size = snprintf(v->head, sizeof v->head,
+                        "HTTP/1.1 %s\r\nContent-Type: %s; charset=utf-8\r\nContent-Length: %zu\r\n"
+                        "Content-Security-Policy: default-src 'self'; img-src data:\r\n"
+                        "Allow: GET\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n",
+                        status, type, body.size);
+    uv_buf_t parts[] = {{v->head, (size_t)size}, {(char *)body.data, body.size}};
+    (void)net_stream_read(&v->stream, false);
+    if (net_stream_write(&v->stream, parts, body.size > 0 ? 2 : 1, false) != 1)
+        dismiss(&v->stream);
+}
+
+static void serve(struct visitor *v, struct bytes path)
+{
+    const struct {
+        const char *path;
+        const char *type;
+        struct bytes body;
+    } files[] = {
+        {"/", "text/html", library_file("lab/learn/page/index.html")},
+        {"/learn.css", "text/css", library_file("lab/learn/page/learn.css")},
+        {"/learn.js", "text/javascript", library_file("lab/learn/page/learn.js")},
+        {"/course.json", "application/json", v->server->course},
+    };
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        if (bytes_equal(path, bytes_text(files[i].path))) {
+            answer(v, "200 OK", files[i].type, files[i].body);
+            return;
+        }
+    }
+    answer(v, "404 Not Found", "text/plain", bytes_text("The stories are at /\n"));
+}
+
+static uv_buf_t on_room(struct net_stream *stream)
+{
+    struct visitor *v = visitor_of(stream);
+    return (uv_buf_t){v->head + v->size, sizeof v->head - v->size};
+}
+
+static void on_read(struct net_stream *stream, struct bytes bytes)
+{
+    struct visitor *v = visitor_of(stream);
+    struct http_request request;
+    size_t used;
+    v->size += bytes.size;
+    enum http_parsed parsed = http_parse(bytes_of(v->head, v->size), &request, &used);
+    if (parsed == HTTP_PARSED_MORE && v->size < sizeof v->head)
+        return;
+    if (parsed != HTTP_PARSED_REQUEST)
+        answer(v, "400 Bad Request", "text/plain", bytes_text("Send a short HTTP/1.1 request\n"));
+    else if (!bytes_equal(request.method, bytes_text("GET")))
+        answer(v, "405 Method Not Allowed", "text/plain", bytes_text(""));
+    else
+        serve(v, request.path);
+}
+
+static void on_lost(struct net_stream *stream, int error)
+{
+    (void)error;
+    dismiss(stream);
+}
+
+static void on_closed(struct net_stream *stream)
+{
+    free(visitor_of(stream));
+}
+
+static void on_connection(uv_stream_t *listener, int error)
+{
+    static const struct net_events events = {
+        .room = on_room, .read = on_read, .written = dismiss, .lost = on_lost, .closed = on_closed};
+    struct server *server = listener->data;
+    if (error != 0)
+        return;
+    struct visitor *v = calloc(1, sizeof *v);
+    ensure(v != NULL);
+    v->server = server;
+    v->seat = server->visits++ % VISITORS_MAX;
+    if (server->visitors[v->seat] != NULL)
+        dismiss(&server->visitors[v->seat]->stream);
+    server->visitors[v->seat] = v;
+    if (net_stream_accept(&v->stream, &server->net, listener, &events) != 0 ||
+        net_stream_read(&v->stream, true) != 0)
+        dismiss(&v->stream);
+}
+
+int learn_serve(const struct course *course, uint16_t port)
+{
+    static struct server server; /* lives until a signal ends the process */
+    static struct mem mem;
+    struct sockaddr_storage at = {0};
+    int size = sizeof at;
+    (void)uv_ip4_addr("127.0.0.1", port, (struct sockaddr_in *)&at);
+    int error = net_listen(&server.listener, uv_default_loop(), &at, VISITORS_MAX, on_connection);
+    if (error == 0)
+        error = uv_tcp_getsockname(&server.listener.tcp, (struct sockaddr *)&at, &size);
+    if (error != 0) {
+        fprintf(stderr, "synod learn: cannot listen on port %u: %s; try another --port\n", port,
+                uv_strerror(error));
+        return 1;
+    }
+    char *json;
+    FILE *out = open_memstream(&json, &server.course.size);
+    ensure(out != NULL);
+    learn_json(course, out);
+    fclose(out);
+    server.course.data = (const uint8_t *)json;
+    server.listener.any.data = &server;
+    mem = story_heap();
+    net_loop_init(&server.net, uv_default_loop(), &mem);
+    signal(SIGPIPE, SIG_IGN);
+    printf("Open http://127.0.0.1:%u/ in a browser. Ctrl-C ends this.\n",
+           ntohs(((struct sockaddr_in *)&at)->sin_port));
+    fflush(stdout);
+    return uv_run(uv_default_loop(), UV_RUN_DEFAULT);
+}
