@@ -10,7 +10,6 @@ import http.client
 import json
 import re
 import signal
-import subprocess
 import sys
 
 import cluster
@@ -172,8 +171,17 @@ class Visit:
         self.log_in("root", "r")
         self.sees("root has them", "#actions", "snapshot")
 
+    def many(self):
+        made = self.run.cluster(size=7, name="many")
+        for member in made.members:
+            member.name = f"synod-eu-central-{member.name}"
+        self.browser.open(made.start().members[0].client_url)
+        page_says(self.browser, "Healthy: three more failures are safe")
+        self.check("the matrix of seven with long names is small", self.browser.evaluate("document.querySelector('#matrix').offsetHeight") < 400)
+        self.widths("many")
+
     def end(self):
-        ports = "|".join(f"{m.client_port}|{m.metrics_port}" for m in self.made.members)
+        ports = "|".join([str(m.client_port) for made in self.run.clusters for m in made.members] + [str(m.metrics_port) for m in self.made.members])
         self.check.equal(f"none of {len(self.browser.requests)} requests went anywhere else",
                          [url for url in self.browser.requests if not re.match(rf"data:|https?://127\.0\.0\.1:({ports})/", url)], [])
         self.check.equal("the page threw nothing", self.browser.errors, [])
@@ -192,7 +200,7 @@ def test(run):
     over_http(check, made.wait_ready().members[0])
     if run.arguments.browser and not check.bad:
         visit = Visit(run, check, made)
-        for part in (visit.keys, visit.actions, visit.cut_off, visit.users, visit.end):
+        for part in (visit.keys, visit.actions, visit.cut_off, visit.users, visit.many, visit.end):
             part()
     check.finish()
 
