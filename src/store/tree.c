@@ -61,14 +61,17 @@ static void tree_grow_root(struct tree *tree, struct tree_path *path)
 }
 
 /* Splits a full node for an insertion at `index`; returns the new right one. Keys that arrive in
- * order leave full nodes behind: at the right end the new node begins empty. */
+ * order leave full nodes behind: at the right end the new node begins empty, and in the middle of
+ * the tree a leaf is split where such a run goes on. */
 static struct tree_node *node_split(struct tree *tree, struct tree_node *node, uint32_t index,
                                     bool leaf)
 {
     struct tree_node *right =
         leaf ? node_new_leaf(tree->mem, TREE_FANOUT) : node_new_inner(tree->mem);
     bool at_end = index == node->count && node->next == NULL;
-    node_move(node, at_end ? node->count : node->count / 2u, right, leaf);
+    bool in_run = index == node->run_end && index > node->count / 2u;
+    node_move(node, at_end || in_run ? index : node->count / 2u, right, leaf);
+    node->run_end = 0;
     /* Inner nodes are linked as well: a node without a right neighbour is the right end. */
     right->next = node->next;
     right->prev = node;
@@ -133,6 +136,7 @@ static struct tree_node *tree_insert_leaf(struct tree *tree, const struct tree_s
         }
     }
     node_insert_leaf(node, index, key, live);
+    node->run_end = (uint8_t)(index + 1);
     return right;
 }
 

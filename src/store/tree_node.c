@@ -16,7 +16,7 @@ static size_t node_size(uint32_t capacity, bool leaf)
 struct tree_node *node_new_leaf(struct mem *mem, uint32_t capacity)
 {
     struct tree_node *node = mem_alloc(mem, node_size(capacity, true));
-    *node = (struct tree_node){.capacity = (uint16_t)capacity};
+    *node = (struct tree_node){.capacity = (uint8_t)capacity};
     return node;
 }
 

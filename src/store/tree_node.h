@@ -15,8 +15,9 @@ struct tree_slot {
 struct tree_node {
     uint32_t skip; /* leading bytes that all keys of the node share, or fewer */
     uint16_t count;
-    uint16_t capacity; /* a leaf that is the root grows up to TREE_FANOUT */
-    uint64_t live;     /* leaf: bit i is set if the key in slot i lives */
+    uint8_t capacity; /* a leaf that is the root grows up to TREE_FANOUT */
+    uint8_t run_end;  /* leaf: the index behind the key that came last; a hint for splitting */
+    uint64_t live;    /* leaf: bit i is set if the key in slot i lives */
     struct tree_node *prev;
     struct tree_node *next;      /* leaves in order */
     uint8_t shared[NODE_SHARED]; /* the first of the shared bytes, so that no key need be fetched */

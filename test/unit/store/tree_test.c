@@ -121,12 +121,12 @@ static void tree_agrees_with_a_sorted_array_under_random_changes(void **state)
     }
 }
 
-static void keys_in_order_fill_the_leaves(void **state)
+/* In so many runs side by side. */
+static void fill_in_order(uint32_t runs)
 {
-    (void)state;
     struct fixture *f = fixture_new(9);
     for (uint32_t i = 0; i < POOL; i++)
-        insert(f, i, true);
+        insert(f, i % runs * (POOL / runs) + i / runs, true);
     tree_check(&f->tree);
     assert_tree_is_array(f);
     /* 16 bytes a slot, and a little for the nodes: half-full leaves would take twice that. */
@@ -135,6 +135,13 @@ static void keys_in_order_fill_the_leaves(void **state)
         keys += key_size(f->keys[i]);
     assert_true(f->mem.used - keys < POOL * 20);
     fixture_free(f);
+}
+
+static void keys_in_order_fill_the_leaves(void **state)
+{
+    (void)state;
+    fill_in_order(1);
+    fill_in_order(3);
 }
 
 static void keys_in_reverse_order_and_emptied_again(void **state)
