@@ -112,7 +112,6 @@ void code_group(struct codec *c, struct group_info *group)
     code_u64(c, &group->consumers);
     code_u64(c, &group->pending);
     code_u64(c, &group->dead);
-    code_u64(c, &group->dead_letters);
     code_u64(c, &group->redeliveries);
 }
 
@@ -152,7 +151,7 @@ static const void *code_list(struct codec *c, const void *items, uint32_t *count
     if (c->out != NULL) {
         code_u32(c, count);
     } else {
-        *count = decode_count(&c->in, 2);
+        *count = decode_count(&c->in, 1);
         items = read = arena_zero(c->in.arena, *count * size);
     }
     for (size_t i = 0; i < *count; i++) {

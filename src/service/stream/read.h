@@ -38,7 +38,6 @@ struct group_info {
     uint64_t consumers;
     uint64_t pending;
     uint64_t dead;         /* of the pending */
-    uint64_t dead_letters; /* ever, wherever they went */
     uint64_t redeliveries; /* ever */
 };
 

@@ -122,7 +122,6 @@ void pending_bury(struct apply *a, struct pending_info *pending)
     a->budget--;
     if (!streams_entry(a->keys, &a->stream, pending->id, &entry))
         return;
-    a->group.dead_letters += !pending->dead;
     if (letter_send(a, &entry, pending->deliveries)) {
         entry_settled(a, pending->id);
         return;

@@ -1,6 +1,6 @@
 /* Streams in one machine: the rules that are not Redis's (a real Redis is the judge of the others),
  * and commands that touch more than one step may. */
-#include "service/stream/read.h"
+#include "service/stream/rows.h"
 #include "service/support_machine.h"
 
 #include <string.h>
@@ -313,7 +313,7 @@ static void a_stream_made_again_shares_nothing_with_the_deleted_one(void **state
     add(MANY);
     add_one("x", 5);
     RUN(CUT, .cut.trim = {TRIM_LENGTH, .length = 2});
-    RUN(CHANGE, .change.verb = STREAM_DELETE);
+    RUN(CHANGE, .change = {STREAM_DELETE, .also = &BYTES_EMPTY, .also_count = 1});
     add_one("x", 0);
     pass(5);
     clean_up();
@@ -347,6 +347,75 @@ static void one_take_gives_an_entry_once_and_no_more_than_its_bound(void **state
     add(MANY);
     assert_int_equal(take("a", 0), STREAM_WORK_MAX);
     assert_true(last.more);
+}
+
+/* Most fields of most commands are varints that mean something when they are small, so small random
+ * bytes reach every verb with every mixture of options. */
+static void run_any(struct prng *prng)
+{
+    uint8_t bytes[64] = {(uint8_t)(2 + prng_below(prng, 6)), 5, 1, 's', 1};
+    bytes[5] = prng_below(prng, 4) == 0 ? 'h' : 'g';
+    for (size_t i = 6; i < sizeof bytes; i++)
+        bytes[i] = (uint8_t)prng_below(prng, prng_below(prng, 4) == 0 ? 7 : 2);
+    struct command command = {.kind = (enum command_kind)(bytes[1] << 8 | bytes[0])};
+    struct decoder d = {.r = reader_of(bytes_of(bytes + 2, sizeof bytes - 2)),
+                        .arena = &feed.arena};
+    stream_decode(&d, &command);
+    if (command.kind == COMMAND_STREAM_TAKE) {
+        static struct stream_source source;
+        source = (struct stream_source){T("s"), .history = prng_below(prng, 3) == 0};
+        command.stream.take.sources = &source;
+        command.stream.take.sources_count = 1;
+    }
+    if (command.kind == COMMAND_STREAM_SETTLE && command.stream.settle.txn != NULL)
+        command.stream.settle.txn = &put_result;
+    apply(&command); /* what did not decode is 0 */
+    arena_reset(&feed.arena);
+}
+
+static uint64_t rows_of(const struct group_info *info, enum row_kind first, enum row_kind end)
+{
+    return rows_count(keys(), GROUP_KEY(info, first), GROUP_KEY(info, end + 1));
+}
+
+static void check_group(const struct group_info *info)
+{
+    struct pending_info pending = {0};
+    uint64_t owned = 0;
+    while (stream_id_next(&pending.id) &&
+           streams_pending_from(keys(), info, 0, pending.id, &pending)) {
+        assert_int_equal(pending.consumer != 0, pending.token != 0);
+        owned += pending.consumer != 0;
+    }
+    assert_int_equal(rows_of(info, ROW_OWNED, ROW_OWNED), owned);
+    assert_int_equal(rows_of(info, ROW_PENDING, ROW_PENDING), info->pending);
+    assert_int_equal(rows_of(info, ROW_DUE, ROW_DEAD), info->pending);
+    assert_int_equal(rows_of(info, ROW_DEAD, ROW_DEAD), info->dead);
+    assert_int_equal(rows_of(info, ROW_CONSUMER, ROW_CONSUMER_NAME), 2 * info->consumers);
+}
+
+static void counters_and_indexes_agree_after_any_commands(void **state)
+{
+    struct prng prng = prng_seed(1);
+    struct stream_info info;
+    struct group_info of;
+    (void)state;
+    for (unsigned step = 0; step < 40000; step++) {
+        if (step % 40 == 0) {
+            RUN(CHANGE, .change.verb = STREAM_DELETE_ALL);
+            queue((struct group_settings){step % 3, step % 7, .dead = T(step % 80 ? "d" : "")}, 6);
+            take("", 3);
+        }
+        run_any(&prng);
+        pass(step % 2);
+        if (!streams_find(keys(), T("s"), &info))
+            continue;
+        assert_int_equal(stream("s").bytes, info.length * strlen(FIELDS));
+        for (uint64_t i = 0; i < info.groups; i++) {
+            assert_true(streams_group_next(keys(), &info, i > 0 ? &of.name : NULL, &of));
+            check_group(&of);
+        }
+    }
 }
 
 /* A backup may come from anybody. Whatever its rows say, commands end and nothing crashes. */
@@ -410,6 +479,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(one_take_gives_an_entry_once_and_no_more_than_its_bound,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(counters_and_indexes_agree_after_any_commands, setup,
+                                        teardown),
         cmocka_unit_test(damaged_rows_crash_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
