@@ -24,6 +24,19 @@ bool bytes_equal(struct bytes a, struct bytes b)
 /* Even adding zero to NULL is undefined, so a cursor over nothing starts here. */
 static uint8_t nothing[1];
 
+size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end)
+{
+    while (size > 0 && key[size - 1] == 0xff)
+        size--;
+    if (size == 0) {
+        ret_end[0] = 0;
+        return 1;
+    }
+    memcpy(ret_end, key, size);
+    ret_end[size - 1]++;
+    return size;
+}
+
 struct reader reader_of(struct bytes bytes)
 {
     if (bytes.data == NULL)
@@ -180,6 +193,13 @@ void write_bytes(struct writer *w, struct bytes bytes)
     uint8_t *at = writer_take(w, bytes.size);
     if (at != NULL && bytes.size > 0)
         memcpy(at, bytes.data, bytes.size);
+}
+
+struct bytes write_copy(struct writer *w, struct bytes bytes)
+{
+    const uint8_t *at = w->at;
+    write_bytes(w, bytes);
+    return bytes_of(at, w->failed ? 0 : bytes.size);
 }
 
 void write_sized(struct writer *w, struct bytes bytes)

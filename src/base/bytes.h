@@ -27,6 +27,9 @@ struct bytes bytes_text(const char *text);
 /* Lexicographic order of unsigned bytes: negative, zero or positive; a prefix comes first. */
 int bytes_compare(struct bytes a, struct bytes b);
 bool bytes_equal(struct bytes a, struct bytes b);
+/* The end of the range of all keys that begin with `key`, written to ret_end, which has room for
+ * the key and at least 1 byte; returns its size. */
+size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end);
 
 struct reader {
     const uint8_t *at;
@@ -66,6 +69,8 @@ void write_u64(struct writer *w, uint64_t value);
 void write_varint(struct writer *w, uint64_t value);
 void write_bytes(struct writer *w, struct bytes bytes);
 void write_sized(struct writer *w, struct bytes bytes);
+/* As write_bytes, and returns the copy; empty if it did not fit. */
+struct bytes write_copy(struct writer *w, struct bytes bytes);
 
 /* Fixed little-endian fields at an address. */
 static inline uint32_t load_u32(const uint8_t *at)

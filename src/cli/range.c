@@ -15,19 +15,6 @@ const struct option range_flags[] = {
     {.name = NULL},
 };
 
-size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end)
-{
-    while (size > 0 && key[size - 1] == 0xff)
-        size--;
-    if (size == 0) {
-        ret_end[0] = 0;
-        return 1;
-    }
-    memcpy(ret_end, key, size);
-    ret_end[size - 1]++;
-    return size;
-}
-
 static ProtobufCBinaryData data_of(const char *text, size_t size)
 {
     return (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)text};

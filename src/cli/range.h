@@ -19,8 +19,5 @@ enum exit_code range_of_prefix(const struct options *options, const char *prefix
                                struct range *ret_range);
 /* Fills the range from the first two arguments. */
 enum exit_code range_read(const struct options *options, struct range *ret_range);
-/* The end of the range of all keys that begin with `key`, written to ret_end, which has room for
- * the key and at least 1 byte; returns its size. */
-size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end);
 
 #endif

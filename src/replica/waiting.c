@@ -210,14 +210,6 @@ static void put_in_front(struct list *list, struct list *front)
     list_splice(list, front);
 }
 
-static struct bytes keep(struct writer *room, struct bytes bytes)
-{
-    struct bytes copy = bytes_of(room->at, bytes.size);
-    write_bytes(room, bytes);
-    ensure(!room->failed);
-    return copy;
-}
-
 static void waiter_add(struct line *line, struct request *request, const struct stream_taker *taker,
                        uint64_t wait_ms)
 {
@@ -229,7 +221,7 @@ static void waiter_add(struct line *line, struct request *request, const struct 
     waiter->request = request;
     waiter->until_ns = after_ms(line->replica, wait_ms);
     waiter->taker = *taker;
-    waiter->taker.consumer = keep(&room, taker->consumer);
+    waiter->taker.consumer = write_copy(&room, taker->consumer);
     request->waiter = waiter;
     list_push(&line->newcomers, &waiter->link);
     line_stir(line);
@@ -441,17 +433,18 @@ static struct line *line_new(struct replica *r, const struct command *command,
     struct writer room = writer_of(sources + count, names);
     line->replica = r;
     line->size = size;
-    line->signature = keep(&room, signature);
+    line->signature = write_copy(&room, signature);
     line->command = *command;
-    line->command.stream.group = keep(&room, command->stream.group);
+    line->command.stream.group = write_copy(&room, command->stream.group);
     line->command.stream.take.sources = sources;
     if (command->who != NULL) {
-        line->who = (struct principal){keep(&room, command->who->name), command->who->revision};
+        line->who =
+            (struct principal){write_copy(&room, command->who->name), command->who->revision};
         line->command.who = &line->who;
     }
     for (size_t i = 0; i < count; i++) {
         sources[i] = take->sources[i];
-        sources[i].name = keep(&room, sources[i].name);
+        sources[i].name = write_copy(&room, sources[i].name);
     }
     for (size_t i = 0; i <= count; i++) {
         struct interest *interest = &line->interests[i];

@@ -49,6 +49,8 @@ bool answer_too_large(struct etcd_front *front, const struct command *command)
 {
     struct txn alone = {.success = command, .success_count = 1};
     const struct txn *txn = command->kind == COMMAND_TXN ? &command->txn : &alone;
+    if (command->kind == COMMAND_STREAM_SETTLE && command->stream.settle.txn != NULL)
+        txn = command->stream.settle.txn;
     struct result result;
     if (!txn_reads(txn))
         return false;

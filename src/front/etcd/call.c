@@ -520,20 +520,24 @@ static enum refusal call_admit(struct call *call, const struct command *command)
                                                                              : REFUSAL_NONE;
 }
 
-void call_submit(struct call *call, const struct command *command, request_done_fn done)
+bool call_may_submit(struct call *call, const struct command *command)
 {
-    struct etcd_front *front = call_front(call);
     if (call->finished)
-        return; /* given up while its password was hashed; the audit log is done with it */
+        return false; /* given up while its password was hashed; the audit log is done with it */
     audit_command(call, command);
     enum refusal refusal = call_admit(call, command);
-    if (refusal != REFUSAL_NONE) {
+    if (refusal != REFUSAL_NONE)
         call_refuse(call, refusal);
+    return refusal == REFUSAL_NONE;
+}
+
+void call_submit(struct call *call, const struct command *command, request_done_fn done)
+{
+    if (!call_may_submit(call, command))
         return;
-    }
     call->written = true;
     call_ask(call, done);
-    replica_submit(front->replica, &call->request, command);
+    replica_submit(call_front(call)->replica, &call->request, command);
 }
 
 void call_read(struct call *call, request_done_fn done)

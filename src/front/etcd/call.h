@@ -103,6 +103,8 @@ size_t call_connection_waiting(const struct call *call);
 void call_ask(struct call *call, request_done_fn done);
 /* Submits a write after all checks that are made before anything is replicated. */
 void call_submit(struct call *call, const struct command *command, request_done_fn done);
+/* Those checks alone, for a write that somebody else submits. False: the call has failed. */
+bool call_may_submit(struct call *call, const struct command *command);
 /* Waits until the local state is linearizable. */
 void call_read(struct call *call, request_done_fn done);
 /* May a read that takes older states read the local one now? If not, this waits until it may. */

@@ -8,6 +8,7 @@
 #include <etcd_rpc.pb-c.h>
 #include <string.h>
 #include <synod_clock.pb-c.h>
+#include <synod_stream.pb-c.h>
 
 #define ANSWER_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
@@ -28,6 +29,7 @@ struct gateway {
 #define KV &etcdserverpb__kv__descriptor
 #define WATCH &etcdserverpb__watch__descriptor
 #define LEASE &etcdserverpb__lease__descriptor
+#define STREAM &synod__v1__stream__descriptor
 #define CLUSTER &etcdserverpb__cluster__descriptor
 #define CLOCK &synod__v1__clock__descriptor
 #define MAINTENANCE &etcdserverpb__maintenance__descriptor
@@ -52,6 +54,14 @@ static const struct route {
     {"/kv/lease/revoke", LEASE, "LeaseRevoke"}, /* as older clients have them */
     {"/kv/lease/timetolive", LEASE, "LeaseTimeToLive"},
     {"/kv/lease/leases", LEASE, "LeaseLeases"},
+    {"/synod/v1/stream/publish", STREAM, "Publish"},
+    {"/synod/v1/stream/take", STREAM, "Take"},
+    {"/synod/v1/stream/settle", STREAM, "Settle"},
+    {"/synod/v1/stream/read", STREAM, "Read"},
+    {"/synod/v1/stream/configure", STREAM, "Configure"},
+    {"/synod/v1/stream/describe", STREAM, "Describe"},
+    {"/synod/v1/stream/delete", STREAM, "Delete"},
+    {"/synod/v1/stream/retry", STREAM, "Retry"},
     {"/cluster/member/add", CLUSTER, "MemberAdd"},
     {"/cluster/member/remove", CLUSTER, "MemberRemove"},
     {"/cluster/member/update", CLUSTER, "MemberUpdate"},

@@ -25,4 +25,7 @@ enum grpc_code {
 /* "DeadlineExceeded" and so on; "Unknown" for what is no code. Static storage. */
 const char *grpc_code_name(unsigned code);
 
+/* With GRPC_UNKNOWN, how synod.v1 begins to say that a write may have been done. */
+#define GRPC_OUTCOME_UNKNOWN "synod: outcome unknown"
+
 #endif

@@ -236,11 +236,23 @@ static void add_number(struct buffer *out, const ProtobufCFieldDescriptor *field
     else if (field->type == PROTOBUF_C_TYPE_UINT64)
         snprintf(number, sizeof number, "\"%llu\"", (unsigned long long)value);
     else
-        snprintf(number, sizeof number, "%d", (int)value);
+        snprintf(number, sizeof number, "%lld",
+                 field->type == PROTOBUF_C_TYPE_UINT32 ? (long long)value : (int)value);
     if (name != NULL)
         json_quoted(out, bytes_text(name->name));
     else
         add(out, number);
+}
+
+static bool add_packed(struct buffer *out, const ProtobufCFieldDescriptor *field,
+                       struct bytes numbers)
+{
+    struct reader r = reader_of(numbers);
+    for (const char *comma = ""; reader_left(&r) > 0 && !r.failed; comma = ",") {
+        add(out, comma);
+        add_number(out, field, read_varint(&r));
+    }
+    return !r.failed;
 }
 
 static bool add_object(struct buffer *out, struct bytes message,
@@ -251,6 +263,8 @@ static bool add_value(struct buffer *out, const ProtobufCFieldDescriptor *field,
 {
     bool sized = field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING ||
                  field->type == PROTOBUF_C_TYPE_BYTES;
+    if (!sized && seen->wire == WIRE_BYTES && field->label == PROTOBUF_C_LABEL_REPEATED)
+        return add_packed(out, field, seen->content);
     if (seen->wire != (sized ? WIRE_BYTES : WIRE_VARINT))
         return false;
     if (field->type == PROTOBUF_C_TYPE_MESSAGE)

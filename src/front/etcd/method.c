@@ -2,12 +2,14 @@
 #include "front/etcd/method.h"
 
 #include "front/etcd/handlers.h"
+#include "front/etcd/streams/streams.h"
 
 #include <string.h>
 
 #define KV "etcdserverpb.KV"
 #define WATCH "etcdserverpb.Watch"
 #define LEASE "etcdserverpb.Lease"
+#define STREAM "synod.v1.Stream"
 #define CLUSTER "etcdserverpb.Cluster"
 #define MAINTENANCE "etcdserverpb.Maintenance"
 #define AUTH "etcdserverpb.Auth"
@@ -26,6 +28,15 @@ const struct method methods[METHODS_COUNT] = {
      .half_closed = call_range_half_closed, .woken = call_range_woken, .over = call_range_over},
     {WATCH, "Watch", ACCESS_ASKED, .stream = true, .duplex = true, .message = call_watch,
      .half_closed = call_watch_half_closed, .woken = call_watch_woken, .over = call_watch_over},
+    {STREAM, "Publish", ACCESS_ASKED, .message = call_stream_publish},
+    {STREAM, "Take", ACCESS_ASKED, .waits = true, .message = call_stream_take},
+    {STREAM, "Settle", ACCESS_ASKED, .message = call_stream_settle},
+    {STREAM, "Read", ACCESS_ASKED, .stream = true, .waits = true, .fresh = true,
+     .woken = call_stream_read_woken, .message = call_stream_read},
+    {STREAM, "Configure", ACCESS_ASKED, .fresh = true, .message = call_stream_configure},
+    {STREAM, "Describe", ACCESS_ASKED, .fresh = true, .message = call_stream_describe},
+    {STREAM, "Delete", ACCESS_ASKED, .message = call_stream_delete},
+    {STREAM, "Retry", ACCESS_ASKED, .message = call_stream_retry},
     {LEASE, "LeaseKeepAlive", ACCESS_ASKED, .stream = true, .duplex = true,
      .message = call_lease_keep_alive},
     {LEASE, "LeaseGrant", ACCESS_ASKED, .message = call_lease_grant},

@@ -49,7 +49,7 @@ static inline bool method_takes_several(const struct method *method)
     return method->stream && !method->waits;
 }
 
-#define METHODS_COUNT 48
+#define METHODS_COUNT 56
 extern const struct method methods[METHODS_COUNT];
 
 /* Its place in the table; METHODS_COUNT for NULL, and for what is no method of gRPC. */

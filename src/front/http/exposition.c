@@ -15,6 +15,21 @@ __attribute__((format(printf, 2, 3))) static void line(struct buffer *out, const
         buffer_append(out, bytes_of(room, (size_t)size));
 }
 
+void metric_label(struct text *labels, const char *name, struct bytes value)
+{
+    text_add(labels, labels->size > 0 ? "," : "");
+    text_add(labels, name);
+    text_add(labels, "=\"");
+    for (size_t i = 0; i < value.size; i++) {
+        char one[4];
+        uint8_t c = value.data[i];
+        bool plain = c >= ' ' && c <= '~' && c != '"' && c != '\\' && c != '%';
+        (void)snprintf(one, sizeof one, plain ? "%c" : "%%%02X", c);
+        text_add(labels, one);
+    }
+    text_add(labels, "\"");
+}
+
 void metric_head(struct buffer *out, enum metric_type type, const char *name, const char *help)
 {
     static const char *const types[] = {"counter", "gauge", "histogram"};

@@ -11,6 +11,8 @@ enum metric_type {
     METRIC_HISTOGRAM,
 };
 
+/* Adds name="value" for a value that a client chose: other bytes than plain ASCII as %XX. */
+void metric_label(struct text *labels, const char *name, struct bytes value);
 /* The two lines that come before a metric's samples. */
 void metric_head(struct buffer *out, enum metric_type type, const char *name, const char *help);
 /* One sample; `labels` is what stands between the braces, or NULL. */

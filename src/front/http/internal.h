@@ -66,6 +66,7 @@ void http_health_answer(struct http_session *session, const struct http_request 
 
 /* --- Metrics ----------------------------------------------------------------------------------*/
 
+void http_stream_metrics(struct replica *replica, struct buffer *out);
 /* Appends all metrics in Prometheus' text form. */
 void http_metrics_write(struct http_front *front, struct buffer *out);
 /* Parts of them: how the health pages were answered, and what the process takes of its machine. */

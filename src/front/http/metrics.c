@@ -362,6 +362,7 @@ void http_metrics_write(struct http_front *front, struct buffer *out)
     write_leases(&status.counts, out);
     write_upkeep(&status, out);
     write_state(replica_machine(replica), out);
+    http_stream_metrics(replica, out);
     write_journal(&status.journal, out);
     write_consensus(&status, out);
     write_stages(&status.stages, out);

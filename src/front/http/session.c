@@ -323,8 +323,8 @@ static bool session_next(struct http_session *session)
         return true;
     }
     struct bytes path = session->head.path;
-    bool posts = session->front->config.post != NULL && path.size > 4 &&
-                 memcmp(path.data, "/v3", 3) == 0 &&
+    bool posts = session->front->config.post != NULL && path.size > 7 &&
+                 (memcmp(path.data, "/v3", 3) == 0 || memcmp(path.data, "/synod/", 7) == 0) &&
                  bytes_equal(session->head.method, bytes_text("POST"));
     /* Other bodies are not read, so what follows a request with one cannot be understood. */
     session->ended = !session->head.keep_alive || (session->head.has_body && !posts) ||

@@ -2,6 +2,7 @@
  * request keeps its encoded command beside it. */
 #include "front_etcd/support_replica.h"
 #include "quorum/support_era.h"
+#include "replica/streams.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -240,6 +241,29 @@ void replica_submit(struct replica *replica, struct request *request, const stru
         return;
     }
     submit(replica, request, FAKE_WRITE, command, 0);
+}
+
+/* Nobody waits for streams here. */
+void replica_take(struct replica *replica, struct request *request, const struct command *command,
+                  uint64_t wait_ms)
+{
+    (void)wait_ms;
+    replica_submit(replica, request, command);
+}
+
+void replica_await_entries(struct replica *replica, struct request *request,
+                           const struct stream_source *sources, uint32_t count, uint64_t wait_ms)
+{
+    (void)replica;
+    (void)sources;
+    (void)count;
+    (void)wait_ms;
+    request->done(request, STATUS_NO_LEADER, NULL);
+}
+
+uint64_t replica_log_time(const struct replica *replica)
+{
+    return machine_clock(replica->machine)->now;
 }
 
 void replica_read(struct replica *replica, struct request *request)
