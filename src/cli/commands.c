@@ -16,6 +16,8 @@ const struct subcommand commands[] = {
     {"txn", "compare and change several keys in one step", cmd_txn},
     {"watch", "print changes as they happen", cmd_watch},
     {"lease", "grant, renew, inspect and revoke leases", cmd_lease},
+    {"queue", "push jobs, work on them, and look after their queue", cmd_queue},
+    {"topic", "publish messages that everybody sees in one order, and follow them", cmd_topic},
     {"status", "show the members: who leads, how far each one is", cmd_status},
     {"member", "show the members, change them, and how they agree", cmd_member},
     {"user", "add and change users, and what roles they have", cmd_user},

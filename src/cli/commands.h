@@ -26,6 +26,8 @@ void commands_print_help(FILE *out);
 int cmd_serve(int argc, char **argv);
 int cmd_demo(int argc, char **argv);
 int cmd_moment(int argc, char **argv);
+int cmd_queue(int argc, char **argv);
+int cmd_topic(int argc, char **argv);
 int cmd_put(int argc, char **argv);
 int cmd_get(int argc, char **argv);
 int cmd_del(int argc, char **argv);

@@ -261,12 +261,18 @@ void session_print_error(const struct session *session, const struct grpc_status
             grpc_code_name((unsigned)status->code));
 }
 
+bool session_unanswered(const struct grpc_status *status)
+{
+    return status->code == GRPC_UNAVAILABLE || status->code == GRPC_DEADLINE_EXCEEDED ||
+           status->code == GRPC_CANCELED || status->code == GRPC_INTERNAL ||
+           strstr(status->message, GRPC_OUTCOME_UNKNOWN) == status->message;
+}
+
 /* A write that was sent, and that no member has refused, may be done. An unhealthy cluster refuses
  * to change its members, with a code that would leave it open. */
 static enum exit_code outcome_of(const struct rpc_method *method, const struct grpc_status *status)
 {
-    bool refused = (status->code != GRPC_UNAVAILABLE && status->code != GRPC_DEADLINE_EXCEEDED &&
-                    status->code != GRPC_CANCELED && status->code != GRPC_INTERNAL) ||
+    bool refused = !session_unanswered(status) ||
                    strcmp(status->message, "etcdserver: unhealthy cluster") == 0;
     return status->code != GRPC_OK && !refused && status->sent && method->find_out != NULL
                ? EXIT_CODE_IN_DOUBT
@@ -367,6 +373,13 @@ enum exit_code session_call(struct session *session, const struct rpc_method *me
                             const ProtobufCMessage *request)
 {
     enum exit_code code = session_try(session, method, request);
+    session_explain(session, method, code);
+    return code;
+}
+
+void session_explain(const struct session *session, const struct rpc_method *method,
+                     enum exit_code code)
+{
     if (code != EXIT_CODE_OK)
         session_print_error(session, &session->rpc.status);
     if (code == EXIT_CODE_IN_DOUBT)
@@ -376,7 +389,6 @@ enum exit_code session_call(struct session *session, const struct rpc_method *me
             method->find_out);
     else if (code == EXIT_CODE_UNREACHABLE)
         fprintf(stderr, "So nothing was %s.\n", method->find_out == NULL ? "read" : "written");
-    return code;
 }
 
 enum exit_code session_stream(struct session *session, struct grpc_call *call, const char *path,

@@ -75,6 +75,11 @@ enum exit_code session_call(struct session *session, const struct rpc_method *me
 /* The same without the message; the status is in session->rpc.status. */
 enum exit_code session_try(struct session *session, const struct rpc_method *method,
                            const ProtobufCMessage *request);
+/* That message, unless `code` is EXIT_CODE_OK. */
+void session_explain(const struct session *session, const struct rpc_method *method,
+                     enum exit_code code);
+/* The call has failed, but nobody has refused it. */
+bool session_unanswered(const struct grpc_status *status);
 /* The method's response message, NULL after a failure. */
 const void *session_response(const struct session *session);
 /* The same to keep over further calls; the caller frees it. */
