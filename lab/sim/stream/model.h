@@ -117,6 +117,7 @@ enum fact {
     FACT_DONE,      /* stream, group, id: a client wants it settled */
     FACT_CUT,       /* stream, id: a client wants it deleted */
     FACT_ENTERED,   /* job of the queue */
+    FACT_TWICE,     /* the same: it has two entries, which only `once` objects to */
     FACT_LETTER,    /* the same: it has a dead letter */
     FACT_RESULT,    /* id: its result was written */
 };

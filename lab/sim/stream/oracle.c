@@ -138,14 +138,16 @@ static void check_new(struct stream_oracle *o, uint32_t stream, const struct ite
     uint64_t job = item->content.job;
     demand(o, stream_id_compare(item->id, o->before[stream]->last) > 0, "order",
            "job %" PRIu64 " appears before the end of its stream", job);
+    if (stream == JOBS)
+        fact_set(o->model, FACT(FACT_TWICE, job), fact_set(o->model, FACT(FACT_ENTERED, job), 1));
+    bool twice = fact_get(o->model, FACT(FACT_TWICE, job));
     if (stream == NEWS)
         o->published[o->published_count++] =
             (struct published){item->id, item->content.hash, o->slot, 0};
     else if (stream == JOBS)
-        demand(o, !fact_set(o->model, FACT(FACT_ENTERED, job), 1), "once",
-               "job %" PRIu64 " enters twice", job);
+        demand(o, !twice, "once", "job %" PRIu64 " enters twice", job);
     else
-        demand(o, !fact_set(o->model, FACT(FACT_LETTER, job), 1), "again",
+        demand(o, !fact_set(o->model, FACT(FACT_LETTER, job), 1) || twice, "again",
                "job %" PRIu64 " has two dead letters", job);
 }
 
@@ -195,8 +197,8 @@ static void check_job(struct stream_oracle *o, const struct item *was, const str
     const struct stream_model *m = o->model;
     bool open = item_open(o->states[JOBS], is, g);
     bool letter = g == 0 && fact_get(m, FACT(FACT_LETTER, was->content.job));
-    demand(o, !open || !letter, "job", "job %" PRIu64 " is a dead letter and still in its queue",
-           was->content.job);
+    demand(o, !open || !letter || fact_get(m, FACT(FACT_TWICE, was->content.job)), "job",
+           "job %" PRIu64 " is a dead letter and still in its queue", was->content.job);
     demand(o,
            open || letter || fact_get(m, FACT(FACT_DONE, JOBS, g, was->id.ms, was->id.seq)) ||
                fact_get(m, FACT(FACT_CUT, JOBS, was->id.ms, was->id.seq)) ||
