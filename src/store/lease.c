@@ -132,6 +132,21 @@ struct lease_info *store_lease_list(const struct store *store, struct arena *are
     return infos;
 }
 
+bool store_visit_leased(const struct store *store, uint32_t visits_max,
+                        void (*visit)(void *owner, struct bytes key, int64_t lease), void *owner)
+{
+    uint64_t visits = 0;
+    list_each (link, &store->leases_list) {
+        const struct lease *lease = container_of(link, struct lease, link);
+        visits += 1 + lease->keys.count;
+        if (visits > visits_max)
+            return false;
+        for (struct tree_cursor at = tree_first(&lease->keys); at.node != NULL; tree_next(&at))
+            visit(owner, key_bytes(tree_key(&at)), lease->info.id);
+    }
+    return true;
+}
+
 struct bytes *store_lease_keys(const struct store *store, int64_t id, struct arena *arena,
                                uint32_t *ret_count)
 {

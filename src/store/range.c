@@ -132,7 +132,10 @@ static void scan_forward(struct range_scan *scan)
     const struct key_range *range = &scan->query->range;
     const struct tree *keys = &scan->store->keys;
     for (struct tree_cursor at = tree_seek(keys, range->key); at.node != NULL; tree_next(&at)) {
-        if (!key_range_contains(range, key_bytes(tree_key(&at))) || !scan_visit(scan, &at))
+        if (scan->current) /* a lock leaves a deleted key behind for each of its holders */
+            at = tree_seek_live(keys, at);
+        if (at.node == NULL || !key_range_contains(range, key_bytes(tree_key(&at))) ||
+            !scan_visit(scan, &at))
             return;
     }
 }

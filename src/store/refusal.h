@@ -55,6 +55,13 @@ enum refusal {
     REFUSAL_PASSWORD_WRONG = 44,
     REFUSAL_PASSWORDLESS = 45,   /* a password was given for somebody who has none */
     REFUSAL_USERS_DISABLED = 46, /* nobody has to say who he is */
+    REFUSAL_LOCK_NAME = 50,
+    REFUSAL_LOCK_MODE = 51, /* the lease stands in this line in another mode */
+    REFUSAL_LINE_TOO_LONG = 52,
+    REFUSAL_ARRIVAL_INVALID = 53,
+    REFUSAL_NO_BARRIER = 54, /* the key of that name holds no phase */
+    REFUSAL_BARRIER_AHEAD = 55,
+    REFUSAL_BARRIER_PARTIES = 56,
     REFUSAL_NO_STREAM = 70,
     REFUSAL_NO_GROUP = 71,
     REFUSAL_GROUP_EXISTS = 72,

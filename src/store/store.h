@@ -119,6 +119,10 @@ struct lease_info *store_lease_list(const struct store *store, struct arena *are
 /* The keys of a lease in key order, in the arena. */
 struct bytes *store_lease_keys(const struct store *store, int64_t id, struct arena *arena,
                                uint32_t *ret_count);
+/* Shows the keys that hang on leases, in no order. False: it stopped after `visits_max` leases and
+ * keys. */
+bool store_visit_leased(const struct store *store, uint32_t visits_max,
+                        void (*visit)(void *owner, struct bytes key, int64_t lease), void *owner);
 /* Does the lease exist that was granted as the n-th? */
 bool store_lease_is(const struct store *store, int64_t id, uint64_t generation);
 /* Tells the host about leases that come and go, including those of a loaded snapshot. */

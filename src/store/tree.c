@@ -288,6 +288,24 @@ struct tree_cursor tree_seek(const struct tree *tree, struct bytes key)
     return cursor;
 }
 
+struct tree_cursor tree_seek_live(const struct tree *tree, struct tree_cursor from)
+{
+    if (from.node != NULL && from.node->live >> from.index == 0) {
+        /* It is the first that lives in a later leaf, which the counts lead to. */
+        uint64_t rank = tree_rank(tree, key_bytes(tree_key(&from)));
+        from = (struct tree_cursor){rank < tree->live ? tree->root : NULL, 0};
+        for (uint32_t level = 1; from.node != NULL && level < tree->depth; level++) {
+            uint32_t child = 0;
+            while (rank >= node_lives(from.node)[child])
+                rank -= node_lives(from.node)[child++];
+            from.node = node_children(from.node)[child];
+        }
+    }
+    if (from.node != NULL)
+        from.index += (uint32_t)__builtin_ctzll(from.node->live >> from.index);
+    return from;
+}
+
 struct tree_cursor tree_first(const struct tree *tree)
 {
     struct tree_node *node = tree->root;

@@ -60,6 +60,8 @@ uint64_t tree_rank(const struct tree *tree, struct bytes key);
 
 /* The first key that is not less than `key`. */
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key);
+/* The first living key from the cursor on, however many deleted ones lie between. */
+struct tree_cursor tree_seek_live(const struct tree *tree, struct tree_cursor from);
 struct tree_cursor tree_first(const struct tree *tree);
 struct tree_cursor tree_last(const struct tree *tree);
 void tree_next(struct tree_cursor *cursor);

@@ -273,9 +273,14 @@ enum watch_state watch_next(const struct store *store, struct watcher *watcher, 
         return WATCH_EVENTS;
     if (watcher->next <= store->revision)
         return large ? WATCH_LARGE : WATCH_AGAIN;
+    watch_skip(watcher);
+    return WATCH_IDLE;
+}
+
+void watch_skip(struct watcher *watcher)
+{
     watcher_make_idle(watcher);
     watcher->next = 0;
-    return WATCH_IDLE;
 }
 
 /* --- Revisions in parts -----------------------------------------------------------------------*/

@@ -75,6 +75,8 @@ enum watch_state watch_part(const struct store *store, const struct watcher *wat
                             struct watch_batch *ret_batch);
 /* The watcher was given the whole revision. */
 void watch_pass(struct watcher *watcher, int64_t revision);
+/* For an owner that reads the state instead of the events: it is idle from now on. */
+void watch_skip(struct watcher *watcher);
 /* Has it been given everything up to the current revision (and has its start been reached)? */
 bool watch_synced(const struct store *store, const struct watcher *watcher);
 uint64_t watch_count(const struct store *store);
