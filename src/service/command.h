@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "quorum/era.h"
 #include "service/clock.h"
+#include "service/lock/command.h"
 #include "service/stream/command.h"
 #include "service/users.h"
 #include "store/store.h"
@@ -43,6 +44,9 @@ enum command_kind {
     COMMAND_STREAM_GROUP = 0x0506,
     COMMAND_STREAM_CHANGE = 0x0507,
     COMMAND_STREAM_BROADCAST = 0x0508,
+    /* service 7: locks and barriers (lock/command.h) */
+    COMMAND_LOCK = 0x0701,
+    COMMAND_ARRIVE = 0x0702,
 };
 
 enum compare_result {
@@ -152,6 +156,8 @@ struct command {
         } level;
         struct stamp tick;
         struct users_change users;
+        struct command_lock lock;
+        struct command_arrive arrive;
     };
 };
 

@@ -70,6 +70,10 @@ struct result {
         struct {
             uint64_t id;
         } member;
+        struct result_lock lock;
+        struct {
+            uint64_t phase; /* that the barrier is in afterwards */
+        } arrive;
     };
 };
 

@@ -72,6 +72,7 @@ extern const struct service kv_service;
 extern const struct service lease_service;
 extern const struct service cluster_service;
 extern const struct service users_service;
+extern const struct service lock_service;
 extern const struct service stream_service;
 
 /* NULL for a kind that this program does not know. */
