@@ -105,12 +105,13 @@ synod_module(wire src/wire synod_base)
 synod_module(bolt src/bolt synod_base)
 synod_module(journal src/journal synod_base)
 synod_module(replica src/replica synod_consensus synod_service synod_journal synod_wire synod_base)
+synod_module(locks src/locks synod_replica)
 synod_module(net src/net synod_base PkgConfig::UV PkgConfig::SSL PkgConfig::CRYPTO)
 synod_module(world src/world synod_net synod_base PkgConfig::UV)
 synod_module(monitor src/monitor synod_replica PkgConfig::UV PkgConfig::JANSSON)
 synod_module(front_http src/front/http synod_monitor synod_replica PkgConfig::UV)
 synod_embed(synod_front_http dashboard_page src/front/http/dashboard.html)
-synod_module(front_etcd src/front/etcd synod_front_http synod_net synod_replica synod_bolt synod_proto PkgConfig::NGHTTP2
+synod_module(front_etcd src/front/etcd synod_front_http synod_net synod_locks synod_bolt synod_proto PkgConfig::NGHTTP2
     PkgConfig::UV PkgConfig::CRYPTO PkgConfig::JANSSON)
 target_link_libraries(synod_front_etcd PUBLIC crypt)
 synod_module(front_redis src/front/redis synod_front_etcd)
@@ -131,7 +132,7 @@ target_link_libraries(synod PRIVATE synod_cli synod_front_redis synod_front_etcd
 add_compile_options(-fno-lto) # what follows is not part of the program
 synod_module(transcript lab/transcript synod_consensus synod_base)
 synod_module(check lab/check synod_base)
-synod_module(sim lab/sim synod_check synod_replica synod_base)
+synod_module(sim lab/sim synod_check synod_locks synod_base)
 synod_module(explore lab/explore synod_replica synod_base)
 synod_module(learn lab/learn synod_transcript synod_sim synod_cli synod_front_http synod_net)
 
