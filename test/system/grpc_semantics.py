@@ -669,11 +669,6 @@ def demanded(check, side):
                 check.equal(f"unknown sort {name}{where} is refused",
                             (error.code().name, error.details()),
                             ("INVALID_ARGUMENT", "etcdserver: invalid sort option"))
-    try:
-        side.api.Lock(api.LockRequest(name=b"x"), timeout=20)
-        check("Lock is not there yet", False, "it answered")
-    except grpc.RpcError as error:
-        check.equal("Lock is not there yet", error.code().name, "UNIMPLEMENTED")
     version = side.api.Status(api.StatusRequest(), timeout=20).version
     check.equal("the version is that of the API", version, "3.6.0")
     leader = side.made.leader()

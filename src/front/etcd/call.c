@@ -91,6 +91,8 @@ static void call_gone(struct call *call)
         audit_end(call, GRPC_CANCELED);
     call->finished = true;
     call_end(call);
+    if (call->state != NULL && call_method(call)->gone != NULL)
+        call_method(call)->gone(call);
     answer_drop(call);
     list_remove(&call->woken);
     call_let_go(call, call->state, call->state_size);
@@ -221,6 +223,10 @@ void call_hear(struct call *call, enum news news, struct bytes bytes)
         call_drained(call);
         answer_make_way(call);
         break;
+    case NEWS_ALIVE:
+        if (!call->finished)
+            call_method(call)->alive(call);
+        break;
     case NEWS_CANCELLED:
         answer_drop(call);
         if (!call->finished)
@@ -253,6 +259,11 @@ void call_wake(struct call *call)
     list_remove(&call->woken);
     list_push(&call_front(call)->woken, &call->woken);
     front_wake(call_front(call));
+}
+
+void call_ping(struct call *call)
+{
+    call_order(call, (struct mail){.kind = ORDER_PING}, BYTES_EMPTY);
 }
 
 void call_run_woken(struct call *call)
@@ -488,7 +499,10 @@ void call_fail_text(struct call *call, enum grpc_code code, const char *text)
 
 void call_refuse(struct call *call, enum refusal refusal)
 {
-    call_fail(call, failure_of_refusal(refusal));
+    struct failure failure = failure_of_refusal(refusal);
+    if (call_method(call)->uncoded)
+        failure.code = GRPC_UNKNOWN;
+    call_fail(call, failure);
 }
 
 /* --- The replica ------------------------------------------------------------------------------*/

@@ -95,6 +95,9 @@ void call_message(struct call *call, struct bytes message);
 void call_resume(struct call *call);
 /* Has method->woken called before the turn ends. */
 void call_wake(struct call *call);
+/* Has method->alive called when the client's library answers a ping. Without HTTP/2 there are none:
+ * then the open connection is the answer. */
+void call_ping(struct call *call);
 /* How many bytes of output wait: of this call, and of all calls of its connection. */
 size_t call_output_waiting(const struct call *call);
 size_t call_connection_waiting(const struct call *call);

@@ -109,6 +109,26 @@ static const struct failure refusals[] = {
         {GRPC_INVALID_ARGUMENT,
          "synod: a request needs a stream, and entries with fields; a delay or a repeat id needs "
          "an empty id; times are from 0 to 139 years; dead letters need a stream of their own"},
+    [REFUSAL_LOCK_NAME] = {GRPC_INVALID_ARGUMENT,
+                           "synod: the name of a lock, a barrier or a party has 1 to 1024 bytes"},
+    [REFUSAL_LOCK_MODE] =
+        {GRPC_FAILED_PRECONDITION,
+         "synod: this lease stands in that line in another mode: release it first"},
+    [REFUSAL_LINE_TOO_LONG] = {GRPC_RESOURCE_EXHAUSTED,
+                               "synod: a line has 20000 keys at most: ask again later, or take a "
+                               "name under which there are no other keys"},
+    [REFUSAL_ARRIVAL_INVALID] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: name the party, the phase (from 1) and the number of parties (1 to 10000)"},
+    [REFUSAL_NO_BARRIER] =
+        {GRPC_FAILED_PRECONDITION,
+         "synod: the key of that name holds no phase: take another name, or delete it"},
+    [REFUSAL_BARRIER_AHEAD] =
+        {GRPC_FAILED_PRECONDITION,
+         "synod: the barrier is still in an earlier phase: arrive in that one first"},
+    [REFUSAL_BARRIER_PARTIES] =
+        {GRPC_FAILED_PRECONDITION,
+         "synod: those who have arrived expect another number of parties: see synod barrier show"},
     [REFUSAL_ROOT_MISSING] = {GRPC_FAILED_PRECONDITION, "etcdserver: root user does not exist"},
     [REFUSAL_ROOT_POWERLESS] = {GRPC_FAILED_PRECONDITION,
                                 "etcdserver: root user does not have root role"},

@@ -5,9 +5,11 @@
 #include "front/etcd/json_message.h"
 #include "front/etcd/stream.h"
 
-#include <etcd_rpc.pb-c.h>
+#include <etcd_election.pb-c.h>
 #include <string.h>
+#include <synod_barrier.pb-c.h>
 #include <synod_clock.pb-c.h>
+#include <synod_lock.pb-c.h>
 #include <synod_stream.pb-c.h>
 
 #define ANSWER_BYTES_MAX ((size_t)64 * 1024 * 1024)
@@ -30,6 +32,10 @@ struct gateway {
 #define WATCH &etcdserverpb__watch__descriptor
 #define LEASE &etcdserverpb__lease__descriptor
 #define STREAM &synod__v1__stream__descriptor
+#define ETCD_LOCK &v3lockpb__lock__descriptor
+#define ELECTION &v3electionpb__election__descriptor
+#define LOCK &synod__v1__lock__descriptor
+#define BARRIER &synod__v1__barrier__descriptor
 #define CLUSTER &etcdserverpb__cluster__descriptor
 #define CLOCK &synod__v1__clock__descriptor
 #define MAINTENANCE &etcdserverpb__maintenance__descriptor
@@ -62,6 +68,18 @@ static const struct route {
     {"/synod/v1/stream/describe", STREAM, "Describe"},
     {"/synod/v1/stream/delete", STREAM, "Delete"},
     {"/synod/v1/stream/retry", STREAM, "Retry"},
+    {"/lock/lock", ETCD_LOCK, "Lock"},
+    {"/lock/unlock", ETCD_LOCK, "Unlock"},
+    {"/election/campaign", ELECTION, "Campaign"},
+    {"/election/proclaim", ELECTION, "Proclaim"},
+    {"/election/leader", ELECTION, "Leader"},
+    {"/election/observe", ELECTION, "Observe"},
+    {"/election/resign", ELECTION, "Resign"},
+    {"/synod/v1/lock/acquire", LOCK, "Acquire"},
+    {"/synod/v1/lock/hold", LOCK, "Hold"},
+    {"/synod/v1/lock/release", LOCK, "Release"},
+    {"/synod/v1/lock/list", LOCK, "List"},
+    {"/synod/v1/barrier/arrive", BARRIER, "Arrive"},
     {"/cluster/member/add", CLUSTER, "MemberAdd"},
     {"/cluster/member/remove", CLUSTER, "MemberRemove"},
     {"/cluster/member/update", CLUSTER, "MemberUpdate"},
@@ -359,6 +377,7 @@ static void end(struct gateway *gateway)
     framing_init(&gateway->framing, gateway->socket->io->mem, ANSWER_BYTES_MAX);
     struct buffer answer = *json;
     buffer_init(json, answer.mem, answer.limit);
+    stream->delivered = code == GRPC_OK;
     stream_gone(stream);
     (void)hold(gateway, answer.size);
     if (streams && answer.size > 0)

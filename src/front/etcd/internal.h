@@ -71,6 +71,9 @@ struct etcd_front {
     uint64_t calls_cut;       /* that ended because they held it, since the start */
     struct list leader_calls; /* streams that end when there is no leader */
     struct timer leader_timer;
+    struct locks *locks; /* who waits here for locks and barriers */
+    struct timer locks_timer;
+    bool locks_due;
 
     struct arena arena; /* decoded requests: reset when the outermost one was handled */
     uint32_t arena_users;
@@ -131,6 +134,8 @@ const struct replica_status *front_status(struct etcd_front *front);
 struct store *front_store(const struct etcd_front *front);
 void front_log(struct etcd_front *front, enum log_level level, const char *message,
                const char *fields);
+/* The command that grants a lease; with `id` 0 a new one. Its time to live may be longer. */
+struct command front_lease_grant(struct etcd_front *front, int64_t id, int64_t ttl);
 /* The end of a turn: runs the calls that were woken, writes what sockets have, calls the I/O
  * threads. */
 void front_turn(struct etcd_front *front);

@@ -34,6 +34,7 @@ enum news {
     NEWS_MESSAGE,         /* a message of the client's */
     NEWS_HALF_CLOSED,     /* it has said all that it had to say */
     NEWS_DRAINED,         /* all output was taken */
+    NEWS_ALIVE,           /* the client has answered a ping */
     NEWS_CANCELLED,       /* the call ended on the I/O thread: out of time, or a broken message */
     NEWS_GONE,            /* the stream is closed */
     NEWS_IO_THREAD_ENDED, /* about the I/O thread: the thread has come to its end */
@@ -45,6 +46,7 @@ enum order {
     ORDER_AGE,      /* of the state that was read, in milliseconds: goes with the end */
     ORDER_FINISH,   /* the end: code and text */
     ORDER_NEXT,     /* the message was handled, and the next may come */
+    ORDER_PING,     /* find out whether the client is there */
     ORDER_RELEASED, /* the core has forgotten the call */
     ORDER_ADOPT,    /* a connection: its descriptor, and what was read of it */
     ORDER_STOP,     /* no new calls; streams end */

@@ -31,6 +31,14 @@ static int64_t lease_new_id(struct etcd_front *front)
     return id;
 }
 
+struct command front_lease_grant(struct etcd_front *front, int64_t id, int64_t ttl)
+{
+    int64_t least = replica_lease_ttl_min(front->replica);
+    return (struct command){
+        .kind = COMMAND_LEASE_GRANT,
+        .lease = {.id = id == 0 ? lease_new_id(front) : id, .ttl = ttl < least ? least : ttl}};
+}
+
 void call_lease_grant(struct call *call, struct bytes message)
 {
     struct etcd_front *front = call_front(call);
@@ -42,10 +50,7 @@ void call_lease_grant(struct call *call, struct bytes message)
         call_refuse(call, REFUSAL_LEASE_TTL_TOO_LARGE);
         return;
     }
-    int64_t least = replica_lease_ttl_min(front->replica);
-    struct command command = {.kind = COMMAND_LEASE_GRANT,
-                              .lease = {.id = request->id == 0 ? lease_new_id(front) : request->id,
-                                        .ttl = request->ttl < least ? least : request->ttl}};
+    struct command command = front_lease_grant(front, request->id, request->ttl);
     call_submit(call, &command, on_granted);
 }
 

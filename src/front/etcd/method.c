@@ -2,6 +2,7 @@
 #include "front/etcd/method.h"
 
 #include "front/etcd/handlers.h"
+#include "front/etcd/lock/lock.h"
 #include "front/etcd/streams/streams.h"
 
 #include <string.h>
@@ -13,9 +14,17 @@
 #define CLUSTER "etcdserverpb.Cluster"
 #define MAINTENANCE "etcdserverpb.Maintenance"
 #define AUTH "etcdserverpb.Auth"
+#define ETCD_LOCK "v3lockpb.Lock"
+#define ELECTION "v3electionpb.Election"
+#define LOCK "synod.v1.Lock"
+#define BARRIER "synod.v1.Barrier"
 #define HEALTH "grpc.health.v1.Health"
 #define CLOCK "synod.v1.Clock"
 #define AGREEMENT "synod.Cluster"
+
+#define IN_LINE .waits = true, .over = call_wait_over, .gone = call_wait_gone
+#define OBSERVES                                                                                   \
+    .fresh = true, .message = call_observe, .woken = call_observe_woken, .over = call_observe_over
 
 const struct method methods[METHODS_COUNT] = {
     {KV, "Range", ACCESS_ASKED, .message = call_range, .woken = call_range_woken,
@@ -41,6 +50,20 @@ const struct method methods[METHODS_COUNT] = {
      .message = call_lease_keep_alive},
     {LEASE, "LeaseGrant", ACCESS_ASKED, .message = call_lease_grant},
     {LEASE, "LeaseRevoke", ACCESS_ASKED, .message = call_lease_revoke},
+    {ETCD_LOCK, "Lock", ACCESS_ASKED, .uncoded = true, .message = call_lock, IN_LINE},
+    {ETCD_LOCK, "Unlock", ACCESS_ASKED, .uncoded = true, .message = call_unlock},
+    {ELECTION, "Campaign", ACCESS_ASKED, .uncoded = true, .message = call_campaign, IN_LINE},
+    {ELECTION, "Proclaim", ACCESS_ASKED, .uncoded = true, .message = call_proclaim},
+    {ELECTION, "Resign", ACCESS_ASKED, .uncoded = true, .message = call_resign},
+    {ELECTION, "Leader", ACCESS_ASKED, .uncoded = true, OBSERVES},
+    {ELECTION, "Observe", ACCESS_ASKED, .uncoded = true, .stream = true, .waits = true, OBSERVES},
+    {LOCK, "Acquire", ACCESS_ASKED, .message = call_acquire, IN_LINE},
+    {LOCK, "Hold", ACCESS_ASKED, .stream = true, .message = call_acquire, .alive = call_wait_alive,
+     IN_LINE},
+    {LOCK, "Release", ACCESS_ASKED, .message = call_release},
+    {LOCK, "List", ACCESS_USER, .fresh = true, .message = call_lock_list,
+     .woken = call_lock_list_woken},
+    {BARRIER, "Arrive", ACCESS_ASKED, .message = call_arrive, IN_LINE},
     {LEASE, "LeaseTimeToLive", ACCESS_USER, .message = call_lease_time_to_live},
     {LEASE, "LeaseLeases", ACCESS_USER, .message = call_lease_leases},
     {CLUSTER, "MemberList", ACCESS_USER, .message = call_member_list},

@@ -24,6 +24,8 @@ struct method {
     bool duplex; /* or in both */
     /* It has one request, and answers when something has happened, however long that takes. */
     bool waits;
+    /* Its refusals have the code UNKNOWN: etcd serves it by a client, and loses theirs. */
+    bool uncoded;
     /* Its one message waits until the local state is linearizable. Who may ask is judged on that:
      * a member that was cut off does not know yet whether anybody has to say who he is. */
     bool fresh;
@@ -35,6 +37,10 @@ struct method {
     void (*woken)(struct call *call);
     /* The call is over, for whatever reason: give back what `state` holds. May be NULL. */
     void (*over)(struct call *call);
+    /* After `over`, when the stream is closed and stream.delivered is final. May be NULL. */
+    void (*gone)(struct call *call);
+    /* The client has answered call_ping. */
+    void (*alive)(struct call *call);
     bool raw; /* not in the table: it is a whole connection of another protocol (raw.h) */
 };
 
@@ -49,7 +55,7 @@ static inline bool method_takes_several(const struct method *method)
     return method->stream && !method->waits;
 }
 
-#define METHODS_COUNT 56
+#define METHODS_COUNT 68
 extern const struct method methods[METHODS_COUNT];
 
 /* Its place in the table; METHODS_COUNT for NULL, and for what is no method of gRPC. */

@@ -3,6 +3,7 @@
 #include "base/panic.h"
 #include "front/etcd/failure.h"
 #include "front/etcd/internal.h"
+#include "front/etcd/lock/lock.h"
 #include "front/http/exposition.h"
 
 #include <stdio.h>
@@ -184,6 +185,7 @@ void front_metrics_write(void *owner, struct buffer *out)
     write_calls(front, out);
     write_reads(front, out);
     write_certificates(front, out);
+    lock_metrics_write(front, out);
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
                    "Bytes received from clients.", (double)stats->bytes_received);
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients.",

@@ -2,6 +2,7 @@
 #include "base/panic.h"
 #include "front/etcd/call.h"
 #include "front/etcd/gateway.h"
+#include "front/etcd/lock/lock.h"
 
 #include <string.h>
 
@@ -53,12 +54,13 @@ void front_turn(struct etcd_front *front)
 {
     front->standing.fresh = false;
     io_go_on(&front->core);
+    front_locks_turn(front);
     run_calls(front);
     passwords_go_on(front);
     io_flush(&front->core);
     for (uint32_t i = 0; i < front->threads_count; i++)
         io_signal(&front->threads[i]);
-    if (list_empty(&front->woken) && !io_busy(&front->core))
+    if (list_empty(&front->woken) && !front->locks_due && !io_busy(&front->core))
         (void)uv_idle_stop(&front->core.idle);
 }
 
@@ -206,6 +208,7 @@ enum status etcd_front_open(const struct etcd_front_config *config, struct text 
     list_init(&front->leader_calls);
     timer_init(&front->leader_timer, on_leader_check);
     front_init_memory(front);
+    front_locks_open(front);
     io_open(&front->core, front, front->loop, front->mem);
     front->handles = 1; /* that I/O thread */
     front->http =
@@ -255,6 +258,7 @@ static void front_free(struct etcd_front *front)
     for (uint32_t i = 0; i < front->threads_count; i++)
         io_release(&front->threads[i]);
     mem_free(front->mem, front->threads, front->config.threads * sizeof *front->threads);
+    locks_free(front->locks);
     front_session_teardown(front);
     front_listeners_free(front);
     http_front_free(front->http);
@@ -281,6 +285,7 @@ void etcd_front_close(struct etcd_front *front, void (*closed)(void *owner), voi
     front->closed = closed;
     front->closed_owner = owner;
     timer_clear(front_timers(front), &front->leader_timer);
+    timer_clear(front_timers(front), &front->locks_timer);
     front_listeners_close(front);
     front_order(front, ORDER_CLOSE);
     if (front->threads != NULL && front->threads_left == 0)

@@ -3,7 +3,7 @@
 #include "front/etcd/session.h"
 
 #include "base/panic.h"
-#include "front/etcd/stream.h"
+#include "front/etcd/call.h"
 
 #include <string.h>
 
@@ -101,6 +101,14 @@ static void on_headers_complete(struct stream *stream, const nghttp2_frame *fram
         stream_half_close(stream);
 }
 
+static void on_alive(struct front_session *session)
+{
+    list_each (at, &session->pinged) {
+        list_remove(at);
+        io_tell(session->io, NEWS_ALIVE, container_of(at, struct call, stream.pinged), BYTES_EMPTY);
+    }
+}
+
 static int on_frame(nghttp2_session *http2, const nghttp2_frame *frame, void *user)
 {
     struct front_session *session = user;
@@ -124,6 +132,8 @@ static int on_frame(nghttp2_session *http2, const nghttp2_frame *frame, void *us
     case NGHTTP2_PING:
         if (!(frame->hd.flags & NGHTTP2_FLAG_ACK))
             session_charge(session, &session->pings);
+        else
+            on_alive(session);
         break;
     default:
         break;
@@ -184,6 +194,8 @@ static int on_frame_sent(nghttp2_session *http2, const nghttp2_frame *frame, voi
     if (frame->hd.type != NGHTTP2_HEADERS || !(frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
         return 0;
     struct stream *stream = session_stream(http2, frame->hd.stream_id);
+    if (stream != NULL)
+        stream->delivered = stream->code == GRPC_OK;
     if (stream != NULL && !stream->half_closed)
         (void)nghttp2_submit_rst_stream(http2, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
                                         NGHTTP2_NO_ERROR);
@@ -249,6 +261,7 @@ struct front_session *front_session_open_plain(struct front_socket *socket, stru
     session->secure = socket->stream.secure != NULL;
     session->holds = 1;
     list_init(&session->streams);
+    list_init(&session->pinged);
     list_init(&session->crowded);
     struct text remote = text_of(session->remote, sizeof session->remote);
     net_stream_peer(&socket->stream, &remote);
@@ -322,6 +335,19 @@ bool front_session_produce(struct front_session *session)
         buffer_append(gather, bytes_of(data, (size_t)size));
     }
     return true;
+}
+
+void front_session_ping(struct front_session *session, struct stream *stream)
+{
+    bool first = list_empty(&session->pinged);
+    list_remove(&stream->pinged);
+    list_push(&session->pinged, &stream->pinged);
+    if (session->http2 == NULL) {
+        on_alive(session);
+    } else if (first) {
+        (void)nghttp2_submit_ping(session->http2, NGHTTP2_FLAG_NONE, NULL);
+        front_socket_touch(session->socket);
+    }
 }
 
 void front_session_stop(struct front_session *session)

@@ -22,6 +22,7 @@ struct front_session {
     char remote[64]; /* its address */
     bool secure;     /* it speaks TLS */
     struct list streams;
+    struct list pinged;  /* of them, those that wait for the answer to our ping */
     struct list crowded; /* the core's: calls that wait until more of the output was taken */
     uint32_t holds;      /* the socket's, and one for each call that the core has not released */
     /* Of all calls, not yet handed to nghttp2: what the core makes and the I/O thread gets rid of.
@@ -49,6 +50,8 @@ bool front_session_receive(struct front_session *session, struct bytes bytes);
 /* Puts up to about FRONT_GATHER_SIZE bytes into io->gather; false: the connection is of no
  * use any more. */
 bool front_session_produce(struct front_session *session);
+/* NEWS_ALIVE follows if the client is. All streams that ask meanwhile share one ping. */
+void front_session_ping(struct front_session *session, struct stream *stream);
 /* GOAWAY; streams end, unary calls go on. */
 void front_session_stop(struct front_session *session);
 /* Nothing will be read or written any more. */

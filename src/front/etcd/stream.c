@@ -67,6 +67,7 @@ struct stream *stream_new(struct front_session *session, int32_t id)
     stream->id = id;
     stream->began_ns = uv_hrtime();
     list_init(&stream->woken);
+    list_init(&stream->pinged);
     list_push(&session->streams, &stream->link);
     timer_init(&stream->deadline, on_deadline);
     framing_init(&stream->framing, io->mem,
@@ -116,6 +117,7 @@ void stream_gone(struct stream *stream)
     input_release(stream);
     stream_output_drop(stream);
     list_remove(&stream->woken);
+    list_remove(&stream->pinged);
     list_remove(&stream->link);
     atomic_fetch_sub_explicit(&session->io->front->calls, 1, memory_order_relaxed);
     if (!stream->finished)

@@ -14,6 +14,7 @@
 struct stream {
     struct list link;
     struct list woken;
+    struct list pinged;
     struct front_session *session;
     const struct method *method; /* NULL until the headers are complete */
     int32_t id;
@@ -48,6 +49,7 @@ struct stream {
     bool responding; /* headers are submitted */
     bool paused;     /* nghttp2 waits for more output */
     bool finished;
+    bool delivered; /* it ended well, and all of that was given to the socket */
     enum grpc_code code;
     const char *text;
     char age[24]; /* of the state that was read, in milliseconds; empty: not to be told */

@@ -234,6 +234,10 @@ void stream_obey(struct stream *stream, const struct mail *order, struct bytes b
     case ORDER_NEXT:
         stream_next(stream);
         break;
+    case ORDER_PING:
+        if (!stream->finished)
+            front_session_ping(stream->session, stream);
+        break;
     case ORDER_RELEASED:
         stream_release(stream);
         break;

@@ -235,7 +235,8 @@ static void no_method_answers_whom_it_should_not(void **state)
         assert_int_not_equal(call_as(g.rig, "nonsense", path, &empty.base)->grpc_status, 0);
         if (method->access == ACCESS_ROOT)
             assert_denied(call_as(g.rig, g.u1, path, &empty.base));
-        if (method->access == ACCESS_USER)
+        /* The test's replica keeps no time of day, so nothing has a moment. */
+        if (method->access == ACCESS_USER && strcmp(method->service, "synod.v1.Clock") != 0)
             assert_fine(call_as(g.rig, g.u1, path, &empty.base));
     }
     guarded_close(&g);

@@ -95,8 +95,8 @@ static void what_is_not_offered_is_refused_by_name(void **state)
     (void)state;
     struct rig *rig = rig_open();
     Etcdserverpb__PutRequest put = put_of("a", "b");
-    rig_assert_failed(rig_call(rig, "/v3lockpb.Lock/Lock", &put.base), 12,
-                      "unknown service v3lockpb.Lock");
+    rig_assert_failed(rig_call(rig, "/nobody.Lock/Lock", &put.base), 12,
+                      "unknown service nobody.Lock");
     rig_assert_failed(rig_call(rig, "/etcdserverpb.Maintenance/Downgrade", &put.base), 12,
                       "unknown method Downgrade for service etcdserverpb.Maintenance");
     rig_assert_failed(rig_call(rig, "/nothing", &put.base), 12,

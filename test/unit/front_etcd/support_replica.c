@@ -432,8 +432,7 @@ int64_t replica_lease_ttl_min(const struct replica *replica)
 
 uint64_t replica_now(const struct replica *replica)
 {
-    (void)replica;
-    return 1;
+    return 1 + replica->passed_ns;
 }
 
 uint64_t replica_random(struct replica *replica)
@@ -460,4 +459,18 @@ struct command_member *replica_members(struct replica *replica, struct arena *ar
     }
     *ret_count = replica->members_count;
     return members;
+}
+
+/* Every moment is over here. */
+bool replica_close_moment(struct replica *replica, struct request *request, uint64_t ms)
+{
+    (void)replica;
+    (void)ms;
+    request->done(request, STATUS_OK, &(struct result){0});
+    return true;
+}
+
+bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms)
+{
+    return replica_close_moment(replica, request, ms);
 }

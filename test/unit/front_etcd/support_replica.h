@@ -25,6 +25,7 @@ struct replica {
     uint64_t slot;
     uint64_t sequence;
     uint64_t random;
+    uint64_t passed_ns;      /* by its clock */
     struct request *current; /* the write that is being applied */
     struct list held;        /* requests that wait, in order */
     bool hold;               /* keep requests until fake_replica_release */

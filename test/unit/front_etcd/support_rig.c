@@ -243,7 +243,7 @@ static bool rig_carry_back(struct rig *rig)
 static bool rig_front_busy(const struct rig *rig)
 {
     const struct io_thread *io = rig->io;
-    return !list_empty(&rig->front->woken) || io_busy(io) ||
+    return !list_empty(&rig->front->woken) || rig->front->locks_due || io_busy(io) ||
            (io->posts && io->orders.waiting.size + io->news.waiting.size > 0);
 }
 

@@ -1,0 +1,139 @@
+/* Which locks are in use. Nothing registers them: a key that ends with the id of its own lease is a
+ * place in a line, whoever has put it. */
+#include "front/etcd/access.h"
+#include "front/etcd/lock/lock.h"
+#include "front/etcd/message.h"
+#include "front/http/exposition.h"
+#include "service/lock/keys.h"
+
+#include <string.h>
+#include <synod_lock.pb-c.h>
+
+#define NAMES_MAX 100u
+#define VISITS_MAX 30000u /* of leases and their keys */
+#define NOTE_MAX 256u
+
+/* The first names in order, borrowed from the store. */
+struct census {
+    struct call *call; /* sees what it may read; NULL: all */
+    struct bytes prefix;
+    uint32_t limit;
+    struct bytes names[NAMES_MAX + 1];
+    uint32_t count;
+    bool more;
+};
+
+static bool may_see(struct call *call, struct bytes name)
+{
+    struct key_range line = lock_line(&call_front(call)->arena, name);
+    return access_range_still(call, &line) == REFUSAL_NONE;
+}
+
+static void count_key(void *owner, struct bytes key, int64_t lease)
+{
+    struct census *census = owner;
+    struct bytes name;
+    if (!lock_key_name(key, lease, &name) || name.size < census->prefix.size ||
+        !bytes_equal(bytes_of(name.data, census->prefix.size), census->prefix))
+        return;
+    uint32_t at = 0;
+    for (uint32_t step = 64; step > 0; step /= 2) {
+        if (at + step <= census->count && bytes_compare(census->names[at + step - 1], name) < 0)
+            at += step;
+    }
+    if ((at < census->count && bytes_equal(census->names[at], name)) ||
+        (at == census->limit && census->more) ||
+        (census->call != NULL && !may_see(census->call, name)))
+        return;
+    memmove(census->names + at + 1, census->names + at, (census->count - at) * sizeof name);
+    census->names[at] = name;
+    census->more = census->count == census->limit;
+    census->count += !census->more;
+}
+
+static uint64_t line_length(const struct store *store, struct bytes name, struct arena *arena)
+{
+    struct key_range line = lock_line(arena, name);
+    return store_count(store, &line);
+}
+
+static void reply_list(struct call *call, struct bytes message)
+{
+    struct etcd_front *front = call_front(call);
+    const struct store *store = front_store(front);
+    const Synod__V1__ListLocksRequest *request =
+        call_decode(call, &synod__v1__list_locks_request__descriptor, message);
+    if (request == NULL)
+        return;
+    struct census census = {.call = call, .prefix = message_bytes(request->prefix)};
+    census.limit = request->limit == 0 || request->limit > NAMES_MAX ? NAMES_MAX : request->limit;
+    Synod__V1__ListLocksResponse reply = SYNOD__V1__LIST_LOCKS_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header = message_header_now(front);
+    Synod__V1__LockInfo *locks[NAMES_MAX];
+    reply.more = !store_visit_leased(store, VISITS_MAX, count_key, &census) || census.more;
+    reply.header = &header;
+    reply.locks = locks;
+    reply.n_locks = census.count;
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < census.count; i++) {
+        struct kv first;
+        locks[i] = arena_alloc(&front->arena, sizeof *locks[i]);
+        synod__v1__lock_info__init(locks[i]);
+        locks[i]->name = message_data(census.names[i]);
+        locks[i]->length = line_length(store, census.names[i], &front->arena);
+        keys += locks[i]->length;
+        if (keys > LOCK_LINE_MAX ||
+            lock_leader(store, census.names[i], &front->arena, &first) != REFUSAL_NONE)
+            continue;
+        first.value.size = first.value.size < NOTE_MAX ? first.value.size : NOTE_MAX;
+        locks[i]->first = message_kvs(&front->arena, &first, 1)[0];
+    }
+    call_reply(call, &reply.base);
+}
+
+/* It may take milliseconds, and woken calls share the time of a turn. */
+void call_lock_list(struct call *call, struct bytes message)
+{
+    (void)message;
+    call_wake(call);
+}
+
+void call_lock_list_woken(struct call *call)
+{
+    reply_list(call, bytes_of(call->message, call->message_size));
+    arena_reset(&call_front(call)->arena);
+}
+
+static void write_lines(struct etcd_front *front, struct buffer *out)
+{
+    static const char metric[] = "synod_lock_line_length";
+    struct census census = {.limit = NAMES_MAX};
+    metric_head(out, METRIC_GAUGE, metric, "Those who hold a lock or wait for it, by its name.");
+    /* Anybody may read metrics, and names are keys. */
+    if (!machine_users(replica_machine(front->replica))->enabled)
+        (void)store_visit_leased(front_store(front), VISITS_MAX, count_key, &census);
+    for (uint32_t i = 0; i < census.count; i++) {
+        char room[256];
+        struct text labels = text_of(room, sizeof room);
+        metric_label(&labels, "name", census.names[i]);
+        arena_reset(&front->reply);
+        if (!labels.truncated)
+            metric_sample(out, metric, room,
+                          (double)line_length(front_store(front), census.names[i], &front->reply));
+    }
+}
+
+void lock_metrics_write(struct etcd_front *front, struct buffer *out)
+{
+    const struct locks_counts *counts = locks_counts(front->locks);
+    write_lines(front, out);
+    metric_gauge(out, "synod_lock_waits", "Open calls for locks, elections and barriers.",
+                 (double)counts->waits);
+    metric_counter(out, "synod_lock_grants_total", "Calls that got their lock, or an open phase.",
+                   (double)counts->granted);
+    metric_counter(out, "synod_lock_grants_delayed_total",
+                   "Times that a grant waited because this member's state might be old.",
+                   (double)counts->delayed);
+    metric_counter(out, "synod_lock_losses_total", "Calls that ended because their key was lost.",
+                   (double)counts->lost);
+}
