@@ -40,6 +40,7 @@ static _Noreturn void become_command(const struct launch *launch)
     sigset_t none;
     for (int number = 1; number < NSIG; number++)
         (void)signal(number, SIG_DFL);
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     for (const char *const *at = launch->variables; at[0] != NULL; at += 2)
@@ -64,6 +65,7 @@ static _Noreturn void become_guard(const struct launch *launch, const sigset_t *
         report_failure(launch);
     if (command == 0)
         become_command(launch);
+    (void)prctl(PR_SET_NAME, "guard"); /* or who kills synod by name would kill this too */
     closefrom(0);
     while (waitpid(command, &status, WNOHANG) != command) {
         if (getppid() != launch->parent)

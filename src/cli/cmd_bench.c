@@ -124,13 +124,14 @@ static const struct option watch_flags[] = {
 static const struct options_spec spec = {
     .command = "bench",
     .summary = "measure throughput and latency",
-    .arguments =
-        "put | get | range | mixed | watch | lease [grant | keepalive] | queue | topic | engines",
+    .arguments = "put | get | range | mixed | watch | lease [grant | keepalive] | lock | queue | "
+                 "topic | engines",
     .description =
         "Runs against any etcd v3 endpoint. connections x streams requests are in flight. With\n"
         "--rate, a latency counts from when the request was due, so that a stall of the server\n"
         "shows in every request it delayed. Connections that break are made again; what was in\n"
         "flight counts as errors. Ctrl-C ends early with the result so far.\n"
+        "lock times handovers, with flags of its own: synod bench lock --help.\n"
         "engines compares the consensus algorithms, on clusters that it starts itself; it has "
         "flags of\n"
         "its own: synod bench engines --help.\n"
@@ -285,6 +286,8 @@ static enum exit_code log_in(const struct options *options, char **ret_token)
 
 int cmd_bench(int argc, char **argv)
 {
+    if (argc > 1 && strcmp(argv[1], "lock") == 0)
+        return cmd_bench_lock(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "engines") == 0)
         return cmd_bench_engines(argc - 1, argv + 1);
     if (argc > 1 && (strcmp(argv[1], "queue") == 0 || strcmp(argv[1], "topic") == 0))

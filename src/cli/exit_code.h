@@ -9,6 +9,9 @@ enum exit_code {
     EXIT_CODE_NOTHING = 3,     /* what was asked for does not exist */
     EXIT_CODE_UNREACHABLE = 4, /* no connection, or no answer in time: nothing was done */
     EXIT_CODE_IN_DOUBT = 5,    /* no answer to a write that was sent: it may be done, or be yet */
+    /* Apart from what a COMMAND is likely to return. */
+    EXIT_CODE_BUSY = 75, /* others were in the way, and we did not wait any longer */
+    EXIT_CODE_LOST = 76, /* the lock or the lease is gone */
 };
 
 #endif

@@ -183,11 +183,13 @@ static enum options_result check_arguments(const struct options *options)
 static enum options_result parse_words(struct options *options, int argc, char **argv)
 {
     bool only_arguments = false;
+    options->arguments_before_dashes = -1;
     for (int i = 1; i < argc; i++) {
         if (only_arguments || argv[i][0] != '-' || argv[i][1] == '\0') {
             options->arguments[options->arguments_count++] = argv[i];
         } else if (strcmp(argv[i], "--") == 0) {
             only_arguments = true;
+            options->arguments_before_dashes = options->arguments_count;
         } else {
             enum options_result result = parse_flag(options, argc, argv, &i);
             if (result != OPTIONS_RUN)

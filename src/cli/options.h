@@ -91,8 +91,9 @@ struct options {
     const struct options_spec *spec;
     struct option_value *values; /* one for each flag of the tables, in order */
     size_t values_count;
-    char **arguments; /* those that are not flags; borrowed strings of argv */
+    char **arguments; /* those that are not flags, then NULL; borrowed strings of argv */
     int arguments_count;
+    int arguments_before_dashes; /* so many of them came before "--"; -1 if there is none */
 };
 
 /* Options that have their defaults, whatever the environment says; to be released. */

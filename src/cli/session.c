@@ -108,6 +108,8 @@ static void on_rpc_message(struct grpc_call *call, struct bytes message)
     rpc_forget(rpc);
     rpc->response =
         protobuf_c_message_unpack(rpc->method->response, NULL, message.size, message.data);
+    if (rpc->response != NULL && rpc->on_response != NULL)
+        rpc->on_response(rpc->owner, rpc->response);
 }
 
 static void on_rpc_end(struct grpc_call *call, const struct grpc_status *status)
@@ -155,7 +157,8 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
     rpc->started_ns = uv_hrtime();
     grpc_call_begin(&rpc->call);
     grpc_call_pack(&rpc->call, request);
-    if (grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false))
+    bool stays_open = method->path == rpc_watch_path; /* a watch ends with its request */
+    if (grpc_call_start(&rpc->call, connection, method->path, timeout_ms, stays_open))
         return true;
     rpc_unsent(rpc, connection);
     return false;

@@ -41,6 +41,9 @@ struct rpc {
     bool done;
     uint64_t started_ns;
     uint64_t ended_ns;
+    /* Told of each message as it comes; may be NULL. */
+    void (*on_response)(void *owner, const void *response);
+    void *owner;
 };
 
 void rpc_init(struct rpc *rpc);
@@ -104,6 +107,6 @@ int session_command(const struct options_spec *spec, int argc, char **argv,
                     enum exit_code (*run)(struct session *session, const struct options *options));
 /* options_complain as an exit code. */
 #define usage_error(options, ...)                                                                  \
-    ((void)options_complain((options)->spec, __VA_ARGS__), EXIT_CODE_USAGE)
+    ((void)options_complain((options)->spec, __VA_ARGS__), (enum exit_code)EXIT_CODE_USAGE)
 
 #endif

@@ -10,8 +10,8 @@
 #include <synod_clock.pb-c.h>
 #include <time.h>
 
-static const struct rpc_method rpc_moment = {"/synod.v1.Clock/Moment",
-                                             &synod__v1__moment_response__descriptor, NULL};
+const struct rpc_method rpc_moment = {"/synod.v1.Clock/Moment",
+                                      &synod__v1__moment_response__descriptor, NULL};
 static const struct rpc_method rpc_as_of = {"/synod.v1.Clock/AsOf",
                                             &synod__v1__moment_response__descriptor, NULL};
 

@@ -4,6 +4,7 @@
 
 #include "cli/session.h"
 
+extern const struct rpc_method rpc_moment;
 extern const struct option as_of_flags[];
 extern const struct option commit_wait_flags[];
 

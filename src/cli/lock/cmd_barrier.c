@@ -1,0 +1,160 @@
+/* synod barrier: with phases by synod.v1; a single barrier is a key, as in etcd's recipe. */
+#include "cli/commands.h"
+#include "cli/json.h"
+#include "cli/lock/claim.h"
+#include "cli/lock/show.h"
+#include "service/lock/command.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <synod_barrier.pb-c.h>
+
+static const struct option flags[] = {
+    {.group = "arrive",
+     .name = "parties",
+     .kind = OPTION_NUMBER,
+     .minimum = 1,
+     .maximum = BARRIER_PARTIES_MAX,
+     .help = "how many have to arrive"},
+    {.name = "as",
+     .kind = OPTION_STRING,
+     .hint = "PARTY",
+     .help = "our name: who comes back under it counts once (default: a new one)"},
+    {.name = "phase",
+     .kind = OPTION_NUMBER,
+     .preset = "1",
+     .minimum = 1,
+     .maximum = INT64_MAX,
+     .help = "in which we arrive; one that is open lets us pass at once"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "barrier",
+    .arguments = "arrive NAME [-- COMMAND...] | close NAME [-- COMMAND...] | open NAME | "
+                 "wait NAME | show NAME",
+    .summary = "wait until all have arrived, or until somebody opens",
+    .description =
+        "arrive waits until --parties have arrived in --phase. With COMMAND it is a double\n"
+        "barrier: all begin together, and each arrives in the next phase when its COMMAND has\n"
+        "succeeded. A party that dies or gives up while it waits counts no more.\n"
+        "close shuts a single barrier until open, and wait waits for that. With COMMAND it is\n"
+        "shut for as long as that runs, and our death opens it. open also sets a barrier with\n"
+        "phases back to the first. show tells the phase and who has arrived.\n"
+        "Exit codes: 0 passed, COMMAND's if it failed; 75 --wait is over, 76 the lease was lost,\n"
+        "1 refused, 2 usage, 3 nothing to show, 4 cannot connect, 5 no answer to close or open.\n",
+    .examples = "  ./map 7 && synod barrier arrive job42 --parties 16 --as shard7 && ./reduce 7\n"
+                "  synod barrier arrive load-test --parties 5 -- ./run-load\n"
+                "  synod barrier close schema -- ./migrate\n"
+                "  synod barrier wait schema --wait 10m\n",
+    .arguments_min = 2,
+    .arguments_max = -1,
+    .tables = {flags, claim_flags, session_flags},
+};
+
+static ProtobufCBinaryData name_of(const struct options *options)
+{
+    return data_of(bytes_text(options->arguments[1]));
+}
+
+/* `phase` 0: of a single barrier. */
+static void print_state(const struct session *session, const struct options *options,
+                        uint64_t phase, bool open)
+{
+    struct json json = json_of(stdout);
+    if (session->json) {
+        json_object_begin(&json, NULL);
+        json_bytes(&json, "name", bytes_pb(name_of(options)));
+        if (phase != 0)
+            json_u64(&json, "phase", phase);
+        json_bool(&json, "open", open);
+        json_object_end(&json);
+        json_line(&json);
+        return;
+    }
+    if (phase != 0)
+        printf("phase %" PRIu64 " of ", phase);
+    printf("%s is %s\n", options->arguments[1], open ? "open" : "closed");
+}
+
+static bool pass(struct claim *claim, uint64_t phase)
+{
+    static const struct rpc_method method = {"/synod.v1.Barrier/Arrive",
+                                             &synod__v1__arrive_response__descriptor, NULL};
+    Synod__V1__ArriveRequest request = SYNOD__V1__ARRIVE_REQUEST__INIT;
+    const char *party = options_string(claim->options, "as");
+    char lease[24];
+    snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->lease);
+    request.name = name_of(claim->options);
+    request.party = data_of(bytes_text(party[0] != '\0' ? party : lease));
+    request.parties = (uint32_t)options_number(claim->options, "parties");
+    request.lease = claim->lease;
+    request.phase = phase;
+    if (claim_call(claim, &method, &request.base) == NULL)
+        return false;
+    print_state(claim->session, claim->options, phase, true);
+    return true;
+}
+
+static void arrive(struct claim *claim)
+{
+    char *const *argv = claim->options->arguments + 2;
+    uint64_t phase = (uint64_t)options_number(claim->options, "phase");
+    if (pass(claim, phase) && argv[0] != NULL && claim_hold(claim, argv, data_of(BYTES_EMPTY), 0))
+        (void)pass(claim, phase + 1);
+}
+
+static void close_meanwhile(struct claim *claim)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = name_of(claim->options);
+    put.lease = claim->lease;
+    if (claim_call(claim, &rpc_put, &put.base) != NULL)
+        (void)claim_hold(claim, claim->options->arguments + 2, put.key, 0);
+}
+
+static void await_opening(struct claim *claim)
+{
+    if (claim_await_deletion(claim, name_of(claim->options), 0))
+        print_state(claim->session, claim->options, 0, true);
+}
+
+static enum exit_code set_open(struct session *session, const struct options *options, bool open)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__DeleteRangeRequest deletion = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    put.key = deletion.key = name_of(options);
+    enum exit_code code = open ? session_call(session, &rpc_delete_range, &deletion.base)
+                               : session_call(session, &rpc_put, &put.base);
+    if (code == EXIT_CODE_OK)
+        print_state(session, options, 0, open);
+    return code;
+}
+
+static enum exit_code run(struct session *session, const struct options *options)
+{
+    const char *verb = options->arguments[0];
+    bool command = options->arguments_count > 2;
+    if (strcmp(verb, "arrive") == 0)
+        return options_given(options, "parties") ? claim_run(session, options, true, arrive)
+                                                 : usage_error(options, "arrive needs --parties");
+    if (options_given(options, "parties") || options_given(options, "phase"))
+        return usage_error(options, "only arrive takes --parties and --phase");
+    if (strcmp(verb, "close") == 0)
+        return command ? claim_run(session, options, true, close_meanwhile)
+                       : set_open(session, options, false);
+    if (command)
+        return usage_error(options, "only arrive and close take a COMMAND");
+    if (strcmp(verb, "open") == 0)
+        return set_open(session, options, true);
+    if (strcmp(verb, "wait") == 0)
+        return claim_run(session, options, false, await_opening);
+    if (strcmp(verb, "show") == 0)
+        return show_barrier(session, options->arguments[1]);
+    return usage_error(options, "\"%s\" is none of arrive, close, open, wait, show", verb);
+}
+
+int cmd_barrier(int argc, char **argv)
+{
+    return session_command(&spec, argc, argv, run);
+}

@@ -1,0 +1,221 @@
+/* Lines and barriers are keys: they are read with etcd's calls, and judged by the server's rules.
+ */
+#include "cli/lock/show.h"
+
+#include "cli/clock/moment.h"
+#include "cli/json.h"
+#include "cli/lock/claim.h"
+#include "cli/print.h"
+#include "service/lock/keys.h"
+
+#include <inttypes.h>
+#include <synod_clock.pb-c.h>
+#include <synod_lock.pb-c.h>
+#include <time.h>
+
+#define MOMENTS_MAX 100 /* each is a call */
+
+/* All keys under NAME/, the oldest first. */
+static enum exit_code read_line(struct session *session, struct bytes name, int64_t revision)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    struct arena arena;
+    arena_init(&arena, cli_mem());
+    struct key_range line = lock_line(&arena, name);
+    request.key = data_of(line.key);
+    request.range_end = data_of(line.end);
+    request.revision = revision;
+    request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
+    request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
+    enum exit_code code = session_call(session, &rpc_range, &request.base);
+    arena_release(&arena);
+    return code;
+}
+
+/* Ends the array and the object, or prints the table. */
+static void finish(const struct session *session, struct json *json, struct table *table)
+{
+    if (session->json) {
+        json_array_end(json);
+        json_object_end(json);
+        json_line(json);
+    } else if (table->cells_count > 0) {
+        table_print(table, stdout);
+    }
+    table_release(table);
+}
+
+static enum exit_code found(const struct session *session, size_t count)
+{
+    if (count == 0 && !session->json)
+        printf("nobody holds, nobody waits\n");
+    return count == 0 ? EXIT_CODE_NOTHING : EXIT_CODE_OK;
+}
+
+static enum exit_code show_all(struct session *session)
+{
+    static const struct rpc_method list = {"/synod.v1.Lock/List",
+                                           &synod__v1__list_locks_response__descriptor, NULL};
+    Synod__V1__ListLocksRequest request = SYNOD__V1__LIST_LOCKS_REQUEST__INIT;
+    struct json json = json_of(stdout);
+    struct table table;
+    enum exit_code code = session_call(session, &list, &request.base);
+    const Synod__V1__ListLocksResponse *response = session_response(session);
+    if (code != EXIT_CODE_OK)
+        return code;
+    table_init(&table, (const char *const[]){"NAME", ">IN LINE", "FIRST", NULL});
+    if (session->json) {
+        json_object_begin(&json, NULL);
+        json_bool(&json, "more", response->more);
+        json_array_begin(&json, "locks");
+    }
+    for (size_t i = 0; i < response->n_locks; i++) {
+        const Synod__V1__LockInfo *lock = response->locks[i];
+        table_bytes(&table, bytes_pb(lock->name));
+        table_cell(&table, "%" PRIu64, lock->length);
+        table_bytes(&table, lock->first != NULL ? bytes_pb(lock->first->value) : BYTES_EMPTY);
+        if (!session->json)
+            continue;
+        json_object_begin(&json, NULL);
+        json_bytes(&json, "name", bytes_pb(lock->name));
+        json_u64(&json, "length", lock->length);
+        json_key_value(&json, "first", lock->first, true);
+        json_object_end(&json);
+    }
+    finish(session, &json, &table);
+    if (response->more && !session->json)
+        printf("There may be more: name the one that you are looking for.\n");
+    return found(session, response->n_locks + (size_t)response->more);
+}
+
+/* Milliseconds since 1970; 0: not known, or compacted. */
+static int64_t moment_of(struct session *session, int64_t revision)
+{
+    Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
+    request.revision = revision;
+    enum exit_code code = session_try(session, &rpc_moment, &request.base);
+    const Synod__V1__MomentResponse *response = session_response(session);
+    return code == EXIT_CODE_OK ? response->moment_ms : 0;
+}
+
+static void add_place(struct table *table, const Mvccpb__KeyValue *kv, const char *state,
+                      uint32_t shared_by, time_t asked)
+{
+    char date[32] = "-";
+    struct tm parts;
+    if (asked > 0 && gmtime_r(&asked, &parts) != NULL)
+        strftime(date, sizeof date, "%F %T", &parts);
+    table_cell(table, "%s", state);
+    if (shared_by == 0 || shared_by == LOCK_READERS)
+        table_cell(table, "%s", shared_by == 0 ? "exclusive" : "shared");
+    else
+        table_cell(table, "1 of %" PRIu32, shared_by);
+    table_cell(table, "%" PRId64, kv->create_revision);
+    table_cell(table, "%" PRIx64, (uint64_t)kv->lease);
+    table_cell(table, "%s", date);
+    table_bytes(table, bytes_pb(kv->value));
+}
+
+enum exit_code show_lock(struct session *session, const char *name, bool election)
+{
+    struct json json = json_of(stdout);
+    struct table table;
+    bool exclusive = false;
+    if (name == NULL)
+        return show_all(session);
+    enum exit_code code = read_line(session, bytes_text(name), 0);
+    if (code != EXIT_CODE_OK)
+        return code;
+    Etcdserverpb__RangeResponse *line = session_take_response(session);
+    table_init(&table, (const char *const[]){"STATE", "MODE", ">TOKEN", "LEASE", "ASKED (UTC)",
+                                             election ? "VALUE" : "WHO", NULL});
+    if (session->json) {
+        json_object_begin(&json, NULL);
+        json_header(&json, line->header);
+        json_array_begin(&json, "line");
+    }
+    for (size_t i = 0; i < line->n_kvs; i++) {
+        const Mvccpb__KeyValue *kv = line->kvs[i];
+        uint32_t shared_by = lock_key_shared_by(bytes_text(name), bytes_pb(kv->key));
+        bool holds = lock_holds(shared_by, i, exclusive);
+        int64_t asked_ms = i < MOMENTS_MAX ? moment_of(session, kv->create_revision) : 0;
+        exclusive |= shared_by == 0;
+        add_place(&table, kv,
+                  !holds     ? "waits"
+                  : election ? "leads"
+                             : "holds",
+                  shared_by, asked_ms / 1000);
+        if (!session->json)
+            continue;
+        json_object_begin(&json, NULL);
+        json_bool(&json, "holds", holds);
+        json_u64(&json, "shared_by", shared_by);
+        json_i64(&json, "token", kv->create_revision);
+        json_id(&json, "lease", (uint64_t)kv->lease);
+        json_i64(&json, "asked_ms", asked_ms);
+        json_bytes(&json, "key", bytes_pb(kv->key));
+        json_bytes(&json, "value", bytes_pb(kv->value));
+        json_object_end(&json);
+    }
+    finish(session, &json, &table);
+    code = found(session, line->n_kvs);
+    etcdserverpb__range_response__free_unpacked(line, NULL);
+    return code;
+}
+
+/* `phase` 0: a single barrier that is closed. Its keys are NAME/PHASE/PARTY. */
+static void print_arrivals(struct session *session, const char *name, uint64_t phase, size_t skip)
+{
+    const Etcdserverpb__RangeResponse *arrivals = session_response(session);
+    struct json json = json_of(stdout);
+    struct table table;
+    table_init(&table, (const char *const[]){"PARTY", ">OF", "LEASE", NULL});
+    if (session->json) {
+        json_object_begin(&json, NULL);
+        json_bool(&json, "closed", phase == 0);
+        json_u64(&json, "phase", phase);
+        json_array_begin(&json, "arrived");
+    } else if (phase == 0) {
+        printf("%s is closed\n", name);
+    } else if (phase == 1 && arrivals->n_kvs == 0) {
+        printf("%s is not closed, and nobody has arrived\n", name);
+    } else {
+        printf("%s is in phase %" PRIu64 "; arrived: %zu\n", name, phase, arrivals->n_kvs);
+    }
+    for (size_t i = 0; i < arrivals->n_kvs && arrivals->kvs[i]->key.len >= skip; i++) {
+        const Mvccpb__KeyValue *kv = arrivals->kvs[i];
+        struct bytes party = bytes_of(kv->key.data + skip, kv->key.len - skip);
+        table_bytes(&table, party);
+        table_bytes(&table, bytes_pb(kv->value));
+        table_cell(&table, "%" PRIx64, (uint64_t)kv->lease);
+        if (!session->json)
+            continue;
+        json_object_begin(&json, NULL);
+        json_bytes(&json, "party", party);
+        json_id(&json, "lease", (uint64_t)kv->lease);
+        json_object_end(&json);
+    }
+    finish(session, &json, &table);
+}
+
+enum exit_code show_barrier(struct session *session, const char *name)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    struct arena arena;
+    request.key = data_of(bytes_text(name));
+    enum exit_code code = session_call(session, &rpc_range, &request.base);
+    const Etcdserverpb__RangeResponse *read = session_response(session);
+    if (code != EXIT_CODE_OK)
+        return code;
+    uint64_t phase = read->n_kvs == 0 ? 1 : barrier_phase_of(bytes_pb(read->kvs[0]->value));
+    arena_init(&arena, cli_mem());
+    struct bytes prefix = barrier_arrivals(&arena, bytes_text(name), phase).key;
+    code = read_line(session, bytes_of(prefix.data, prefix.size - 1),
+                     read->header != NULL ? read->header->revision : 0);
+    arena_release(&arena);
+    if (code != EXIT_CODE_OK)
+        return code;
+    print_arrivals(session, name, phase, prefix.size);
+    read = session_response(session);
+    return phase == 1 && read->n_kvs == 0 ? EXIT_CODE_NOTHING : EXIT_CODE_OK;
+}
