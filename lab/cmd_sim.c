@@ -260,6 +260,7 @@ static void add(struct totals *t, const struct sim_result *r)
     t->workload.stream_deliveries += r->workload.stream_deliveries;
     t->workload.events += r->workload.events;
     t->workload.leases += r->workload.leases;
+    t->workload.grants += r->workload.grants;
     t->workload.history += r->workload.history;
     t->workload.general += r->workload.general;
     t->workload.general_unknown += r->workload.general_unknown;
@@ -315,6 +316,8 @@ static void print_summary(const struct campaign *c)
            " refused; %" PRIu64 " watch events, %" PRIu64 " leases\n",
            t->workload.operations, t->workload.unknown, t->workload.refused, t->workload.events,
            t->workload.leases);
+    printf("locks       %" PRIu64 " grants, victories and open phases checked\n",
+           t->workload.grants);
     printf("histories   %" PRIu64 " operations by revisions, %" PRIu64
            " histories without them (%" PRIu64 " undecided)\n",
            t->workload.history, t->workload.general, t->workload.general_unknown);
@@ -366,6 +369,7 @@ static void print_json(const struct campaign *c)
     json_u64(&json, "refused", t->workload.refused);
     json_u64(&json, "watch_events", t->workload.events);
     json_u64(&json, "leases", t->workload.leases);
+    json_u64(&json, "lock_grants", t->workload.grants);
     json_u64(&json, "history_operations", t->workload.history);
     json_u64(&json, "general_histories", t->workload.general);
     json_u64(&json, "general_undecided", t->workload.general_unknown);

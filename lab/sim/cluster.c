@@ -299,11 +299,11 @@ uint64_t sim_life(const struct sim *sim, uint32_t place)
 /* --- Violations ------------------------------------------------------------------------------ */
 
 static const char *const oracles[] = {
-    "agreement",    "answer",   "ballot",  "boot",     "compaction", "digest",
-    "durability",   "index",    "leak",    "lease",    "links",      "livelock",
-    "linearizable", "liveness", "model",   "monotone", "panic",      "prefix",
-    "proposal",     "stale",    "vacuous", "watch",    "job",        "held",
-    "again",        "order",    "once",    "moment",   NULL,
+    "agreement", "answer",   "ballot", "boot",   "compaction", "digest",       "durability",
+    "index",     "leak",     "lease",  "links",  "livelock",   "linearizable", "liveness",
+    "model",     "monotone", "panic",  "prefix", "proposal",   "stale",        "vacuous",
+    "watch",     "job",      "held",   "again",  "order",      "once",         "moment",
+    "holder",    "turn",     "leader", "phase",  NULL,
 };
 
 const char *sim_oracle(size_t i)

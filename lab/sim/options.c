@@ -112,6 +112,8 @@ static const struct field fields[] = {
     NUMBER(value_bytes, 0, 1 << 20),
     WIDE(think_ns, 0, 1000 * SECONDS),
     WIDE(timeout_ns, MS, 1000 * SECONDS),
+    NUMBER(lock_subject, 0, 2),
+    NUMBER(lockers, 0, 100),
     NUMBER(watchers, 0, 1000),
     NUMBER(weight_put, 0, 1000),
     NUMBER(weight_get, 0, 1000),
@@ -401,6 +403,18 @@ static void draw_streams(struct sim_options *o)
     o->think_ns *= 2;
 }
 
+/* Likewise for locks, elections and barriers. */
+static void draw_lockers(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 19);
+    o->lock_subject = (uint32_t)prng_below(&prng, 4) % 3;
+    if (!draw_percent(&prng, 30))
+        return;
+    o->lockers = (uint32_t)draw_between(&prng, 2, 6);
+    o->operations /= 2;
+    o->think_ns *= 2;
+}
+
 static void draw_ranks(struct prng *prng, struct sim_options *o)
 {
     if (o->members < 2 || draw_percent(prng, 75))
@@ -421,6 +435,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_processes(&prng, options);
     draw_limits(&prng, options);
     draw_workload(&prng, options);
+    draw_lockers(options);
     draw_calm(&prng, options);
     draw_leases(&prng, options);
     draw_regions(&prng, options);

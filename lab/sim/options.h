@@ -86,9 +86,11 @@ struct sim_options {
     uint32_t clients;
     uint32_t stream_clients; /* besides; if any, at least three */
     uint32_t keys;
-    uint32_t value_bytes; /* at most */
-    uint64_t think_ns;    /* mean pause of a client */
-    uint64_t timeout_ns;  /* of a request */
+    uint32_t value_bytes;  /* at most */
+    uint64_t think_ns;     /* mean pause of a client */
+    uint64_t timeout_ns;   /* of a request */
+    uint32_t lock_subject; /* 0 a lock, 1 an election, 2 a barrier */
+    uint32_t lockers;      /* its clients */
     uint32_t watchers;
     uint32_t weight_put; /* weights of what a client does next */
     uint32_t weight_get;

@@ -2,6 +2,7 @@
  * truth, slot by slot: agreement, prefix, digest, model.
  *
  * Invariant: the first member that delivers a slot defines it; nobody changes it later. */
+#include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 
 #include "base/hash.h"
@@ -123,6 +124,8 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     if (watch->oracle->streams != NULL &&
         truth_at_slot(watch->oracle->truth, slot)->log == watch->log)
         stream_oracle_applied(watch->oracle->streams, machine);
+    if (truth_at_slot(watch->oracle->truth, slot)->log == watch->log)
+        judge_phase(watch->oracle, slot, machine_store(unlocked(machine)));
     check_digest(watch, slot, machine_digest(machine));
     check_model(watch, slot, machine_store(unlocked(machine)));
 }

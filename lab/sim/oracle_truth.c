@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/panic.h"
 #include "service/service.h"
+#include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 #include "sim/stream/model.h"
 
@@ -317,6 +318,7 @@ static void (*const models[SERVICES_MAX])(struct truth *t, const struct command 
     [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
     [SERVICE_OF(COMMAND_STREAM_ADD)] = stream_model_apply,
     [SERVICE_OF(COMMAND_LESSOR)] = model_cluster,
+    [SERVICE_OF(COMMAND_LOCK)] = model_lock,
 };
 
 static void apply_command(struct truth *t, const struct command *command)
@@ -328,6 +330,8 @@ static void apply_command(struct truth *t, const struct command *command)
     if (models[SERVICE_OF(command->kind)] != NULL)
         models[SERVICE_OF(command->kind)](t, command);
     close_revision(t);
+    if (t->on_command != NULL)
+        t->on_command(t->command_owner, command);
 }
 
 /* Is it this batch's turn in its session? Each takes effect once, in order. */

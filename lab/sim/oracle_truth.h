@@ -101,6 +101,8 @@ struct truth {
 
     void *owner;
     void (*on_lease_ended)(void *owner, const struct truth_lease *lease); /* NULL: nobody asks */
+    void *command_owner;
+    void (*on_command)(void *owner, const struct command *command); /* after each; or NULL */
 };
 
 struct truth *truth_new(struct mem *mem);

@@ -7,6 +7,7 @@
 #include "base/panic.h"
 #include "replica/level.h"
 #include "sim/draw.h"
+#include "sim/lock/lock.h"
 #include "sim/run.h"
 #include "sim/workload_internal.h"
 
@@ -16,7 +17,7 @@
 #define CALM_THINK_NS (30 * WORKLOAD_MS)
 #define CALM_TIMEOUT_NS (1 * WORKLOAD_S)
 
-const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX] = {&stream_part};
+const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX] = {&stream_part, &lock_part};
 
 static void client_wake(void *owner, uint64_t argument);
 

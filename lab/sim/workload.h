@@ -29,6 +29,7 @@ struct workload_counts {
     uint64_t refused;
     uint64_t events;          /* of watches, checked */
     uint64_t leases;          /* granted, and followed to their end */
+    uint64_t grants;          /* of locks, victories and open phases, checked */
     uint64_t history;         /* operations given to the checkers */
     uint64_t general;         /* histories that the general checker judged, */
     uint64_t general_unknown; /* and that one of the checkers gave up on */

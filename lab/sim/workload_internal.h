@@ -217,6 +217,10 @@ void lease_probe(struct workload *w, uint32_t client);
 void lease_hold(struct workload *w, uint32_t client, uint32_t place);
 /* A lease that may live, to hang a key on; 0: none. */
 int64_t lease_pick(struct workload *w);
+/* The id for a lease that a part grants and renews itself; other clients meddle with it. */
+int64_t lease_reserve(struct workload *w, int64_t ttl);
+/* From now on it may live its whole time again. */
+void lease_spoken_of(struct workload *w, int64_t id);
 void lease_on_ended(void *owner, const struct truth_lease *lease);
 /* The true time by which every lease that lives must have ended, if nobody speaks of them. */
 bool lease_overdue(const struct workload *w, const struct truth_lease *lease);

@@ -26,6 +26,19 @@ int64_t lease_pick(struct workload *w)
     return w->leases_count - (int64_t)prng_below(w->prng, recent);
 }
 
+int64_t lease_reserve(struct workload *w, int64_t ttl)
+{
+    w->leases =
+        sim_grow(w->mem, w->leases, &w->leases_capacity, w->leases_count + 1, sizeof *w->leases);
+    w->leases[w->leases_count] = (struct known_lease){.id = w->leases_count + 1, .ttl = ttl};
+    return ++w->leases_count;
+}
+
+void lease_spoken_of(struct workload *w, int64_t id)
+{
+    known(w, id)->asked_ns = sim_now(w->sim);
+}
+
 static uint64_t alive_until(const struct ask *ask, int64_t ttl)
 {
     uint64_t ns = (uint64_t)ttl * WORKLOAD_S;
@@ -135,10 +148,9 @@ static void lease_revoked(struct ask *ask, struct known_lease *lease)
     }
 }
 
-/* Somebody spoke of it: from now on it may live its whole time again. */
 static bool lease_answered(struct ask *ask, enum status status, enum refusal refusal)
 {
-    known(ask->workload, ask->lease)->asked_ns = sim_now(ask->workload->sim);
+    lease_spoken_of(ask->workload, ask->lease);
     return ask_answered(ask, status, refusal);
 }
 
@@ -235,11 +247,7 @@ static struct known_lease *lease_new(struct workload *w)
         *lease = (struct known_lease){.id = lease->id, .epoch = lease->epoch + 1};
         return lease;
     }
-    w->leases =
-        sim_grow(w->mem, w->leases, &w->leases_capacity, w->leases_count + 1, sizeof *w->leases);
-    lease = &w->leases[w->leases_count++];
-    lease->id = w->leases_count;
-    return lease;
+    return known(w, lease_reserve(w, 0));
 }
 
 static struct known_lease *lease_grant(struct workload *w, uint32_t client, uint32_t place)

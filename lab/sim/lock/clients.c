@@ -1,0 +1,421 @@
+/* A run has one lock, one election or one barrier. Its clients keep the rules of
+ * doc/services/locks.md and are otherwise as awkward as they may be: they ask again elsewhere while
+ * the first call goes on, send releases twice, and die. */
+#include "service/lock/keys.h"
+#include "sim/draw.h"
+#include "sim/lock/lock.h"
+
+#define THINK_NS (60 * WORKLOAD_MS)
+#define BYTES_MAX (1u << 20)
+
+/* One that runs now; NOWHERE if the draw has hit none. */
+static uint32_t some_place(struct workload *w)
+{
+    for (int tries = 0; tries < 4; tries++) {
+        uint32_t place = (uint32_t)prng_below(w->prng, sim_members(w->sim));
+        if (!sim_paused(w->sim, place) && workload_up(w, place))
+            return place;
+    }
+    return NOWHERE;
+}
+
+/* Looking at a member from outside gives it a turn. */
+static void poke(void *owner, uint64_t place)
+{
+    (void)workload_up(owner, (uint32_t)place);
+}
+
+static void poke_at(struct workload *w, uint32_t place, uint64_t ns)
+{
+    sim_at(w->sim, ns, poke, w, place);
+}
+
+/* A member's turn follows whatever it has run, or whoever has looked at it. */
+static void on_due(void *owner)
+{
+    struct lock_front *front = owner;
+    front->due_ns = 0;
+}
+
+/* --- Requests that do not wait --------------------------------------------------------------- */
+
+struct errand {
+    struct request request;
+    struct list link;
+    struct lockers *all;
+    struct locker *locker;
+    uint32_t place;
+    int64_t token; /* that it releases */
+};
+
+static struct errand *errand_new(struct lockers *all, uint32_t place, request_done_fn done)
+{
+    struct errand *errand = arena_alloc(&all->w->arena, sizeof *errand);
+    *errand = (struct errand){.all = all, .place = place};
+    request_init(&errand->request, done);
+    list_push(&all->errands, &errand->link);
+    return errand;
+}
+
+static void on_done(struct request *request, enum status status, const struct result *result)
+{
+    struct errand *errand = container_of(request, struct errand, request);
+    list_remove(&errand->link);
+    if (request->lease != 0)
+        lease_spoken_of(errand->all->w, request->lease);
+    if (status != STATUS_OK || errand->token == 0 || errand->token != errand->locker->token)
+        return;
+    oracle_complete(errand->all->w->oracle, result->revision);
+    errand->locker->token = 0;
+}
+
+static void send(struct locker *locker, uint32_t place, struct command command, int64_t releases)
+{
+    struct errand *errand = errand_new(locker->all, place, on_done);
+    errand->locker = locker;
+    errand->token = releases;
+    replica_submit(sim_replica(locker->all->w->sim, place), &errand->request, &command);
+}
+
+/* --- Calls that wait ------------------------------------------------------------------------- */
+
+static void attempt_end(struct attempt *attempt, bool withdraw)
+{
+    if (attempt->locker->attempt == attempt) {
+        attempt->locker->attempt = NULL;
+        if (attempt->hold && !attempt->locker->releasing)
+            attempt->locker->token = 0;
+    }
+    list_remove(&attempt->link);
+    wait_end(attempt->wait, withdraw);
+}
+
+/* Its member notices a little later, or much. */
+static void abandon(struct locker *locker)
+{
+    struct workload *w = locker->all->w;
+    struct attempt *attempt = locker->attempt;
+    if (attempt == NULL)
+        return;
+    locker->attempt = NULL;
+    attempt->end_ns = sim_now(w->sim) + draw_logarithmic(w->prng, WORKLOAD_MS, 3 * WORKLOAD_S);
+    poke_at(w, attempt->place, attempt->end_ns);
+}
+
+static void hear(struct locker *locker, enum wait_news news, const struct wait_state *state)
+{
+    struct workload *w = locker->all->w;
+    if (news == WAIT_PROBE && !w->stopped) {
+        lease_spoken_of(w, locker->lease);
+        wait_renew(locker->attempt->wait);
+    } else if (state->refusal == REFUSAL_LEASE_NOT_FOUND) {
+        locker->lease = 0;
+    } else if (state->refusal == REFUSAL_BARRIER_AHEAD) {
+        locker->command.arrive.phase = 1; /* somebody has deleted the barrier */
+    } else if (news == WAIT_GRANTED && state->command.kind == COMMAND_LOCK) {
+        locker->key = arena_copy(&w->arena, state->key);
+        locker->token = state->token;
+        locker->since = store_revision(workload_store(w, locker->attempt->place));
+        locker->releasing = false;
+    } else if (news == WAIT_GRANTED && draw_percent(w->prng, 85)) {
+        locker->command.arrive.phase = state->phase;
+    }
+}
+
+static void on_news(void *owner, enum wait_news news, const struct wait_state *state)
+{
+    struct attempt *attempt = owner;
+    struct workload *w = attempt->locker->all->w;
+    bool heard = attempt->locker->attempt == attempt;
+    sim_trace(w->sim, attempt->place, "lock news", news, (uint64_t)state->token);
+    judge_news(attempt, news, state);
+    w->counts.grants += news == WAIT_GRANTED;
+    attempt->granted |= news == WAIT_GRANTED;
+    if (news != WAIT_PROBE)
+        attempt->state = state;
+    if (heard)
+        hear(attempt->locker, news, state);
+    if (state->step == STEP_OVER)
+        attempt_end(attempt, !heard || news != WAIT_GRANTED);
+}
+
+static void vary_lock(struct locker *locker, struct command_lock *lock, struct wait_spec *spec)
+{
+    struct workload *w = locker->all->w;
+    lock->lease = locker->lease;
+    lock->try_only = spec->limit_ns == 0;
+    lock->has_value = draw_percent(w->prng, 70);
+    lock->value = lock->has_value ? workload_value(w) : BYTES_EMPTY;
+    spec->hold = draw_percent(w->prng, 30);
+}
+
+static void attempt_begin(struct locker *locker, uint32_t place)
+{
+    struct lockers *all = locker->all;
+    struct workload *w = all->w;
+    struct replica *replica = sim_replica(w->sim, place);
+    struct lock_front *front = &all->fronts[place];
+    struct attempt *attempt = arena_alloc(&w->arena, sizeof *attempt);
+    struct command command = locker->command;
+    struct wait_spec spec = {&command, WAIT_FOREVER, .owner = attempt, .on_news = on_news};
+    if (front->locks == NULL)
+        *front = (struct lock_front){
+            .locks = locks_new(replica, w->mem, BYTES_MAX, (struct wakeup){on_due, front})};
+    if (draw_percent(w->prng, 20))
+        spec.limit_ns = prng_below(w->prng, 3) * THINK_NS;
+    if (locker->lease == 0) {
+        spec.grant_ttl = replica_lease_ttl_min(replica);
+        locker->lease = lease_reserve(w, spec.grant_ttl);
+    }
+    if (command.kind == COMMAND_LOCK) {
+        vary_lock(locker, &command.lock, &spec);
+    } else {
+        struct command grant = {COMMAND_LEASE_GRANT, .lease = {locker->lease, spec.grant_ttl}};
+        if (spec.grant_ttl != 0)
+            send(locker, place, grant, 0);
+        spec.grant_ttl = 0;
+        command.arrive.lease = locker->lease;
+        command.arrive.parties += draw_percent(w->prng, 2) && !w->calm;
+    }
+    *attempt = (struct attempt){.locker = locker,
+                                .place = place,
+                                .complete = w->oracle->complete,
+                                .end_ns = WAIT_FOREVER,
+                                .hold = spec.hold};
+    list_push(&all->attempts, &attempt->link);
+    locker->attempt = attempt;
+    lease_spoken_of(w, locker->lease);
+    attempt->wait = wait_begin(front->locks, &spec);
+}
+
+/* --- Clients --------------------------------------------------------------------------------- */
+
+static void go_on_holding(struct locker *locker, uint32_t place)
+{
+    struct workload *w = locker->all->w;
+    if (!locker->releasing && draw_percent(w->prng, 45)) {
+        struct put put = {locker->key, workload_value(w), .lease = locker->lease};
+        if (locker->all->subject == SUBJECT_ELECTION)
+            send(locker, place, lock_proclaim(&w->arena, &put, locker->token), 0);
+        return;
+    }
+    abandon(locker);
+    locker->releasing = true; /* again and again, until one is answered */
+    send(locker, place, lock_release(&w->arena, locker->key, locker->token), locker->token);
+}
+
+static void locker_wake(void *owner, uint64_t unused)
+{
+    struct locker *locker = owner;
+    struct workload *w = locker->all->w;
+    uint64_t now = sim_now(w->sim);
+    if (w->stopped)
+        return; /* what still waits is granted, or ends with its lease */
+    uint64_t think = w->calm ? 4 * THINK_NS : THINK_NS;
+    sim_at(w->sim, now + draw_exponential(w->prng, think), locker_wake, locker, unused);
+    uint32_t place = some_place(w);
+    uint64_t what = prng_below(w->prng, 1000);
+    if (place == NOWHERE)
+        return;
+    bool renewed = locker->attempt != NULL && locker->attempt->hold;
+    if (locker->lease != 0 && now >= locker->renew_ns && !renewed) {
+        locker->renew_ns = now + 400 * WORKLOAD_MS;
+        lease_spoken_of(w, locker->lease);
+        replica_lease_renew(sim_replica(w->sim, place),
+                            &errand_new(locker->all, place, on_done)->request, locker->lease);
+    }
+    if (what < (locker->all->subject == SUBJECT_BARRIER ? 40 : 5)) { /* it dies, and comes back */
+        abandon(locker);
+        locker->lease = locker->token = 0;
+    } else if (locker->token != 0) {
+        go_on_holding(locker, place);
+    } else if (locker->attempt == NULL || what < 150) {
+        abandon(locker);
+        attempt_begin(locker, place);
+    }
+}
+
+/* --- The observer of the election ------------------------------------------------------------ */
+
+static void on_ready(void *owner)
+{
+    struct onlooker *onlooker = owner;
+    onlooker->ready = true;
+}
+
+static void onlooker_leave(struct onlooker *onlooker)
+{
+    if (onlooker->place != NOWHERE)
+        observer_close(&onlooker->observer, workload_store(onlooker->all->w, onlooker->place));
+    onlooker->place = NOWHERE;
+}
+
+static void on_fresh(struct request *request, enum status status, const struct result *result)
+{
+    struct errand *errand = container_of(request, struct errand, request);
+    struct onlooker *onlooker = &errand->all->onlooker;
+    (void)result;
+    list_remove(&errand->link);
+    if (status != STATUS_OK || request != onlooker->asking ||
+        !replica_read_holds(sim_replica(errand->all->w->sim, errand->place), request))
+        return;
+    onlooker->observer = (struct observer){bytes_text(LOCK_NAME), .wakeup = {on_ready, onlooker}};
+    onlooker->place = errand->place;
+    onlooker->ready = onlooker->moved = true;
+}
+
+static void onlooker_move(void *owner, uint64_t unused)
+{
+    struct onlooker *onlooker = owner;
+    struct workload *w = onlooker->all->w;
+    uint32_t place = some_place(w);
+    if (w->stopped)
+        return;
+    sim_at(w->sim, sim_now(w->sim) + draw_exponential(w->prng, 10 * THINK_NS), onlooker_move, owner,
+           unused);
+    if (place == NOWHERE)
+        return;
+    onlooker_leave(onlooker);
+    onlooker->asking = &errand_new(onlooker->all, place, on_fresh)->request;
+    replica_read(sim_replica(w->sim, place), onlooker->asking);
+}
+
+/* It reads slowly. */
+static void onlooker_turn(struct onlooker *onlooker)
+{
+    struct workload *w = onlooker->all->w;
+    struct observation seen;
+    if (!draw_percent(w->prng, 20))
+        return;
+    while (onlooker->ready) {
+        onlooker->ready = false;
+        if (observer_next(&onlooker->observer, workload_store(w, onlooker->place), &w->scratch,
+                          &seen) == REFUSAL_NONE)
+            judge_observation(onlooker, &seen);
+        arena_reset(&w->scratch);
+    }
+    judge_observation(onlooker, NULL);
+}
+
+/* --- The part -------------------------------------------------------------------------------- */
+
+static struct command command_of(struct lockers *all, uint32_t number, uint32_t shared_by)
+{
+    struct workload *w = all->w;
+    uint32_t count = w->options->lockers;
+    if (all->subject == SUBJECT_BARRIER) /* of many, one is always late */
+        return (struct command){
+            COMMAND_ARRIVE,
+            .arrive = {bytes_text(LOCK_NAME), workload_key(w, number), 0, count - (count > 3), 1}};
+    struct command command = {COMMAND_LOCK,
+                              .lock.name = bytes_text(number == 4 ? LOCK_NAME "/b" : LOCK_NAME)};
+    if (all->subject == SUBJECT_LOCK && draw_percent(w->prng, 65))
+        command.lock.shared_by = draw_percent(w->prng, 80) ? shared_by : LOCK_READERS;
+    return command;
+}
+
+static void *start(struct workload *w)
+{
+    if (w->options->lockers == 0)
+        return NULL;
+    struct lockers *all = arena_zero(&w->arena, sizeof *all);
+    uint32_t shared_by = (uint32_t)prng_below(w->prng, 4);
+    all->w = w;
+    all->subject = (enum subject)w->options->lock_subject;
+    all->lockers = arena_alloc(&w->arena, w->options->lockers * sizeof *all->lockers);
+    all->onlooker = (struct onlooker){.all = all, .place = NOWHERE};
+    list_init(&all->attempts);
+    list_init(&all->errands);
+    list_init(&all->recorded);
+    w->truth->on_command = judge_command;
+    w->truth->command_owner = all;
+    for (uint32_t i = 0; i < w->options->lockers; i++) {
+        all->lockers[i] = (struct locker){.all = all, .command = command_of(all, i, shared_by)};
+        sim_at(w->sim, sim_now(w->sim) + THINK_NS, locker_wake, &all->lockers[i], 0);
+    }
+    if (all->subject == SUBJECT_ELECTION)
+        sim_at(w->sim, sim_now(w->sim) + THINK_NS, onlooker_move, &all->onlooker, 0);
+    return all;
+}
+
+static void end_attempts(struct lockers *all, uint32_t place, uint64_t until)
+{
+    list_each (at, &all->attempts) {
+        struct attempt *attempt = container_of(at, struct attempt, link);
+        if (attempt->place == place && attempt->end_ns <= until)
+            attempt_end(attempt, true);
+    }
+}
+
+static void member_down(void *part, uint32_t place)
+{
+    struct lockers *all = part;
+    end_attempts(all, place, WAIT_FOREVER);
+    list_each (at, &all->errands) {
+        struct errand *errand = container_of(at, struct errand, link);
+        if (errand->place != place)
+            continue;
+        replica_cancel(&errand->request);
+        list_remove(at);
+    }
+    if (all->onlooker.place == place)
+        onlooker_leave(&all->onlooker);
+    if (all->fronts[place].locks != NULL)
+        locks_free(all->fronts[place].locks);
+    all->fronts[place].locks = NULL;
+}
+
+/* Only when it has asked for that, as in a front: a wake-up that is forgotten must show. */
+static void run_front(struct workload *w, struct lock_front *front, uint32_t place)
+{
+    uint64_t now = sim_now(w->sim);
+    uint64_t next;
+    while ((next = locks_turn(front->locks)) == 0) {
+    }
+    poke_at(w, place, now); /* for what it has submitted */
+    front->judged = 0;
+    /* In whole milliseconds, as a front's timer; and early enough for a clock that is fast. */
+    front->due_ns =
+        next == WAIT_FOREVER ? next : ((now + next - next / 100) / WORKLOAD_MS + 2) * WORKLOAD_MS;
+    if (next != WAIT_FOREVER && front->due_ns != front->poked_ns)
+        poke_at(w, place, front->poked_ns = front->due_ns);
+}
+
+static void turn(void *part, uint32_t place)
+{
+    struct lockers *all = part;
+    struct workload *w = all->w;
+    struct lock_front *front = &all->fronts[place];
+    record_ends(all, w->oracle->complete);
+    if (all->onlooker.place == place)
+        onlooker_turn(&all->onlooker);
+    if (front->locks == NULL)
+        return;
+    end_attempts(all, place, sim_now(w->sim));
+    if (sim_now(w->sim) >= front->due_ns)
+        run_front(w, front, place);
+    int64_t revision = store_revision(workload_store(w, place));
+    list_each (at, &all->attempts) {
+        const struct attempt *attempt = container_of(at, struct attempt, link);
+        if (attempt->place == place && attempt->granted)
+            judge_hold(attempt);
+        if (attempt->place == place && attempt->state != NULL && front->judged != revision)
+            judge_silence(attempt, revision);
+    }
+    front->judged = revision;
+}
+
+/* The workload waits for the end of all leases, and with them ends all that waits. */
+static bool quiet(const void *part)
+{
+    (void)part;
+    return true;
+}
+
+static void judge(void *part)
+{
+    record_ends(part, UINT64_MAX);
+}
+
+const struct workload_part lock_part = {
+    .start = start, .member_down = member_down, .turn = turn, .quiet = quiet, .judge = judge};
