@@ -125,6 +125,8 @@ AuthRoleListResponse: header=1@ResponseHeader roles=2*s
 AuthRoleDeleteRequest: role=1s
 AuthRoleGrantPermissionRequest: name=1s perm=2@AuthPermission
 AuthRoleRevokePermissionRequest: role=1s key=2b range_end=3b
+AcquireRequest: name=1b lease=2i shared_by=3w wait_ms=4i value=5b ttl=6i
+AcquireResponse: header=1@ResponseHeader acquired=2t key=3b token=4i lease=5i ahead=6w
 LockRequest: name=1b lease=2i
 LockResponse: header=1@ResponseHeader key=2b
 HealthCheckRequest: service=1s
@@ -175,6 +177,7 @@ METHODS = {
                    "unary_unary"),
     "Authenticate": ("etcdserverpb.Auth/Authenticate", "AuthenticateRequest",
                      "AuthenticateResponse", "unary_unary"),
+    "Hold": ("synod.v1.Lock/Hold", "AcquireRequest", "AcquireResponse", "unary_stream"),
     "Lock": ("v3lockpb.Lock/Lock", "LockRequest", "LockResponse", "unary_unary"),
     "HealthCheck": ("grpc.health.v1.Health/Check", "HealthCheckRequest", "HealthCheckResponse",
                     "unary_unary"),

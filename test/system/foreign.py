@@ -57,14 +57,18 @@ def go_client():
     return go_program("go", "client", ETCD, ".")
 
 
+def go_locks():
+    return go_program("go-locks", "server", ETCD, ".")
+
+
 def python_client():
     return ["/usr/bin/python3", os.path.join(SOURCES, "python/client.py")]
 
 
-def java_client():
+def java_client(main="Rounds"):
     folder = make("java", ["mvn", "javac"], "mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib",
-                  "javac -cp 'lib/*' Rounds.java")
-    return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{folder}/lib/*", "Rounds"]
+                  "javac -cp 'lib/*' *.java")
+    return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{folder}/lib/*", main]
 
 
 def node_client():
