@@ -98,10 +98,11 @@ def check_waiting(check, made):
     c = Client(third.client_port)
     c("XGROUP CREATE w g 0 MKSTREAM")
     take = "XREADGROUP GROUP g a BLOCK 0 STREAMS w >"
-    gone = Client(first.client_port).send(take)
-    await_blocked(first, 1)
-    gone.close()
-    await_blocked(first, 0)
+    for behind in range(0, cluster.by_level(1, 1, 6), 5):  # so much that its socket is not read any more
+        gone = Client(first.client_port).send(take, *[["ECHO", PIECE]] * behind)
+        await_blocked(first, 1)
+        gone.close()
+        await_blocked(first, 0)
     consumer = Client(first.client_port).send(take, "PING", take)
     reader = Client(second.client_port).send("XREAD BLOCK 0 STREAMS w $")
     await_blocked(second, 1)
@@ -289,6 +290,24 @@ def check_no_quorum(check, made):
         check("a write that may still be applied says so", unsure.read().text.startswith("ERR outcome unknown"))
 
 
+def check_limits(check, run):
+    """A member with 200 descriptors and 8 MiB for its data."""
+    member, = run.cluster(1, [f"--quota-backend-bytes={8 << 20}"], "small",
+                          server=["prlimit", "--nofile=200", *run.server]).start().members
+    c = Client(member.client_port)
+    add = ["XADD", "s", "*", "f", PIECE]
+    check("publishers are refused before the quota is used up", any(code(c(add)) == "OOM" for _ in range(80)))
+    check.equal("a transaction then is refused whole, and deleting works",
+                list(map(code, c.pipeline("MULTI", "DEL s", add, "EXEC", "DEL none", add, "DEL s")[3:])), ["OOM", 0, "OOM", 1])
+    crowd = []
+    try:
+        while True:
+            crowd.append(Client(member.client_port, 3))
+    except ConnectionError:
+        check("connections leave descriptors for the log and for probes",
+              c("XADD s 1 f v") == "1-0" and metric(member, "connections_refused_total") > 0)
+
+
 def test(run):
     check = cluster.Checks()
     authority = tls_test.Authority(run.folder, "authority")
@@ -316,6 +335,7 @@ def test(run):
     check_bench(check, run, made)
     check_users(check, run, made, authority)
     check_no_quorum(check, made)
+    check_limits(check, run)
     check.finish()
 
 

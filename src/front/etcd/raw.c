@@ -31,10 +31,13 @@ static size_t backlog_left(const struct stream *stream)
     return stream->backlog.size - stream->backlog_taken;
 }
 
-bool raw_wants_input(const struct stream *stream)
+void raw_read(struct stream *stream, bool allowed)
 {
-    const struct front_socket *socket = stream->session->socket;
-    return !socket->ending && (socket->stream.writing || backlog_left(stream) < BACKLOG_HIGH);
+    struct front_socket *socket = stream->session->socket;
+    bool full = !socket->stream.writing && backlog_left(stream) >= BACKLOG_HIGH;
+    (void)net_stream_read(&socket->stream, allowed && !full && !socket->ending);
+    if (full)
+        timer_set(&socket->io->timers, &stream->deadline, PROBE_MS);
 }
 
 static void hand_over(struct stream *stream, enum news news, struct bytes bytes)
@@ -55,12 +58,10 @@ void raw_receive(struct stream *stream, struct bytes bytes)
     }
     buffer_append(&stream->backlog, bytes);
     bool room = front_hold(io->front, bytes.size, 0) || stream->backlog.size <= FRONT_INPUT_SMALL;
-    if (!room || backlog_left(stream) > BACKLOG_MAX) {
+    if (!room || backlog_left(stream) > BACKLOG_MAX)
         stream_fail(stream, failure_too_many_requests);
-    } else if (!raw_wants_input(stream)) {
-        front_socket_read(stream->session->socket, false);
-        timer_set(&io->timers, &stream->deadline, PROBE_MS);
-    }
+    else
+        raw_read(stream, !io->waiting);
 }
 
 static void hand_over_backlog(struct stream *stream)

@@ -14,7 +14,7 @@ struct stream *raw_open(struct front_socket *socket);
 void raw_receive(struct stream *stream, struct bytes bytes);
 /* Hands the call what has waited for it, and moves its output to io->gather. */
 void raw_produce(struct stream *stream);
-/* Is the socket to be read? */
-bool raw_wants_input(const struct stream *stream);
+/* Reads the socket if that is `allowed` and the call keeps up; otherwise lets the client wait. */
+void raw_read(struct stream *stream, bool allowed);
 
 #endif

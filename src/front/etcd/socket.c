@@ -251,7 +251,7 @@ static void on_lost(struct net_stream *stream, int error)
 void front_socket_read(struct front_socket *socket, bool on)
 {
     if (socket->raw != NULL)
-        (void)net_stream_read(&socket->stream, on && raw_wants_input(socket->raw));
+        raw_read(socket->raw, on);
     else if (!socket->closing && !socket->stream.writing)
         (void)net_stream_read(&socket->stream, on);
 }

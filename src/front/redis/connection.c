@@ -271,6 +271,8 @@ void redis_wait(struct redis_request *request, struct resp *out)
     struct replica_agreement agreement;
     (void)word_integer(request, NULL);
     (void)word_integer(request, NULL);
+    if (!redis_spend(request, MEMBERS_MAX))
+        return;
     replica_agreement(request->client->front->carrier->replica, &agreement);
     resp_count(out, agreement.voters / 2);
 }
