@@ -4,12 +4,12 @@
  * The input is what three clients send, with signs in between: '&' the next client speaks, ';' the
  * loop turns, '!' this client hangs up, '#' its connection breaks, '@' ten seconds pass before the
  * disk does anything. Besides crashes and leaks, it is found if an answer is not well formed. */
+#include "base/panic.h"
 #include "front/etcd/socket.h"
 #include "front/redis/front.h"
 #include "front/redis/resp.h"
 #include "replica/replica.h"
 
-#include "base/support_mem.c"     /* NOLINT(bugprone-suspicious-include) */
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
 
 #include <stdlib.h>
@@ -20,7 +20,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct {
-    struct test_mem mem;
+    struct mem mem;
     struct fake_disk disk;
     struct world_ops ops;
     struct identity identity;
@@ -30,6 +30,16 @@ static struct {
     struct front_socket *sockets[CLIENTS]; /* NULL: closed */
     struct buffer answers[CLIENTS];
 } rig;
+
+static void *rig_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
+{
+    (void)mem;
+    (void)size_old;
+    if (size_new > 0)
+        return realloc(at, size_new);
+    free(at);
+    return NULL;
+}
 
 static uint64_t rig_now(struct world *world)
 {
@@ -84,7 +94,7 @@ static void replica_boot(struct text *error)
                                      .members_count = 1,
                                      .members = {{1, 1, "m1", 1, {"http://127.0.0.1:2380"}}}};
     struct replica_config config = {.world = &rig.disk.world,
-                                    .mem = &rig.mem.mem,
+                                    .mem = &rig.mem,
                                     .identity = &rig.identity,
                                     .client_urls = urls,
                                     .client_urls_count = 1,
@@ -169,9 +179,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char room[256];
     struct text error = text_of(room, sizeof room);
-    struct mem *mem = &rig.mem.mem;
+    struct mem *mem = &rig.mem;
     uv_loop_t loop;
-    test_mem_init(&rig.mem);
+    mem->resize = rig_resize;
     uv_loop_init(&loop);
     replica_boot(&error);
     struct front_protocol *redis = redis_front_new(mem);
@@ -196,6 +206,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fake_drain(&rig.disk);
     replica_close(rig.replica);
     fake_release(&rig.disk);
-    test_mem_check(&rig.mem);
+    ensure(mem->used == 0);
     return 0;
 }

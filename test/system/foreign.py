@@ -86,3 +86,14 @@ def redis_py_source():
     folder = make("redis-py", ["pip"], f"test -d {name} || (pip download -q --no-deps --no-binary redis "
                                        f"redis=={REDIS_PY} && tar xf {name}.tar.gz)")
     return os.path.join(folder, name)
+
+
+def go_redis():
+    folder = make("go-redis", ["go"], "(test -f go.mod || go mod init foreign) && go get github.com/redis/go-redis/v9@v9.7.3",
+                  "go build -buildvcs=false -ldflags=-s -o client .")
+    return [os.path.join(folder, "client")]
+
+
+def ioredis():
+    folder = make("ioredis", ["npm", "node"], "npm install --no-audit --no-fund --ignore-scripts --prefix . ioredis@5.6.1")
+    return ["node", os.path.join(folder, "client.js")]

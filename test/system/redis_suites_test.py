@@ -4,6 +4,7 @@
  - redis-py's tests of stream commands, in RESP 2 and 3, from its source package, which pip fetches.
  - Valkey's unit/type/stream, unit/type/stream-cgroups and unit/pubsub, from the checkout that --valkey or
    SYNOD_VALKEY names (tried: 8.0.1). It need not be built.
+ - go-redis and ioredis, which find the cluster by SENTINEL, work on a queue before and after its leader is killed.
 
 What cannot pass stands in redis_exceptions.txt, with the reason. Any other failure fails this test, and so does an
 exception of redis-py's that passes. Valkey's are not run: a test that breaks off leaves clients behind that spoil the next.
@@ -52,7 +53,7 @@ def valkey(run, check, port):
     folder = os.path.join(run.folder, "valkey")  # it writes beside its files
     shutil.copytree(os.path.join(run.arguments.valkey, "tests"), os.path.join(folder, "tests"))
     skips = [word for name in exceptions("valkey") for word in ("--skiptest", name)]
-    for unit in run.arguments.unit or VALKEY_UNITS:
+    for unit in VALKEY_UNITS:
         done = output_of(run, os.path.basename(unit),
                          ["tclsh", "tests/test_helper.tcl", "--host", "127.0.0.1", "--port", str(port), "--singledb",
                           "--baseport", str(run.take_ports(33)[-1]), "--durable", "--tags", "-needs:debug",
@@ -62,14 +63,29 @@ def valkey(run, check, port):
               "\n".join(re.findall(r"(?m)^\[(?:err|exception)\].*\n.*", done.stdout)))
 
 
+def library(made, make):
+    def suite(run, check, _):
+        program = run.spawn([*make(), *made.endpoints], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        first = program.stdout.readline()
+        leader = made.leader()
+        leader.kill()
+        made.leader()
+        check.equal(make.__name__, [first, program.communicate("\n", 120)[0]], ["job 1 1 1 1\n"] * 2)
+        leader.start()
+        made.wait_ready()
+    return suite
+
+
 def test(run):
     made = run.cluster().start()
     leader = made.leader()
     port = next(member for member in made.members if member is not leader).client_port
     check, missing = cluster.Checks(), []
-    for suite in [valkey] if run.arguments.unit else [redis_py, valkey]:
+    suites = {"redis-py": redis_py, "valkey": valkey,
+              "go-redis": library(made, foreign.go_redis), "ioredis": library(made, foreign.ioredis)}
+    for name in run.arguments.only or suites:
         try:
-            suite(run, check, port)
+            suites[name](run, check, port)
         except cluster.Unavailable as why:
             missing.append(str(why))
     check.finish()
@@ -80,5 +96,5 @@ def test(run):
 if __name__ == "__main__":
     options = cluster.parser(__doc__)
     options.add_argument("--valkey", default=os.environ.get("SYNOD_VALKEY"), help="a checkout of Valkey")
-    options.add_argument("--unit", action="append", choices=VALKEY_UNITS, help="only this file of Valkey's")
+    options.add_argument("--only", action="append", choices=["redis-py", "valkey", "go-redis", "ioredis"])
     cluster.main(test, options.parse_args())
