@@ -89,10 +89,12 @@ void buffer_u64(struct buffer *buffer, uint64_t value)
 
 void buffer_varint(struct buffer *buffer, uint64_t value)
 {
-    uint8_t raw[VARINT_SIZE_MAX];
-    struct writer w = writer_of(raw, sizeof raw);
-    write_varint(&w, value);
-    buffer_append(buffer, writer_bytes(&w));
+    size_t size = value < 0x80 ? 1 : varint_size(value);
+    uint8_t *at = buffer_extend(buffer, size);
+    if (at != NULL && size == 1) /* as most are */
+        *at = (uint8_t)value;
+    else if (at != NULL)
+        write_varint(&(struct writer){.at = at, .end = at + size}, value);
 }
 
 void buffer_sized(struct buffer *buffer, struct bytes bytes)

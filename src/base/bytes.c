@@ -92,10 +92,8 @@ uint64_t read_u64(struct reader *r)
 uint64_t read_varint(struct reader *r)
 {
     uint64_t value = 0;
-    for (unsigned shift = 0; shift < 70; shift += 7) {
-        uint8_t byte = read_u8(r);
-        if (r->failed)
-            return 0;
+    for (unsigned shift = 0; shift < 70 && r->at != r->end && !r->failed; shift += 7) {
+        uint8_t byte = *r->at++;
         if (shift == 63 && byte > 1)
             break;
         value |= (uint64_t)(byte & 0x7f) << shift;
@@ -181,11 +179,12 @@ void write_u64(struct writer *w, uint64_t value)
 
 void write_varint(struct writer *w, uint64_t value)
 {
-    while (value >= 0x80) {
-        write_u8(w, (uint8_t)(value | 0x80));
-        value >>= 7;
-    }
-    write_u8(w, (uint8_t)value);
+    uint8_t *at = writer_take(w, varint_size(value));
+    if (at == NULL)
+        return;
+    for (; value >= 0x80; value >>= 7)
+        *at++ = (uint8_t)(value | 0x80);
+    *at = (uint8_t)value;
 }
 
 void write_bytes(struct writer *w, struct bytes bytes)
