@@ -11,8 +11,10 @@
 
 #define BEGUN_MAX 1024u /* writes of one client that are under way, and their bytes */
 #define BEGUN_BYTES_MAX ((size_t)4 * 1024 * 1024)
-#define SLICE_NS 1000000u                    /* for one client, before the others have their turn */
-#define BEHIND_MAX ((size_t)8 * 1024 * 1024) /* of messages that wait for a subscriber */
+#define SLICE_NS 1000000u /* for one client, before the others have their turn */
+/* Memory for the messages that wait for a subscriber. It grows by doubling: at least half is used.
+ */
+#define BEHIND_MAX ((size_t)16 * 1024 * 1024)
 
 /* --- Requests ---------------------------------------------------------------------------------*/
 
