@@ -61,8 +61,10 @@ static const struct options_spec spec = {
 static bool demonstrate(struct demo *demo)
 {
     struct demo_member *leader = step_start(demo);
-    return leader != NULL && step_write_and_read(demo, leader) && step_kill(demo, leader) != NULL &&
-           step_return(demo) && step_check(demo);
+    if (leader == NULL || !step_write_and_read(demo, leader) || !step_push_jobs(demo, leader))
+        return false;
+    leader = step_kill(demo, leader);
+    return leader != NULL && step_count_jobs(demo, leader) && step_return(demo) && step_check(demo);
 }
 
 static void read_options(struct demo *demo, const struct options *options)

@@ -144,6 +144,10 @@ bool step_check(struct demo *demo);
 /* Shows the status and obeys commands, until Ctrl-C or quit. The links are open. */
 void demo_play(struct demo *demo);
 
+/* --- demo_jobs.c ----------------------------------------------------------------------------- */
+bool step_push_jobs(struct demo *demo, struct demo_member *leader);
+bool step_count_jobs(struct demo *demo, struct demo_member *member);
+
 /* --- demo_show.c ----------------------------------------------------------------------------- */
 void show_line(const struct demo *demo, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

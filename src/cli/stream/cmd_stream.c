@@ -138,7 +138,7 @@ static const struct options_spec topic_spec = {
 };
 
 #define METHOD(name, path, type)                                                                   \
-    static const struct rpc_method rpc_##name = {                                                  \
+    const struct rpc_method rpc_##name = {                                                         \
         STREAM_PATH path, &synod__v1__##type##_response__descriptor, "synod queue show"}
 
 METHOD(publish, "Publish", publish);

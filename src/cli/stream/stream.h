@@ -13,7 +13,7 @@
 #define STREAM_BODY "data" /* the field of an entry that has one body and no more */
 #define STREAM_PAUSE_MS 50 /* before a call that has failed is made again */
 
-extern const struct rpc_method rpc_describe;
+extern const struct rpc_method rpc_describe, rpc_publish, rpc_configure, rpc_delete, rpc_retry;
 
 static inline ProtobufCBinaryData stream_text(const char *text)
 {
