@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../
 import cluster  # noqa: E402
 import resp  # noqa: E402
 
-LOADS = ["queue", "queue --rate 10000 --publishers 8 --consumers 8", "topic --consumers 0 --publishers 8 --batch 100",
+LOADS = ["queue", "queue --rate 10000", "topic --consumers 0 --publishers 8 --batch 100",
          "topic --consumers 24 --publishers 4 --batch 100"]
 
 

@@ -137,6 +137,9 @@ def check_order(check, made):
                 [[listener.read()[3] for _ in range(60)] for listener in listeners], [order] * 3)
     answers = clients[0].pipeline("MULTI", *[f"XADD t * f {PIECE}"] * 20, "EXEC", "XLEN t")
     check.equal("a transaction that is too large is refused whole", list(map(code, answers[-2:])), ["EXECABORT", 120])
+    taken = clients[0].pipeline("XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "MULTI",
+                                *["XREADGROUP GROUP g c STREAMS t 0"] * 64, "EXEC")[-1]
+    check.equal("its steps share what may be taken at once", sum(len(ids(one)) for one in taken), 4096)
 
 
 def check_many_streams(check, c):

@@ -206,10 +206,13 @@ void redis_xadd(struct redis_request *request, struct command *command)
     if (entry->choice != ID_AUTO && add->producer.size > 0)
         redis_fail(request, "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated "
                             "IDs");
+    bool by_content = add->producer.size > 0 && entry->repeat_id.size == 0;
+    if (by_content && words_left(request) / 2 > STREAM_ITEMS_MAX)
+        redis_fail(request, "ERR too many fields for IDMPAUTO: use IDMP");
     if (request->error != NULL)
         return;
     entry->fields = stream_fields_of(arena, &request->words[request->at], words_left(request) / 2);
-    if (add->producer.size > 0 && entry->repeat_id.size == 0)
+    if (by_content)
         entry->repeat_id = content_id(arena, &entry->fields);
 }
 

@@ -18,7 +18,7 @@
 /* Trimming with `~` takes whole blocks of so many entries, as Redis does by default. */
 #define REDIS_BLOCK 100u
 /* What one answer may cost, in entries that are read in a row; and what a search counts for. */
-#define REDIS_WORK_MAX 50000u
+#define REDIS_WORK_MAX 25000u
 #define REDIS_WORK_SEARCH 5u
 
 #define REDIS_CURSORS 64u
@@ -69,6 +69,7 @@ struct redis_multi {
     uint32_t large;     /* of them */
     uint32_t under_way; /* commands without a result */
     size_t bytes;
+    size_t words;
 };
 
 struct redis_client {
@@ -258,6 +259,8 @@ uint64_t redis_wall_us(void);
 redis_run_fn redis_multi, redis_exec, redis_discard;
 /* Keeps the request for EXEC, or gives it an error. */
 void multi_queue(struct redis_request *request);
+/* How many entries a request may take or claim: the steps of a transaction share one allowance. */
+uint32_t multi_share(const struct redis_request *request);
 void multi_clear(struct redis_client *client);
 
 /* pubsub.c */

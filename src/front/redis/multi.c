@@ -40,10 +40,11 @@ void multi_queue(struct redis_request *request)
     multi->count++;
     multi->large += (request->command->flags & REDIS_LARGE) != 0;
     multi->bytes += request->size;
+    multi->words += request->count;
     if ((request->command->flags & REDIS_NO_MULTI) != 0)
         redis_fail(request, "ERR Command not allowed inside a transaction");
     if (multi->count >= REPLICA_TOGETHER_MAX || multi->large > config->txn_ops_max ||
-        multi->bytes > config->request_bytes_max)
+        multi->bytes > config->request_bytes_max || multi->words > RESP_WORDS_MAX)
         redis_fail(request, "ERR the transaction is too large: split it, or use a plain pipeline");
     if (!redis_hold(client, 0, 0))
         redis_fail(request, redis_busy);
@@ -56,6 +57,12 @@ void multi_queue(struct redis_request *request)
     request->queued = true;
     list_push(&multi->steps, &request->link);
     client->next = NULL;
+}
+
+uint32_t multi_share(const struct redis_request *request)
+{
+    uint32_t sharing = request->queued ? request->client->multi.large : 1;
+    return (uint32_t)at_most((STREAM_ITEMS_MAX + sharing - 1) / sharing, STREAM_WORK_MAX);
 }
 
 /* All answers of a transaction share the budget of one. */
@@ -84,7 +91,7 @@ static void run_steps(struct redis_request *exec)
         if (step->unsure)
             break;
         (void)redis_out(client);
-        if (redis_spend(step, 1))
+        if (step->error == NULL && redis_spend(step, 1))
             redis_run(step);
         step_finish(step);
     }

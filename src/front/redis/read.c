@@ -294,6 +294,7 @@ void redis_xreadgroup(struct redis_request *request, struct command *command)
     if (request->group.data == NULL)
         redis_fail(request, "ERR Missing GROUP option for XREADGROUP");
     word_sources(request, word_consumer_place);
+    taker->total = (uint32_t)at_most(or_unlimited(taker->total), multi_share(request));
     command->kind = COMMAND_STREAM_TAKE;
     command->stream.group = request->group;
     take->sources = request->sources;
