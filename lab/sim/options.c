@@ -55,7 +55,6 @@ static const struct field fields[] = {
     WIDE(liveness_ns, SECONDS, 1000000 * SECONDS),
     NUMBER(operations, 0, 100000000),
     NUMBER(regions, 0, SIM_MEMBERS_MAX),
-    NUMBER(placed, 0, UINT32_MAX),
     WIDE(delay_ns, 1, 100 * SECONDS),
     RATE(loss),
     RATE(duplicate),
