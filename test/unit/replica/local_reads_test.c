@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -77,6 +78,32 @@ static void a_holder_that_hears_nothing_delays_writes_once(void **state)
     finish(c);
 }
 
+/* The holder is cut off; a write waits until its share is over on the leader's clock, and the
+ * holder is asked the moment after. */
+static bool stale_with_drift(const struct engine_ops *engine, int64_t millionths)
+{
+    struct cluster *c = begin(engine);
+    cluster_drift(c, VIRGINIA, millionths);
+    cluster_drift(c, TOKYO, -millionths);
+    take_share(c, TOKYO);
+    cluster_cut(c, VIRGINIA, TOKYO, true);
+    cluster_cut(c, TOKYO, VIRGINIA, true);
+    cluster_cut(c, TORONTO, TOKYO, true);
+    timed(c, cluster_put, VIRGINIA);
+    cluster_read(c, TOKYO);
+    cluster_run(c, MS);
+    bool stale = cluster_violation(c) != NULL;
+    assert_true(!stale || strstr(cluster_violation(c), "member 3 may read") != NULL);
+    cluster_free(c);
+    return stale;
+}
+
+static void a_read_is_stale_only_if_clocks_leave_their_bound(void **state)
+{
+    assert_false(stale_with_drift(*state, 10000));
+    assert_true(stale_with_drift(*state, 400000));
+}
+
 static void a_learner_reads_locally_even_if_its_disk_hangs(void **state)
 {
     struct cluster *c = begin(*state);
@@ -100,7 +127,8 @@ static void a_share_ends_with_its_era(void **state)
     take_share(c, TOKYO);
     cluster_change(c, VIRGINIA, "multipaxos", 0);
     for (uint32_t i = 0; i < 50; i++) {
-        cluster_put(c, VIRGINIA);
+        if (cluster_changed(c) == STATUS_OK)
+            cluster_put(c, VIRGINIA);
         cluster_read(c, TOKYO);
         cluster_run(c, 20 * MS);
     }
@@ -153,6 +181,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
             cmocka_unit_test_prestate(writes_wait_for_a_holder_only_while_its_clients_read, engine),
             cmocka_unit_test_prestate(a_holder_that_hears_nothing_delays_writes_once, engine),
+            cmocka_unit_test_prestate(a_read_is_stale_only_if_clocks_leave_their_bound, engine),
             cmocka_unit_test_prestate(a_learner_reads_locally_even_if_its_disk_hangs, engine),
             cmocka_unit_test_prestate(a_share_ends_with_its_era, engine),
         };

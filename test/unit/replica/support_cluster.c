@@ -255,6 +255,11 @@ void cluster_pause(struct cluster *c, uint32_t member, bool paused)
         member_resume(&c->sim.members[member]);
 }
 
+void cluster_drift(struct cluster *c, uint32_t member, int64_t millionths)
+{
+    member_drift(&c->sim.members[member], millionths);
+}
+
 void cluster_cut(struct cluster *c, uint32_t from, uint32_t to, bool cut)
 {
     struct sim *sim = &c->sim;

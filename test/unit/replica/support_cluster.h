@@ -45,6 +45,8 @@ void cluster_mix_up_disks(struct cluster *cluster, uint32_t member, uint32_t oth
 bool cluster_votes(const struct cluster *cluster, uint32_t member);
 bool cluster_alive(const struct cluster *cluster, uint32_t member);
 void cluster_pause(struct cluster *cluster, uint32_t member, bool paused);
+/* From now on its clock runs so many millionths fast. */
+void cluster_drift(struct cluster *cluster, uint32_t member, int64_t millionths);
 /* From now on nothing goes from one to the other, and the sender is told so. */
 void cluster_cut(struct cluster *cluster, uint32_t from, uint32_t to, bool cut);
 /* Links, disks that are slow, hang or break, and paused members. */
