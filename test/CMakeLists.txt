@@ -19,7 +19,7 @@ foreach(module ${modules})
     target_include_directories(test_${module} INTERFACE ${CMAKE_CURRENT_SOURCE_DIR}/unit)
     target_link_libraries(test_${module} INTERFACE synod_${module} PkgConfig::CMOCKA)
     if(module STREQUAL journal OR module STREQUAL replica) # in the simulated world
-        target_link_libraries(test_${module} INTERFACE synod_sim)
+        target_link_libraries(test_${module} INTERFACE synod_sim synod_plan)
     endif()
     if(module STREQUAL consensus) # in the host that transcripts have, too
         target_link_libraries(test_${module} INTERFACE synod_transcript)

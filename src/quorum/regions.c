@@ -28,7 +28,11 @@ static const uint16_t round_trips_ms[REGIONS - 1][REGIONS - 1] = {
 uint32_t region_find(const char *name)
 {
     uint32_t region = 0;
-    while (region < REGIONS && strcmp(region_names[region], name) != 0)
+    size_t size = strlen(name);
+    if (strcmp(name, "sea") == 0) /* Seattle */
+        name = "was";
+    while (region < REGIONS && (size == 3 ? memcmp(region_names[region], name, size)
+                                          : strcmp(region_names[region], name)) != 0)
         region++;
     return region;
 }

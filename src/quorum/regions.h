@@ -9,7 +9,7 @@
 
 /* "virginia", ... */
 extern const char *const region_names[REGIONS];
-/* REGIONS if there is none of that name. */
+/* By its name, or the first three letters of that; REGIONS if there is none. */
 uint32_t region_find(const char *name);
 /* Milliseconds there and back: 0 within one. */
 uint32_t region_round_trip_ms(uint32_t a, uint32_t b);
