@@ -76,7 +76,7 @@ static const struct options_spec spec = {
 
 static const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
                                                 &synod__agreement_response__descriptor, NULL};
-static const struct rpc_method rpc_change = {
+const struct rpc_method rpc_change = {
     "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member engine"};
 
 static void print_list(const struct membership *list, const char *const *states,

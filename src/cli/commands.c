@@ -36,6 +36,7 @@ const struct subcommand commands[] = {
     {"bench", "measure throughput and latency", cmd_bench},
     {"recover", "go on with one member when the others are lost for good", cmd_recover},
     {"journal", "read a member's log on disk", cmd_journal},
+    {"plan", "choose where members stand, and see what clients will wait", cmd_plan},
     {"quorum", "explain who must agree, before you choose it", cmd_quorum},
     {"version", "print the version", cmd_version},
     {"help", "explain a command", cmd_help},

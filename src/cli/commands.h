@@ -54,6 +54,7 @@ int cmd_bench_stream(int argc, char **argv);
 int cmd_bench_engines(int argc, char **argv);
 int cmd_journal(int argc, char **argv);
 int cmd_recover(int argc, char **argv);
+int cmd_plan(int argc, char **argv);
 int cmd_quorum(int argc, char **argv);
 int cmd_lab(int argc, char **argv);
 int cmd_version(int argc, char **argv);

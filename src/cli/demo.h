@@ -57,6 +57,7 @@ struct demo {
     struct demo_member members[DEMO_MEMBERS_MAX];
     size_t members_count;
     const char *engine;
+    const char *flags[4]; /* further ones for every member, up to the first NULL */
     char directory[512];
     char token[40];
     bool directory_is_ours; /* made by us, removed by us */

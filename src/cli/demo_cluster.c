@@ -210,6 +210,10 @@ bool cluster_start(struct demo *demo, struct demo_member *member)
         "new",
         "--engine",
         demo->engine,
+        demo->flags[0],
+        demo->flags[1],
+        demo->flags[2],
+        demo->flags[3],
         NULL,
     };
     fflush(NULL);

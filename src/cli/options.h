@@ -142,6 +142,8 @@ enum options_result options_complain(const struct options_spec *spec, const char
 bool duration_parse(const char *text, int64_t *ret_ns);
 bool number_parse(const char *text, int64_t *ret_number);
 bool bool_parse(const char *text, bool *ret_bool);
+/* 1 << i, if the text is choice(i); 0 if it is none of them. There are 32 at most. */
+uint32_t choice_bit(const char *(*choice)(size_t i), const char *text);
 /* The nearest of `count` names to what was typed, or NULL if none is near. */
 const char *nearest_name(const char *typed, const char *const *names, size_t count);
 

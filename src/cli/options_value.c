@@ -197,3 +197,11 @@ void value_clear(struct option_value *value)
     memset(value, 0, sizeof *value);
     value->option = option;
 }
+
+uint32_t choice_bit(const char *(*choice)(size_t i), const char *text)
+{
+    for (size_t i = 0; choice(i) != NULL; i++)
+        if (strcmp(choice(i), text) == 0)
+            return 1U << i;
+    return 0;
+}

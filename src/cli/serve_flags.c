@@ -7,13 +7,9 @@
 #include "cli/engine_choice.h"
 #include "cli/serve.h"
 
-#include <string.h>
+#include "plan/plan.h"
 
-static const char *read_mode_choice(size_t i)
-{
-    static const char *const modes[] = {"quorum", "lease", "local"};
-    return i < sizeof modes / sizeof modes[0] ? modes[i] : NULL;
-}
+#include <string.h>
 
 static const char *audit_choice(size_t i)
 {
@@ -238,7 +234,7 @@ const struct option serve_flags[] = {
      .kind = OPTION_STRING,
      .preset = "quorum",
      .hint = "MODE",
-     .choice = read_mode_choice,
+     .choice = plan_read_mode,
      .help =
          "how this member makes sure that reads are not stale: quorum, the leader asks one for all "
          "reads of a moment; lease, it asks for --read-lease in advance, during which "

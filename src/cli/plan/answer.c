@@ -1,0 +1,309 @@
+/* The choices side by side; for the first, what stops it and how it is started. */
+#include "cli/plan/question.h"
+
+#include "cli/json.h"
+#include "cli/print.h"
+
+#include "quorum/quorum_text.h"
+
+#include <math.h>
+#include <string.h>
+
+#define TEXT_MAX 1024
+#define CHANGES_MAX 2
+
+static const char *site_of(const struct plan_world *world, const struct plan_layout *layout,
+                           uint32_t member)
+{
+    return world->sites[layout->sites[member]].name;
+}
+
+static int may_go(const struct plan_world *world, const struct plan_layout *layout)
+{
+    int members = 0;
+    while (plan_survives(world, layout, PLAN_NOTHING, members + 1))
+        members++;
+    return members;
+}
+
+/* False if they are majorities. */
+static bool quorums_of(const struct plan_layout *layout, char ret_text[TEXT_MAX])
+{
+    struct text text = text_of(ret_text, TEXT_MAX);
+    (void)quorum_text_print(&layout->quorums, plan_member_names, layout->count, &text);
+    return strcmp(ret_text, "majority") != 0;
+}
+
+/* --- Commands -------------------------------------------------------------------------------- */
+
+/* Machines are called as their members. `wrap` stands where a line may be broken. */
+static void serve_command(const struct plan_world *world, const struct plan_choice *choice,
+                          uint32_t member, const char *wrap, char ret_text[TEXT_MAX])
+{
+    const struct plan_layout *layout = &choice->layout;
+    struct plan_timings timings = plan_timings(world, layout);
+    const char *name = plan_member_names[member];
+    bool leads = member == layout->leader;
+    bool asked = leads;
+    for (uint32_t site = 0; site < world->count; site++)
+        asked |= world->sites[site].clients > 0 && choice->times.via[site] == member;
+    enum plan_reads reads = layout->reads == PLAN_LOCAL && !asked ? PLAN_LEASE : layout->reads;
+    char lease[32] = "";
+    if (reads != PLAN_QUORUM)
+        snprintf(lease, sizeof lease, " --read-lease %ums", timings.lease);
+    int size = snprintf(
+        ret_text, TEXT_MAX,
+        "synod serve --name %s --engine %s%s --read-mode %s%s%s"
+        "--heartbeat-interval %u --election-timeout %u%s"
+        "--listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://%s:2379%s"
+        "--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls http://%s:2380%s"
+        "--initial-cluster",
+        name, layout->engine->name, leads ? " --initial-rank 2" : "", plan_read_mode(reads), lease,
+        wrap, timings.heartbeat, timings.election, wrap, name, wrap, name, wrap);
+    for (uint32_t i = 0; i < layout->count; i++)
+        size += snprintf(ret_text + size, TEXT_MAX - (size_t)size, "%c%s=http://%s:2380",
+                         i == 0 ? ' ' : ',', plan_member_names[i], plan_member_names[i]);
+}
+
+/* What is changed once the cluster runs; returns how many commands that takes. */
+static uint32_t change_commands(const struct plan_layout *layout, char ret_texts[][2 * TEXT_MAX])
+{
+    char quorums[TEXT_MAX];
+    uint32_t count = 0;
+    if (quorums_of(layout, quorums))
+        snprintf(ret_texts[count++], sizeof *ret_texts, "synod member quorum %s", quorums);
+    if (layout->direct_acks)
+        snprintf(ret_texts[count++], sizeof *ret_texts, "synod member acks direct");
+    return count;
+}
+
+/* --- The table ------------------------------------------------------------------------------- */
+
+enum {
+    WRITE,
+    READ,
+    STALE,
+    KINDS
+};
+
+static void label(const struct plan_world *world, const struct plan_layout *layout,
+                  char ret_text[TEXT_MAX])
+{
+    struct text text = text_of(ret_text, TEXT_MAX);
+    for (uint32_t i = 0; i < layout->count; i++) {
+        text_add(&text, site_of(world, layout, i));
+        text_add(&text, i == layout->leader ? "* " : " ");
+    }
+}
+
+/* One kind of request at each site with clients, and the mean; without times, the sites' names. */
+static void cells(const struct plan_world *world, const struct plan_times *times, int kind,
+                  char ret_text[TEXT_MAX])
+{
+    int size = 0;
+    for (uint32_t site = 0; site < world->count + (kind != STALE); site++) {
+        bool mean = site == world->count;
+        const char *name = mean ? "mean" : world->sites[site].name;
+        int width = strlen(name) > 4 ? (int)strlen(name) : 4;
+        size_t left = TEXT_MAX - (size_t)size;
+        if (!mean && world->sites[site].clients == 0)
+            continue;
+        if (times == NULL) {
+            size += snprintf(ret_text + size, left, " %*s", width, name);
+            continue;
+        }
+        const struct plan_waits *of = mean ? &times->mean : &times->of[site];
+        const double waits[KINDS] = {of->write, of->read, of->stale};
+        size += snprintf(ret_text + size, left, " %*.0f", width, waits[kind]);
+    }
+}
+
+static void print_table(const struct plan_world *world, const struct plan_choices *choices)
+{
+    static const char *const titles[] = {
+        "", ">write ms", ">linearizable ms", ">stale ms", ">a year", ">members", NULL};
+    char text[TEXT_MAX] = "";
+    struct table table;
+    table_init(&table, titles);
+    table_cell(&table, "   members (* leads)");
+    for (int kind = 0; kind < KINDS; kind++) {
+        cells(world, NULL, kind, text);
+        table_cell(&table, "%s", text);
+    }
+    table_cell(&table, "still");
+    table_cell(&table, "that may go");
+    for (uint32_t i = 0; i < choices->count; i++) {
+        const struct plan_choice *choice = &choices->of[i];
+        label(world, &choice->layout, text);
+        table_cell(&table, "%c  %s", 'A' + (int)i, text);
+        for (int kind = 0; kind < KINDS; kind++) {
+            cells(world, &choice->times, kind, text);
+            table_cell(&table, "%s", text);
+        }
+        table_cell(&table, "%.*f min", choice->standstill < 1, choice->standstill);
+        table_cell(&table, "%d", may_go(world, &choice->layout));
+    }
+    table_print(&table, stdout);
+    table_release(&table);
+}
+
+/* --- In words -------------------------------------------------------------------------------- */
+
+static void print_merit(const struct question *q, const struct plan_choices *choices, uint32_t i)
+{
+    const struct plan_choice *choice = &choices->of[i];
+    const struct plan_layout *layout = &choice->layout;
+    char quorums[TEXT_MAX];
+    (void)quorums_of(layout, quorums);
+    printf("%c  %s, %s, %s reads%s: ", 'A' + (int)i, layout->engine->name, quorums,
+           plan_read_mode(layout->reads), layout->direct_acks ? ", direct acks" : "");
+    if (choice->merit != PLAN_SMALLEST)
+        fputs(choice->merit == PLAN_FASTEST ? "the fastest for this load" : "if writes matter",
+              stdout);
+    else if (i > 0)
+        printf("saves %u machines", choices->of[0].layout.count - layout->count);
+    else
+        printf("the smallest");
+    if (choice->standstill > q->goals.standstill)
+        printf(", and breaks your limit of %g minutes", q->goals.standstill);
+    printf(".\n");
+    if (layout->engine->owner != NULL && !layout->ordered)
+        printf("   Writes may be faster, as the members' ids fall; a layout line says how.\n");
+}
+
+static void print_limits(const struct plan_world *world, const struct plan_choice *choice)
+{
+    const struct plan_layout *layout = &choice->layout;
+    int spare = may_go(world, layout);
+    char count[32];
+    printf("\nA may stop when %d member%s down", spare + 1, spare == 0 ? " is" : "s are");
+    for (uint32_t site = 0; site < world->count; site++)
+        if (!plan_survives_site(layout, site))
+            printf(", or all of %s", world->sites[site].name);
+    if (plan_survives(world, layout, PLAN_REGION, 0))
+        printf("; it survives any one site");
+    if (!isinf(plan_failover(world, layout, false)))
+        printf(".\nWrites pause for about %.2f s when the leader is killed, %.2f s when it falls "
+               "silent",
+               plan_failover(world, layout, false) / 1000,
+               plan_failover(world, layout, true) / 1000);
+    format_count((uint64_t)choice->times.writes_max, count, sizeof count);
+    printf(".\nIt takes about %s writes a second; the limit is %s.\n", count, choice->times.limit);
+    printf("The first request of a connection takes two stale reads longer.\n");
+    if (layout->reads != PLAN_QUORUM)
+        printf(
+            "Its reads rely on clocks that drift less than 1%%; to do without: read-mode quorum\n");
+}
+
+void answer_print(const struct question *q, const struct plan_choices *choices)
+{
+    const struct plan_world *world = &q->world;
+    const struct plan_layout *layout = &choices->of[0].layout;
+    char texts[CHANGES_MAX][2 * TEXT_MAX];
+    print_table(world, choices);
+    putchar('\n');
+    for (uint32_t i = 0; i < choices->count; i++)
+        print_merit(q, choices, i);
+    print_limits(world, &choices->of[0]);
+    printf("\nTo start A, with the addresses of your machines for the hosts m1 to m%u:\n",
+           layout->count);
+    for (uint32_t i = 0; i < layout->count; i++) {
+        printf("\n  # in %s", site_of(world, layout, i));
+        if (world->sites[layout->sites[i]].zones > 1)
+            printf(", zone %u", plan_zone(world, layout, i) + 1);
+        for (uint32_t site = 0, said = 0; site < world->count; site++)
+            if (world->sites[site].clients > 0 && choices->of[0].times.via[site] == i)
+                printf("%s %s", said++ == 0 ? ", for the clients in" : ",",
+                       world->sites[site].name);
+        serve_command(world, &choices->of[0], i, " \\\n      ", texts[0]);
+        printf("\n  %s\n", texts[0]);
+    }
+    for (uint32_t i = 0, count = change_commands(layout, texts); i < count; i++)
+        printf("%s  %s\n", i == 0 ? "\n  # once they run\n" : "", texts[i]);
+}
+
+/* --- JSON ------------------------------------------------------------------------------------ */
+
+static void json_waits(struct json *json, const struct plan_waits *waits)
+{
+    json_double(json, "write_ms", waits->write);
+    json_double(json, "read_ms", waits->read);
+    json_double(json, "stale_read_ms", waits->stale);
+    json_double(json, "connect_ms", 2 * waits->stale);
+}
+
+static void json_layout(struct json *json, const struct plan_world *world,
+                        const struct plan_choice *choice)
+{
+    const struct plan_layout *layout = &choice->layout;
+    char texts[CHANGES_MAX][2 * TEXT_MAX];
+    (void)quorums_of(layout, texts[0]);
+    json_text(json, "leader", plan_member_names[layout->leader]);
+    json_text(json, "engine", layout->engine->name);
+    json_text(json, "quorums", texts[0]);
+    json_text(json, "read_mode", plan_read_mode(layout->reads));
+    json_text(json, "acks", plan_acks(layout->direct_acks));
+    json_array_begin(json, "members");
+    for (uint32_t i = 0; i < layout->count; i++) {
+        serve_command(world, choice, i, " ", texts[0]);
+        json_object_begin(json, NULL);
+        json_text(json, "name", plan_member_names[i]);
+        json_text(json, "site", site_of(world, layout, i));
+        json_u64(json, "zone", plan_zone(world, layout, i) + 1);
+        json_text(json, "command", texts[0]);
+        json_object_end(json);
+    }
+    json_array_end(json);
+    json_array_begin(json, "then");
+    for (uint32_t i = 0, count = change_commands(layout, texts); i < count; i++)
+        json_text(json, NULL, texts[i]);
+    json_array_end(json);
+}
+
+static void json_choice(struct json *json, const struct plan_world *world,
+                        const struct plan_choice *choice)
+{
+    static const char *const merits[PLAN_MERITS] = {"fastest", "writes", "smallest"};
+    json_text(json, "merit", merits[choice->merit]);
+    json_layout(json, world, choice);
+    json_waits(json, &choice->times.mean);
+    json_object_begin(json, "clients");
+    for (uint32_t site = 0; site < world->count; site++) {
+        if (world->sites[site].clients == 0)
+            continue;
+        json_object_begin(json, world->sites[site].name);
+        json_text(json, "via", plan_member_names[choice->times.via[site]]);
+        json_waits(json, &choice->times.of[site]);
+        json_object_end(json);
+    }
+    json_object_end(json);
+    json_double(json, "still_minutes_a_year", choice->standstill);
+    json_i64(json, "members_that_may_go", may_go(world, &choice->layout));
+    json_array_begin(json, "stops_without");
+    for (uint32_t site = 0; site < world->count; site++)
+        if (!plan_survives_site(&choice->layout, site))
+            json_text(json, NULL, world->sites[site].name);
+    json_array_end(json);
+    if (!isinf(plan_failover(world, &choice->layout, false))) {
+        json_double(json, "leader_killed_ms", plan_failover(world, &choice->layout, false));
+        json_double(json, "leader_silent_ms", plan_failover(world, &choice->layout, true));
+    }
+    json_double(json, "writes_per_second_max", choice->times.writes_max);
+    json_text(json, "limited_by", choice->times.limit);
+}
+
+void answer_print_json(const struct question *q, const struct plan_choices *choices)
+{
+    struct json json = json_of(stdout);
+    json_object_begin(&json, NULL);
+    json_array_begin(&json, "plans");
+    for (uint32_t i = 0; i < choices->count; i++) {
+        json_object_begin(&json, NULL);
+        json_choice(&json, &q->world, &choices->of[i]);
+        json_bool(&json, "meets_goals", choices->of[i].standstill <= q->goals.standstill);
+        json_object_end(&json);
+    }
+    json_array_end(&json);
+    json_object_end(&json);
+    json_line(&json);
+}

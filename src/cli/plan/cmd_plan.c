@@ -1,0 +1,160 @@
+/* synod plan: where members should stand, and what clients will wait. */
+#include "cli/commands.h"
+#include "cli/plan/question.h"
+#include "cli/read_all.h"
+#include "cli/status/survey.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static const struct options_spec spec = {
+    .command = "plan",
+    .summary = "choose where members stand, and see what clients will wait",
+    .arguments = "FILE|LINE...",
+    .description =
+        "Compares layouts of three, five and seven members with every leader, quorum system,\n"
+        "engine and read mode, and prints the best with the command that starts each member.\n"
+        "It changes nothing. Say one thing a line, in a file (- is standard input) or in quotes:\n"
+        "\n"
+        "  members   vir/3 iow ams tok     sites where they may stand; /3: in three zones\n"
+        "  clients   vir 60% ams 40%       default: evenly at all sites\n"
+        "  load      50/s reads 90% value 256\n"
+        "                                  the default; add steady if writes come evenly spaced\n"
+        "  survive   region                or zone, region+1, or 2 members; default: 1\n"
+        "  still     10m                   without writes, a year at most\n"
+        "  rtt       cloud                 the default, for the regions below\n"
+        "  rtt       office ams 9ms        any other round trip; within a site it is 1ms\n"
+        "  rtt       from 10.0.0.1:2379    as that cluster measures them: each member is a site\n"
+        "  machines  sync 300us uplink 125MB/s disk 200MB/s\n"
+        "\n"
+        "To narrow the choice:\n"
+        "\n"
+        "  layout    vir* ams tok          just these members, in the order of their ids; * leads\n"
+        "  quorum    majority              with a layout also any other, over m1, m2, ...\n"
+        "  engine    raft zab\n"
+        "  read-mode quorum lease\n"
+        "  acks      leader                or direct\n"
+        "\n"
+        "Regions, also by their first three letters: virginia, iowa, washington (also sea),\n"
+        "toronto, saopaulo, dublin, london, amsterdam, frankfurt, pune, singapore, tokyo, sydney.\n"
+        "The flags for connections are for \"rtt from\".\n"
+        "Exit codes: 0 done, 1 no layout meets the goals, 2 usage, 4 cannot measure.\n",
+    .examples =
+        "  synod plan \"members vir iow ams tok\" \"clients vir 70% tok 30%\" \"survive region\"\n"
+        "  synod plan \"layout vir* ams tok\" \"engine raft\" \"read-mode local\" --json\n"
+        "  synod plan \"rtt from 10.0.0.1:2379\" \"layout m1 m2 m3\"\n"
+        "  synod plan sites.txt\n",
+    .arguments_min = 1,
+    .arguments_max = -1,
+    .tables = {session_flags},
+};
+
+/* An argument with a blank in it is a line, unless there is such a file. */
+static enum exit_code read_argument(struct question *q, const struct options *options,
+                                    const char *argument)
+{
+    uint8_t *data = NULL;
+    size_t size;
+    bool good = true;
+    if (strchr(argument, ' ') != NULL && access(argument, F_OK) != 0)
+        good = question_read(q, argument);
+    else if (!read_all(argument, spec.command, &data, &size))
+        return EXIT_CODE_USAGE;
+    for (char *rest = (char *)data; good && rest != NULL;)
+        good = question_read(q, strsep(&rest, "\n"));
+    free(data);
+    return good ? EXIT_CODE_OK : usage_error(options, "%s", q->error);
+}
+
+/* What one member has measured to the others. */
+static bool take_round_trips(struct question *q, const json_t *document)
+{
+    const json_t *self = survey_member(document, survey_text(document, "member"));
+    const json_t *members = json_object_get(document, "members");
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *peer = json_array_get(members, i);
+        const char *name = survey_text(peer, "name");
+        double rtt = json_number_value(json_object_get(peer, "round_trip_us")) / 1000;
+        if (peer != self && name[0] != '\0' &&
+            !question_measured(q, survey_text(self, "name"), name, rtt > 0 ? rtt : -1))
+            return false;
+    }
+    return true;
+}
+
+static enum exit_code measure(struct question *q, struct options *options)
+{
+    struct session session;
+    struct survey survey = {0};
+    if (!options_set(options, "endpoints", q->endpoint, q->error, sizeof q->error))
+        return usage_error(options, "%s", q->error);
+    enum exit_code code = session_open(&session, options);
+    if (code != EXIT_CODE_OK)
+        return code;
+    survey_take(&survey, &session);
+    for (void *at = json_object_iter(survey.answers); at != NULL && code == EXIT_CODE_OK;
+         at = json_object_iter_next(survey.answers, at))
+        if (!take_round_trips(q, json_object_iter_value(at)))
+            code = usage_error(options, "%s", q->error);
+    if (survey.best == NULL) {
+        fprintf(stderr, "synod plan: %s tells no round trips; see: synod status --endpoints %s\n",
+                q->endpoint, q->endpoint);
+        code = EXIT_CODE_UNREACHABLE;
+    }
+    survey_release(&survey);
+    session_release(&session);
+    return code;
+}
+
+static const char *obstacle(const struct question *q, const struct plan_choices *choices)
+{
+    if (choices->count > 0)
+        return "no layout stands still as seldom as that: allow more sites or zones, or more "
+               "minutes";
+    if (choices->layouts > 0)
+        return "no layout takes so many writes, or these modes do not go together: direct acks "
+               "need multipaxos, and no local reads";
+    if (q->goals.domain == PLAN_NOTHING)
+        return "no layout survives that: it takes 2N+1 members to lose N, and at most three stand "
+               "at a site";
+    return "no layout survives that: to lose one site or zone it takes members in three, and in "
+           "four to lose a member as well";
+}
+
+static enum exit_code run(struct question *q, struct options *options)
+{
+    struct plan_choices choices;
+    enum exit_code code = EXIT_CODE_OK;
+    for (int i = 0; i < options->arguments_count && code == EXIT_CODE_OK; i++)
+        code = read_argument(q, options, options->arguments[i]);
+    if (code == EXIT_CODE_OK && q->endpoint[0] != '\0')
+        code = measure(q, options);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (!question_finish(q))
+        return usage_error(options, "%s", q->error);
+    plan_search(&q->world, &q->goals, &choices);
+    if (options_bool(options, "json"))
+        answer_print_json(q, &choices);
+    else if (choices.count > 0)
+        answer_print(q, &choices);
+    if (choices.count > 0 && choices.of[0].merit == PLAN_FASTEST)
+        return EXIT_CODE_OK;
+    fflush(stdout);
+    fprintf(stderr, "synod plan: %s\n", obstacle(q, &choices));
+    return EXIT_CODE_FAILED;
+}
+
+int cmd_plan(int argc, char **argv)
+{
+    struct question question;
+    struct options options;
+    enum options_result parsed = options_parse(&options, &spec, argc, argv);
+    if (parsed != OPTIONS_RUN)
+        return options_exit_code(parsed);
+    question_init(&question);
+    enum exit_code code = run(&question, &options);
+    options_release(&options);
+    return (int)code;
+}

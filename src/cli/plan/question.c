@@ -1,0 +1,338 @@
+/* Lines may come in any order: a site exists from the first time that it is named. */
+#include "cli/plan/question.h"
+
+#include "cli/engine_choice.h"
+#include "cli/options.h"
+#include "cli/print.h"
+
+#include "quorum/quorum_text.h"
+#include "quorum/regions.h"
+
+#include <math.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define TIME_MAX 10000.0 /* of a round trip or a sync */
+
+const char *const plan_member_names[PLAN_MEMBERS_MAX] = {"m1", "m2", "m3", "m4", "m5",
+                                                         "m6", "m7", "m8", "m9"};
+
+__attribute__((format(printf, 2, 3))) static bool wrong(struct question *q, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(q->error, sizeof q->error, format, arguments);
+    va_end(arguments);
+    return false;
+}
+
+void question_init(struct question *q)
+{
+    *q = (struct question){.world = plan_world_usual(),
+                           .goals = {.spare = 1,
+                                     .standstill = INFINITY,
+                                     .engines = UINT32_MAX,
+                                     .read_modes = UINT32_MAX,
+                                     .acks = UINT32_MAX}};
+    q->world.writes = 5;
+    q->world.reads = 45;
+    for (uint32_t a = 0; a < PLAN_SITES_MAX; a++)
+        for (uint32_t b = 0; b < PLAN_SITES_MAX; b++)
+            q->world.rtt[a][b] = -1;
+}
+
+/* --- Words ----------------------------------------------------------------------------------- */
+
+static bool is(const char *word, const char *text)
+{
+    return word != NULL && strcmp(word, text) == 0;
+}
+
+/* A number within bounds, with exactly this behind it. */
+static bool number(const char *word, const char *unit, double least, double most, double *ret_value)
+{
+    char *end = NULL;
+    if (word == NULL)
+        return false;
+    *ret_value = strtod(word, &end);
+    return end != word && is(end, unit) && *ret_value >= least && *ret_value <= most;
+}
+
+static bool milliseconds(const char *word, double most, double *ret_value)
+{
+    int64_t ns = 0;
+    bool parsed = word != NULL && duration_parse(word, &ns);
+    *ret_value = (double)ns / 1e6;
+    return parsed && ns > 0 && *ret_value <= most;
+}
+
+static bool site(struct question *q, const char *name, uint32_t *ret_site)
+{
+    struct plan_world *world = &q->world;
+    uint32_t region = region_find(name);
+    for (*ret_site = 0; *ret_site < world->count; ++*ret_site) {
+        const char *known = world->sites[*ret_site].name;
+        if (is(name, known) || (region < REGIONS && region == region_find(known)))
+            return true;
+    }
+    if (name[0] == '\0' || strlen(name) >= PLAN_NAME_MAX || !bytes_printable(bytes_text(name)))
+        return wrong(q, "a site's name has 1 to %d printable characters", PLAN_NAME_MAX - 1);
+    if (world->count == PLAN_SITES_MAX)
+        return wrong(q, "there can be %d sites at most: leave some out", PLAN_SITES_MAX);
+    snprintf(world->sites[world->count++].name, PLAN_NAME_MAX, "%s", name);
+    return true;
+}
+
+static bool choices(char **words, const char *(*choice)(size_t i), uint32_t *ret_set)
+{
+    for (*ret_set = 0; *words != NULL && choice_bit(choice, *words) != 0; words++)
+        *ret_set |= choice_bit(choice, *words);
+    return *words == NULL;
+}
+
+/* --- Lines: each gets the words behind the first, at least one, and NULL behind them ---------- */
+
+static bool read_rtt(struct question *q, char **words)
+{
+    uint32_t a;
+    uint32_t b;
+    double rtt;
+    if (words[1] == NULL)
+        return is(words[0], "cloud");
+    if (is(words[0], "from") && words[2] == NULL)
+        return snprintf(q->endpoint, sizeof q->endpoint, "%s", words[1]) > 0;
+    if (!milliseconds(words[2], TIME_MAX, &rtt) || !site(q, words[0], &a) || !site(q, words[1], &b))
+        return false;
+    q->world.rtt[a][b] = q->world.rtt[b][a] = rtt;
+    return words[3] == NULL;
+}
+
+static bool read_members(struct question *q, char **words)
+{
+    for (; *words != NULL; words++) {
+        uint32_t at;
+        int64_t zones = 1;
+        char *rest = *words;
+        if (!site(q, strsep(&rest, "/"), &at) || (rest != NULL && !number_parse(rest, &zones)) ||
+            zones < 1 || zones > 99)
+            return false;
+        q->world.sites[at].zones = (uint32_t)zones;
+    }
+    return true;
+}
+
+static bool read_clients(struct question *q, char **words)
+{
+    for (; *words != NULL; words += 2) {
+        uint32_t at;
+        if (!site(q, words[0], &at) ||
+            !number(words[1], "%", 0.001, 100, &q->world.sites[at].clients))
+            return false;
+    }
+    return true;
+}
+
+static bool read_load(struct question *q, char **words)
+{
+    double rate = 0;
+    double reads = 90;
+    bool good = number(*words, "/s", 0.001, 1e9, &rate);
+    while (good && *++words != NULL) {
+        if (is(*words, "reads"))
+            good = number(*++words, "%", 0, 100, &reads);
+        else if (is(*words, "value"))
+            good = number(*++words, "", 0, 1e8, &q->world.value_bytes);
+        else
+            good = q->world.steady = is(*words, "steady");
+    }
+    q->world.reads = rate * reads / 100;
+    q->world.writes = rate * (100 - reads) / 100;
+    return good;
+}
+
+static bool read_survive(struct question *q, char **words)
+{
+    char *more = words[0];
+    const char *first = strsep(&more, "+");
+    int64_t spare = 0;
+    q->goals.domain = is(first, "region") ? PLAN_REGION
+                      : is(first, "zone") ? PLAN_ZONE
+                                          : PLAN_NOTHING;
+    bool good = q->goals.domain == PLAN_NOTHING ? more == NULL && number_parse(first, &spare)
+                                                : more == NULL || number_parse(more, &spare);
+    q->goals.spare = (int)spare;
+    return good && spare >= 0 && spare <= PLAN_MEMBERS_MAX && words[1] == NULL;
+}
+
+static bool read_still(struct question *q, char **words)
+{
+    bool good = milliseconds(words[0], INFINITY, &q->goals.standstill);
+    q->goals.standstill /= 60000;
+    return good && words[1] == NULL;
+}
+
+static bool read_machines(struct question *q, char **words)
+{
+    for (; *words != NULL; words += 2) {
+        double value;
+        if (is(*words, "sync") && milliseconds(words[1], TIME_MAX, &value))
+            q->world.sync = value;
+        else if (is(*words, "uplink") && number(words[1], "MB/s", 0.001, 1e6, &value))
+            q->world.uplink_bytes = value * 1e6;
+        else if (is(*words, "disk") && number(words[1], "MB/s", 0.001, 1e6, &value))
+            q->world.disk_bytes = value * 1e6;
+        else
+            return false;
+    }
+    return true;
+}
+
+static bool read_layout(struct question *q, char **words)
+{
+    struct plan_layout *layout = &q->goals.fixed;
+    *layout = (struct plan_layout){.leader = PLAN_MEMBERS_MAX, .ordered = true};
+    for (; *words != NULL && layout->count < PLAN_MEMBERS_MAX; words++) {
+        char *star = *words;
+        if (!site(q, strsep(&star, "*"), &layout->sites[layout->count]))
+            return false;
+        if (star != NULL && (*star != '\0' || layout->leader < PLAN_MEMBERS_MAX))
+            return false;
+        layout->leader = star != NULL ? layout->count : layout->leader;
+        layout->count++;
+    }
+    return *words == NULL && layout->count >= 2;
+}
+
+static bool read_quorum(struct question *q, char **words)
+{
+    struct text text = text_of(q->quorums, sizeof q->quorums);
+    for (; *words != NULL; words++) {
+        text_add(&text, text.size > 0 ? " " : "");
+        text_add(&text, *words);
+    }
+    return true;
+}
+
+static bool read_engine(struct question *q, char **words)
+{
+    return choices(words, engine_choice, &q->goals.engines);
+}
+
+static bool read_mode(struct question *q, char **words)
+{
+    return choices(words, plan_read_mode, &q->goals.read_modes);
+}
+
+static bool read_acks(struct question *q, char **words)
+{
+    return choices(words, plan_acks, &q->goals.acks);
+}
+
+static const struct {
+    const char *name;
+    bool (*read)(struct question *q, char **words);
+    const char *example;
+} lines[] = {
+    {"rtt", read_rtt, "vir ams 86ms; or cloud; or from 10.0.0.1:2379"},
+    {"members", read_members, "vir/3 ams tok"},
+    {"clients", read_clients, "vir 60% ams 40%"},
+    {"load", read_load, "50/s reads 90% value 256"},
+    {"survive", read_survive, "region; or zone, region+1, 2"},
+    {"still", read_still, "10m"},
+    {"machines", read_machines, "sync 300us uplink 125MB/s disk 200MB/s"},
+    {"layout", read_layout, "vir* ams tok, with 2 to 9 members"},
+    {"quorum", read_quorum, "majority"},
+    {"engine", read_engine, "multipaxos raft zab mencius fastpaxos"},
+    {"read-mode", read_mode, "quorum lease local"},
+    {"acks", read_acks, "leader direct"},
+};
+
+bool question_read(struct question *q, const char *line)
+{
+    char copy[QUESTION_LINE_MAX];
+    char *words[QUESTION_LINE_MAX / 2 + 1] = {NULL};
+    char *rest = NULL;
+    size_t count = 0;
+    if (snprintf(copy, sizeof copy, "%.*s", (int)strcspn(line, "#"), line) >= QUESTION_LINE_MAX)
+        return wrong(q, "a line has %d characters at most", QUESTION_LINE_MAX - 1);
+    while ((words[count] = strtok_r(count == 0 ? copy : NULL, " \t\r", &rest)) != NULL)
+        count++;
+    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+        if (!is(words[0], lines[i].name))
+            continue;
+        (void)wrong(q, "\"%s\": write it like this: %s %s", line, lines[i].name, lines[i].example);
+        return count > 1 && lines[i].read(q, words + 1);
+    }
+    return count == 0 || wrong(q, "no line begins with \"%s\"", words[0]);
+}
+
+bool question_measured(struct question *q, const char *from, const char *to, double rtt)
+{
+    uint32_t a;
+    uint32_t b;
+    if (!site(q, from, &a) || !site(q, to, &b))
+        return false;
+    if (q->world.rtt[a][b] < 0)
+        q->world.rtt[a][b] = q->world.rtt[b][a] = fmin(rtt, TIME_MAX);
+    return true;
+}
+
+/* --- What was left out ----------------------------------------------------------------------- */
+
+/* Only those to members matter. */
+static bool finish_rtt(struct question *q, uint32_t a, uint32_t b)
+{
+    const struct plan_site *from = &q->world.sites[a];
+    const struct plan_site *to = &q->world.sites[b];
+    double *rtt = &q->world.rtt[a][b];
+    if (*rtt >= 0 || to->zones == 0 || (from->zones == 0 && from->clients == 0))
+        return true;
+    if (a != b && (region_find(from->name) == REGIONS || region_find(to->name) == REGIONS))
+        return wrong(q, "how far is %s from %s? Add a line like: rtt %s %s 20ms", from->name,
+                     to->name, from->name, to->name);
+    *rtt = a == b ? PLAN_WITHIN_A_SITE
+                  : region_round_trip_ms(region_find(from->name), region_find(to->name));
+    return true;
+}
+
+static bool finish_quorums(struct question *q)
+{
+    struct plan_layout *fixed = &q->goals.fixed;
+    struct text error = text_of(q->error, sizeof q->error);
+    q->goals.majority = is(q->quorums, "majority");
+    if (q->goals.majority || q->quorums[0] == '\0')
+        return true;
+    if (fixed->count == 0)
+        return wrong(q, "these quorums need their members. Add a line like: layout vir* ams tok");
+    return quorum_text_parse(q->quorums, plan_member_names, fixed->count, &fixed->quorums, &error);
+}
+
+bool question_finish(struct question *q)
+{
+    struct plan_world *world = &q->world;
+    double clients = 0;
+    uint32_t zones = 0;
+    if (world->count == 0)
+        return wrong(q, "where may members stand? Add a line like: members vir ams tok");
+    for (uint32_t i = 0; i < q->goals.fixed.count; i++) {
+        struct plan_site *at = &world->sites[q->goals.fixed.sites[i]];
+        at->zones += at->zones == 0;
+    }
+    for (uint32_t a = 0; a < world->count; a++) {
+        clients += world->sites[a].clients;
+        zones += world->sites[a].zones;
+    }
+    if (clients != 0 && fabs(clients - 100) > 2)
+        return wrong(q, "the clients add up to %g%%: make it 100%%", clients);
+    for (uint32_t a = 0; a < world->count; a++) {
+        world->sites[a].clients =
+            clients == 0 ? 1.0 / world->count : world->sites[a].clients / clients;
+        world->sites[a].zones += zones == 0;
+    }
+    for (uint32_t a = 0; a < world->count; a++)
+        for (uint32_t b = 0; b < world->count; b++)
+            if (!finish_rtt(q, a, b))
+                return false;
+    return finish_quorums(q);
+}

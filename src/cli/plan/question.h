@@ -1,0 +1,33 @@
+/* What `synod plan` is asked, one thing a line; and its answer. */
+#ifndef SYNOD_CLI_PLAN_QUESTION_H
+#define SYNOD_CLI_PLAN_QUESTION_H
+
+#include "plan/plan.h"
+
+#define QUESTION_LINE_MAX 1024
+
+struct question {
+    struct plan_world world; /* round trips that are not known yet are negative */
+    struct plan_goals goals;
+    char endpoint[QUESTION_LINE_MAX]; /* whose cluster has measured round trips; empty: none */
+    char quorums[QUESTION_LINE_MAX];
+    char error[2 * QUESTION_LINE_MAX]; /* why a function below returned false */
+};
+
+/* question.c */
+void question_init(struct question *q);
+/* Takes one line; what follows a # is a comment. */
+bool question_read(struct question *q, const char *line);
+/* A round trip that was measured, in milliseconds. One that is known already stays. */
+bool question_measured(struct question *q, const char *from, const char *to, double rtt);
+/* After the last line: fills in what was left out, and checks that nothing is missing. */
+bool question_finish(struct question *q);
+
+/* answer.c: to standard output; for people there has to be a choice */
+void answer_print(const struct question *q, const struct plan_choices *choices);
+void answer_print_json(const struct question *q, const struct plan_choices *choices);
+
+/* Members are called m1, m2, ... */
+extern const char *const plan_member_names[PLAN_MEMBERS_MAX];
+
+#endif

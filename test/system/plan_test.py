@@ -1,0 +1,105 @@
+#!/usr/bin/python3
+"""synod plan: its figures against ones worked out by hand, its choices, and what it says to wrong
+input; the commands that it prints make the cluster that it describes, whose distances it then
+measures. By night: real members over emulated distances wait what it predicts, in every mode.
+"""
+import json
+import shlex
+import subprocess
+import sys
+
+import cluster
+from client_test import ports_in_a_row
+
+CLIENTS = "clients vir 40% ams 40% tok 20%"
+PLAIN = (CLIENTS, "engine multipaxos", "acks leader", "read-mode lease")
+
+
+def synod(run, *words, text=None):
+    return subprocess.run([run.binary, *words], input=text, capture_output=True, text=True, timeout=900,
+                          check=False, env=run.environment())
+
+
+def plans(run, *lines):
+    told = synod(run, "plan", "--json", *lines)
+    if told.returncode != 0:
+        raise cluster.Failure(f"{lines}: {told.stderr}")
+    return json.loads(told.stdout)["plans"]
+
+
+def figures(run, check):
+    """Three members stand still while two are down: 3 * 0.0061^2 of a year, if they share nothing."""
+    for layout, quorum, write, still, may_go, stops in (
+            ("vir* vir vir", "majority", 70, 109, 1, ["vir"]), ("vir* iow ams", "majority", 100, 58, 1, []),
+            ("vir* vir iow ams tok", "majority", 101, 2, 2, []),
+            ("vir* vir iow ams tok", "q1=4 q2=2", 71, 128, 1, ["vir"])):
+        plan = plans(run, *PLAIN, "members vir/3", f"layout {layout}", f"quorum {quorum}")[0]
+        check(f"{layout}, {quorum}", abs(plan["write_ms"] - write) <= 1 and
+              abs(plan["still_minutes_a_year"] - still) <= 1 and
+              (plan["members_that_may_go"], plan["stops_without"]) == (may_go, stops), str(plan))
+    plan = plans(run, "layout vir* vir vir", "load 1/s value 900", "machines uplink 10MB/s")[0]
+    check.equal("an uplink carries each write twice", round(plan["writes_per_second_max"]), 5000)
+
+
+def choices(run, check):
+    found = plans(run, "members vir iow sea tor dub ams tok", CLIENTS, "survive region", "still 10m")
+    check.equal("the fastest, one for writes, and a small one", [
+        (plan["read_mode"], plan["acks"], len(plan["members"]) > 3, plan["meets_goals"]) for plan in found],
+        [("local", "leader", True, True), ("lease", "direct", True, True), ("local", "leader", False, False)])
+    told = synod(run, "plan", "-", text="members vir ams  # two\n\nsurvive region\n")
+    check("two sites do not survive one", told.returncode == 1 and "in three" in told.stderr, told.stderr)
+    for line in ("members vir/0", "clients vir", "clients vir 50%", "load nan/s", "load 5/s reads", "rtt a b",
+                 "survive region+", "still 10", "layout vir* ams*", "layout" + " vir" * 10, "engine paxos",
+                 "members mars", "quorum q1=1 q2=1", "member vir", "members " + "x" * 2000, "machines sync",
+                 "members " + " ".join("abcdefghijklmn")):
+        told = synod(run, "plan", "members vir ams tok", line)
+        check(f"\"{line[:30]}\" is refused", told.returncode == 2 and told.stderr, told.stderr)
+
+
+def carried_out(run, check):
+    plan = plans(run, "layout vir* ams tok", "load 10/s reads 0%")[0]
+    made = run.cluster(proxied=True)
+    first, _, third = made.members
+    made.proxy.slow(first.name, third.name, delay=0.04)
+    made.proxy.slow(third.name, first.name, delay=0.04)
+    for member, planned in zip(made.members, plan["members"]):
+        words = shlex.split(planned["command"])[2:]
+        member.start(*(f"{flag}={value}" for flag, value in zip(words[::2], words[1::2])
+                       if flag not in member.flags()))
+    made.wait_ready()
+    at = f"--endpoints={first.endpoint}"
+    check.equal("writes alone want direct acknowledgements", plan["then"], ["synod member acks direct"])
+    cluster.wait_until("they are turned on", lambda: synod(run, *plan["then"][0].split()[1:], at).returncode == 0)
+    check.equal("and are shown", json.loads(synod(run, "member", "acks", "--json", at).stdout)["acks"], "direct")
+    check("another engine is refused", "acks leader" in synod(run, "member", "engine", "raft", at).stderr)
+    check.equal("another word too", synod(run, "member", "acks", "all", at).returncode, 1)
+
+    def measured():
+        told = synod(run, "plan", "--json", f"rtt from {first.endpoint}", "layout m1* m2 m3", *PLAIN[1:])
+        clients = json.loads(told.stdout)["plans"][0]["clients"] if told.returncode == 0 else None
+        return clients and 80 <= clients["m3"]["read_ms"] < 120 and clients["m2"]["read_ms"] < 40
+    cluster.wait_until("round trips are measured", measured, pause=0.2)
+    check("they are turned off", synod(run, "member", "acks", "leader", at).stdout.startswith("leader, era"))
+    made.stop()
+    check.equal("nobody to ask", synod(run, "plan", f"rtt from {first.endpoint}").returncode, 4)
+
+
+def far_apart(run, check):
+    told = synod(run, "bench", "engines", "--far-only", "--steady-only", "--regions=vir,ams,tok", "--json",
+                 "--read-modes=quorum,lease,local", "--acks=leader,direct", f"--port={ports_in_a_row(run, 9)}")
+    for line in json.loads(told.stdout)["far"]:
+        pairs = [(round(took), round(planned)) for kind in ("put_us", "get_us")
+                 for took, planned in zip(line[kind], line["planned"][kind])]
+        cluster.say(f"  {line['engine']} {line['read_mode']} {line['acks']}: {pairs}")
+        check("within 10 % or 1 ms", all(abs(a - b) <= max(1000, b / 10) for a, b in pairs), str(line))
+
+
+def test(run):
+    check = cluster.Checks()
+    for part in (figures, choices, carried_out, *cluster.by_level((), (), (far_apart,))):
+        part(run, check)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
