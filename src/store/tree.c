@@ -264,6 +264,7 @@ uint64_t tree_rank(const struct tree *tree, struct bytes key)
     if (tree->root == NULL)
         return 0;
     tree_find(tree, key, &path);
+    ensure(tree->depth > 0);
     for (uint32_t level = 0; level + 1 < tree->depth; level++) {
         const uint64_t *lives = node_lives(path.steps[level].node);
         for (uint32_t i = 0; i < path.steps[level].index; i++)

@@ -98,7 +98,7 @@ static void renew(struct claim *claim)
     else if (code == EXIT_CODE_OK)
         claim_end(claim, EXIT_CODE_LOST, "lost: the lease has ended");
     else if (asked > claim->renewed_ms + claim->ttl_ms + timeout)
-        claim_end(claim, code, session->rpc.status.message);
+        claim_end(claim, (int)code, session->rpc.status.message);
     else if (session->connection.state == GRPC_READY && session->endpoints_count > 1)
         grpc_connection_rotate(&session->connection, "it does not renew the lease");
 }

@@ -1,5 +1,6 @@
 /* synod bench lock: how long a lock takes from one holder to the next, in puts. The two are timed
  * in turns and through the same member, so a busy machine slows both alike. */
+#include "base/panic.h"
 #include "cli/commands.h"
 #include "cli/histogram.h"
 #include "cli/json.h"
@@ -215,6 +216,7 @@ static enum exit_code run(struct session *session, const struct options *options
     if (code != EXIT_CODE_OK)
         return code;
     size_t members = session->endpoints_count;
+    ensure(members > 0);
     int64_t first_lease = (int64_t)(uv_hrtime() << 16 & INT64_MAX) + 1;
     struct grpc_connection *connections = mem_zero(cli_mem(), members * sizeof *connections);
     c.session = session;

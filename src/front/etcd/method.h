@@ -29,6 +29,7 @@ struct method {
     /* Its one message waits until the local state is linearizable. Who may ask is judged on that:
      * a member that was cut off does not know yet whether anybody has to say who he is. */
     bool fresh;
+    bool raw; /* not in the table: it is a whole connection of another protocol (raw.h) */
     /* A message arrived. A unary call gets one at most; a call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
     /* Streams: the client has said all that it had to say. NULL: the call ends well. */
@@ -41,7 +42,6 @@ struct method {
     void (*gone)(struct call *call);
     /* The client has answered call_ping. */
     void (*alive)(struct call *call);
-    bool raw; /* not in the table: it is a whole connection of another protocol (raw.h) */
 };
 
 /* May a call go on for ever? Then it is not timed, and does not hold up a member that stops. */
