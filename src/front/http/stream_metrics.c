@@ -59,7 +59,12 @@ void http_stream_metrics(struct replica *replica, struct buffer *out)
     uint64_t groups = 0;
     for (uint32_t i = 0;
          i < STREAMS_MAX && streams_next(keys, i > 0 ? &stream.name : NULL, &stream); i++) {
-        groups += stream.groups;
+        /* A queue to which no worker has ever come has no group yet, and its jobs age as well. */
+        bool unworked = stream.settings.queue && stream.groups == 0;
+        group = (struct group_info){.stream = stream.number, .number = UINT64_MAX};
+        if (unworked && looks++ < GROUPS_MAX)
+            count += sample_take(replica, &stream, &group, &samples[count]);
+        groups += stream.groups + unworked;
         for (uint32_t j = 0; looks < GROUPS_MAX &&
                              streams_group_next(keys, &stream, j > 0 ? &group.name : NULL, &group);
              j++, looks++)
