@@ -115,10 +115,24 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends within 14 days."
           runbook: doc/operations/runbook.md#a-certificate-is-wrong
-      - alert: SynodDescriptorsLow
-        expr: (process_open_fds / process_max_fds and synod_era) > 0.8
+      - alert: SynodConnectionsRefused
+        expr: rate(synod_front_connections_refused_total[5m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} turns clients away."
+          runbook: doc/operations/runbook.md#requests-are-slow-or-refused
+      - alert: SynodQueueOld
+        expr: min by (job, stream, group) (synod_group_oldest_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} will soon refuse connections."
-          runbook: doc/operations/runbook.md#requests-are-slow-or-refused
+          summary: "A job in queue {{ $labels.stream }} is {{ $value | humanizeDuration }} old."
+          runbook: doc/operations/runbook.md#a-queue-or-a-lock-is-stuck
+      - alert: SynodDeadLetters
+        expr: max by (job, stream, group) (synod_group_dead) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of queue {{ $labels.stream }} have failed too often."
+          runbook: doc/operations/runbook.md#a-queue-or-a-lock-is-stuck
