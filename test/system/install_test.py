@@ -41,6 +41,9 @@ def test(run):
 
     subprocess.run(["cmake", "--install", os.path.dirname(run.binary), "--prefix", prefix], check=True,
                    stdout=subprocess.DEVNULL)
+    named = output("grep", "-hom1", "-P", r"(^## |synod:)\K[\d.]+$", f"{share}/doc/synod/CHANGELOG.md",
+                   *glob.glob(f"{share}/synod/container/*.yaml"))
+    check.equal("the changelog and the images have the program's version", named.split(), 3 * output(synod, "version").split()[1:])
     check.equal("mandoc has no complaint", output("mandoc", "-Tlint", "-Wwarning", *(
         page for page in glob.glob(f"{share}/man/man1/*") if not page.endswith("-lab.1"))), "")
     names = re.findall(r"(?m)^  ([a-z-]+)  ", output(synod, "help")) + ["sim", "bench engines"]

@@ -110,7 +110,7 @@ def try_image(engine, check):
           and "a set" not in engine.client("alone", 2379, "put", "a", "1", "--user=root:wrong"))
 
 
-def try_compose(engine, check, image):
+def try_compose(engine, check):
     services = documents("compose.yaml")[0]["services"]
     for name, service in services.items():
         engine.start(name, service["command"], service["environment"], service["volumes"][0].split(":")[1])
@@ -119,10 +119,9 @@ def try_compose(engine, check, image):
             name, service["healthcheck"]["test"][1:], service["environment"], engine.image["VOLUME"]).wait() == 0)
         outside, port = service["ports"][0].rsplit(":", 1)
         check(f"compose: {name} tells clients its published port", outside in engine.client(name, port, "member", "list"))
-        check.equal(f"compose: {name} runs this version", service["image"], image)
 
 
-def try_kubernetes(engine, check, image):
+def try_kubernetes(engine, check):
     members, clients, budget, group = documents("kubernetes.yaml")
     pod = group["spec"]["template"]
     container, = pod["spec"]["containers"]
@@ -130,7 +129,6 @@ def try_kubernetes(engine, check, image):
     port = ports[clients["spec"]["ports"][0]["targetPort"]]
     names = [f"{group['metadata']['name']}-{i}.{group['spec']['serviceName']}.shop.svc.cluster.local"
              for i in range(group["spec"]["replicas"])]
-    check.equal("kubernetes: it runs this version", container["image"], image)
     check.equal("kubernetes: services, budget and set select the pods",
                 [one["spec"]["selector"].get("matchLabels", one["spec"]["selector"]) for one in (members, clients, budget, group)],
                 4 * [pod["metadata"]["labels"]])
@@ -219,11 +217,10 @@ def test(run):
     made = os.path.join(run.folder, "package")
     shell(f"script/package --build '{os.path.dirname(run.binary)}' --output '{made}'", cwd=cluster.ROOT)
     package, = glob.glob(f"{made}/*.deb")
-    image = "localhost/synod:" + package.split("_")[-2]
     engine = Engine(run, f"{made}/image")
     try_image(engine, check)
-    try_compose(engine, check, image)
-    try_kubernetes(engine, check, image)
+    try_compose(engine, check)
+    try_kubernetes(engine, check)
     try_systemd(run, check, package)
     check.finish()
 
