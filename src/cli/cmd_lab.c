@@ -29,7 +29,7 @@ int cmd_lab(int argc, char **argv)
         execvp(LAB, arguments);
     fprintf(stderr,
             "synod %s: it is a command of " LAB ", which is neither beside synod nor in PATH (%s); "
-            "build it with: cmake --build build/release --target " LAB "\n",
+            "install the package, or build it in the directory of synod: ninja " LAB "\n",
             argv[0], strerror(errno));
     return 1;
 }

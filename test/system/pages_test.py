@@ -6,6 +6,7 @@ machine is a shell in namespaces of its own, with its own processes and /var/lib
 command says on which one it is typed. What happens without anybody typing stands in comments that readers
 do not see: `<!-- try: 5 members -->`, `<!-- try: m3 dies -->`, `<!-- try: m3 starts -->`; and
 `<!-- until: m1$ COMMAND -->`, which is repeated until it succeeds. All machines share /var/backups.
+After `<!-- try: quickstart runs -->` its demonstration does, and takes what stands behind `demo>`.
 
 A command without a prompt is a mistake, unless `<!-- run by: FILE -->` names the test or script that has it.
 Of commands in the middle of a sentence, the names and flags are checked.
@@ -27,14 +28,16 @@ import time
 
 import cluster
 
+SHARES = 4
 END = "-- done --"
-TYPED = re.compile(r"    (?:(m\d)|)\$ (.*)\n")
+TYPED = re.compile(r"    (m\d|demo|)(?:\$|(?<=demo)>) (.*)\n")
 EVENT = re.compile(r"<!-- try: (.*) -->\n")
 UNTIL = re.compile(r"<!-- until: (m\d)?\$ (.*) -->\n")
 RUN_BY = re.compile(r"<!-- run by: (.*) -->\n")
 UNTYPED = re.compile(r" {4,}(?:\$ |sudo )?((?:(?:synod|etcdctl|redis-cli|curl|openssl|cmake|apt-get|systemctl) |script/).*?)(  .*)?\n")
-GUIDES = ["CONTRIBUTING.md", "doc/tutorial.md", "doc/choosing.md", "doc/tour.md", "doc/operations/*.md", "doc/services/*.md"]
-LOOKS = re.compile(r"synod (status|member list)\b")
+GUIDES = ["README.md", "CONTRIBUTING.md", "doc/tutorial.md", "doc/choosing.md", "doc/tour.md", "doc/time.md",
+          "doc/operations/*.md", "doc/services/*.md"]
+LOOKS = re.compile(r"(build/quick/)?synod (status|member list)\b")
 
 
 def text_of(path):
@@ -181,6 +184,10 @@ class Site:
                 reachable(subject, True)
             if verb == "starts":
                 self.start(subject)
+        elif what == "quickstart runs":
+            self.on("here").type("mkdir build; ln -s ${PATH%%:*} build/quick")
+            self.on("demo").type("mkfifo typed; synod demo --data-dir demo <>typed >shown 2>&1 &")
+            self.type("demo", "grep Commands: shown", None)
         elif verb == "dies":
             self.gone.append(subject)
             reachable(subject, False)
@@ -193,6 +200,8 @@ class Site:
         if shown is None:
             cluster.wait_until(command, lambda: self.on(name).succeeds(command))
             return None
+        if name == "demo":
+            command = f"echo '{command}' >typed"
         if "".join(shown).strip() == "...":  # whatever it prints
             return None if self.on(name).succeeds(command) else f"{name}$ {command}\nfails"
         end = time.monotonic() + 60
@@ -232,12 +241,23 @@ def try_page(run, path):
     return sum(shown is not None for _, _, shown in steps)
 
 
+def test_all(run):
+    """Pages wait most of their time, so several are tried at once, each share in a network of its own."""
+    pages = [page for guide in GUIDES for page in sorted(glob.glob(os.path.join(cluster.ROOT, guide)))]
+    shares = [run.spawn(["unshare", "--net", sys.executable, os.path.abspath(__file__), "--binary", os.path.abspath(run.binary),
+                         *pages[i::SHARES]], stdout=subprocess.PIPE, text=True) for i in range(SHARES)]
+    printed = "".join(share.communicate()[0] for share in shares)
+    if any(share.returncode for share in shares):
+        raise cluster.Failure(re.sub(r"(?m)^  .* commands\n", "", printed))
+    total = sum(map(int, re.findall(r"(?m)^(\d+) commands of", printed)))
+    cluster.say(f"{total} commands of {len(pages)} pages work as printed")
+
+
 def test(run):
     do("ip", "link", "set", "lo", "up")
     for number in range(1, 10):
         do("ip", "address", "add", f"10.0.0.{number}/32", "dev", "lo")
-    pages = [os.path.join(cluster.ROOT, page) for page in run.arguments.page] or \
-        [page for guide in GUIDES for page in sorted(glob.glob(os.path.join(cluster.ROOT, guide)))]
+    pages = [os.path.join(cluster.ROOT, page) for page in run.arguments.page]
     total = 0
     for path in pages:
         count = try_page(run, path)
@@ -251,4 +271,4 @@ if __name__ == "__main__":
     parser.add_argument("page", nargs="*", help="only these")
     arguments = parser.parse_args(sys.argv[1:])
     cluster.in_namespaces("--net")
-    cluster.main(test, arguments)
+    cluster.main(test if arguments.page else test_all, arguments)
