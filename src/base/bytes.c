@@ -37,6 +37,11 @@ size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end)
     return size;
 }
 
+bool bytes_begin(struct bytes bytes, struct bytes prefix)
+{
+    return bytes.size >= prefix.size && bytes_equal(bytes_of(bytes.data, prefix.size), prefix);
+}
+
 struct reader reader_of(struct bytes bytes)
 {
     if (bytes.data == NULL)
@@ -108,6 +113,22 @@ struct bytes read_bytes(struct reader *r, size_t size)
 {
     const uint8_t *at = reader_take(r, size);
     return at == NULL ? BYTES_EMPTY : bytes_of(at, size);
+}
+
+uint64_t read_digits(struct reader *r, unsigned base, uint64_t max)
+{
+    const uint8_t *first = r->at;
+    uint64_t value = 0;
+    for (; !r->failed && reader_left(r) > 0; r->at++) {
+        unsigned letter = (*r->at | 0x20U) - 'a';
+        unsigned digit = *r->at <= '9' ? *r->at - (unsigned)'0' : letter < 6 ? 10 + letter : base;
+        if (digit >= base)
+            break;
+        r->failed = digit > max || value > (max - digit) / base;
+        value = value * base + digit;
+    }
+    r->failed |= r->at == first;
+    return r->failed ? 0 : value;
 }
 
 struct bytes read_sized(struct reader *r)

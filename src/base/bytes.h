@@ -27,6 +27,15 @@ struct bytes bytes_text(const char *text);
 /* Lexicographic order of unsigned bytes: negative, zero or positive; a prefix comes first. */
 int bytes_compare(struct bytes a, struct bytes b);
 bool bytes_equal(struct bytes a, struct bytes b);
+bool bytes_begin(struct bytes bytes, struct bytes prefix);
+
+/* What stands from `offset` on, if anything does. */
+static inline struct bytes bytes_from(struct bytes bytes, size_t offset)
+{
+    return offset <= bytes.size && bytes.size > 0
+               ? bytes_of(bytes.data + offset, bytes.size - offset)
+               : BYTES_EMPTY;
+}
 /* The end of the range of all keys that begin with `key`, written to ret_end, which has room for
  * the key and at least 1 byte; returns its size. */
 size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end);
@@ -47,6 +56,8 @@ uint32_t read_u32(struct reader *r);
 uint64_t read_u64(struct reader *r);
 /* LEB128, at most 10 bytes; longer or overflowing fails. */
 uint64_t read_varint(struct reader *r);
+/* A number as text, in base 10 or 16. No digit, or more than `max`, fails. */
+uint64_t read_digits(struct reader *r, unsigned base, uint64_t max);
 /* `size` bytes, borrowed from the input. */
 struct bytes read_bytes(struct reader *r, size_t size);
 /* A varint length and that many bytes. */
