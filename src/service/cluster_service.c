@@ -138,6 +138,10 @@ static void apply_era(struct machine *machine, const struct command *command, bo
     machine->era.round = round;
     machine->era.level = level;
     machine->members_changes++;
+    for (unsigned i = 0; i < SERVICES_MAX; i++) {
+        if (services[i] != NULL && services[i]->era_begun != NULL)
+            services[i]->era_begun(machine);
+    }
 }
 
 static void encode_level(struct buffer *buffer, const struct command *command)

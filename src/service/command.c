@@ -10,6 +10,7 @@ const struct service *const services[SERVICES_MAX] = {
     [SERVICE_OF(COMMAND_LESSOR)] = &cluster_service,
     [SERVICE_OF(COMMAND_USERS)] = &users_service,
     [SERVICE_OF(COMMAND_STREAM_ADD)] = &stream_service,
+    [SERVICE_OF(COMMAND_ZNODE_SEAT)] = &znode_service,
     [SERVICE_OF(COMMAND_LOCK)] = &lock_service,
 };
 

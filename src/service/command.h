@@ -12,6 +12,7 @@
 #include "service/lock/command.h"
 #include "service/stream/command.h"
 #include "service/users.h"
+#include "service/znode/command.h"
 #include "store/store.h"
 
 enum command_kind {
@@ -44,6 +45,14 @@ enum command_kind {
     COMMAND_STREAM_GROUP = 0x0506,
     COMMAND_STREAM_CHANGE = 0x0507,
     COMMAND_STREAM_BROADCAST = 0x0508,
+    /* service 6: ZooKeeper's tree (znode/command.h) */
+    COMMAND_ZNODE_SEAT = 0x0601,
+    COMMAND_ZNODE_TOUCH = 0x0602,
+    COMMAND_ZNODE_CLOSE = 0x0603,
+    COMMAND_ZNODE_WRITE = 0x0604,
+    COMMAND_ZNODE_GRAFT = 0x0605,
+    COMMAND_ZNODE_ANNOUNCE = 0x0606,
+    COMMAND_ZNODE_LEAP = 0x0607,
     /* service 7: locks and barriers (lock/command.h) */
     COMMAND_LOCK = 0x0701,
     COMMAND_ARRIVE = 0x0702,
@@ -113,6 +122,7 @@ struct command {
         } delete;
         struct range_query range;
         struct stream_command stream;
+        struct znode_command znode;
         struct txn txn;
         struct {
             int64_t revision;

@@ -192,6 +192,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
 {
     const struct machine_events *events = &machine->events;
     int64_t revision = store_revision(machine->store);
+    machine->incarnation = header->incarnation;
     machine->wall_ms = header->wall_ms;
     moments_open(machine, header);
     struct reader r = reader_of(entry);

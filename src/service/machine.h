@@ -30,6 +30,7 @@ struct batch_header {
 enum keyspace_id {
     KEYSPACE_MOMENTS,
     KEYSPACE_STREAMS,
+    KEYSPACE_ZNODES,
     KEYSPACES,
 };
 
@@ -58,6 +59,7 @@ struct result {
         } delete;
         struct range_result range;
         struct stream_result stream;
+        struct znode_result znode;
         struct {
             bool succeeded;
             const struct result *operations;
@@ -100,6 +102,10 @@ struct machine_events {
     void (*on_stream)(void *owner, struct bytes name);
     /* Returns how many received it. */
     uint64_t (*on_broadcast)(void *owner, struct bytes channel, struct bytes payload);
+    /* A node of the tree has changed, under the zxid that the tree has now. */
+    void (*on_znode)(void *owner, const struct znode_change *change);
+    /* A session of the tree has another connection now, or has ended without asking for it. */
+    void (*on_unseated)(void *owner, uint64_t session, bool ended);
 };
 
 /* `era` is the first, with which the cluster began; it is copied. */

@@ -29,10 +29,16 @@ struct machine {
     struct store *store;
     struct keyspace *keyspaces[KEYSPACES];
     struct clock clock;
-    uint64_t wall_ms;   /* of the batch that is being applied */
-    uint64_t moment_ms; /* the greatest of these (moments.h) */
+    uint64_t incarnation; /* of the batch that is being applied, */
+    uint64_t wall_ms;     /* and its wall clock */
+    uint64_t moment_ms;   /* the greatest of these (moments.h) */
     struct arena scratch;
     struct buffer stream_row; /* where the value of a row is put together */
+    struct {
+        uint64_t zxid; /* as its row has it */
+        bool quotas;   /* there may be some */
+        struct buffer row;
+    } znodes;
     struct machine_events events;
     bool listening;
     uint64_t slot;

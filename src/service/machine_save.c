@@ -287,6 +287,9 @@ enum status machine_load_end(struct machine_loader *loader)
     for (unsigned i = 0; i < SERVICES_MAX && status == STATUS_OK; i++) {
         if (services[i] != NULL && services[i]->loaded != NULL)
             status = services[i]->loaded(machine);
+        if (status == STATUS_OK && loader->store == NULL && services[i] != NULL &&
+            services[i]->restored != NULL)
+            services[i]->restored(machine);
     }
     buffer_release(&loader->record);
     mem_free(machine->mem, loader, sizeof *loader);

@@ -56,6 +56,10 @@ struct service {
     /* The whole snapshot is there: derives what it keeps in memory from the keyspaces. INVALID if
      * they hold what it never writes. */
     enum status (*loaded)(struct machine *machine);
+    /* After that, if it was a backup: clients may have seen a later state, of another cluster. */
+    void (*restored)(struct machine *machine);
+    /* An ERA was applied. */
+    void (*era_begun)(struct machine *machine);
 
     /* Timers, both or neither: when its first is due by the log's clock, or CLOCK_NEVER; and
      * running that one, which ends it and returns for how many of CLOCK_TIMERS_MAX it counts, at
@@ -74,6 +78,7 @@ extern const struct service cluster_service;
 extern const struct service users_service;
 extern const struct service lock_service;
 extern const struct service stream_service;
+extern const struct service znode_service;
 
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);

@@ -73,6 +73,10 @@ enum refusal {
     REFUSAL_GUARD = 78,
     REFUSAL_TOKEN_OLD = 79,
     REFUSAL_STREAM_INVALID = 80,
+    REFUSAL_NO_SESSION = 90, /* of the tree; or its password is another */
+    REFUSAL_SESSION_MOVED = 91,
+    REFUSAL_ZXID_AHEAD = 92,
+    REFUSAL_ZNODE_INVALID = 93,
 };
 
 #endif

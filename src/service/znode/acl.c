@@ -1,0 +1,189 @@
+/* Access control lists: which are valid, whom they let in, and keeping each only once. */
+#include "base/big_endian.h"
+#include "service/znode/edit.h"
+
+#include <string.h>
+
+/* A list that no node may have at the end of the edit. */
+struct unused_acl {
+    struct unused_acl *next;
+    uint64_t number;
+};
+
+static bool has_scheme(const struct znode_id *who, const char *scheme)
+{
+    return bytes_equal(who->scheme, bytes_text(scheme));
+}
+
+static bool is_anyone(const struct znode_id *who)
+{
+    return has_scheme(who, "world") && bytes_equal(who->id, bytes_text("anyone"));
+}
+
+static struct bytes open_list(void)
+{
+    return bytes_text("\37\5world\6anyone");
+}
+
+/* --- Who may --------------------------------------------------------------------------------- */
+
+struct reader znode_acl_list(const struct machine *machine, uint64_t acl)
+{
+    struct znode_key key;
+    if (acl == ZNODE_ACL_OPEN)
+        return reader_of(open_list());
+    return znode_row(machine, znode_key_numbered(&key, ZNODE_ROW_ACL, acl, BYTES_EMPTY));
+}
+
+static bool matches(const struct znode_id *entry, const struct znode_id *proved)
+{
+    if (!bytes_equal(entry->scheme, proved->scheme))
+        return false;
+    return has_scheme(entry, "ip") ? znode_address_matches(entry->id, &proved->id)
+                                   : bytes_equal(entry->id, proved->id);
+}
+
+bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids ids,
+                  uint32_t rights)
+{
+    if (acl == ZNODE_ACL_OPEN)
+        return true;
+    bool allowed = false;
+    for (uint32_t i = 0; i < ids.count; i++)
+        allowed |= has_scheme(&ids.items[i], "super");
+    struct reader list = znode_acl_list(machine, acl);
+    for (struct znode_acl entry; !allowed && znode_acl_next(&list, &entry);) {
+        if ((entry.rights & rights) == 0)
+            continue;
+        allowed = is_anyone(&entry.who);
+        for (uint32_t i = 0; i < ids.count && !allowed; i++)
+            allowed = matches(&entry.who, &ids.items[i]);
+    }
+    return allowed;
+}
+
+/* --- What a client may ask for --------------------------------------------------------------- */
+
+/* Exactly two parts, as Java splits a string: colons at the end do not count. */
+static bool is_digest(struct bytes id)
+{
+    size_t colons = 0;
+    while (id.size > 0 && id.data[id.size - 1] == ':')
+        id.size--;
+    for (size_t i = 0; i < id.size; i++)
+        colons += id.data[i] == ':';
+    return colons == 1;
+}
+
+static bool is_valid(const struct znode_id *who)
+{
+    if (has_scheme(who, "digest"))
+        return is_digest(who->id);
+    if (has_scheme(who, "ip"))
+        return znode_address_matches(who->id, NULL);
+    if (has_scheme(who, "x509"))
+        return who->id.size > 0 && memchr(who->id.data, '=', who->id.size) != NULL;
+    return is_anyone(who);
+}
+
+static bool is_repeated(const struct znode_acl *first, const struct znode_acl *entry)
+{
+    for (; first < entry; first++) {
+        if (first->rights == entry->rights && bytes_equal(first->who.id, entry->who.id) &&
+            bytes_equal(first->who.scheme, entry->who.scheme))
+            return true;
+    }
+    return false;
+}
+
+/* "auth" stands for all that the client has authenticated as; an address is not that. */
+static bool add_entry(struct buffer *list, const struct znode_acl *entry, struct znode_ids ids)
+{
+    size_t before = list->size;
+    if (is_valid(&entry->who))
+        znode_encode_acl(list, entry);
+    for (uint32_t i = 0; i < ids.count && has_scheme(&entry->who, "auth"); i++) {
+        if (has_scheme(&ids.items[i], "digest") || has_scheme(&ids.items[i], "x509"))
+            znode_encode_acl(list, &(struct znode_acl){entry->rights, ids.items[i]});
+    }
+    return list->size > before;
+}
+
+/* --- Storing --------------------------------------------------------------------------------- */
+
+static void note_unused(struct edit *e, uint64_t number)
+{
+    struct unused_acl *unused = arena_alloc(&e->machine->scratch, sizeof *unused);
+    *unused = (struct unused_acl){e->unused, number};
+    e->unused = unused;
+}
+
+static uint64_t add_list(struct edit *e, struct bytes by_list)
+{
+    struct znode_key key;
+    struct row last;
+    uint64_t number = 1;
+    if (keyspace_seek_before(e->machine->keyspaces[KEYSPACE_ZNODES],
+                             znode_key(&key, ZNODE_ROW_ACL_NUMBER, BYTES_EMPTY), &last) &&
+        last.key.size == ZNODE_KEY_NUMBERED)
+        number += load_be64(last.key.data + 1);
+    edit_put(e, znode_key_numbered(&key, ZNODE_ROW_ACL, number, BYTES_EMPTY),
+             bytes_from(by_list, 1));
+    edit_put_number(e, by_list, number);
+    note_unused(e, number);
+    return number;
+}
+
+bool znode_acl_number(struct edit *e, const struct znode_op *op, struct znode_ids ids,
+                      uint64_t *ret_acl)
+{
+    struct buffer *key = edit_buffer(e);
+    bool valid = op->acl_count > 0 && op->acl_count <= ZNODE_ACL_MAX;
+    buffer_u8(key, ZNODE_ROW_ACL_NUMBER);
+    for (uint32_t i = 0; i < op->acl_count && valid; i++) {
+        if (op->verb == ZNODE_COPY) /* a scheme that is unknown here lets nobody in */
+            znode_encode_acl(key, &op->acl[i]);
+        else
+            valid = is_repeated(op->acl, &op->acl[i]) || add_entry(key, &op->acl[i], ids);
+        valid &= !key->failed && key->size <= ZNODE_ACL_BYTES_MAX;
+    }
+    *ret_acl = ZNODE_ACL_OPEN;
+    if (!valid || bytes_equal(bytes_from(buffer_bytes(key), 1), open_list()))
+        return valid;
+    struct reader known = znode_row(e->machine, buffer_bytes(key));
+    *ret_acl = known.failed ? add_list(e, buffer_bytes(key)) : read_u64(&known);
+    return true;
+}
+
+void znode_acl_use(struct edit *e, uint64_t acl, int more)
+{
+    if (acl == ZNODE_ACL_OPEN)
+        return;
+    struct znode_key room;
+    struct bytes key = znode_key_numbered(&room, ZNODE_ROW_ACL_USES, acl, BYTES_EMPTY);
+    struct reader row = znode_row(e->machine, key);
+    uint64_t uses = read_u64(&row) + (uint64_t)(int64_t)more;
+    if (uses > 0) {
+        edit_put_number(e, key, uses);
+    } else {
+        edit_delete(e, key);
+        note_unused(e, acl);
+    }
+}
+
+void znode_acl_sweep(struct edit *e)
+{
+    struct znode_key key;
+    for (; e->unused != NULL; e->unused = e->unused->next) {
+        uint64_t number = e->unused->number;
+        struct bytes uses = znode_key_numbered(&key, ZNODE_ROW_ACL_USES, number, BYTES_EMPTY);
+        if (!znode_row(e->machine, uses).failed)
+            continue;
+        struct reader list = znode_acl_list(e->machine, number);
+        struct buffer *by_list = edit_buffer(e);
+        buffer_u8(by_list, ZNODE_ROW_ACL_NUMBER);
+        buffer_append(by_list, read_bytes(&list, reader_left(&list)));
+        edit_delete(e, buffer_bytes(by_list));
+        edit_delete(e, znode_key_numbered(&key, ZNODE_ROW_ACL, number, BYTES_EMPTY));
+    }
+}

@@ -1,0 +1,194 @@
+/* The commands of ZooKeeper's tree and their results (doc/znodes.md). The log holds requests, not
+ * their effects: every member decides them alike, errors included. The numbers of errors, modes,
+ * rights and events are those of ZooKeeper's protocol. */
+#ifndef SYNOD_SERVICE_ZNODE_COMMAND_H
+#define SYNOD_SERVICE_ZNODE_COMMAND_H
+
+#include "base/bytes.h"
+
+#define ZNODE_PATH_MAX 4096u /* bytes; a longer path names no node, and cannot be created */
+#define ZNODE_DATA_MAX ((size_t)4 * 1024 * 1024)
+#define ZNODE_ACL_MAX 256u /* entries of a list, */
+#define ZNODE_ACL_BYTES_MAX ((size_t)32 * 1024)
+#define ZNODE_IDS_MAX 64u         /* identities of a connection */
+#define ZNODE_ADDRESSES_MAX 1024u /* bytes that a member announces */
+#define ZNODE_PASSWORD_SIZE 16u
+#define ZNODE_TTL_MS_MAX ((UINT64_C(1) << 40) - 1)
+#define ZNODE_CONTAINER_MS 60000u
+#define ZNODE_ANY_VERSION (-1)
+#define ZNODE_CONFIG_PATH "/zookeeper/config"
+#define ZNODE_QUOTA_PATH "/zookeeper/quota"
+
+#define ZXID_FIRST (UINT64_C(1) << 32)
+/* Five years of 100,000 writes a second: more than any client saw of a history that was lost. */
+#define ZXID_LEAP (UINT64_C(1) << 44)
+
+enum znode_error {
+    ZNODE_OK = 0,
+    ZNODE_MARSHALLING_ERROR = -5,
+    ZNODE_UNIMPLEMENTED = -6,
+    ZNODE_BAD_ARGUMENTS = -8,
+    ZNODE_NO_NODE = -101,
+    ZNODE_NO_AUTH = -102,
+    ZNODE_BAD_VERSION = -103,
+    ZNODE_NO_CHILDREN_FOR_EPHEMERALS = -108,
+    ZNODE_NODE_EXISTS = -110,
+    ZNODE_NOT_EMPTY = -111,
+    ZNODE_SESSION_EXPIRED = -112,
+    ZNODE_INVALID_ACL = -114,
+    ZNODE_NOT_READ_ONLY = -119,
+    ZNODE_NO_WATCHER = -121,
+    ZNODE_QUOTA_EXCEEDED = -125,
+};
+
+enum znode_mode {
+    ZNODE_PERSISTENT,
+    ZNODE_EPHEMERAL,
+    ZNODE_PERSISTENT_SEQUENTIAL,
+    ZNODE_EPHEMERAL_SEQUENTIAL,
+    ZNODE_CONTAINER,
+    ZNODE_TTL,
+    ZNODE_TTL_SEQUENTIAL,
+};
+
+static inline bool znode_sequential(uint32_t mode)
+{
+    return mode == ZNODE_PERSISTENT_SEQUENTIAL || mode == ZNODE_EPHEMERAL_SEQUENTIAL ||
+           mode == ZNODE_TTL_SEQUENTIAL;
+}
+
+enum znode_right {
+    ZNODE_MAY_READ = 1,
+    ZNODE_MAY_WRITE = 2,
+    ZNODE_MAY_CREATE = 4,
+    ZNODE_MAY_DELETE = 8,
+    ZNODE_MAY_ADMIN = 16,
+    ZNODE_MAY_ALL = 31,
+};
+
+enum znode_event {
+    ZNODE_CREATED = 1,
+    ZNODE_DELETED,
+    ZNODE_DATA_CHANGED,
+    ZNODE_CHILDREN_CHANGED,
+};
+
+struct znode_stat {
+    uint64_t czxid;
+    uint64_t mzxid;
+    uint64_t pzxid;
+    uint64_t ctime; /* milliseconds since 1970 */
+    uint64_t mtime;
+    uint64_t owner; /* the session of an ephemeral node, else 0 */
+    int32_t version;
+    int32_t cversion;
+    int32_t aversion;
+    uint32_t data_size;
+    uint32_t children;
+};
+
+/* What a connection has proved: "ip" with its address as text, "digest" with user:hash, "x509" with
+ * a name, or "super". ACLs also have "world", "auth", and "ip" with a number of bits. */
+struct znode_id {
+    struct bytes scheme;
+    struct bytes id;
+};
+
+struct znode_ids {
+    const struct znode_id *items;
+    uint32_t count; /* up to ZNODE_IDS_MAX */
+};
+
+struct znode_acl {
+    uint32_t rights;
+    struct znode_id who;
+};
+
+enum znode_verb {
+    ZNODE_CREATE,   /* data, acl, mode, ttl_ms */
+    ZNODE_DELETE,   /* version */
+    ZNODE_SET_DATA, /* data, version */
+    ZNODE_SET_ACL,  /* acl, version (of the ACL); not beside other operations */
+    ZNODE_CHECK,    /* version */
+    ZNODE_FAIL,     /* error: the front refuses it, but it has its place and its zxid */
+    /* Only in a GRAFT. Neither changes the sequence number or the pzxid of the parent. */
+    ZNODE_COPY,  /* as CREATE, and stat; replaces a node that is there, and keeps its children */
+    ZNODE_PRUNE, /* deletes a node without children, if it is there */
+};
+
+/* Paths, modes, TTLs and ACLs are as the client sent them: applying checks them. */
+struct znode_op {
+    enum znode_verb verb;
+    uint8_t label; /* the front's, such as an opcode; comes back in the outcome */
+    bool null;     /* data is null, not just empty */
+    struct bytes path;
+    struct bytes data;
+    const struct znode_acl *acl;
+    uint32_t acl_count;
+    int32_t version;
+    uint32_t mode; /* enum znode_mode */
+    enum znode_error error;
+    uint64_t ttl_ms; /* of a container: how long it stays once empty; 0: ZNODE_CONTAINER_MS */
+    const struct znode_stat *stat;
+};
+
+/* A session has one connection at a time. Each takes the next seat through the log, and commands of
+ * an earlier seat are refused. */
+struct znode_session {
+    uint64_t id;
+    uint64_t seat; /* from 1 */
+    uint32_t timeout_ms;
+    uint8_t password[ZNODE_PASSWORD_SIZE];
+};
+
+/* A line of /zookeeper/config: server.NUMBER=ADDRESS:ROLE;CLIENT_ADDRESS. The era gives the role.
+ */
+struct znode_server {
+    uint64_t member;
+    uint64_t number;             /* its myid; 0: its node number */
+    struct bytes address;        /* host:port:port */
+    struct bytes client_address; /* host:port, or empty */
+};
+
+/* SEAT      session (id 0: a new one, with this password), zxid (the last that the client saw)
+ * TOUCH     session (id and seat): it has its whole timeout again
+ * CLOSE     session (id and seat)
+ * WRITE     session (id and seat), ids, hard_quotas, ops: all of them or none, under one zxid
+ * GRAFT     zxid (the tree's rises above it), sessions, ops: from another tree, past all ACLs
+ * ANNOUNCE  server; ignored unless it is a member
+ * LEAP      a part of the log may be lost: all sessions end, and the zxid grows by ZXID_LEAP */
+struct znode_command {
+    struct znode_session session;
+    uint64_t zxid;
+    struct znode_ids ids;
+    bool hard_quotas;
+    const struct znode_op *ops;
+    uint32_t ops_count;
+    const struct znode_session *sessions;
+    uint32_t sessions_count;
+    struct znode_server server;
+};
+
+struct znode_outcome {
+    uint8_t label;
+    struct bytes path;      /* of a create, with its sequence number */
+    struct znode_stat stat; /* right behind a create or a set */
+};
+
+struct znode_result {
+    enum znode_error error; /* of the first operation that failed; then nothing has changed, */
+    uint32_t failed;        /* and this is its index */
+    const struct znode_outcome *outcomes; /* else one for each operation */
+    bool over_quota;                      /* a soft limit is exceeded */
+    uint64_t session;                     /* of a SEAT */
+    uint64_t seat;
+};
+
+/* What watches are told, when a command has made all its changes. */
+struct znode_change {
+    enum znode_event event;
+    struct bytes path;
+    uint64_t acl; /* the number of the list that the node had then */
+};
+
+#endif

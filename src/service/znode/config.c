@@ -1,0 +1,97 @@
+/* /zookeeper/config: the members of the era, as far as they have announced that they serve the
+ * tree. Curator watches it and connects to the addresses that it finds there. */
+#include "base/text.h"
+#include "service/znode/edit.h"
+
+#define CONFIG_SIZE_MAX ((size_t)MEMBERS_MAX * (ZNODE_ADDRESSES_MAX + 64))
+
+bool znode_server(const struct machine *machine, uint64_t member, struct znode_server *ret_server)
+{
+    struct znode_key key;
+    struct reader row =
+        znode_row(machine, znode_key_numbered(&key, ZNODE_ROW_SERVER, member, BYTES_EMPTY));
+    znode_decode_server(&row, ret_server);
+    return !row.failed;
+}
+
+static void forget_servers(struct machine *machine, bool all)
+{
+    struct keyspace *keys = machine->keyspaces[KEYSPACE_ZNODES];
+    struct znode_key key;
+    struct row row;
+    struct bytes first = znode_key(&key, ZNODE_ROW_SERVER, BYTES_EMPTY);
+    for (bool more = keyspace_seek(keys, first, &row); more && bytes_begin(row.key, first);) {
+        struct reader r = reader_of(row.value);
+        struct znode_server server;
+        znode_decode_server(&r, &server);
+        if (all || configuration_member(&machine->era.configuration, server.member) == NULL)
+            more = keyspace_delete(keys, row.key) && keyspace_seek(keys, first, &row);
+        else
+            more = keyspace_next(&row);
+    }
+}
+
+static void write_servers(const struct machine *machine, struct text *text)
+{
+    const struct configuration *configuration = &machine->era.configuration;
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        const struct member *member = &configuration->members[i];
+        bool votes = member->awaits || (configuration_voters(configuration) >> i & 1);
+        struct znode_server server;
+        if (!znode_server(machine, member->id, &server))
+            continue;
+        text_add(text, "server.");
+        text_u64(text, server.number);
+        text_add(text, "=");
+        text_bytes(text, server.address);
+        text_add(text, votes ? ":participant" : ":observer");
+        text_add(text, server.client_address.size > 0 ? ";" : "");
+        text_bytes(text, server.client_address);
+        text_add(text, "\n");
+    }
+}
+
+void znode_configure(struct machine *machine, bool forget)
+{
+    struct bytes path = bytes_text(ZNODE_CONFIG_PATH);
+    struct znode old = {0};
+    struct edit e;
+    if (keyspace_rows(machine->keyspaces[KEYSPACE_ZNODES]) == 0)
+        return;
+    struct text text = text_of(arena_alloc(&machine->scratch, CONFIG_SIZE_MAX), CONFIG_SIZE_MAX);
+    forget_servers(machine, forget);
+    write_servers(machine, &text);
+    (void)znode_get(machine, path, &old);
+    if (text.size + old.data.size == 0)
+        return;
+    text_add(&text, "version=");
+    if (bytes_begin(old.data, bytes_of(text.data, text.size)))
+        return;
+    edit_begin(&e, machine, 0);
+    text_hex(&text, e.zxid);
+    (void)znode_get(machine, path, &old); /* the first edit has just made it */
+    struct znode node = old;
+    node.data = bytes_of(text.data, text.size);
+    node.null = false;
+    node.stat.mzxid = e.zxid;
+    node.stat.mtime = machine_wall(machine);
+    edit_replace(&e, path, &old, &node);
+    edit_end(&e);
+}
+
+void znode_announce(struct machine *machine, const struct znode_server *server)
+{
+    const struct member *member = configuration_member(&machine->era.configuration, server->member);
+    struct edit e = {.machine = machine};
+    struct znode_server numbered = *server;
+    struct znode_key key;
+    if (member == NULL)
+        return;
+    if (numbered.number == 0)
+        numbered.number = member->node;
+    struct buffer *value = edit_buffer(&e);
+    znode_encode_server(value, &numbered);
+    edit_put(&e, znode_key_numbered(&key, ZNODE_ROW_SERVER, member->id, BYTES_EMPTY),
+             buffer_bytes(value));
+    znode_configure(machine, false);
+}

@@ -1,0 +1,137 @@
+#include "service/machine_internal.h"
+#include "service/znode/rows.h"
+
+uint64_t znode_zxid(const struct machine *machine)
+{
+    return machine->znodes.zxid;
+}
+
+bool znode_get(const struct machine *machine, struct bytes path, struct znode *ret_node)
+{
+    struct znode_key key;
+    struct bytes value;
+    if (!keyspace_get(machine->keyspaces[KEYSPACE_ZNODES], znode_key_node(&key, path), &value))
+        return false;
+    znode_decode_node(value, ret_node);
+    if (ret_node->parent) {
+        struct reader family = znode_row(machine, znode_key_family(&key, path));
+        ret_node->creates = read_u32(&family);
+        ret_node->stat.children = read_u32(&family);
+        ret_node->stat.pzxid = read_u64(&family);
+        ret_node->stat.cversion = (int32_t)(2 * ret_node->creates - ret_node->stat.children);
+    }
+    return true;
+}
+
+/* 1: the children; 2: theirs. */
+static struct znode_names generation(const struct machine *machine, struct bytes path,
+                                     uint32_t below)
+{
+    struct znode_key key;
+    (void)znode_key_node(&key, path);
+    uint32_t depth = (uint32_t)(key.data[1] << 8 | key.data[2]) + below;
+    key.data[1] = (uint8_t)(depth >> 8);
+    key.data[2] = (uint8_t)depth;
+    return znode_rows(machine, &key, znode_key_add(&key, bytes_text("/")).size);
+}
+
+struct znode_names znode_children(const struct machine *machine, struct bytes path)
+{
+    return generation(machine, path, 1);
+}
+
+struct znode_names znode_ephemerals(const struct machine *machine, uint64_t session,
+                                    struct bytes prefix)
+{
+    struct znode_key key;
+    (void)znode_key_numbered(&key, ZNODE_ROW_EPHEMERAL, session, prefix);
+    return znode_rows(machine, &key, ZNODE_KEY_NUMBERED);
+}
+
+bool znode_names_next(struct znode_names *names, struct bytes *ret_name)
+{
+    if (names->count == 0)
+        return false;
+    *ret_name = bytes_from(names->row.key, names->skip);
+    names->count--;
+    (void)keyspace_next(&names->row);
+    return true;
+}
+
+uint64_t znode_descendants(const struct machine *machine, struct bytes path, uint64_t *ret_bytes)
+{
+    uint64_t count = 0;
+    uint64_t bytes = 0;
+    for (uint32_t below = 1; below < ZNODE_PATH_MAX; below++) {
+        struct znode_names names = generation(machine, path, below);
+        if (names.count == 0)
+            break;
+        count += names.count;
+        for (uint32_t i = 0; ret_bytes != NULL && i < names.count; i++) {
+            struct znode node;
+            znode_decode_node(names.row.value, &node);
+            bytes += node.data.size;
+            (void)keyspace_next(&names.row);
+        }
+    }
+    if (ret_bytes != NULL)
+        *ret_bytes = bytes;
+    return count;
+}
+
+static uint64_t count_rows(const struct machine *machine, enum znode_row row)
+{
+    struct znode_key key;
+    (void)znode_key(&key, row, BYTES_EMPTY);
+    return znode_rows(machine, &key, 0).count;
+}
+
+struct znode_totals znode_totals(const struct machine *machine)
+{
+    const struct keyspace *keys = machine->keyspaces[KEYSPACE_ZNODES];
+    return (struct znode_totals){.nodes = count_rows(machine, ZNODE_ROW_NODE),
+                                 .ephemerals = count_rows(machine, ZNODE_ROW_EPHEMERAL),
+                                 .sessions = count_rows(machine, ZNODE_ROW_SESSION),
+                                 .bytes = keyspace_content(keys),
+                                 .digest = keyspace_digest(keys)};
+}
+
+/* --- Paths ----------------------------------------------------------------------------------- */
+
+/* ZooKeeper judges UTF-16: so nothing beyond U+FFFF passes, nor what is not UTF-8. */
+static bool read_wide_character(struct reader *r, uint8_t first)
+{
+    bool three = first >= 0xe0;
+    uint32_t code = first & 0x1fU;
+    for (int i = 0; i < 1 + three; i++) {
+        uint8_t next = read_u8(r);
+        if ((next & 0xc0) != 0x80)
+            return false;
+        code = code << 6 | (next & 0x3fU);
+    }
+    return first >= 0xc0 && code >= (three ? 0x800U : 0xa0U) && code < 0xfff0 &&
+           (code < 0xd800 || code > 0xf8ff);
+}
+
+bool znode_path_valid(struct bytes path)
+{
+    struct reader r = reader_of(path);
+    uint32_t dots = 0; /* in this name, or 3 once it is more than "", "." or ".." */
+    if (path.size > ZNODE_PATH_MAX || read_u8(&r) != '/')
+        return false;
+    while (r.at < r.end) {
+        uint8_t c = *r.at++;
+        if (c < ' ' || (c == '/' && dots < 3) || (c >= 0x7f && !read_wide_character(&r, c)))
+            return false;
+        dots = c == '/' ? 0 : c == '.' ? dots + 1 : 3;
+    }
+    return dots >= 3 || path.size == 1;
+}
+
+struct bytes znode_parent(struct bytes path)
+{
+    while (path.size > 0 && path.data[path.size - 1] != '/')
+        path.size--;
+    path.size -= path.size > 1;
+    return path;
+}

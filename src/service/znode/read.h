@@ -1,0 +1,67 @@
+/* Reading the tree of a machine. What is returned is borrowed until the next command is applied.
+ * Before its first command the tree has no nodes, not even the root, and its zxid is 0. */
+#ifndef SYNOD_SERVICE_ZNODE_READ_H
+#define SYNOD_SERVICE_ZNODE_READ_H
+
+#include "service/machine.h"
+
+struct znode {
+    struct znode_stat stat;
+    struct bytes data;
+    bool null;
+    enum znode_mode mode; /* never a sequential one */
+    uint64_t ttl_ms;      /* of a container or a TTL node */
+    uint64_t acl;         /* the number of its list */
+    bool parent;          /* it has, or had, children; */
+    uint32_t creates;     /* so many: the next sequence number */
+};
+
+/* Names or paths, in the order of their bytes. A copy walks by itself. */
+struct znode_names {
+    uint32_t count; /* that are left */
+    size_t skip;
+    struct row row;
+};
+
+struct znode_totals {
+    uint64_t nodes; /* with the root, once */
+    uint64_t ephemerals;
+    uint64_t sessions;
+    uint64_t bytes; /* of all rows */
+    uint64_t digest;
+};
+
+uint64_t znode_zxid(const struct machine *machine);
+/* Any bytes may be asked for. False: there is no such node. */
+bool znode_get(const struct machine *machine, struct bytes path, struct znode *ret_node);
+/* The names of a node's children; the paths of a session's ephemeral nodes that begin so. */
+struct znode_names znode_children(const struct machine *machine, struct bytes path);
+struct znode_names znode_ephemerals(const struct machine *machine, uint64_t session,
+                                    struct bytes prefix);
+bool znode_names_next(struct znode_names *names, struct bytes *ret_name);
+/* How many nodes are below this one. `ret_bytes`, unless NULL: their data, which takes a walk. */
+uint64_t znode_descendants(const struct machine *machine, struct bytes path, uint64_t *ret_bytes);
+
+/* A list by its number, and its entries one by one. */
+struct reader znode_acl_list(const struct machine *machine, uint64_t acl);
+bool znode_acl_next(struct reader *list, struct znode_acl *ret_entry);
+/* Does the list give any of `rights` to any of `ids`? */
+bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids ids,
+                  uint32_t rights);
+
+bool znode_session(const struct machine *machine, uint64_t id, struct znode_session *ret_session);
+/* Replaces the session by the one with the next id; begin with id 0. False: there is none. */
+bool znode_session_next(const struct machine *machine, struct znode_session *session);
+/* When it expires by the log's clock, unless it is touched or the leader changes. */
+uint64_t znode_session_due(const struct machine *machine, uint64_t id);
+/* What a member has announced, with its number filled in. False: nothing. */
+bool znode_server(const struct machine *machine, uint64_t member, struct znode_server *ret_server);
+/* In logarithmic time. */
+struct znode_totals znode_totals(const struct machine *machine);
+
+/* By ZooKeeper's rules, and no longer than ZNODE_PATH_MAX. */
+bool znode_path_valid(struct bytes path);
+/* What stands before the last slash, or "/" if nothing does; empty if there is no slash. */
+struct bytes znode_parent(struct bytes path);
+
+#endif

@@ -1,0 +1,56 @@
+/* The tree's rows. All of its state is in one keyspace, so that snapshots, backups, the digest and
+ * taking back a multi need to know nothing about it. The first byte of a key says what it is. */
+#ifndef SYNOD_SERVICE_ZNODE_ROWS_H
+#define SYNOD_SERVICE_ZNODE_ROWS_H
+
+#include "service/znode/read.h"
+
+enum znode_row {
+    ZNODE_ROW_ACL = 'a',        /* number: the list */
+    ZNODE_ROW_ACL_NUMBER = 'b', /* list: its number */
+    ZNODE_ROW_ACL_USES = 'c',   /* number: how many nodes have it */
+    ZNODE_ROW_DUE = 'd',        /* key of a node or a session: when its timer is due */
+    ZNODE_ROW_EPHEMERAL = 'e',  /* session, path */
+    ZNODE_ROW_FAMILY = 'f',     /* path: creates, children, pzxid; apart, for data may be large */
+    ZNODE_ROW_SERVER = 'm',     /* member: what it announced */
+    ZNODE_ROW_NODE = 'n',       /* depth, path: so the children of a node lie side by side */
+    ZNODE_ROW_SESSION = 's',    /* id: the session, and the start of the member that seated it */
+    ZNODE_ROW_TIMER = 't',      /* when, key of a node or a session */
+    ZNODE_ROW_ZXID = 'z',
+};
+
+#define ZNODE_KEY_NUMBERED 9u /* the first byte and a number */
+#define ZNODE_KEY_NODE 3u     /* the first byte and a depth */
+#define ZNODE_ACL_OPEN 0u     /* all rights for everybody: it has no rows */
+
+/* Room for a key. One that does not fit is cut, and is then longer than any that is written. */
+struct znode_key {
+    size_t size;
+    uint8_t data[ZNODE_PATH_MAX + 64];
+};
+
+/* These return the key so far. */
+struct bytes znode_key(struct znode_key *key, enum znode_row row, struct bytes rest);
+struct bytes znode_key_numbered(struct znode_key *key, enum znode_row row, uint64_t number,
+                                struct bytes rest);
+struct bytes znode_key_node(struct znode_key *key, struct bytes path);
+struct bytes znode_key_family(struct znode_key *key, struct bytes path);
+struct bytes znode_key_add(struct znode_key *key, struct bytes more);
+
+/* The value of a row; a reader that fails if there is none. */
+struct reader znode_row(const struct machine *machine, struct bytes key);
+/* The rows whose keys begin with `prefix`, which is changed; named without `skip` bytes. */
+struct znode_names znode_rows(const struct machine *machine, struct znode_key *prefix, size_t skip);
+
+void znode_encode_node(struct buffer *buffer, const struct znode *node);
+/* All but its family. */
+void znode_decode_node(struct bytes value, struct znode *ret_node);
+
+/* As in commands (codec.c). */
+void znode_encode_acl(struct buffer *buffer, const struct znode_acl *entry);
+void znode_encode_session(struct buffer *buffer, const struct znode_session *session);
+void znode_decode_session(struct reader *r, struct znode_session *ret_session);
+void znode_encode_server(struct buffer *buffer, const struct znode_server *server);
+void znode_decode_server(struct reader *r, struct znode_server *ret_server);
+
+#endif

@@ -1,0 +1,250 @@
+/* ZooKeeper's tree as a row of the table of services: checks, rights, costs, timers. */
+#include "service/service.h"
+
+#include "base/big_endian.h"
+#include "service/znode/edit.h"
+
+#include <string.h>
+
+#define ZNODE_LEVEL CLOCK_LEVEL
+#define NODE_COST 128u /* beside path, data and ACL */
+#define ZXID_FLOOR_MAX (UINT64_C(1) << 62)
+#define ROW_SIZE_MAX (2 * ZNODE_DATA_MAX)
+
+/* --- Before applying ------------------------------------------------------------------------- */
+
+/* What no front sends. What a client can get wrong is an error of its operation instead. */
+static enum refusal check(const struct command *command, uint32_t txn_ops_max)
+{
+    const struct znode_command *z = &command->znode;
+    bool graft = command->kind == COMMAND_ZNODE_GRAFT;
+    bool valid = z->ids.count <= ZNODE_IDS_MAX && (!graft || z->zxid <= ZXID_FLOOR_MAX) &&
+                 z->server.address.size + z->server.client_address.size <= ZNODE_ADDRESSES_MAX;
+    (void)txn_ops_max;
+    for (uint32_t i = 0; i < z->sessions_count; i++)
+        valid &= z->sessions[i].id != 0;
+    for (uint32_t i = 0; i < z->ops_count; i++) {
+        const struct znode_op *op = &z->ops[i];
+        valid &= (op->verb >= ZNODE_COPY) == graft && op->data.size <= ZNODE_DATA_MAX &&
+                 (op->verb != ZNODE_SET_ACL || z->ops_count == 1);
+    }
+    return valid ? REFUSAL_NONE : REFUSAL_ZNODE_INVALID;
+}
+
+static struct bytes with_byte(struct arena *arena, struct bytes path, uint8_t last)
+{
+    uint8_t *whole = arena_alloc(arena, path.size + 1);
+    if (path.size > 0)
+        memcpy(whole, path.data, path.size);
+    whole[path.size] = last;
+    return bytes_of(whole, path.size + 1);
+}
+
+/* A path is judged as the key of that name. A session needs no user: its client can say who it is
+ * only once it has one. */
+static enum refusal authorize(const struct authority *authority, const struct command *command)
+{
+    enum refusal refusal = REFUSAL_NONE;
+    for (uint32_t i = 0; i < command->znode.ops_count && refusal == REFUSAL_NONE; i++) {
+        const struct znode_op *op = &command->znode.ops[i];
+        struct key_range range = {.key = op->path};
+        if (op->verb == ZNODE_CREATE && znode_sequential(op->mode)) {
+            range.key = with_byte(authority->arena, op->path, '-');
+            range.end = with_byte(authority->arena, op->path, '9' + 1);
+        }
+        refusal = authorize_range(authority, command->who, &range,
+                                  op->verb == ZNODE_CHECK ? PERMISSION_READ : PERMISSION_WRITE);
+    }
+    return refusal;
+}
+
+static uint64_t cost(const struct command *command)
+{
+    const struct znode_command *z = &command->znode;
+    uint64_t bytes = (uint64_t)z->sessions_count * NODE_COST;
+    uint64_t ids = 0;
+    for (uint32_t i = 0; i < z->ids.count; i++)
+        ids += z->ids.items[i].scheme.size + z->ids.items[i].id.size;
+    for (uint32_t i = 0; i < z->ops_count; i++) {
+        const struct znode_op *op = &z->ops[i];
+        if (op->data.size > 0 || op->acl_count > 0)
+            bytes += NODE_COST + 3 * op->path.size + op->data.size;
+        for (uint32_t k = 0; k < op->acl_count; k++) /* any may be "auth"; a list has two rows */
+            bytes += 2 * (op->acl[k].who.scheme.size + op->acl[k].who.id.size + ids);
+    }
+    return bytes;
+}
+
+static void describe(struct text *fields, const struct command *command)
+{
+    if (command->znode.ops_count == 0)
+        return;
+    describe_text(fields, "path", command->znode.ops[0].path);
+    text_add(fields, ",\"operations\":");
+    text_u64(fields, command->znode.ops_count);
+}
+
+/* --- Applying -------------------------------------------------------------------------------- */
+
+static void apply_ops(struct machine *machine, const struct znode_command *z, bool graft,
+                      struct znode_result *result)
+{
+    struct znode_session known;
+    struct edit e;
+    edit_begin(&e, machine, z->zxid);
+    e.grafts = e.undoable = graft;
+    for (uint32_t i = 0; i < z->sessions_count; i++) {
+        if (znode_session(machine, z->sessions[i].id, &known))
+            znode_session_touch(machine, known.id);
+        else
+            znode_session_store(&e, &z->sessions[i]);
+    }
+    znode_apply_ops(&e, z, result);
+    edit_end(&e);
+}
+
+/* A session may have ended in what is lost, and must not live again. And its client could not learn
+ * from its watches that nodes have gone back. */
+static void leap(struct machine *machine)
+{
+    struct edit e;
+    if (znode_zxid(machine) == 0)
+        return;
+    edit_begin(&e, machine, znode_zxid(machine) + ZXID_LEAP);
+    edit_end(&e);
+    for (struct znode_session session = {0}; znode_session_next(machine, &session);)
+        (void)znode_session_end(machine, session.id, false);
+}
+
+static void apply(struct machine *machine, const struct command *command, bool results,
+                  struct result *result)
+{
+    (void)results;
+    result->znode = (struct znode_result){0};
+    if (command->kind == COMMAND_ZNODE_SEAT)
+        result->refusal = znode_apply_seat(machine, &command->znode, &result->znode);
+    else if (command->kind == COMMAND_ZNODE_GRAFT)
+        apply_ops(machine, &command->znode, true, &result->znode);
+    else if (command->kind == COMMAND_ZNODE_ANNOUNCE)
+        znode_announce(machine, &command->znode.server);
+    else
+        leap(machine);
+}
+
+static void apply_seated(struct machine *machine, const struct command *command, bool results,
+                         struct result *result)
+{
+    const struct znode_command *z = &command->znode;
+    (void)results;
+    result->znode = (struct znode_result){0};
+    result->refusal = znode_session_seated(machine, &z->session);
+    if (result->refusal != REFUSAL_NONE)
+        return;
+    if (command->kind == COMMAND_ZNODE_WRITE)
+        apply_ops(machine, z, false, &result->znode);
+    else if (command->kind == COMMAND_ZNODE_TOUCH)
+        znode_session_touch(machine, z->session.id);
+    else
+        (void)znode_session_end(machine, z->session.id, true);
+}
+
+/* --- Timers ---------------------------------------------------------------------------------- */
+
+/* Its key; empty if there is none. */
+static struct bytes first_timer(const struct machine *machine)
+{
+    static const uint8_t first = ZNODE_ROW_TIMER;
+    struct row row;
+    bool found = znode_zxid(machine) != 0 &&
+                 keyspace_seek(machine->keyspaces[KEYSPACE_ZNODES], bytes_of(&first, 1), &row) &&
+                 row.key.data[0] == first && row.key.size > ZNODE_KEY_NUMBERED + ZNODE_KEY_NODE;
+    return found ? row.key : BYTES_EMPTY;
+}
+
+static uint64_t due(const struct machine *machine)
+{
+    struct bytes timer = first_timer(machine);
+    return timer.size > 0 ? load_be64(timer.data + 1) : CLOCK_NEVER;
+}
+
+static uint32_t fire(struct machine *machine)
+{
+    struct bytes timer = arena_copy(&machine->scratch, first_timer(machine));
+    struct bytes subject = bytes_from(timer, ZNODE_KEY_NUMBERED);
+    struct bytes path = bytes_from(subject, ZNODE_KEY_NODE);
+    struct edit e = {.machine = machine};
+    struct znode_key key;
+    struct znode node;
+    edit_delete(&e, timer);
+    edit_delete(&e, znode_key(&key, ZNODE_ROW_DUE, subject));
+    if (subject.data[0] == ZNODE_ROW_SESSION && subject.size == ZNODE_KEY_NUMBERED)
+        return 1 + znode_session_overdue(machine, load_be64(subject.data + 1));
+    if (znode_get(machine, path, &node) && node.stat.children == 0) {
+        edit_begin(&e, machine, 0);
+        edit_remove(&e, path);
+        edit_end(&e);
+    }
+    return 1;
+}
+
+/* --- State ----------------------------------------------------------------------------------- */
+
+static void init(struct machine *machine)
+{
+    buffer_init(&machine->znodes.row, machine->mem, ROW_SIZE_MAX);
+}
+
+static void release(struct machine *machine)
+{
+    buffer_release(&machine->znodes.row);
+}
+
+static enum status loaded(struct machine *machine)
+{
+    struct znode_key key;
+    struct reader row = znode_row(machine, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY));
+    machine->znodes.zxid = read_u64(&row);
+    machine->znodes.quotas = znode_children(machine, bytes_text(ZNODE_QUOTA_PATH)).count > 0;
+    bool empty = keyspace_rows(machine->keyspaces[KEYSPACE_ZNODES]) == 0;
+    return empty || machine->znodes.zxid > ZXID_FIRST ? STATUS_OK : STATUS_INVALID;
+}
+
+/* The addresses in the config node would lead clients back to the old cluster. */
+static void restored(struct machine *machine)
+{
+    leap(machine);
+    znode_configure(machine, true);
+    arena_reset(&machine->scratch);
+}
+
+static void era_begun(struct machine *machine)
+{
+    znode_configure(machine, false);
+}
+
+#define COMMON                                                                                     \
+    .level = ZNODE_LEVEL, .timed = true, .encode = znode_encode, .decode = znode_decode,           \
+    .check = check, .describe = describe
+#define SEATED COMMON, .data = true, .authorize = authorize, .apply = apply_seated
+
+static const struct command_type types[] = {
+    [PLACE_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize, .apply = apply},
+    [PLACE_OF(COMMAND_ZNODE_TOUCH)] = {SEATED},
+    [PLACE_OF(COMMAND_ZNODE_CLOSE)] = {SEATED},
+    [PLACE_OF(COMMAND_ZNODE_WRITE)] = {SEATED, .cost = cost, .bulk = true},
+    [PLACE_OF(COMMAND_ZNODE_GRAFT)] = {COMMON, .apply = apply, .cost = cost, .bulk = true},
+    [PLACE_OF(COMMAND_ZNODE_ANNOUNCE)] = {COMMON, .apply = apply},
+    [PLACE_OF(COMMAND_ZNODE_LEAP)] = {COMMON, .apply = apply},
+};
+
+const struct service znode_service = {
+    .types = types,
+    .types_count = sizeof types / sizeof *types,
+    .init = init,
+    .release = release,
+    .loaded = loaded,
+    .restored = restored,
+    .era_begun = era_begun,
+    .due = due,
+    .fire = fire,
+};

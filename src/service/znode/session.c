@@ -1,0 +1,160 @@
+/* Sessions. Each is a timer of the log's clock (service/clock.h), which SEAT and TOUCH set anew. So
+ * all members end a session at the same place in the log, and nobody has to decide that it is time.
+ *
+ * Invariant: a session lives for at least its timeout after a SEAT or TOUCH was proposed that is
+ * not refused, and after each change of the leader. */
+#include "base/big_endian.h"
+#include "service/znode/edit.h"
+
+#define SESSIONS_MAX 1000000u /* they are let in when the quota is used up, to make room */
+/* ZooKeeper's ids begin with the number of a server. Behind it a zxid makes ours unique. */
+#define ID_SERVER (UINT64_C(1) << 56)
+
+static struct bytes session_key(struct znode_key *key, uint64_t id)
+{
+    return znode_key_numbered(key, ZNODE_ROW_SESSION, id, BYTES_EMPTY);
+}
+
+/* Returns the rest of its row. */
+static struct reader load(const struct machine *machine, uint64_t id, struct znode_session *session)
+{
+    struct znode_key key;
+    struct reader row = znode_row(machine, session_key(&key, id));
+    znode_decode_session(&row, session);
+    session->id = id;
+    return row;
+}
+
+bool znode_session(const struct machine *machine, uint64_t id, struct znode_session *ret_session)
+{
+    return !load(machine, id, ret_session).failed;
+}
+
+bool znode_session_next(const struct machine *machine, struct znode_session *session)
+{
+    struct znode_key key;
+    struct row row;
+    struct bytes behind = znode_key_numbered(&key, ZNODE_ROW_SESSION, session->id, bytes_text("+"));
+    return keyspace_seek(machine->keyspaces[KEYSPACE_ZNODES], behind, &row) &&
+           row.key.data[0] == ZNODE_ROW_SESSION && row.key.size == ZNODE_KEY_NUMBERED &&
+           znode_session(machine, load_be64(row.key.data + 1), session);
+}
+
+uint64_t znode_session_due(const struct machine *machine, uint64_t id)
+{
+    struct znode_key key;
+    struct znode_key due;
+    struct reader row = znode_row(machine, znode_key(&due, ZNODE_ROW_DUE, session_key(&key, id)));
+    return read_u64(&row);
+}
+
+/* The batches of one incarnation of a member are applied without gaps, but those of the next need
+ * not continue them. A seat does not outlast it, so no write counts behind one that was lost. */
+enum refusal znode_session_seated(const struct machine *machine, const struct znode_session *claim)
+{
+    struct znode_session session;
+    struct reader row = load(machine, claim->id, &session);
+    if (row.failed)
+        return REFUSAL_NO_SESSION;
+    bool seated = session.seat == claim->seat && read_u64(&row) == machine->incarnation;
+    return seated ? REFUSAL_NONE : REFUSAL_SESSION_MOVED;
+}
+
+static void set_timer(struct machine *machine, uint64_t id, uint64_t ms)
+{
+    struct znode_key key;
+    edit_timer(&(struct edit){.machine = machine}, session_key(&key, id), ms);
+}
+
+void znode_session_store(struct edit *e, const struct znode_session *session)
+{
+    struct znode_key key;
+    struct buffer *value = edit_buffer(e);
+    znode_encode_session(value, session);
+    buffer_u64(value, e->machine->incarnation);
+    edit_put(e, session_key(&key, session->id), buffer_bytes(value));
+    edit_timer(e, session_key(&key, session->id), session->timeout_ms);
+}
+
+void znode_session_touch(struct machine *machine, uint64_t id)
+{
+    struct znode_session session;
+    if (znode_session(machine, id, &session))
+        set_timer(machine, id, session.timeout_ms);
+}
+
+static void unseat(const struct machine *machine, uint64_t id, bool ended)
+{
+    if (machine->events.on_unseated != NULL)
+        machine->events.on_unseated(machine->events.owner, id, ended);
+}
+
+/* In a time that does not tell where they differ. */
+static bool same_password(const struct znode_session *a, const struct znode_session *b)
+{
+    unsigned difference = 0;
+    for (size_t i = 0; i < ZNODE_PASSWORD_SIZE; i++)
+        difference |= (unsigned)(a->password[i] ^ b->password[i]);
+    return difference == 0;
+}
+
+enum refusal znode_apply_seat(struct machine *machine, const struct znode_command *command,
+                              struct znode_result *result)
+{
+    struct znode_session session = command->session;
+    struct znode_session known;
+    struct edit e = {.machine = machine};
+    if (command->zxid > znode_zxid(machine))
+        return REFUSAL_ZXID_AHEAD;
+    if (session.id != 0) {
+        if (!znode_session(machine, session.id, &known) || !same_password(&session, &known))
+            return REFUSAL_NO_SESSION;
+        session.seat = known.seat + 1;
+        unseat(machine, session.id, false);
+    } else if (znode_totals(machine).sessions >= SESSIONS_MAX) {
+        return REFUSAL_NO_SPACE;
+    } else {
+        session.seat = 1;
+        do { /* an imported session may have the id */
+            edit_begin(&e, machine, 0);
+            edit_end(&e);
+            session.id = ID_SERVER | e.zxid % ID_SERVER;
+        } while (znode_session(machine, session.id, &known));
+    }
+    znode_session_store(&e, &session);
+    result->session = session.id;
+    result->seat = session.seat;
+    return REFUSAL_NONE;
+}
+
+uint32_t znode_session_end(struct machine *machine, uint64_t id, bool asked)
+{
+    struct znode_key key;
+    struct edit e;
+    edit_begin(&e, machine, 0);
+    struct znode_names names = znode_ephemerals(machine, id, BYTES_EMPTY);
+    struct bytes *paths = arena_alloc(&machine->scratch, names.count * sizeof *paths);
+    uint32_t count = 0;
+    for (struct bytes path; znode_names_next(&names, &path);)
+        paths[count++] = arena_copy(&machine->scratch, path);
+    for (uint32_t i = 0; i < count; i++)
+        edit_remove(&e, paths[i]);
+    set_timer(machine, id, CLOCK_NEVER);
+    edit_delete(&e, session_key(&key, id));
+    edit_end(&e);
+    if (!asked)
+        unseat(machine, id, true);
+    return count;
+}
+
+/* The clock stood still while nobody led, but the client may have lost its member with the leader,
+ * and be waiting before it tries the next. */
+uint32_t znode_session_overdue(struct machine *machine, uint64_t id)
+{
+    struct znode_session session;
+    uint64_t led_ms = machine->clock.now - machine->clock.base;
+    if (!znode_session(machine, id, &session) || led_ms >= session.timeout_ms)
+        return znode_session_end(machine, id, false);
+    set_timer(machine, id, session.timeout_ms - led_ms);
+    return 0;
+}
