@@ -180,6 +180,7 @@ static void fetch_on_snapshot(struct replica *r, const struct message *m)
 static void install(struct replica *r, const struct snapshot_info *info, struct machine *machine)
 {
     ensure(machine_slot(machine) > machine_slot(r->machine)); /* the state never goes back */
+    znodes_close_all(r);
     store_adopt_watchers(machine_store(machine), machine_store(r->machine));
     machine_free(r->machine);
     r->machine = machine;

@@ -20,6 +20,7 @@
  *     lessor.c     who times the leases, and asking it
  *     timekeeper.c time in the log; waiting for the wall clock
  *     waiting.c    consumers, readers and subscribers that wait for streams
+ *     znode/       the clients of ZooKeeper's tree: sessions, order, watches
  *     catchup.c    fetching what this member missed; serving others
  *     snapshots.c  taking snapshots of the own state
  *     space.c      is there room for a write, in memory and on the disk
@@ -49,6 +50,7 @@
 #include "replica/timekeeper.h"
 #include "replica/votes.h"
 #include "replica/waiting.h"
+#include "replica/znode/part.h"
 
 #define ENTRY_RECORD_OVERHEAD 256u /* what the engine writes beside the entry, at most */
 /* Members of one data center, virtual machines included: a hundredth is a thousand times what a
@@ -112,6 +114,7 @@ struct replica {
     struct snapshots snapshots;
     struct space space;
     struct waiting waiting;
+    struct znodes *znodes;
     uint64_t digest_slot; /* last digest point that was stated */
     bool store_work;      /* compaction has more to do */
 

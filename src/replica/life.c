@@ -183,6 +183,7 @@ void replica_halt(struct replica *r)
     timekeeper_fail_all(r, STATUS_STOPPED);
     proposals_fail_all(r, STATUS_STOPPED);
     waiting_stop(r);
+    znodes_stop(r);
 }
 
 void replica_close(struct replica *r)

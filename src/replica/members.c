@@ -464,6 +464,8 @@ void replica_go_alone(struct replica *r, struct request *request)
         request_finish(request, STATUS_OK, &(struct result){.refusal = REFUSAL_MEMBER_NOT_FOUND});
         return;
     }
+    if (znode_zxid(r->machine) != 0)
+        propose_internal(r, &(struct command){.kind = COMMAND_ZNODE_LEAP, .znode = {.zxid = 0}});
     configuration->members[0] = configuration->members[place];
     configuration->members[0].awaits = false;
     configuration->count = 1;

@@ -427,6 +427,7 @@ static void arm(struct replica *r)
     wake = earlier(wake, lessor_wake(r));
     wake = earlier(wake, timekeeper_wake(r));
     wake = earlier(wake, waiting_wake(r));
+    wake = earlier(wake, znodes_wake(r));
     wake = earlier(wake, catchup_wake(r));
     wake = earlier(wake, snapshots_wake(r));
     wake = earlier(wake, space_wake(r));
@@ -451,6 +452,7 @@ void replica_turn(struct replica *r)
     lessor_tick(r, now);
     timekeeper_tick(r, now);
     waiting_tick(r, now);
+    znodes_tick(r, now);
     reads_dispatch(r);
     propose_dispatch(r);
     catchup_turn(r);
@@ -544,6 +546,8 @@ void replica_listen(struct replica *r)
                                     .on_batch = on_batch,
                                     .on_divergence = on_divergence,
                                     .on_lessor = on_lessor,
+                                    .on_znode = znodes_on_change,
+                                    .on_unseated = znodes_on_unseated,
                                     .on_stream = waiting_on_stream,
                                     .on_broadcast = waiting_on_broadcast};
     machine_listen(r->machine, &events);
