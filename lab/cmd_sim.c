@@ -258,6 +258,8 @@ static void add(struct totals *t, const struct sim_result *r)
     t->workload.refused += r->workload.refused;
     t->workload.stream_answers += r->workload.stream_answers;
     t->workload.stream_deliveries += r->workload.stream_deliveries;
+    t->workload.znode_answers += r->workload.znode_answers;
+    t->workload.znode_events += r->workload.znode_events;
     t->workload.events += r->workload.events;
     t->workload.leases += r->workload.leases;
     t->workload.grants += r->workload.grants;
@@ -312,6 +314,8 @@ static void print_summary(const struct campaign *c)
            t->eras, t->changed[0], t->changed[1], t->changed[2], t->changed[3]);
     printf("streams     %" PRIu64 " answers checked, with %" PRIu64 " deliveries\n",
            t->workload.stream_answers, t->workload.stream_deliveries);
+    printf("znodes      %" PRIu64 " answers and %" PRIu64 " events checked\n",
+           t->workload.znode_answers, t->workload.znode_events);
     printf("clients     %" PRIu64 " operations checked, %" PRIu64 " of unknown outcome, %" PRIu64
            " refused; %" PRIu64 " watch events, %" PRIu64 " leases\n",
            t->workload.operations, t->workload.unknown, t->workload.refused, t->workload.events,

@@ -303,7 +303,8 @@ static const char *const oracles[] = {
     "index",     "leak",     "lease",  "links",  "livelock",   "linearizable", "liveness",
     "model",     "monotone", "panic",  "prefix", "proposal",   "stale",        "vacuous",
     "watch",     "job",      "held",   "again",  "order",      "once",         "moment",
-    "holder",    "turn",     "leader", "phase",  NULL,
+    "holder",    "turn",     "leader", "phase",  "tree",       "line",         "zxid",
+    "event",     "session",  NULL,
 };
 
 const char *sim_oracle(size_t i)

@@ -107,6 +107,7 @@ static const struct field fields[] = {
     WIDE(quota_bytes, 0, UINT64_MAX),
     NUMBER(clients, 0, 1000),
     NUMBER(stream_clients, 0, 12),
+    NUMBER(znode_clients, 0, 12),
     NUMBER(keys, 1, 100000),
     NUMBER(value_bytes, 0, 1 << 20),
     WIDE(think_ns, 0, 1000 * SECONDS),
@@ -414,6 +415,16 @@ static void draw_lockers(struct sim_options *o)
     o->think_ns *= 2;
 }
 
+static void draw_znodes(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 25);
+    if (!draw_percent(&prng, 25))
+        return;
+    o->znode_clients = (uint32_t)draw_between(&prng, 3, 6);
+    o->operations /= 2;
+    o->think_ns *= 2;
+}
+
 static void draw_ranks(struct prng *prng, struct sim_options *o)
 {
     if (o->members < 2 || draw_percent(prng, 75))
@@ -445,4 +456,5 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_local_reads(&prng, options);
     options->direct_acks = draw_percent(&prng, 30) ? SIM_MILLION * 2 / 3 : 0;
     draw_streams(options);
+    draw_znodes(options);
 }

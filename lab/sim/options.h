@@ -85,6 +85,7 @@ struct sim_options {
     /* Workload. */
     uint32_t clients;
     uint32_t stream_clients; /* besides; if any, at least three */
+    uint32_t znode_clients;  /* besides, of ZooKeeper's tree */
     uint32_t keys;
     uint32_t value_bytes;  /* at most */
     uint64_t think_ns;     /* mean pause of a client */

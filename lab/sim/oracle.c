@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/panic.h"
 #include "sim/stream/oracle.h"
+#include "sim/znode/oracle.h"
 #include "wire/message.h"
 
 #include <string.h>
@@ -124,8 +125,10 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     if (watch->oracle->streams != NULL &&
         truth_at_slot(watch->oracle->truth, slot)->log == watch->log)
         stream_oracle_applied(watch->oracle->streams, machine);
-    if (truth_at_slot(watch->oracle->truth, slot)->log == watch->log)
+    if (truth_at_slot(watch->oracle->truth, slot)->log == watch->log) {
         judge_phase(watch->oracle, slot, machine_store(unlocked(machine)));
+        tree_oracle_state(watch->oracle, machine, false);
+    }
     check_digest(watch, slot, machine_digest(machine));
     check_model(watch, slot, machine_store(unlocked(machine)));
 }
@@ -143,6 +146,7 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
     if (slot > o->truth->slot)
         return;
     watch->log = truth_at_slot(o->truth, slot)->log;
+    tree_oracle_state(o, machine, true);
     check_digest(watch, slot, machine_digest(machine));
     check_model(watch, slot, machine_store(unlocked(machine)));
     state_compare(o, watch->place, unlocked(machine));

@@ -7,6 +7,7 @@
 #include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 #include "sim/stream/model.h"
+#include "sim/znode/model.h"
 
 #include <string.h>
 
@@ -299,6 +300,19 @@ static void model_lease(struct truth *t, const struct command *command)
         apply_expire(t, command);
 }
 
+static void apply_tick(struct truth *t, const struct command *command)
+{
+    const struct stamp *stamp = &command->tick;
+    struct clock *c = &t->clock;
+    if (stamp->keeper != 0 && stamp->keeper != c->keeper)
+        *c = (struct clock){
+            .now = c->now, .keeper = stamp->keeper, .shift = c->shift + 1, .base = c->now};
+    else if (stamp->keeper != 0 && stamp->shift == c->shift && c->base + stamp->ms > c->now)
+        c->now = c->base + stamp->ms;
+    stream_model_apply(t, command);
+    tree_model_apply(t, command);
+}
+
 static void model_cluster(struct truth *t, const struct command *command)
 {
     if (command->kind == COMMAND_LESSOR)
@@ -306,7 +320,7 @@ static void model_cluster(struct truth *t, const struct command *command)
     else if (command->kind == COMMAND_ERA)
         apply_era(t, command->era.next);
     else if (command->kind == COMMAND_TICK)
-        stream_model_apply(t, command);
+        apply_tick(t, command);
     else if (command->kind == COMMAND_ALARM)
         alarm_note(t, command);
 }
@@ -317,6 +331,7 @@ static void (*const models[SERVICES_MAX])(struct truth *t, const struct command 
     [SERVICE_OF(COMMAND_PUT)] = model_kv,
     [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
     [SERVICE_OF(COMMAND_STREAM_ADD)] = stream_model_apply,
+    [SERVICE_OF(COMMAND_ZNODE_SEAT)] = tree_model_apply,
     [SERVICE_OF(COMMAND_LESSOR)] = model_cluster,
     [SERVICE_OF(COMMAND_LOCK)] = model_lock,
 };
@@ -364,6 +379,7 @@ static void apply_batch(struct truth *t, struct bytes entry)
         !admit(t, &header))
         return;
     t->wall_ms = header.wall_ms;
+    t->incarnation = header.incarnation;
     struct reader r = reader_of(entry);
     read_bytes(&r, BATCH_HEADER_SIZE);
     for (uint32_t i = 0; i < header.count; i++) {

@@ -95,9 +95,12 @@ struct truth {
     uint64_t lessor_ns;                   /* since when */
     uint64_t no_space[TRUTH_ORIGINS_MAX]; /* ids of members whose alarm is on */
     uint32_t no_space_count;
-    uint64_t now;                 /* of the entry that is being carried out */
-    uint64_t wall_ms;             /* in its header */
+    uint64_t now;         /* of the entry that is being carried out */
+    uint64_t wall_ms;     /* in its header, */
+    uint64_t incarnation; /* as is this */
+    struct clock clock;
     struct stream_model *streams; /* NULL: this run has none */
+    struct tree_model *tree;      /* likewise */
 
     void *owner;
     void (*on_lease_ended)(void *owner, const struct truth_lease *lease); /* NULL: nobody asks */

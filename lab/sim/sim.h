@@ -15,6 +15,7 @@
  *     workload*.c  clients, through the same requests as production
  *     oracle*.c    what must hold at every moment
  *     stream/      clients, model and oracles of time and streams
+ *     znode/       the same of ZooKeeper's tree
  *     run.c        one seed from beginning to end
  *     shrink.c     smaller options that fail alike
  *
@@ -76,6 +77,8 @@ uint64_t sim_life(const struct sim *sim, uint32_t place);
  * a short name that stays the same, like "agreement". */
 void sim_violation(struct sim *sim, const char *oracle, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same unless it holds; `o` is anything that has the `sim`. */
+#define demand(o, holds, ...) ((holds) ? (void)0 : sim_violation((o)->sim, __VA_ARGS__))
 bool sim_violated(const struct sim *sim);
 /* The names of all oracles, NULL behind the last. */
 const char *sim_oracle(size_t i);

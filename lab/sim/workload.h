@@ -35,6 +35,8 @@ struct workload_counts {
     uint64_t general_unknown; /* and that one of the checkers gave up on */
     uint64_t stream_answers;
     uint64_t stream_deliveries;
+    uint64_t znode_answers;
+    uint64_t znode_events;
 };
 
 /* `oracle` keeps the truth that answers are compared with; it outlives the workload. */

@@ -125,6 +125,7 @@ struct workload_part {
 };
 
 extern const struct workload_part stream_part;
+extern const struct workload_part znode_part;
 
 #define WORKLOAD_PARTS_MAX 4u
 extern const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX];

@@ -232,17 +232,12 @@ static void end_delays(struct stream_model *m)
 
 static void tick(struct stream_model *m, const struct stamp *stamp)
 {
-    struct clock *c = &m->clock;
     if (stamp->keeper == 0)
         return;
-    m->counted = stamp->keeper == c->keeper && stamp->shift == c->shift;
-    if (m->counted && c->base + stamp->ms > c->now)
-        c->now = c->base + stamp->ms;
-    if (stamp->keeper != c->keeper) {
-        *c = (struct clock){
-            .now = c->now, .keeper = stamp->keeper, .shift = c->shift + 1, .base = c->now};
+    m->counted = stamp->keeper == m->clock.keeper && stamp->shift == m->clock.shift;
+    if (stamp->keeper != m->clock.keeper)
         m->idle_takes = 0;
-    }
+    m->clock = m->truth->clock;
     end_delays(m);
 }
 

@@ -44,8 +44,6 @@ struct stream_oracle {
     uint64_t changed_ns; /* when the state of streams last changed */
 };
 
-#define demand(o, holds, ...) ((holds) ? (void)0 : sim_violation((o)->sim, __VA_ARGS__))
-
 /* In memory of the run; the oracle and its truth call it from then on. */
 struct stream_oracle *stream_oracle_new(struct oracle *oracle);
 void stream_oracle_proposed(struct stream_oracle *o, uint32_t place, struct bytes entry);

@@ -1,0 +1,90 @@
+/* ZooKeeper's tree, written a second time and as plainly as can be. It forgets nothing: it knows
+ * every node as of every zxid, and every change that a watch could have seen.
+ *
+ * It knows what simulated clients ask: valid paths, no quotas, and ACLs that give all rights to
+ * whoever has an identity and, in their first entry, some to everybody. */
+#ifndef SYNOD_SIM_ZNODE_MODEL_H
+#define SYNOD_SIM_ZNODE_MODEL_H
+
+#include "sim/oracle_internal.h"
+
+#define TREE_OPS_MAX 4u
+
+struct tree_version {
+    struct tree_version *before;
+    uint64_t zxid; /* from which on */
+    bool exists;
+    bool null;
+    struct bytes data;
+    struct znode_stat stat;
+    uint32_t creates;
+    uint32_t rights; /* of everybody */
+    uint32_t mode;
+    uint64_t ttl_ms;
+    uint64_t due; /* by the log's clock */
+};
+
+/* A path that was ever named. They are a list in the order of their bytes. */
+struct tree_place {
+    struct tree_place *next;
+    struct tree_place *parent;
+    struct bytes path;
+    uint32_t depth;
+    struct tree_version *newest;
+};
+
+struct tree_change {
+    uint64_t zxid;
+    enum znode_event event;
+    const struct tree_place *place;
+    uint32_t rights;
+};
+
+struct tree_session {
+    struct tree_session *next;
+    struct znode_session as_seated;
+    uint64_t incarnation;
+    uint64_t due;
+    uint64_t slot;        /* of its last seat, or of its end */
+    uint64_t touched_ns;  /* true time, as are the next two */
+    uint64_t expired_ns;  /* 0: it has not */
+    uint64_t promised_ns; /* until when its client may believe in it; the oracle's */
+    bool ended;
+};
+
+/* What came of a WRITE. */
+struct tree_write {
+    uint64_t zxid;
+    enum znode_error error;
+    uint32_t failed;
+    struct znode_outcome outcomes[TREE_OPS_MAX];
+};
+
+struct tree_model {
+    struct truth *truth;
+    uint64_t zxid;
+    struct tree_place *places;     /* the root is the first */
+    struct tree_session *sessions; /* by id */
+    uint32_t sessions_live;
+    struct tree_change *changes;
+    uint32_t changes_count;
+    uint32_t changes_capacity;
+    struct map writes;
+    uint64_t compared; /* the last zxid at which a member's tree was; the oracle's */
+};
+
+/* In memory of the run; the truth feeds it from then on. */
+struct tree_model *tree_model_new(struct truth *truth);
+/* For the truth: a command of the tree, or a TICK. */
+void tree_model_apply(struct truth *truth, const struct command *command);
+
+struct tree_place *tree_place(struct tree_model *m, struct bytes path);
+/* NULL: there was no such node then. */
+const struct tree_version *tree_version(const struct tree_place *place, uint64_t zxid);
+/* NULL: there never was. */
+struct tree_session *tree_session(const struct tree_model *m, uint64_t id);
+/* By the seat from which it came, and the label of its first operation. NULL: it is not applied. */
+const struct tree_write *tree_write(const struct tree_model *m, const struct znode_session *seat,
+                                    uint8_t label);
+
+#endif
