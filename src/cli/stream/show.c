@@ -24,6 +24,7 @@ struct view {
     struct session *session;
     const struct options *options;
     bool live;
+    int status; /* of the last call: a failure is said once */
     struct table table;
     struct map trends; /* by the hash of both names */
     struct arena arena;
@@ -199,10 +200,14 @@ static bool complete(const Synod__V1__StreamInfo *stream)
 static enum exit_code look(struct view *v, Synod__V1__DescribeRequest request)
 {
     for (bool more = true; more;) {
-        enum exit_code code = stream_call(v->session, &rpc_describe, &request.base);
+        enum exit_code code = session_try(v->session, &rpc_describe, &request.base);
+        int status = v->session->rpc.status.code;
+        if (status != v->status)
+            session_explain(v->session, &rpc_describe, code);
+        v->status = status;
         const Synod__V1__DescribeResponse *page = session_response(v->session);
         if (code != EXIT_CODE_OK)
-            return code;
+            return status == GRPC_NOT_FOUND ? EXIT_CODE_NOTHING : code;
         for (size_t i = 0; i < page->n_streams; i++) {
             struct json json = json_of(stdout);
             if (!complete(page->streams[i]))

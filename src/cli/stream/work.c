@@ -19,8 +19,6 @@
 #define BACKOFF_DOUBLINGS 10u
 #define BACKOFF_MS_MAX (INT64_C(1) << 40)
 #define SURE_PERCENT 90u /* of a hold: the rest is for drift, and for the killing */
-#define NOT_FOUND 127    /* the shell's codes for a command that cannot be run */
-#define NOT_EXECUTABLE 126
 
 static const struct rpc_method rpc_take = {STREAM_PATH "Take",
                                            &synod__v1__take_response__descriptor, NULL};
@@ -92,7 +90,7 @@ static void job_end(const struct worker *w, struct slot *slot, const char *outco
     slot->phase = PHASE_TAKING;
 }
 
-static void job_start(const struct worker *w, struct slot *slot)
+static void job_start(struct worker *w, struct slot *slot)
 {
     char token[24];
     char delivery[24];
@@ -109,7 +107,8 @@ static void job_start(const struct worker *w, struct slot *slot)
         fclose(json.out);
         body.data = (const uint8_t *)object;
     }
-    (void)child_start(&slot->child, w->command, variables, &body); /* a failure has its code */
+    if (!child_start(&slot->child, w->command, variables, &body))
+        w->code = EXIT_CODE_FAILED; /* or it would use up the deliveries of every job */
     slot->phase = PHASE_RUNNING;
     free(object);
 }
@@ -156,9 +155,10 @@ static void ask_settle(struct worker *w, struct slot *slot)
 
 static void hear_failure(struct worker *w, struct slot *slot, const struct grpc_status *status)
 {
+    /* A login that has failed on the way leaves no token. */
+    bool tokenless = w->session->client.token == NULL && w->session->login.name[0] != '\0';
     bool expired = status->code == GRPC_UNAUTHENTICATED ||
-                   (status->code == GRPC_INVALID_ARGUMENT && w->session->client.token == NULL &&
-                    w->session->login.name[0] != '\0');
+                   (tokenless && status->code == GRPC_INVALID_ARGUMENT);
     bool passing = expired ? session_login(w->session) != EXIT_CODE_FAILED
                            : status->code == GRPC_RESOURCE_EXHAUSTED ||
                                  stream_try_elsewhere(w->session, status);
@@ -227,8 +227,6 @@ static bool slot_step(struct worker *w, struct slot *slot)
     if (slot->phase == PHASE_RUNNING && !child_running(&slot->child)) {
         hang_up(slot);
         slot->phase = PHASE_SETTLING;
-        if (slot->child.code == NOT_FOUND || slot->child.code == NOT_EXECUTABLE)
-            w->code = EXIT_CODE_FAILED; /* or it would use up the deliveries of every job */
     }
     if (slot->phase == PHASE_TAKING && stopping(w)) {
         hang_up(slot);
