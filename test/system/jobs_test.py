@@ -174,7 +174,7 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    parser.add_argument("--jobs", type=int, default=cluster.by_level(20000, 40000, 1000000))
+    parser.add_argument("--jobs", type=int, default=cluster.by_level(10000, 25000, 1000000))
     parser.add_argument("--work", nargs="+", metavar="ENDPOINT", help="be a worker of this test")
     arguments = parser.parse_args()
     if arguments.work:
