@@ -169,6 +169,11 @@ bool space_for(struct replica *r, uint64_t cost)
 bool space_admits(struct replica *r, const struct command *command)
 {
     uint64_t cost = command_cost(command);
-    bool bulk = cost > 0 && command_type(command->kind)->bulk;
-    return !(bulk && is_full(r, cost + r->config.quota_bytes / 4)) && space_for(r, cost);
+    uint64_t quota = r->config.quota_bytes;
+    const struct command_type *type = command_type(command->kind);
+    if (type != NULL && type->overdraws && quota != 0 &&
+        machine_keyspaces_size(r->machine) > quota + quota / 2 + space_backlog(r))
+        return false;
+    bool bulk = cost > 0 && type != NULL && type->bulk;
+    return !(bulk && is_full(r, cost + quota / 4)) && space_for(r, cost);
 }

@@ -35,6 +35,9 @@ struct command_type {
     bool data;      /* changes what clients keep here, as opposed to administering the cluster */
     bool timed;     /* reads the clock (clock.h): its batch gets a TICK in front of it */
     bool bulk; /* may fill only three quarters of the quota, so that it stops no keys or locks */
+    /* Adds rows without a cost, because it is needed to make room. Refused only when the keyspaces
+     * alone take the quota one and a half times. */
+    bool overdraws;
 };
 
 /* A kind's high byte is its service, and its low byte its place there. */

@@ -129,7 +129,7 @@ def gateway(member):
 def command_line(members):
     synod(members, "queue set cli --max-deliveries 2 --dead cli.dead")
     synod(members, "queue set cli --hold 1m --max-length 3")
-    ids = synod(members, "queue push cli 0 65 1")[1].split()
+    ids = synod(members, "queue push cli 0 65 127")[1].split()
     check.equal("a full queue refuses", synod(members, "queue push cli x")[0], 1)
     lines = synod(members, "queue work cli --drain --backoff 1ms --json -- sh -c", "exit $(cat)")[2].splitlines()
     check.equal("exit codes are outcomes", [json.loads(line)["outcome"] for line in lines], ["done", "dead", "failed", "failed"])
@@ -154,6 +154,11 @@ def quota(one):
     one.Settle(settling(one.Take(taking(b"full", count=4)).deliveries))
     check.equal("settling makes room", code(one.Publish, publishing(b"full", b"x" * (QUOTA // 32))), "OK")
     one.Delete(api.DeleteRequest(stream=b"full"))
+    pages = [b"page/%d" % i for i in range(120)]
+    check("ever new consumers cannot take all memory", any(
+        code(one.Take, taking(*pages, consumer=b"%01000d" % i)) == "RESOURCE_EXHAUSTED" for i in range(200)))
+    for call in [one.Delete.future(api.DeleteRequest(stream=name)) for name in pages]:
+        call.result()
 
 
 def failures(members):
@@ -170,11 +175,14 @@ def failures(members):
     cluster.wait_until("a worker without a majority kills its command", lambda: not os.path.exists(f"/proc/{pid}"))
     os.mkdir(os.path.join(members.run.folder, "healed"))
     members.members[1].send(signal.SIGCONT)
-    members.members[0].start()
+    secure = f"https://127.0.0.1:{members.run.take_ports(1)[0]}"
+    members.members[0].start("--auto-tls", "--listen-client-urls", secure)
     check("and does the job later", any(": done" in line or "settled before" in line for line in worker.stderr))
     worker.terminate()
     check.equal("it ends well when it is told to", ended(worker)[0], 0)
     members.wait_ready()
+    check.equal("over TLS", [synod(members, f"queue --endpoints {secure} --insecure-skip-tls-verify {words}")[0]
+                             for words in ("push tls x", "work tls --drain -- true")], [0, 0])
 
 
 def rights(members):

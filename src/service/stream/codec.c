@@ -217,7 +217,7 @@ static const struct txn *code_txn(struct codec *c, const struct txn *txn)
 {
     if (code(c, txn != NULL, 1) == 0)
         return NULL;
-    if (c->out != NULL) {
+    if (txn != NULL) { /* only when writing */
         operation_encode(c->out, &(struct command){.kind = COMMAND_TXN, .txn = *txn});
         return txn;
     }

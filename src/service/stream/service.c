@@ -253,9 +253,9 @@ static void release(struct machine *machine)
 
 static const struct command_type types[] = {
     [PLACE_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true},
-    [PLACE_OF(COMMAND_STREAM_TAKE)] = {COMMON, .timed = true},
+    [PLACE_OF(COMMAND_STREAM_TAKE)] = {COMMON, .timed = true, .overdraws = true},
     [PLACE_OF(COMMAND_STREAM_SETTLE)] = {COMMON, .timed = true},
-    [PLACE_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .timed = true},
+    [PLACE_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .timed = true, .overdraws = true},
     [PLACE_OF(COMMAND_STREAM_CUT)] = {COMMON},
     [PLACE_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true},
     [PLACE_OF(COMMAND_STREAM_CHANGE)] = {COMMON},
