@@ -104,6 +104,21 @@ class Visit:
         self.synod("put", "app/a", "second")
         self.sees("a prefix narrows them, and changes show", "#rows tbody", r"^app/a\s+second\s+\d+\s*$")
 
+    def services(self):
+        self.synod("queue", "push", "app/mail", "one", "two")
+        self.act("queues")
+        self.sees("a queue is listed", "#rows", r"app/mail\s+\S*\s+2\s+0\s+0")
+        self.synod("queue", "push", "app/mail", "three")
+        self.sees("and grows", "#rows", r"app/mail\s+\S*\s+3\s+0\s+0")
+        self.widths("queues")
+        self.act("locks")
+        holders = [self.run.spawn(self.line("lock", "app/cron", "--", "sleep", "600")) for _ in range(2)]
+        self.sees("a lock is listed, with one who waits", "#rows", r"app/cron\s.*\s\d+\s+1\s*$")
+        self.widths("locks")
+        for holder in holders:
+            holder.terminate()
+        self.sees("until it is released", "#count", "No locks")
+
     def actions(self):
         leader = self.made.leader()
         self.browser.open(leader.client_url)
@@ -200,7 +215,7 @@ def test(run):
     over_http(check, made.wait_ready().members[0])
     if run.arguments.browser and not check.bad:
         visit = Visit(run, check, made)
-        for part in (visit.keys, visit.actions, visit.cut_off, visit.users, visit.many, visit.end):
+        for part in (visit.keys, visit.services, visit.actions, visit.cut_off, visit.users, visit.many, visit.end):
             part()
     check.finish()
 
