@@ -60,8 +60,8 @@ void cluster_publish(struct cluster *cluster, const struct command_member *membe
     uint32_t at = 0;
     while (at < count && cluster->members[at].id < member->id)
         at++;
-    const struct command_member *known = &cluster->members[at];
-    bool replaces = at < count && known->id == member->id;
+    const struct command_member *known = at < count ? &cluster->members[at] : NULL;
+    bool replaces = known != NULL && known->id == member->id;
     if (replaces && member->peer_urls_count == 0) {
         copy.peer_urls_count = known->peer_urls_count;
         memcpy(copy.peer_urls, known->peer_urls, sizeof copy.peer_urls);
