@@ -177,6 +177,8 @@ static void say_margin(struct judge *judge, struct cluster_verdict *verdict, str
         verdict->tolerated++;
     for (uint32_t i = 0; i < judge->count; i++)
         needed |= can_go_on(judge, sound & ~PLACE(i)) ? 0 : sound & PLACE(i);
+    if (verdict->health != HEALTH_GOOD) /* a comma between two names would make a list of them */
+        text_add(text, verdict->tolerated == 0 && needed != sound ? "; " : ", ");
     if (verdict->tolerated > 0) {
         text_add(text, judge->trials > TRIALS_MAX ? "at least " : "");
         say_count(text, verdict->tolerated);
@@ -267,7 +269,6 @@ void verdict_reach(const struct view *view, struct cluster_verdict *ret_verdict)
         ret_verdict->health = good ? HEALTH_GOOD : HEALTH_DEGRADED;
         text_add(&text, good ? "Healthy: " : "Degraded: ");
         text_bytes(&text, bytes_of(first, why != NULL ? (size_t)(why - first) : strlen(first)));
-        text_add(&text, good ? "" : ", ");
         say_margin(&judge, ret_verdict, &text);
     } else if (!can_go_on(&judge, judge.able)) {
         text_add(&text, "No quorum: ");

@@ -107,9 +107,10 @@ class Visit:
     def services(self):
         self.synod("queue", "push", "app/mail", "one", "two")
         self.act("queues")
-        self.sees("a queue is listed", "#rows", r"app/mail\s+\S*\s+2\s+0\s+0")
+        self.sees("a queue is listed", "#rows", r"app/mail\s+2\s")
+        self.synod("queue", "set", "app/mail", "--hold", "30s")
         self.synod("queue", "push", "app/mail", "three")
-        self.sees("and grows", "#rows", r"app/mail\s+\S*\s+3\s+0\s+0")
+        self.sees("and grows, with its group", "#rows", r"app/mail\s+\S*\s+3\s+0\s+0")
         self.widths("queues")
         self.act("locks")
         holders = [self.run.spawn(self.line("lock", "app/cron", "--", "sleep", "600")) for _ in range(2)]

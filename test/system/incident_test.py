@@ -165,7 +165,7 @@ def forge(site, m, _):
 FAILURES = [
     ("dead", lambda site, m, _: m.kill(), 1, SILENT, "the process is not running"),
     ("frozen", lambda site, m, _: m.send(signal.SIGSTOP), 1, SILENT, "the process is frozen"),
-    ("cut off one way", cut, 1, "Degraded: {0} cannot hear {1}, .*", "cut one way"),
+    ("cut off one way", cut, 1, "Degraded: {0} cannot hear {1}[,;] .*", "cut one way"),
     ("slow disk", lambda site, m, _: pathlib.Path(f"{m.data}.disk").touch(), 1,
      "Degraded: {0} has a slow disk, one more failure is safe", r"a sync takes about \d\d\d ms"),
     ("full quota", fill, 1, "Degraded: writes are refused for a full quota, one more failure is safe", "NOSPACE"),

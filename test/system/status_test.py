@@ -53,7 +53,7 @@ def demonstration(run, check):
     enter("start 1\nstart 2", HEALTHY)
     enter("freeze 2\ncut 3", "No quorum: bring back")
     enter("heal", HEALTHY)
-    for line, verdict in cluster.by_level([], [], [("cut 1,2", "cannot hear m[12], m3 must not fail"), ("cut 1>2", "Degraded: m2 cannot hear m1"),
+    for line, verdict in cluster.by_level([], [], [("cut 1,2", "cannot hear m[12]; m3 must not fail"), ("cut 1>2", "Degraded: m2 cannot hear m1"),
                                                    ("cut 3", "Degraded: m3 is cut off"), ("freeze 2", "m2 +frozen")]):
         enter(line, verdict)
         enter("heal", HEALTHY)

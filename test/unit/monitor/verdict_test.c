@@ -121,7 +121,7 @@ static void links_count_as_members_do(void **state)
     (void)state;
     begin(3, "majority");
     cut(2, 3);
-    assert_string_equal(headline(), "Degraded: m3 cannot hear m2, m1 must not fail");
+    assert_string_equal(headline(), "Degraded: m3 cannot hear m2; m1 must not fail");
     cut(1, 3);
     assert_string_equal(headline(),
                         "Degraded: m3 cannot hear m1 and m2, no further failure is safe");
