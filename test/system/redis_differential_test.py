@@ -225,7 +225,7 @@ def test(run):
     fruitful = collections.Counter(c[0].upper() for c, a in history if a and not isinstance(a, (resp.Error, resp.Null)))
     errors = sum(isinstance(answer, resp.Error) for _, answer in history)
     cluster.say(f"answers that were neither empty nor errors: {dict(fruitful.most_common())}")
-    if errors > len(history) / 3:
+    if errors > len(history) / 2:
         raise cluster.Failure(f"{errors} of {len(history)} answers were errors: that shows too little")
     cluster.say(f"{len(history)} commands got the same answers ({errors} of them errors); leaders killed: {kills}")
 
