@@ -33,8 +33,9 @@ struct bolt_size {
 
 /* Counts the next pair. */
 void bolt_count(struct bolt_size *size, size_t key_size, size_t value_size);
-/* All pages of the bucket; its root is the last of them. */
+/* All pages of the bucket; and which of them is its root, from 0. */
 uint64_t bolt_pages(const struct bolt_size *size, size_t key_max);
+uint64_t bolt_root(const struct bolt_size *size, size_t key_max);
 
 /* A bucket that is being written, its pages in `out` as they are full. */
 struct bolt_tree {

@@ -43,6 +43,12 @@ uint64_t bolt_pages(const struct bolt_size *size, size_t key_max)
     return pages;
 }
 
+/* It is written last. A branch is one page, but a leaf with a large pair takes several. */
+uint64_t bolt_root(const struct bolt_size *size, size_t key_max)
+{
+    return size->leaves == 0 ? 0 : bolt_pages(size, key_max) - 1;
+}
+
 /* --- One page --------------------------------------------------------------------------------- */
 
 static void write_header(struct buffer *out, uint64_t page, uint32_t flags, uint32_t count,

@@ -52,10 +52,20 @@ def save_under_load(run, source):
         thread.join()
 
 
+def save_small(run, check, source, what):
+    """Its bucket in the file is a single leaf of several pages."""
+    tool(run, run.binary, "snapshot", "save", f"{what}.db", "--endpoints", source.endpoint)
+    check(what, "can be restored" in tool(run, run.binary, "snapshot", "verify", f"{what}.db"))
+
+
 def test(run):
     check = cluster.Checks()
     source = run.cluster(1, name="first").start().members[0]
     jobs = {"stream": b64("jobs"), "group": b64("workers")}
+    etcdctl(source, "put", "key", "v" * 9000)
+    save_small(run, check, source, "one large value")
+    publish(source, "small", range(50))
+    save_small(run, check, source, "a short stream")
     etcdctl(source, "put", "key", "value")
     call(source, "configure", stream=b64("news"), settings={"max_length": LENGTH})
     call(source, "configure", **jobs, settings={"queue": True}, group_settings={"hold_ms": 3600000})

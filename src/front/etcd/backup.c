@@ -315,7 +315,7 @@ static void counted(struct backup *backup, struct buffer *out)
     uint64_t pages = backup->next + bolt_pages(&backup->keys, REVISION_SIZE);
     for (uint32_t i = 0; i < backup->buckets_count; i++) {
         if (backup->buckets[i].root == 0)
-            backup->buckets[i].root = pages - 1;
+            backup->buckets[i].root = backup->next + bolt_root(&backup->keys, REVISION_SIZE);
     }
     bolt_head(out, backup->front->mem, backup->buckets, backup->buckets_count, pages);
     buffer_append(out, buffer_bytes(&backup->small));
@@ -339,7 +339,7 @@ static enum backup_state written(struct backup *backup)
     }
     if (!bolt_tree_end(&backup->tree, &root))
         return BACKUP_LOST;
-    ensure(root == backup->next + bolt_pages(&backup->keys, REVISION_SIZE) - 1);
+    ensure(root == backup->next + bolt_root(&backup->keys, REVISION_SIZE));
     return BACKUP_WHOLE;
 }
 
@@ -360,8 +360,8 @@ static void count_extras(struct backup *backup)
         bolt_count(&size, EXTRAS_KEY_SIZE, piece_at(backup, at));
     backup->extras_page = backup->next;
     backup->next += bolt_pages(&size, EXTRAS_KEY_SIZE);
-    backup->buckets[backup->buckets_count++] =
-        (struct bolt_bucket){DATABASE_EXTRAS, backup->next - 1};
+    backup->buckets[backup->buckets_count++] = (struct bolt_bucket){
+        DATABASE_EXTRAS, backup->extras_page + bolt_root(&size, EXTRAS_KEY_SIZE)};
 }
 
 static enum backup_state write_extras(struct backup *backup, struct buffer *out)
@@ -385,7 +385,7 @@ static enum backup_state write_extras(struct backup *backup, struct buffer *out)
         return BACKUP_GOES_ON;
     if (!bolt_tree_end(&backup->tree, &root))
         return BACKUP_LOST;
-    ensure(size == 0 && unwritten->size == 0 && root == backup->next - 1);
+    ensure(size == 0 && unwritten->size == 0 && backup->tree.next == backup->next);
     bolt_tree_release(&backup->tree);
     begin_keys(backup, out);
     return BACKUP_GOES_ON;
