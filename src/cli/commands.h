@@ -43,6 +43,7 @@ int cmd_compact(int argc, char **argv);
 int cmd_alarm(int argc, char **argv);
 int cmd_defrag(int argc, char **argv);
 int cmd_make_mirror(int argc, char **argv);
+int cmd_import(int argc, char **argv);
 int cmd_user(int argc, char **argv);
 int cmd_role(int argc, char **argv);
 int cmd_auth(int argc, char **argv);

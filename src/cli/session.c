@@ -164,7 +164,7 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
     return false;
 }
 
-static const char *file_of(const struct options *options, const char *flag)
+const char *session_file(const struct options *options, const char *flag)
 {
     const char *file = options_string(options, flag);
     return file[0] != '\0' ? file : NULL;
@@ -174,9 +174,9 @@ bool session_tls(const struct options *options, struct net_tls_config *ret_confi
 {
     *ret_config = (struct net_tls_config){
         .mem = cli_mem(),
-        .certificate = file_of(options, "cert"),
-        .key = file_of(options, "key"),
-        .trusted = file_of(options, "cacert"),
+        .certificate = session_file(options, "cert"),
+        .key = session_file(options, "key"),
+        .trusted = session_file(options, "cacert"),
         .trusts_all = options_bool(options, "insecure-skip-tls-verify"),
         .http2 = true,
     };
@@ -192,7 +192,7 @@ struct grpc_endpoint *endpoints_parse(const struct options *options, size_t *ret
     const char *command = options->spec->command;
     const char *const *texts = options_list(options, "endpoints", &count);
     struct grpc_endpoint *endpoints = calloc(count + 1, sizeof *endpoints);
-    bool tls = file_of(options, "cacert") != NULL || file_of(options, "cert") != NULL;
+    bool tls = session_file(options, "cacert") != NULL || session_file(options, "cert") != NULL;
     char error[400];
     *ret_count = count;
     if (count == 0) {

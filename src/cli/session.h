@@ -98,6 +98,8 @@ void session_print_error(const struct session *session, const struct grpc_status
 
 /* What --endpoints says; returns NULL after a message. Free with free(). */
 struct grpc_endpoint *endpoints_parse(const struct options *options, size_t *ret_count);
+/* The file that a flag names, or NULL. */
+const char *session_file(const struct options *options, const char *flag);
 /* Who we are where TLS is spoken, and whom we believe, as --cacert and its companions say; false
  * after a message. */
 bool session_tls(const struct options *options, struct net_tls_config *ret_config);

@@ -109,6 +109,10 @@ static const struct failure refusals[] = {
         {GRPC_INVALID_ARGUMENT,
          "synod: a request needs a stream, and entries with fields; a delay or a repeat id needs "
          "an empty id; times are from 0 to 139 years; dead letters need a stream of their own"},
+    [REFUSAL_ZNODE_INVALID] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: a graft has up to 1000 nodes and 1000 sessions, each session an id and a password "
+         "of 16 bytes, and a zxid below 2^62"},
     [REFUSAL_LOCK_NAME] = {GRPC_INVALID_ARGUMENT,
                            "synod: the name of a lock, a barrier or a party has 1 to 1024 bytes"},
     [REFUSAL_LOCK_MODE] =

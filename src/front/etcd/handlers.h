@@ -46,6 +46,10 @@ void call_cluster_health(struct call *call, struct bytes message);
 void call_agreement(struct call *call, struct bytes message);
 void call_change(struct call *call, struct bytes message);
 
+/* tree.c */
+void call_graft(struct call *call, struct bytes message);
+void call_leaves(struct call *call, struct bytes message);
+
 /* clock.c */
 void call_moment(struct call *call, struct bytes message);
 void call_as_of(struct call *call, struct bytes message);

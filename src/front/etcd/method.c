@@ -19,6 +19,7 @@
 #define LOCK "synod.v1.Lock"
 #define BARRIER "synod.v1.Barrier"
 #define HEALTH "grpc.health.v1.Health"
+#define TREE "synod.v1.Tree"
 #define CLOCK "synod.v1.Clock"
 #define AGREEMENT "synod.Cluster"
 
@@ -103,6 +104,8 @@ const struct method methods[METHODS_COUNT] = {
     {AUTH, "RoleRevokePermission", ACCESS_ASKED, .message = call_role_revoke_permission},
     {CLOCK, "Moment", ACCESS_USER, .fresh = true, .message = call_moment},
     {CLOCK, "AsOf", ACCESS_USER, .fresh = true, .message = call_as_of},
+    {TREE, "Graft", ACCESS_ROOT, .message = call_graft},
+    {TREE, "Leaves", ACCESS_ROOT, .fresh = true, .message = call_leaves},
     {AGREEMENT, "Health", ACCESS_ANYBODY, .message = call_cluster_health},
     {AGREEMENT, "Agreement", ACCESS_USER, .message = call_agreement},
     {AGREEMENT, "Change", ACCESS_ROOT, .fresh = true, .message = call_change},

@@ -163,7 +163,7 @@ void znode_watches_visit(const struct replica *r, bool paths_first,
     for (; more && row.key.data[0] == first; more = keyspace_next(&row)) {
         struct bytes path = bytes_from(row.key, paths_first ? PATH_AT : 1 + NUMBER_SIZE);
         path.size -= paths_first ? NUMBER_SIZE : 0;
-        uint64_t number = load_be64(paths_first ? path.data + path.size : row.key.data + 1);
+        uint64_t number = load_be64(row.key.data + (paths_first ? PATH_AT + path.size : 1));
         const struct znode_connection *c = map_get(&r->znodes->numbered, number);
         if (c->client != NULL && !visit(context, c->client->session.id, path))
             return;

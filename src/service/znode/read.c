@@ -23,16 +23,11 @@ bool znode_get(const struct machine *machine, struct bytes path, struct znode *r
     return true;
 }
 
-/* 1: the children; 2: theirs. */
 static struct znode_names generation(const struct machine *machine, struct bytes path,
                                      uint32_t below)
 {
     struct znode_key key;
-    (void)znode_key_node(&key, path);
-    uint32_t depth = (uint32_t)(key.data[1] << 8 | key.data[2]) + below;
-    key.data[1] = (uint8_t)(depth >> 8);
-    key.data[2] = (uint8_t)depth;
-    return znode_rows(machine, &key, znode_key_add(&key, bytes_text("/")).size);
+    return znode_rows(machine, &key, znode_key_below(&key, path, below).size);
 }
 
 struct znode_names znode_children(const struct machine *machine, struct bytes path)
@@ -76,6 +71,25 @@ uint64_t znode_descendants(const struct machine *machine, struct bytes path, uin
     }
     if (ret_bytes != NULL)
         *ret_bytes = bytes;
+    return count;
+}
+
+uint32_t znode_leaves(const struct machine *machine, struct bytes path, struct bytes *ret_paths,
+                      uint32_t max)
+{
+    struct znode node;
+    uint32_t count = 0;
+    uint32_t below = 0;
+    while (below < ZNODE_PATH_MAX && generation(machine, path, below + 1).count > 0)
+        below++;
+    for (; below > 0 && count < max; below--) {
+        struct znode_names names = generation(machine, path, below);
+        names.skip = ZNODE_KEY_NODE;
+        while (count < max && znode_names_next(&names, &ret_paths[count]))
+            count++;
+    }
+    if (count < max && znode_get(machine, path, &node))
+        ret_paths[count++] = path;
     return count;
 }
 
@@ -126,6 +140,13 @@ bool znode_path_valid(struct bytes path)
         dots = c == '/' ? 0 : c == '.' ? dots + 1 : 3;
     }
     return dots >= 3 || path.size == 1;
+}
+
+bool znode_permanent(struct bytes path)
+{
+    return bytes_equal(path, bytes_text("/")) || bytes_equal(path, bytes_text("/zookeeper")) ||
+           bytes_equal(path, bytes_text(ZNODE_QUOTA_PATH)) ||
+           bytes_equal(path, bytes_text(ZNODE_CONFIG_PATH));
 }
 
 struct bytes znode_parent(struct bytes path)

@@ -41,6 +41,9 @@ struct znode_names znode_ephemerals(const struct machine *machine, uint64_t sess
 bool znode_names_next(struct znode_names *names, struct bytes *ret_name);
 /* How many nodes are below this one. `ret_bytes`, unless NULL: their data, which takes a walk. */
 uint64_t znode_descendants(const struct machine *machine, struct bytes path, uint64_t *ret_bytes);
+/* Up to `max` paths at and below this one, the deepest first. Returns how many. */
+uint32_t znode_leaves(const struct machine *machine, struct bytes path, struct bytes *ret_paths,
+                      uint32_t max);
 
 /* A list by its number, and its entries one by one. */
 struct reader znode_acl_list(const struct machine *machine, uint64_t acl);
@@ -61,6 +64,8 @@ struct znode_totals znode_totals(const struct machine *machine);
 
 /* By ZooKeeper's rules, and no longer than ZNODE_PATH_MAX. */
 bool znode_path_valid(struct bytes path);
+/* Is it one of the four nodes that every tree has? */
+bool znode_permanent(struct bytes path);
 /* What stands before the last slash, or "/" if nothing does; empty if there is no slash. */
 struct bytes znode_parent(struct bytes path);
 

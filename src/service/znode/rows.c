@@ -45,9 +45,8 @@ static struct bytes as_stored(struct bytes path)
     return path.size == 1 && path.data[0] == '/' ? BYTES_EMPTY : path;
 }
 
-struct bytes znode_key_node(struct znode_key *key, struct bytes path)
+static struct bytes key_deeper(struct znode_key *key, struct bytes path, uint32_t depth)
 {
-    uint32_t depth = 0;
     key->size = ZNODE_KEY_NODE;
     struct bytes whole = znode_key_add(key, as_stored(path));
     for (size_t i = ZNODE_KEY_NODE; i < whole.size; i++)
@@ -56,6 +55,22 @@ struct bytes znode_key_node(struct znode_key *key, struct bytes path)
     key->data[1] = (uint8_t)(depth >> 8);
     key->data[2] = (uint8_t)depth;
     return whole;
+}
+
+struct bytes znode_key_node(struct znode_key *key, struct bytes path)
+{
+    return key_deeper(key, path, 0);
+}
+
+struct bytes znode_key_below(struct znode_key *key, struct bytes path, uint32_t levels)
+{
+    (void)key_deeper(key, path, levels);
+    return znode_key_add(key, bytes_text("/"));
+}
+
+struct bytes znode_key_path(struct bytes key)
+{
+    return key.size > ZNODE_KEY_NODE ? bytes_from(key, ZNODE_KEY_NODE) : bytes_text("/");
 }
 
 struct bytes znode_key_family(struct znode_key *key, struct bytes path)

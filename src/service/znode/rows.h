@@ -36,6 +36,10 @@ struct bytes znode_key_numbered(struct znode_key *key, enum znode_row row, uint6
 struct bytes znode_key_node(struct znode_key *key, struct bytes path);
 struct bytes znode_key_family(struct znode_key *key, struct bytes path);
 struct bytes znode_key_add(struct znode_key *key, struct bytes more);
+/* How the keys of a node's children (1), of theirs (2) and so on begin. */
+struct bytes znode_key_below(struct znode_key *key, struct bytes path, uint32_t levels);
+/* The path in a node's key. */
+struct bytes znode_key_path(struct bytes key);
 
 /* The value of a row; a reader that fails if there is none. */
 struct reader znode_row(const struct machine *machine, struct bytes key);

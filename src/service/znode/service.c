@@ -2,6 +2,7 @@
 #include "service/service.h"
 
 #include "base/big_endian.h"
+#include "base/panic.h"
 #include "service/znode/edit.h"
 
 #include <string.h>
@@ -175,6 +176,7 @@ static uint32_t fire(struct machine *machine)
     struct edit e = {.machine = machine};
     struct znode_key key;
     struct znode node;
+    ensure(subject.size > ZNODE_KEY_NODE);
     edit_delete(&e, timer);
     edit_delete(&e, znode_key(&key, ZNODE_ROW_DUE, subject));
     if (subject.data[0] == ZNODE_ROW_SESSION && subject.size == ZNODE_KEY_NUMBERED)

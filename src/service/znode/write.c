@@ -47,13 +47,6 @@ static bool names_a_parent(struct bytes path)
     return znode_parent(path).size > 0 && memchr(path.data, 0, path.size) == NULL;
 }
 
-static bool is_permanent(struct bytes path)
-{
-    return bytes_equal(path, bytes_text("/")) || bytes_equal(path, bytes_text("/zookeeper")) ||
-           bytes_equal(path, bytes_text(ZNODE_QUOTA_PATH)) ||
-           bytes_equal(path, bytes_text(ZNODE_CONFIG_PATH));
-}
-
 /* As "%010d" writes the number. */
 static struct bytes with_sequence(struct arena *arena, struct bytes path, uint32_t creates)
 {
@@ -124,7 +117,7 @@ static enum znode_error apply_delete(const struct step *s)
     struct bytes path = s->op->path;
     bool prune = s->op->verb == ZNODE_PRUNE;
     struct znode node;
-    if (!names_a_parent(path) || is_permanent(path))
+    if (!names_a_parent(path) || znode_permanent(path))
         return ZNODE_BAD_ARGUMENTS;
     enum znode_error error =
         prune ? ZNODE_OK : find(s, znode_parent(path), ZNODE_MAY_DELETE, &node);
@@ -200,7 +193,7 @@ static enum znode_error apply_copy(const struct step *s)
     if (error != ZNODE_OK)
         return error;
     if (bytes_equal(path, bytes_text(ZNODE_CONFIG_PATH)) ||
-        (is_permanent(path) && node.mode != ZNODE_PERSISTENT))
+        (znode_permanent(path) && node.mode != ZNODE_PERSISTENT))
         return ZNODE_BAD_ARGUMENTS;
     if (!znode_get(s->machine, znode_parent(path), &parent))
         return ZNODE_NO_NODE;

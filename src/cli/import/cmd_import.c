@@ -1,0 +1,90 @@
+/* synod import zookeeper: its command line. See import.h. */
+#include "base/duration.h"
+#include "cli/commands.h"
+#include "cli/import/import.h"
+
+#include <string.h>
+#include <unistd.h>
+
+static const struct option flags[] = {
+    {.group = "Import",
+     .name = "replace",
+     .kind = OPTION_BOOL,
+     .help = "first delete what the cluster has at PATH"},
+    {.group = "From a running ZooKeeper",
+     .name = "once",
+     .kind = OPTION_BOOL,
+     .help = "copy, and do not follow"},
+    {.name = "digest",
+     .kind = OPTION_LIST,
+     .env = "SYNOD_DIGEST",
+     .hint = "USER:PASSWORD",
+     .help = "who we are at the source; it takes READ and ADMIN to copy a node"},
+    {.name = "source-cacert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cacert"},
+    {.name = "source-cert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cert"},
+    {.name = "source-key", .kind = OPTION_STRING, .hint = "FILE", .help = "as --key"},
+    {.group = "From its files",
+     .name = "log-dir",
+     .kind = OPTION_STRING,
+     .hint = "DIR",
+     .help = "its dataLogDir, if it has one; \"none\" takes a snapshot alone"},
+    {.name = "grace",
+     .kind = OPTION_DURATION,
+     .preset = "2m",
+     .maximum = SECOND * 24 * 3600,
+     .help = "how long sessions wait for their clients; 0 leaves them behind"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "import",
+    .summary = "copy the tree of a ZooKeeper into this cluster",
+    .arguments = "zookeeper SOURCE [PATH]",
+    .description =
+        "Copies PATH (default /) and all below it, with data, ACLs, every field of Stat, and the\n"
+        "next sequence numbers. If SOURCE is the HOST:PORT of a running ZooKeeper, it then "
+        "follows\n"
+        "the changes until Ctrl-C or SIGTERM, compares everything once more, and ends. If SOURCE "
+        "is\n"
+        "the dataDir of a stopped one, it also brings what the protocol does not show: "
+        "containers,\n"
+        "TTLs, and sessions with their ephemeral nodes.\n"
+        "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH, 4 cannot connect, 5 no answer in "
+        "time.\n",
+    .examples = "  synod import zookeeper 10.0.0.7:2181 /kafka\n"
+                "  synod import zookeeper /var/lib/zookeeper --log-dir /var/lib/zookeeper-log\n",
+    .arguments_min = 2,
+    .arguments_max = 3,
+    .tables = {flags, session_flags},
+};
+
+static enum exit_code run(struct session *session, const struct options *options)
+{
+    const char *source = options->arguments[1];
+    struct import import = {
+        .session = session,
+        .options = options,
+        .path = bytes_text(options->arguments_count > 2 ? options->arguments[2] : "/"),
+        .state = "copying",
+        .reported_ns = uv_hrtime()};
+    if (strcmp(options->arguments[0], "zookeeper") != 0)
+        return usage_error(options, "there is only \"import zookeeper\"; from etcd, use snapshot "
+                                    "restore or make-mirror");
+    if (!znode_path_valid(import.path))
+        return usage_error(options, "PATH is like /kafka, without a slash at its end");
+    if (options_given(options, "source-cert") != options_given(options, "source-key"))
+        return usage_error(options, "--source-cert and --source-key belong together");
+    arena_init(&import.arena, cli_mem());
+    if (strchr(source, ':') == NULL || access(source, F_OK) == 0)
+        import_files(&import, source);
+    else
+        import_live(&import, source);
+    import_report(&import, "done", "Clients can connect to this cluster now.\n");
+    arena_release(&import.arena);
+    return import.code;
+}
+
+int cmd_import(int argc, char **argv)
+{
+    return session_command(&spec, argc, argv, run);
+}

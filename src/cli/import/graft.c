@@ -1,0 +1,192 @@
+/* The cluster's side of an import. One request is under way at a time, and one whose outcome is
+ * unknown ends the import: sent again, the first might still be applied on top of newer ones. */
+#include "base/duration.h"
+#include "cli/import/import.h"
+#include "cli/json.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+#define BATCH_BYTES_MAX ((size_t)256 * 1024) /* with one more node, within what members take */
+
+static const struct rpc_method rpc_graft = {
+    "/synod.v1.Tree/Graft", &synod__v1__graft_response__descriptor, "import again with --replace"};
+static const struct rpc_method rpc_leaves = {"/synod.v1.Tree/Leaves",
+                                             &synod__v1__leaves_response__descriptor, NULL};
+
+void import_fail(struct import *import, enum exit_code code, const char *format, ...)
+{
+    va_list arguments;
+    if (import->code != EXIT_CODE_OK)
+        return;
+    import->code = code;
+    va_start(arguments, format);
+    fputs("synod import: ", stderr);
+    vfprintf(stderr, format, arguments);
+    fputc('\n', stderr);
+    va_end(arguments);
+}
+
+void import_report(struct import *import, const char *state, const char *more)
+{
+    struct json json = json_of(stdout);
+    import->state = state;
+    import->reported_ns = uv_hrtime();
+    if (import->code != EXIT_CODE_OK)
+        return;
+    if (import->session->json) {
+        json_object_begin(&json, NULL);
+        json_text(&json, "state", state);
+        json_u64(&json, "written", import->written);
+        json_u64(&json, "deleted", import->deleted);
+        json_u64(&json, "sessions", import->sessions_written);
+        json_u64(&json, "source_zxid", import->zxid);
+        json_object_end(&json);
+        json_line(&json);
+    } else {
+        printf("%-9s  %" PRIu64 " nodes written, %" PRIu64 " deleted, %" PRIu64
+               " sessions; source at zxid 0x%" PRIx64 "\n%s",
+               state, import->written, import->deleted, import->sessions_written, import->zxid,
+               more);
+    }
+    fflush(stdout);
+}
+
+/* --- Writing --------------------------------------------------------------------------------- */
+
+void import_flush(struct import *import)
+{
+    Synod__V1__GraftRequest request = SYNOD__V1__GRAFT_REQUEST__INIT;
+    /* The source may go on, and go through elections, while its clients move. */
+    request.zxid = import->zxid + ZXID_LEAP;
+    request.nodes = import->nodes;
+    request.n_nodes = import->nodes_count;
+    request.sessions = import->sessions;
+    request.n_sessions = import->sessions_count;
+    if (import->code == EXIT_CODE_OK && request.n_nodes + request.n_sessions > 0) {
+        import->code = session_call(import->session, &rpc_graft, &request.base);
+        if (uv_hrtime() - import->reported_ns > SECOND)
+            import_report(import, import->state, "");
+    }
+    import->nodes_count = import->sessions_count = 0;
+    arena_reset(&import->arena);
+}
+
+static ProtobufCBinaryData kept(struct import *import, struct bytes bytes)
+{
+    bytes = arena_copy(&import->arena, bytes);
+    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
+}
+
+static void describe(struct import *import, const struct znode_op *op, Synod__V1__TreeNode *node)
+{
+    node->data = kept(import, op->data);
+    node->null_data = op->null;
+    node->mode = op->mode;
+    node->ttl_ms = op->ttl_ms;
+    node->czxid = op->stat->czxid;
+    node->mzxid = op->stat->mzxid;
+    node->pzxid = op->stat->pzxid;
+    node->ctime = op->stat->ctime;
+    node->mtime = op->stat->mtime;
+    node->owner = op->stat->owner;
+    node->version = op->stat->version;
+    node->aversion = op->stat->aversion;
+    node->cversion = op->stat->cversion;
+    node->children = op->stat->children;
+    node->n_acl = op->acl_count;
+    node->acl = arena_alloc(&import->arena, op->acl_count * sizeof(Synod__V1__TreeAcl *));
+    for (uint32_t i = 0; i < op->acl_count; i++) {
+        Synod__V1__TreeAcl *acl = node->acl[i] = arena_alloc(&import->arena, sizeof *acl);
+        synod__v1__tree_acl__init(acl);
+        acl->rights = op->acl[i].rights;
+        acl->scheme = kept(import, op->acl[i].who.scheme);
+        acl->id = kept(import, op->acl[i].who.id);
+    }
+}
+
+void import_node(struct import *import, const struct znode_op *op)
+{
+    Synod__V1__TreeNode *node = arena_alloc(&import->arena, sizeof *node);
+    if (!znode_path_valid(op->path) || op->acl_count > ZNODE_ACL_MAX)
+        import_fail(
+            import, EXIT_CODE_FAILED,
+            "%.*s: a path has up to %u bytes and an ACL %u entries: change it at the source",
+            (int)op->path.size, (const char *)op->path.data, ZNODE_PATH_MAX, ZNODE_ACL_MAX);
+    synod__v1__tree_node__init(node);
+    node->path = kept(import, op->path);
+    node->gone = op->verb == ZNODE_PRUNE;
+    if (node->gone) {
+        import->deleted++;
+    } else {
+        import->written++;
+        describe(import, op, node);
+    }
+    import->nodes[import->nodes_count++] = node;
+    if (import->nodes_count == IMPORT_BATCH_MAX || import->arena.used > BATCH_BYTES_MAX)
+        import_flush(import);
+}
+
+void import_session(struct import *import, const struct znode_session *session)
+{
+    Synod__V1__TreeSession *message = arena_alloc(&import->arena, sizeof *message);
+    synod__v1__tree_session__init(message);
+    message->id = session->id;
+    message->timeout_ms = session->timeout_ms;
+    message->password = kept(import, bytes_of(session->password, ZNODE_PASSWORD_SIZE));
+    import->sessions[import->sessions_count++] = message;
+    import->sessions_written++;
+    if (import->sessions_count == IMPORT_BATCH_MAX)
+        import_flush(import);
+}
+
+/* --- Where ----------------------------------------------------------------------------------- */
+
+/* Has the cluster nodes there, other than those of every tree? `prune` deletes some of them. */
+static bool occupied(struct import *import, struct bytes path, bool prune)
+{
+    Synod__V1__LeavesRequest request = SYNOD__V1__LEAVES_REQUEST__INIT;
+    bool found = false;
+    request.path = kept(import, path);
+    if (import->code == EXIT_CODE_OK)
+        import->code = session_call(import->session, &rpc_leaves, &request.base);
+    if (import->code != EXIT_CODE_OK)
+        return false;
+    Synod__V1__LeavesResponse *leaves = session_take_response(import->session);
+    for (size_t i = 0; i < leaves->n_paths; i++) {
+        const struct znode_op op = {.verb = ZNODE_PRUNE, .path = bytes_pb(leaves->paths[i])};
+        found |= !znode_permanent(op.path);
+        if (prune && !znode_permanent(op.path))
+            import_node(import, &op);
+    }
+    protobuf_c_message_free_unpacked(&leaves->base, NULL);
+    import_flush(import);
+    return found;
+}
+
+void import_prepare(struct import *import)
+{
+    bool replace = options_bool(import->options, "replace");
+    while (occupied(import, import->path, replace)) {
+        if (!replace)
+            import_fail(import, EXIT_CODE_FAILED,
+                        "the cluster has nodes at %s already: --replace deletes them first",
+                        (const char *)import->path.data);
+    }
+    import->top = import->path;
+    while (!znode_permanent(znode_parent(import->top)) &&
+           !occupied(import, znode_parent(import->top), false))
+        import->top = znode_parent(import->top);
+}
+
+static bool within(struct bytes path, struct bytes top)
+{
+    return bytes_begin(path, top) &&
+           (top.size == 1 || path.size == top.size || path.data[top.size] == '/');
+}
+
+bool import_wants(const struct import *import, struct bytes path)
+{
+    return !within(path, bytes_text(ZNODE_CONFIG_PATH)) && within(path, import->top) &&
+           (within(path, import->path) || within(import->path, path));
+}

@@ -1,0 +1,32 @@
+/* A tree as ZooKeeper's files have it: a snapshot, and the transactions behind it. The image
+ * borrows from the bytes that it is given, and trusts none of them. */
+#ifndef SYNOD_CLI_IMPORT_IMAGE_H
+#define SYNOD_CLI_IMPORT_IMAGE_H
+
+#include "base/map.h"
+#include "service/znode/jute.h"
+#include "service/znode/rows.h"
+
+struct image {
+    struct arena arena;
+    struct keyspace *rows; /* nodes and sessions, with the tree's own keys */
+    struct map acls;       /* of the snapshot */
+    uint64_t zxid;
+};
+
+/* `zxid` is the one in the name of the snapshot. */
+void image_init(struct image *image, struct mem *mem, uint64_t zxid);
+void image_release(struct image *image);
+/* These return NULL, or what is wrong with the file. Logs come in the order of their names. */
+const char *image_snapshot(struct image *image, struct bytes file);
+const char *image_log(struct image *image, struct bytes file);
+/* Adler-32, as both have it. */
+uint64_t image_checksum(struct bytes bytes);
+
+/* After the last log: shows all as a GRAFT takes it, parents before their children, and ephemeral
+ * nodes last, behind the sessions. */
+void image_visit(struct image *image, void *owner,
+                 void (*on_node)(void *owner, const struct znode_op *op),
+                 void (*on_session)(void *owner, const struct znode_session *session));
+
+#endif

@@ -1,0 +1,53 @@
+/* synod import zookeeper: a tree is read from a running ZooKeeper (live.c, over client.c) or from
+ * its files (files.c), and written to the cluster (graft.c). */
+#ifndef SYNOD_CLI_IMPORT_IMPORT_H
+#define SYNOD_CLI_IMPORT_IMPORT_H
+
+#include "cli/session.h"
+#include "service/znode/jute.h"
+#include "service/znode/rows.h"
+
+#include <synod_tree.pb-c.h>
+
+#define IMPORT_BATCH_MAX 500u
+
+struct import {
+    struct session *session;
+    const struct options *options;
+    enum exit_code code; /* of the first failure; nothing is written after it */
+    struct bytes path;
+    struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
+    uint64_t zxid;    /* the source's, as far as it is known */
+    uint64_t written;
+    uint64_t deleted;
+    uint64_t sessions_written;
+    const char *state;    /* that was reported last, */
+    uint64_t reported_ns; /* and when */
+
+    struct arena arena; /* holds the request that is being gathered: */
+    Synod__V1__TreeNode *nodes[IMPORT_BATCH_MAX];
+    Synod__V1__TreeSession *sessions[IMPORT_BATCH_MAX];
+    size_t nodes_count;
+    size_t sessions_count;
+};
+
+/* graft.c */
+/* Prints the message if it is the first. */
+void import_fail(struct import *import, enum exit_code code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* A line with the counts so far. `state` is one word; `more` is for people. */
+void import_report(struct import *import, const char *state, const char *more);
+/* When the source has proved readable: fails if the cluster has nodes at the path, or with
+ * --replace deletes them; and finds `top`. */
+void import_prepare(struct import *import);
+/* Is it at or below the path, or on the way there from `top`? */
+bool import_wants(const struct import *import, struct bytes path);
+/* A COPY or a PRUNE; a session. They are copied, and written in this order. */
+void import_node(struct import *import, const struct znode_op *op);
+void import_session(struct import *import, const struct znode_session *session);
+void import_flush(struct import *import);
+
+void import_live(struct import *import, const char *address);
+void import_files(struct import *import, const char *directory);
+
+#endif
