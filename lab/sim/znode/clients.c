@@ -56,7 +56,8 @@ static void draw_op(struct tree_clients *all, struct znode_op *op, struct znode_
     const struct tree_version *v = tree_version(place, m->zxid);
     op->verb = v == NULL && chance(all, 85) ? ZNODE_CREATE : verbs[below(all, COUNT_OF(verbs))];
     op->version = v != NULL && chance(all, 30) ? v->stat.version : ZNODE_ANY_VERSION;
-    for (const struct tree_place *p = place; op->verb == ZNODE_DELETE && p != NULL; p = p->next) {
+    for (const struct tree_place *p = place->next; op->verb == ZNODE_DELETE && p != NULL;
+         p = p->next) {
         if (p->parent == place && tree_version(p, m->zxid) != NULL && chance(all, 70))
             place = p;
     }

@@ -54,7 +54,7 @@ const struct tree_write *tree_write(const struct tree_model *m, const struct zno
 static struct tree_version *revise(struct tree_model *m, struct tree_place *place)
 {
     struct tree_version *v = arena_zero(&m->truth->arena, sizeof *v);
-    if (tree_version(place, m->zxid) != NULL)
+    if (place->newest != NULL && place->newest->exists)
         *v = *place->newest;
     else
         v->due = CLOCK_NEVER;

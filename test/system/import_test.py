@@ -1,0 +1,179 @@
+#!/usr/bin/python3
+"""synod import zookeeper. The source is another Synod, or with --real a ZooKeeper 3.9, whose files are then
+imported too: a client keeps its session over the move. A backup carries what was imported."""
+import glob
+import itertools
+import json
+import logging
+import os
+import signal
+import subprocess
+import threading
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
+from kazoo.security import ANYONE_ID_UNSAFE, ACL, make_digest_acl
+
+import cluster
+import zookeeper_real
+from backup_test import restore, tool
+
+SECRET = [make_digest_acl("ann", "secret", all=True), ACL(1, ANYONE_ID_UNSAFE)]
+
+
+def connect(address):
+    client = KazooClient(address, timeout=30, auth_data=[("digest", "ann:secret")])
+    client.start(120)
+    return client
+
+
+def dump(client, path):
+    data, stat = client.get(path)
+    found = {path: (data, stat, client.get_acls(path)[0])}
+    for child in client.get_children(path):
+        found |= dump(client, f"{path}/{child}")
+    return found
+
+
+def same(check, what, got, wanted):
+    check(f"{what}: {len(wanted)} nodes", got == wanted,
+          str([(path, got.get(path), wanted.get(path)) for path in got | wanted if got.get(path) != wanted.get(path)])[:2000])
+
+
+def churn(random, client, going):
+    while going():
+        path = "/top/app" + "".join(f"/{random.choice('abc')}" for _ in range(random.randint(1, 3)))
+        data = random.choice([None, b"", random.randbytes(20)])
+        multi = client.transaction()
+        multi.create(f"{path}/m", b"1")
+        multi.set_data(path, b"2", random.choice([-1, 0]))
+        try:
+            random.choice([lambda: client.create(path, data, makepath=True), multi.commit,
+                           lambda: client.create(path, data, SECRET, sequence=True), lambda: client.set(path, data),
+                           lambda: client.set_acls(path, SECRET), lambda: client.delete(path, recursive=True)])()
+        except KazooException:
+            pass
+
+
+class Synod:
+    """One member, with what this test uses of zookeeper_real.Server."""
+
+    def __init__(self, run, name, address=None):
+        self.address = address or f"127.0.0.1:{run.take_ports(1)[0]}"
+        self.cluster = run.cluster(1, name=name)
+        self.member = self.cluster.members[0]
+        self.kill = self.member.kill
+        self.importer = [run.binary, "import", "zookeeper", "--endpoints", self.member.endpoint, "--timeout", "60s"]
+
+    def start(self):
+        self.member.start("--listen-zookeeper-urls", f"http://{self.address}")
+        self.cluster.wait_healthy()
+        return self
+
+
+def live(run, check, source, theirs):
+    target = Synod(run, "target").start()
+    command = [*target.importer, source.address, "/top/app"]
+    for words, wrong in (("has no node", [*target.importer, source.address, "/none"]), ("--digest", command),
+                         ("client port", [*target.importer, "127.0.0.1:1"])):
+        said = tool(run, *wrong, fails=True)
+        check(f"refused: {words}", words in said, said)
+    command += ["--digest", "ann:secret"]
+    tool(run, *command, "--once", "--replace")
+    ours = connect(target.address)
+    same(check, "copied once", dump(ours, "/top/app"), dump(theirs, "/top/app"))
+    check.equal("and nothing beside it", ours.get_children("/top"), ["app"])
+    check("not over what is there", "--replace" in tool(run, *command, fails=True))
+
+    stop = threading.Event()
+    writer = threading.Thread(target=churn, args=(run.random, theirs, lambda: not stop.wait(0.002)))
+    writer.start()
+    importer = run.spawn([*command, "--replace", "--json"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    next(line for line in importer.stdout if json.loads(line)["state"] == "following")
+    for name in ("first", "second", "after-a-restart", "last"):
+        if name == "after-a-restart":
+            source.kill()
+            source.start()
+        theirs.retry(theirs.ensure_path, f"/top/app/{name}")
+        cluster.wait_until(f"{name} arrives", lambda: ours.exists(f"/top/app/{name}"))
+    stop.set()
+    writer.join()
+    theirs.set_acls("/top/app/first", SECRET)  # which no watch tells
+    importer.send_signal(signal.SIGINT)
+    check.equal("the switch", (json.loads(importer.stdout.readlines()[-1])["state"], importer.wait()), ("done", 0))
+    same(check, "followed", dump(ours, "/top/app"), dump(theirs, "/top/app"))
+    check.equal("sequence numbers go on", *(side.create("/top/app/n", sequence=True) for side in (ours, theirs)))
+    check("zxids go on", ours.last_zxid > theirs.last_zxid)
+    return target, ours
+
+
+def backup(run, check, target, ours):
+    ours.create("/held", ephemeral=True)
+    wanted = dump(ours, "/top")
+    tool(run, run.binary, "snapshot", "save", "tree.db", "--endpoints", target.member.endpoint)
+    ours.create("/lost")
+    session = ours.client_id
+    target.kill()
+    again = Synod(run, "restored", target.address)
+    restore(run, again.cluster, "tree.db")
+    again.start()
+    cluster.wait_until("the client returns, and begins anew", lambda: ours.client_id not in (None, session))
+    same(check, "restored", dump(ours, "/top"), wanted)
+    check.equal("without ephemeral nodes", sorted(ours.get_children("/")), ["top", "zookeeper"])
+
+
+def files(run, check, source, theirs):
+    commands = "create -c /top/container\ncreate -t 3600000 /top/hour\nsetquota -n 5 /top/app\nquit\n"
+    subprocess.run(["java", "-XX:TieredStopAtLevel=1", "-cp", zookeeper_real.classpath(), "org.apache.zookeeper.ZooKeeperMain",
+                    "-server", source.address], input=commands.encode(), capture_output=True, check=True)
+    leaving = connect(source.address)
+    for client in (leaving, theirs):
+        client.create("/top/held", ephemeral=True, sequence=True)
+    leaving.stop()
+    wanted, session = dump(theirs, "/top") | dump(theirs, "/zookeeper/quota"), theirs.client_id
+    source.kill()
+    target = Synod(run, "from-files", source.address)
+    target.cluster.start()
+
+    def newest(kind):
+        return sorted(glob.glob(f"{source.data}/version-2/{kind}.*"), key=lambda path: -int(path.split(".")[-1], 16))
+
+    for path in newest("snapshot")[:3]:
+        os.truncate(path, 100)
+    log = newest("log")[1]
+    os.rename(log, f"{log}.away")
+    check("a missing log is noticed", "missing" in tool(run, *target.importer, source.data, fails=True))
+    os.rename(f"{log}.away", log)
+    tool(run, *target.importer, source.data)
+    target.member.stop()
+    target.start()
+    cluster.wait_until("the client returns", lambda: theirs.connected)
+    check.equal("with its session", theirs.client_id, session)
+    same(check, "from an older snapshot and the logs", dump(theirs, "/top") | dump(theirs, "/zookeeper/quota"), wanted)
+    theirs.delete(theirs.create("/top/container/child"))
+    cluster.wait_until("the container is still one", lambda: not theirs.exists("/top/container"), 120, 1)
+
+
+def test(run):
+    check = cluster.Checks()
+    logging.disable()
+    real = run.arguments.real
+    source = (zookeeper_real.Server(run, settings=["snapCount=100", "preAllocSize=64"]) if real else Synod(run, "source")).start()
+    theirs = connect(source.address)
+    theirs.create("/top/app/large", b"x" * 1000000, makepath=True)
+    theirs.create("/top/app/secret", acl=SECRET)
+    theirs.create("/top/application")
+    for made in [theirs.create_async("/top/app/large/é", sequence=True) for _ in range(600 if real else 20)]:
+        made.get()
+    steps = itertools.count()
+    churn(run.random, theirs, lambda: next(steps) < (500 if real else 60))
+    backup(run, check, *live(run, check, source, theirs))
+    if real:
+        files(run, check, source, theirs)
+    check.finish()
+
+
+if __name__ == "__main__":
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--real", action="store_true", help="from a real ZooKeeper")
+    cluster.main(test, parser.parse_args())
