@@ -32,7 +32,7 @@ static FILE *file_new(char path[64])
     return fdopen(fd, "w");
 }
 
-static EVP_PKEY *key_new(const char *method)
+static EVP_PKEY *pair_new(const char *method)
 {
     if (method[0] == 'R' || method[0] == 'P')
         return EVP_RSA_gen(2048);
@@ -50,7 +50,7 @@ static void keys_make(const char *method, struct keys *keys)
     if (method[0] == 'H') {
         fputs("a secret of some length", private);
     } else {
-        EVP_PKEY *key = key_new(method);
+        EVP_PKEY *key = pair_new(method);
         assert_non_null(key);
         PEM_write_PrivateKey(private, key, NULL, NULL, 0, NULL, NULL);
         PEM_write_PUBKEY(public, key);
