@@ -80,6 +80,13 @@ def no_herd(member, other):
     check.equal("the others hear that the group is gone", sum(w.code() == grpc.StatusCode.NOT_FOUND for w in waiting), 10)
 
 
+def first_group(one):
+    one.Configure(api.ConfigureRequest(stream=b"early", settings=api.Settings(queue=True)))
+    one.Publish(publishing(b"early", b"job"))
+    one.Configure(api.ConfigureRequest(stream=b"early", group=GROUP, group_from="$"))
+    check.equal("the first group of a queue gets what waits", len(one.Take(taking(b"early")).deliveries), 1)
+
+
 def readers(one, other):
     one.Configure(api.ConfigureRequest(stream=b"news", settings=api.Settings(max_length=600)))
     ids = list(one.Publish(publishing(b"news", *[b"n" * 500] * 700)).ids)
@@ -237,6 +244,7 @@ def test(run):
     view = start(members, *"synod queue show slow --watch".split())
     jobs_and_results(one, other)
     readers(one, other)
+    first_group(one)
     bad_requests(one)
     gateway(members.members[2])
     command_line(members)

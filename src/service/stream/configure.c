@@ -72,7 +72,10 @@ enum refusal apply_group(struct apply *a, const struct stream_command *command)
         if (refusal == REFUSAL_NO_STREAM)
             a->stream.number = apply_number(a);
         group_create(a, &change->settings);
-        group_set_place(a, change);
+        /* Jobs that wait in a queue for its first group would be lost behind a "$". */
+        struct stream_group first = {.place = STREAM_ID_ZERO, .entries_read = -1};
+        bool inherits = a->stream.settings.queue && a->stream.groups == 1 && change->at_end;
+        group_set_place(a, inherits ? &first : change);
         return REFUSAL_NONE;
     }
     switch (change->verb) {

@@ -164,6 +164,8 @@ static uint64_t cost(const struct command *command)
         return (verb == STREAM_CREATE || verb == STREAM_CONFIGURE) && !s->change.no_create ? bytes
                                                                                            : 0;
     }
+    if (command->kind == COMMAND_STREAM_SETTLE && s->settle.force)
+        return bytes + 2 * (uint64_t)ROW_COST * s->settle.items_count;
     if (command->kind != COMMAND_STREAM_ADD)
         return stream_txn(command, &txn) ? operation_cost(&txn) : 0;
     for (uint32_t i = 0; i < s->add.entries_count; i++) {

@@ -240,6 +240,7 @@ static enum stream_fate settle_one(struct apply *a, const struct stream_settle *
     if (may_settle(a, item, &pending))
         pending_remove(a, &a->group, &pending);
     else if (!settle->force || item->token != 0 || item->outcome == OUTCOME_EXTEND ||
+             (item->outcome == OUTCOME_DEAD && a->group.settings.dead.size > 0) || /* no copies */
              !streams_entry(a->keys, &a->stream, item->id, &entry))
         return FATE_MISSING;
     switch (item->outcome) {
