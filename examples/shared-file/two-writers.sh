@@ -7,12 +7,13 @@ echo '{"token": 0, "words": []}' >"$file"
 
 coproc ann { exec synod lock "$file" --ttl 3s -- "$append" "$file" ann "$mode"; }
 head -n 1 <&"${ann[0]}"
-kill -STOP "$ann_PID" && echo "ann freezes"
+guard=$(pgrep -P "$ann_PID") # would kill her command in time, but freezes with her machine
+kill -STOP "$ann_PID" "$guard" && echo "ann freezes"
 
 synod lock "$file" -- "$append" "$file" bob "$mode" </dev/null
 
 echo "ann goes on, before her synod lock can notice anything"
 echo >&"${ann[1]}"
 head -n 1 <&"${ann[0]}"
-kill -CONT "$ann_PID" && wait -f "$ann_PID"
+kill -CONT "$guard" "$ann_PID" && wait -f "$ann_PID"
 cat "$file" && echo && rm "$file"

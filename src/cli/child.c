@@ -2,6 +2,7 @@
  * child of its parent's death, and the command may be a shell with children of its own. */
 #include "cli/child.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -10,6 +11,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -55,6 +57,34 @@ static int code_of(int status)
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
+/* timeout(1), and shells with job control, make process groups of their own in the session. */
+static void signal_session(pid_t session, int number)
+{
+    DIR *all = opendir("/proc");
+    for (struct dirent *at; all != NULL && (at = readdir(all)) != NULL;) {
+        pid_t pid = (pid_t)strtol(at->d_name, NULL, 10);
+        pid_t group = pid > 0 && getsid(pid) == session ? getpgid(pid) : 0;
+        if (group > 1 && group != session)
+            kill(number == SIGKILL ? -group : pid, number);
+    }
+    if (all != NULL)
+        closedir(all);
+    kill(-session, number);
+}
+
+/* Waits for a signal; false if it says that the time of child_limit is over. */
+static bool guard_wait(const struct launch *launch, const sigset_t *all)
+{
+    siginfo_t info;
+    int number = sigwaitinfo(all, &info);
+    if (number == SIGRTMIN && info.si_pid == launch->parent) {
+        long ms = info.si_value.sival_int;
+        setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {ms / 1000, ms % 1000 * 1000}},
+                  NULL);
+    }
+    return number != SIGALRM || info.si_code != SI_KERNEL;
+}
+
 /* All signals are blocked: those for the group are meant for the command. */
 static _Noreturn void become_guard(const struct launch *launch, const sigset_t *all)
 {
@@ -68,9 +98,8 @@ static _Noreturn void become_guard(const struct launch *launch, const sigset_t *
     (void)prctl(PR_SET_NAME, "guard"); /* or who kills synod by name would kill this too */
     closefrom(0);
     while (waitpid(command, &status, WNOHANG) != command) {
-        if (getppid() != launch->parent)
-            kill(0, SIGKILL);
-        (void)sigwaitinfo(all, NULL);
+        if (getppid() != launch->parent || !guard_wait(launch, all))
+            signal_session(getpid(), SIGKILL);
     }
     _exit(code_of(status));
 }
@@ -84,6 +113,9 @@ static int spawn(struct child *child, struct launch *launch)
     if (pipe2(ends, O_CLOEXEC) != 0)
         return errno;
     launch->report = ends[1];
+    struct sigaction inherited;
+    if (sigaction(SIGCHLD, NULL, &inherited) == 0 && inherited.sa_handler == SIG_IGN)
+        (void)signal(SIGCHLD, SIG_DFL); /* or the kernel throws the exit code away */
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &before);
     pid_t guard = fork();
@@ -131,5 +163,12 @@ bool child_running(struct child *child)
 void child_signal(const struct child *child, int number)
 {
     if (child->group != 0)
-        kill(-child->group, number);
+        signal_session(child->group, number);
+}
+
+void child_limit(const struct child *child, int64_t ms)
+{
+    int most = ms > INT32_MAX ? 0 : ms < 1 ? 1 : (int)ms; /* 0: none */
+    if (child->group != 0)
+        (void)sigqueue(child->group, SIGRTMIN, (union sigval){.sival_int = most});
 }

@@ -1,7 +1,8 @@
 /* Child: a command that runs for as long as we have a right to something: a lock, a job.
  *
  * It has a session and a process group of its own, so that a signal reaches all that it has
- * started. Invariant: that group outlives neither the command nor this process, however they end.
+ * started, short of a new session. Invariant: that session outlives neither the command nor this
+ * process, however they end.
  */
 #ifndef SYNOD_CLI_CHILD_H
 #define SYNOD_CLI_CHILD_H
@@ -24,5 +25,8 @@ bool child_start(struct child *child, char *const *argv, const char *const *vari
 bool child_running(struct child *child);
 /* To the command and all that it has started; harmless if none runs. */
 void child_signal(const struct child *child, int number);
+/* It is killed in so many milliseconds, even if this process is stopped, unless this is called
+ * again. Harmless if none runs. */
+void child_limit(const struct child *child, int64_t ms);
 
 #endif

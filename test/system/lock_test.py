@@ -12,6 +12,7 @@ import itertools
 import json
 import os
 import re
+import select
 import signal
 import subprocess
 import threading
@@ -295,6 +296,19 @@ def with_tls_and_users(run, check):
     check.equal("users: others' locks are not shown", [code("lock --line"), code("elect --watch secret")], [3, 1])
 
 
+def awkward_commands(run, check):
+    made = run.cluster(size=1, name="awkward").start()
+    lock = [run.binary, "lock", "--endpoints", made.endpoints[0], "--timeout=60s"]
+    failed = subprocess.run([*lock, "a", "--", "false"], preexec_fn=lambda: signal.signal(signal.SIGCHLD, signal.SIG_IGN))
+    check.equal("a failure is told although SIGCHLD was ignored", failed.returncode, 1)
+    holder = run.spawn([*lock, "b", "--ttl=4s", "--", "timeout", "100", "sh", "-c", "sleep 0.5; echo $$; exec sleep 100"],
+                       stdout=subprocess.PIPE)
+    job = os.pidfd_open(int(holder.stdout.readline()))
+    holder.send_signal(signal.SIGSTOP)
+    check("a job in a process group of its own ends with the lease of a stopped holder", select.select([job], [], [], 10)[0])
+    holder.kill()
+
+
 def handover(run, check):
     """Members are 5 ms apart, so that what counts is messages and not how busy this machine is."""
     made = run.cluster(name="far", proxied=True).start()
@@ -315,6 +329,7 @@ def test(run):
         lambda: Stage(run, check, "dies", lambda s: s.first.kill(),
                       [election, example_master, example_map_reduce, example_shared_file]),
         lambda: with_tls_and_users(run, check)])
+    awkward_commands(run, check)
     if cluster.LEVEL == "nightly":
         handover(run, check)
     check.finish()

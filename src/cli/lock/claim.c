@@ -60,6 +60,15 @@ static bool lease_is_sure(const struct claim *claim)
     return now_ms() < claim->renewed_ms + claim->ttl_ms / 10 * 9;
 }
 
+/* Should this process be stopped: later than it would kill the command itself, before the lease
+ * ends. */
+static void limit_child(const struct claim *claim)
+{
+    if (claim->lease != 0)
+        child_limit(&claim->child,
+                    (int64_t)(claim->renewed_ms + claim->ttl_ms / 20 * 19) - (int64_t)now_ms());
+}
+
 static void on_tick(uv_timer_t *tick)
 {
     struct claim *claim = tick->data;
@@ -101,6 +110,7 @@ static void renew(struct claim *claim)
         claim_end(claim, (int)code, session->rpc.status.message);
     else if (session->connection.state == GRPC_READY && session->endpoints_count > 1)
         grpc_connection_rotate(&session->connection, "it does not renew the lease");
+    limit_child(claim);
 }
 
 static void turn(struct claim *claim)
@@ -194,6 +204,7 @@ bool claim_hold(struct claim *claim, char *const *argv, ProtobufCBinaryData key,
         turn(claim); /* we may have slept since the answer came */
     if (!claim->over && argv[0] != NULL && !child_start(&claim->child, argv, variables, NULL))
         claim_end(claim, claim->child.code, NULL);
+    limit_child(claim);
     claim->holding = !claim->over;
     if (token != 0 && claim_await_deletion(claim, data_of(bytes_text(copy)), token))
         claim_end(claim, EXIT_CODE_LOST, "lost: its key was deleted, or its lease has ended");
