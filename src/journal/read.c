@@ -39,7 +39,8 @@ static void reading_end(struct reading *reading, enum status status)
     const uint8_t *head = reading->heads.data;
     for (uint32_t i = 0; i < count; i++) {
         reading->entries[i].head.data = head;
-        head += reading->entries[i].head.size;
+        if (head != NULL) /* all of them may be empty */
+            head += reading->entries[i].head.size;
     }
     read->done(read, status, reading->entries, count); /* which may ask for more with it */
     for (uint32_t i = 0; i < reading->count; i++)
