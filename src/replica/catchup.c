@@ -84,6 +84,7 @@ static void fetch_ask(struct replica *r)
 {
     struct fetch *f = &r->catchup.fetch;
     f->deadline = replica_clock(r) + FETCH_TIMEOUT_NS;
+    f->first = f->slot;
     struct message ask = {.kind = MESSAGE_FETCH, .id = f->id, .slot = f->slot};
     replica_send(r, f->from, &ask, NULL);
 }
@@ -140,10 +141,18 @@ static void fetch_on_end(struct replica *r, const struct message *m)
     struct fetch *f = &r->catchup.fetch;
     if (f->receiver != NULL)
         return; /* a second answer */
-    if (!m->more || m->slot != f->slot || f->slot != machine_slot(r->machine) + 1)
-        fetch_end(r); /* the engine asks again if there is something missing still */
-    else
+    uint64_t next = machine_slot(r->machine) + 1;
+    if (f->first < f->slot && f->slot <= next && next < m->slot) {
+        /* It helped, up to an entry that got lost. At one such answer for each of the engine's
+         * timeouts, a member would fall behind faster than it catches up. */
+        f->id = r->catchup.id_next++;
+        f->slot = next;
         fetch_ask(r);
+    } else if (m->more && m->slot == f->slot && f->slot == next) {
+        fetch_ask(r);
+    } else {
+        fetch_end(r); /* the engine asks again if there is something missing still */
+    }
 }
 
 /* Chunks are asked for one by one, and so many ahead as the way is long. */

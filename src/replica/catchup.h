@@ -11,6 +11,7 @@ struct fetch {
     bool active;
     uint16_t from;
     uint64_t id;
+    uint64_t first;    /* the slot that was asked for last */
     uint64_t slot;     /* the next one wanted */
     uint64_t deadline; /* give up and let the engine ask again */
     struct snapshot_receiver *receiver;

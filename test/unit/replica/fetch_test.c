@@ -108,12 +108,41 @@ static void what_cannot_be_read_in_the_log_comes_in_a_snapshot(void **state)
     cluster_free(c);
 }
 
+/* An answer with a hole is followed by the next question at once. */
+static void a_member_catches_up_over_a_link_that_loses_messages(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(1, 3);
+    int leader = cluster_run_until_leader(c, 20 * SEC);
+    assert_true(leader >= 0);
+    uint32_t lags = ((uint32_t)leader + 1) % 3;
+    cluster_run(c, SEC);
+    cluster_crash(c, lags, false);
+    while (cluster_slot(c, (uint32_t)leader) < 1000) {
+        cluster_put(c, (uint32_t)leader);
+        cluster_run(c, SEC / 100);
+    }
+    cluster_set_loss(c, 30000);
+    cluster_restart(c, lags);
+    uint64_t stride = 0; /* the most within less than a heartbeat */
+    for (uint32_t i = 0; i < 1000 && cluster_slot(c, lags) < 1000; i++) {
+        uint64_t before = cluster_slot(c, lags);
+        cluster_run(c, SEC / 25);
+        if (cluster_slot(c, lags) - before > stride)
+            stride = cluster_slot(c, lags) - before;
+    }
+    assert_in_range(stride, 200, UINT64_MAX); /* there is a hole in every thirty or so */
+    assert_null(cluster_violation(c));
+    cluster_free(c);
+}
+
 int main(void)
 {
     int failed = 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_member_fetches_from_another_when_one_does_not_answer),
         cmocka_unit_test(a_member_finds_those_of_many_that_answer),
+        cmocka_unit_test(a_member_catches_up_over_a_link_that_loses_messages),
         cmocka_unit_test(what_cannot_be_read_in_the_log_comes_in_a_snapshot),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {

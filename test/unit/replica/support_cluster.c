@@ -377,6 +377,11 @@ void cluster_set_value_size(struct cluster *c, uint32_t size_max)
     c->value_size_max = size_max;
 }
 
+void cluster_set_loss(struct cluster *c, uint32_t millionths)
+{
+    c->sim.options.loss = millionths;
+}
+
 void cluster_set_lease(struct cluster *c, uint64_t ns)
 {
     c->sim.options.lease_ns = ns;

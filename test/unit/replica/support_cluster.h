@@ -49,6 +49,8 @@ void cluster_pause(struct cluster *cluster, uint32_t member, bool paused);
 void cluster_drift(struct cluster *cluster, uint32_t member, int64_t millionths);
 /* From now on nothing goes from one to the other, and the sender is told so. */
 void cluster_cut(struct cluster *cluster, uint32_t from, uint32_t to, bool cut);
+/* From now on so many millionths of all messages are lost. */
+void cluster_set_loss(struct cluster *cluster, uint32_t millionths);
 /* Links, disks that are slow, hang or break, and paused members. */
 void cluster_heal(struct cluster *cluster);
 
