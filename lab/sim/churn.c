@@ -140,7 +140,9 @@ static void admit(struct sim *sim, struct sim_member *m)
     static struct identity found;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *other = &sim->members[i];
-        if (!member_works(other) || !introduced(m, other, &found))
+        bool careful = sim->nemesis.phase > PHASE_LIVENESS; /* not to ask one that was removed */
+        if (!member_works(other) || (careful && !member_belongs(other)) ||
+            !introduced(m, other, &found))
             continue;
         m->identity = found;
         m->identity.disk = prng_next(prng_of(sim)) | 1;
@@ -153,12 +155,14 @@ static void admit(struct sim *sim, struct sim_member *m)
 
 /* All that it was told of when it came have left before it learned anything; or all whom it knows
  * have while it was away without a vote, and can teach it nothing: it comes anew, as it says. So
- * does one that got a copy of its disk from before all that are there now. */
+ * does one that got a copy of its disk from before all that are there now, or lost its disk and was
+ * told as little by one that had been removed. */
 static bool forlorn(const struct sim *sim, const struct sim_member *m)
 {
     uint32_t voting = machines_voting(sim);
     uint32_t there = 0;
-    bool restored = m->aged && sim->nemesis.phase > PHASE_LIVENESS && voting != 1u << m->place;
+    bool restored =
+        (m->aged || m->lost) && sim->nemesis.phase > PHASE_LIVENESS && voting != 1u << m->place;
     if ((m->place < sim_founders(sim) && !restored) || !member_works(m) || !member_belongs(m) ||
         (m->peers & voting) != 0)
         return false;

@@ -622,15 +622,18 @@ void member_note(struct sim_member *m)
     m->start = r->metadata.start;
     if (r->metadata.standing == STANDING_LOST || met_by_all(m))
         m->aged = false;
-    m->voted |= r->metadata.standing == STANDING_WHOLE && members_vote(r);
-    /* It was started again just before its first vote, and needs the word of all others now. */
-    if (!m->lost && !m->aged && r->metadata.standing == STANDING_LOST && members_vote(r)) {
+    /* It was started again just before its first vote, and needs the word of all others now; or has
+     * got that word since the last look, which holds only until an era begins within its reach. */
+    bool recalled = !m->voted && machine_slot(r->machine) < r->metadata.reach;
+    if (!m->lost && !m->aged && (r->metadata.standing == STANDING_LOST || recalled) &&
+        members_vote(r)) {
         if (m->voted && m->lost_life == 0 && !m->boot_struck)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
                           m->place + 1);
         m->lost = true;
         m->lost_life = m->life - 1;
     }
+    m->voted |= r->metadata.standing == STANDING_WHOLE && members_vote(r);
     if (!m->lost || m->aged || m->life <= m->lost_life || !m->honest ||
         r->metadata.standing != STANDING_WHOLE || machine_slot(r->machine) < r->metadata.reach ||
         !r->greetings.engine_runs)
