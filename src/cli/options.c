@@ -317,7 +317,12 @@ bool options_set(struct options *options, const char *name, const char *text, ch
         return false;
     }
     value_clear(value);
-    return value_set(value, text, OPTION_FROM_CALLER, ret_error, error_capacity);
+    char *copy = strdup(text);
+    if (copy == NULL)
+        panic("out of memory");
+    bool suits = value_set(value, copy, OPTION_FROM_CALLER, ret_error, error_capacity);
+    value->copy = copy;
+    return suits;
 }
 
 /* Whether `name` (of `length`) is the variable of some flag, or of its alias. */

@@ -121,7 +121,7 @@ const char *options_text(const struct options *options, const char *name);
 enum option_source options_source(const struct options *options, const char *name);
 /* True unless the value is the default. */
 bool options_given(const struct options *options, const char *name);
-/* Sets a value from elsewhere, replacing what is there; `text` must outlive the options. Returns
+/* Sets a value from elsewhere, replacing what is there; `text` is copied. Returns
  * false, and a message in ret_error, if there is no such flag or the text does not suit it. */
 bool options_set(struct options *options, const char *name, const char *text, char *ret_error,
                  size_t error_capacity);

@@ -8,7 +8,8 @@
 
 struct option_value {
     const struct option *option;
-    const char *text; /* as written; NULL if there is none. Borrowed */
+    const char *text; /* as written; NULL if there is none. Borrowed, */
+    char *copy;       /* perhaps from this, which is owned */
     int64_t number;   /* numbers, durations in ns, booleans as 0 and 1 */
     char **parts;     /* of a list; owned, and each part too */
     size_t parts_count;

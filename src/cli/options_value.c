@@ -193,6 +193,7 @@ void value_clear(struct option_value *value)
     for (size_t i = 0; i < value->parts_count; i++)
         free(value->parts[i]);
     free(value->parts);
+    free(value->copy);
     const struct option *option = value->option;
     memset(value, 0, sizeof *value);
     value->option = option;
