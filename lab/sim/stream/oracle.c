@@ -155,7 +155,7 @@ static void check_hand(struct stream_oracle *o, const struct group_settings *set
                        const struct hand *was, const struct hand *is)
 {
     struct stream_model *m = o->model;
-    if (is->token == 0 || is->token == was->token)
+    if (is->token == 0)
         return;
     uint64_t held_ns = sim_now(o->sim) - fact_get(m, FACT(FACT_GIVEN, was->token));
     bool taken_away =
@@ -181,11 +181,14 @@ static uint64_t check_present(struct stream_oracle *o, uint32_t stream)
         if (was == NULL && item->content.job != 0)
             check_new(o, stream, item);
         for (uint32_t g = 0; g < GROUPS; g++) {
-            bool continued = was != NULL && (was->hands[g].token == item->hands[g].token ||
-                                             !fact_get(o->model, FACT(FACT_DESTROYED, o->slot, g)));
-            check_hand(o, &o->model->group_settings[stream][g], continued ? &was->hands[g] : &none,
-                       &item->hands[g]);
             token = item->hands[g].token > token ? item->hands[g].token : token;
+            if (item->hands[g].token == (was != NULL ? was->hands[g].token : 0))
+                continue;
+            /* Within one slot a group may go and be made again, or a job die and be revived. */
+            bool anew = was == NULL || fact_get(o->model, FACT(FACT_DESTROYED, o->slot, g)) ||
+                        fact_get(o->model, FACT(FACT_SPENT, o->slot, g, item->content.job));
+            check_hand(o, &o->model->group_settings[stream][g], anew ? &none : &was->hands[g],
+                       &item->hands[g]);
         }
     }
     return token;
