@@ -153,6 +153,17 @@ bool keyspace_seek_before(const struct keyspace *keyspace, struct bytes key, str
     return row_show(ret_row);
 }
 
+bool keyspace_seek_floor(const struct keyspace *keyspace, struct bytes key, struct row *ret_row)
+{
+    struct tree_path path;
+    if (keyspace->rows.depth == 0)
+        return false;
+    bool found = tree_find(&keyspace->rows, key, &path) != NULL;
+    const struct tree_step *leaf = &path.steps[keyspace->rows.depth - 1];
+    *ret_row = (struct row){.at = {leaf->node, leaf->index}};
+    return found ? row_show(ret_row) : keyspace_prev(ret_row);
+}
+
 bool keyspace_next(struct row *row)
 {
     tree_next(&row->at);

@@ -36,6 +36,8 @@ bool keyspace_get(const struct keyspace *keyspace, struct bytes key, struct byte
 /* The first row that is not before `key`; the last one that is before it. False: there is none. */
 bool keyspace_seek(const struct keyspace *keyspace, struct bytes key, struct row *ret_row);
 bool keyspace_seek_before(const struct keyspace *keyspace, struct bytes key, struct row *ret_row);
+/* The last row that is not behind `key`. */
+bool keyspace_seek_floor(const struct keyspace *keyspace, struct bytes key, struct row *ret_row);
 /* Moves to the neighbour. False: there is none. */
 bool keyspace_next(struct row *row);
 bool keyspace_prev(struct row *row);

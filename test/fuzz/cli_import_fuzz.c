@@ -8,7 +8,8 @@
 #include "service/service.h"
 #include "world/mem_system.h"
 
-#define ROWS_MAX 20u /* the zxid; four nodes, each with its family and a list of three rows */
+#define ROWS_MAX                                                                                   \
+    20u /* zxid, count; four nodes in packs, each with its family and a list of three rows */
 
 static void apply(struct machine *machine, enum command_kind kind, struct znode_command z)
 {
@@ -108,10 +109,10 @@ static void take_apart(struct machine *machine)
 {
     uint64_t count = znode_totals(machine).nodes;
     struct bytes *paths = arena_alloc(&machine->scratch, count * sizeof *paths);
-    ensure(znode_leaves(machine, bytes_text("/"), paths, (uint32_t)count) == count);
+    ensure(znode_leaves(machine, bytes_text("/"), &machine->scratch, paths, (uint32_t)count) ==
+           count);
     for (uint64_t i = 0; i < count; i++) {
         struct znode node;
-        paths[i] = arena_copy(&machine->scratch, paths[i]);
         ensure(znode_path_valid(paths[i]) && znode_get(machine, paths[i], &node));
         ensure(node.stat.children == znode_children(machine, paths[i]).count);
         ensure(!znode_acl_list(machine, node.acl).failed);

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A million znodes of 100 bytes: all that a member has resident is at most a third of the heap that ZooKeeper
-takes for them, and half of what is live there after a full collection. Both load the same snapshot."""
+"""A million znodes of 100 bytes: all that a member has resident is at most a third of what is live in
+ZooKeeper's heap after a full collection. Both load the same snapshot."""
 import os
 import re
 import struct
@@ -44,8 +44,7 @@ def test(run):
     heap = 1024 * int(re.search(r"heap +total (\d+)K", tool(run, "jcmd", real.process.pid, "GC.heap_info"))[1])
     live = int(tool(run, "jcmd", real.process.pid, "GC.class_histogram").split()[-1])
     cluster.say(f"  synod: {ours / 1e6:.0f} MB resident; ZooKeeper: {heap / 1e6:.0f} MB of heap, {live / 1e6:.0f} MB live")
-    check("a third of ZooKeeper's heap", ours <= heap / 3)
-    check("half of its live objects", ours <= live / 2)
+    check("a third of ZooKeeper's live objects", ours <= live / 3)
     check.finish()
 
 

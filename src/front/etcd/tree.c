@@ -103,8 +103,9 @@ void call_leaves(struct call *call, struct bytes message)
     ProtobufCBinaryData fields[LEAVES_MAX];
     Synod__V1__LeavesResponse response = SYNOD__V1__LEAVES_RESPONSE__INIT;
     response.paths = fields;
-    response.n_paths = znode_leaves(replica_machine(call_front(call)->replica),
-                                    message_bytes(request->path), paths, LEAVES_MAX);
+    response.n_paths =
+        znode_leaves(replica_machine(call_front(call)->replica), message_bytes(request->path),
+                     &call_front(call)->arena, paths, LEAVES_MAX);
     for (size_t i = 0; i < response.n_paths; i++)
         fields[i] = message_data(paths[i]);
     call_reply(call, &response.base);

@@ -88,10 +88,7 @@ static void note(struct edit *e, enum znode_event event, struct bytes path, uint
 
 void edit_store(struct edit *e, struct bytes path, const struct znode *node)
 {
-    struct znode_key key;
-    struct buffer *value = edit_buffer(e);
-    znode_encode_node(value, node);
-    edit_put(e, znode_key_node(&key, path), buffer_bytes(value));
+    znode_pack_put(e, path, znode_encode_node(&e->machine->scratch, node));
 }
 
 void edit_store_family(struct edit *e, struct bytes path, const struct znode *node)
@@ -191,7 +188,7 @@ void edit_remove(struct edit *e, struct bytes path)
     struct znode parent;
     if (!znode_get(e->machine, path, &node))
         return;
-    edit_delete(e, znode_key_node(&key, path));
+    znode_pack_put(e, path, BYTES_EMPTY);
     if (node.parent)
         edit_delete(e, znode_key_family(&key, path));
     detach(e, path, &node);

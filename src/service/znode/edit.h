@@ -37,13 +37,18 @@ void edit_delete(struct edit *e, struct bytes key);
 /* Sets the timer of the row with this key to so long from now; CLOCK_NEVER stops it. */
 void edit_timer(struct edit *e, struct bytes subject, uint64_t ms);
 
-/* These check nothing. Afterwards the data of the nodes that they were given is not valid. */
+/* These check nothing. Afterwards the data of the nodes that they were given is not valid, nor that
+ * of their siblings. */
 void edit_store(struct edit *e, struct bytes path, const struct znode *node);
 void edit_store_family(struct edit *e, struct bytes path, const struct znode *node);
 void edit_add(struct edit *e, struct bytes path, const struct znode *node, struct znode *parent);
 void edit_replace(struct edit *e, struct bytes path, const struct znode *old,
                   const struct znode *node);
 void edit_remove(struct edit *e, struct bytes path);
+
+/* pack.c */
+/* Stores an encoded node; an empty one deletes it. */
+void znode_pack_put(struct edit *e, struct bytes path, struct bytes node);
 
 /* write.c */
 void znode_apply_ops(struct edit *e, const struct znode_command *command,

@@ -9,8 +9,8 @@ uint64_t znode_zxid(const struct machine *machine)
 bool znode_get(const struct machine *machine, struct bytes path, struct znode *ret_node)
 {
     struct znode_key key;
-    struct bytes value;
-    if (!keyspace_get(machine->keyspaces[KEYSPACE_ZNODES], znode_key_node(&key, path), &value))
+    struct bytes value = znode_pack_get(machine, path);
+    if (value.size == 0)
         return false;
     znode_decode_node(value, ret_node);
     if (ret_node->parent) {
@@ -23,16 +23,41 @@ bool znode_get(const struct machine *machine, struct bytes path, struct znode *r
     return true;
 }
 
+/* The packs so many levels below. */
 static struct znode_names generation(const struct machine *machine, struct bytes path,
                                      uint32_t below)
 {
     struct znode_key key;
-    return znode_rows(machine, &key, znode_key_below(&key, path, below).size);
+    (void)znode_key_below(&key, path, below);
+    return znode_rows(machine, &key, 0);
+}
+
+/* The next node of a generation; its parent is in `packs->pack.stem`. */
+static bool generation_next(struct znode_names *packs, struct bytes *ret_name,
+                            struct bytes *ret_node)
+{
+    while (!znode_pack_next(&packs->pack, ret_name, ret_node)) {
+        if (packs->rows == 0)
+            return false;
+        packs->rows--;
+        packs->pack = znode_pack_of(packs->row.key, packs->row.value);
+        (void)keyspace_next(&packs->row);
+    }
+    return true;
+}
+
+static uint32_t children_of(struct reader family)
+{
+    (void)read_u32(&family);
+    return read_u32(&family);
 }
 
 struct znode_names znode_children(const struct machine *machine, struct bytes path)
 {
-    return generation(machine, path, 1);
+    struct znode_key key;
+    struct znode_names names = generation(machine, path, 1);
+    names.count = children_of(znode_row(machine, znode_key_family(&key, path)));
+    return names;
 }
 
 struct znode_names znode_ephemerals(const struct machine *machine, uint64_t session,
@@ -47,46 +72,61 @@ bool znode_names_next(struct znode_names *names, struct bytes *ret_name)
 {
     if (names->count == 0)
         return false;
-    *ret_name = bytes_from(names->row.key, names->skip);
     names->count--;
+    if (names->skip == 0)
+        return generation_next(names, ret_name, &(struct bytes){0});
+    *ret_name = bytes_from(names->row.key, names->skip);
     (void)keyspace_next(&names->row);
     return true;
 }
 
-uint64_t znode_descendants(const struct machine *machine, struct bytes path, uint64_t *ret_bytes)
+static uint64_t bytes_below(const struct machine *machine, struct bytes path)
 {
-    uint64_t count = 0;
     uint64_t bytes = 0;
     for (uint32_t below = 1; below < ZNODE_PATH_MAX; below++) {
-        struct znode_names names = generation(machine, path, below);
-        if (names.count == 0)
+        struct znode_names packs = generation(machine, path, below);
+        if (packs.rows == 0)
             break;
-        count += names.count;
-        for (uint32_t i = 0; ret_bytes != NULL && i < names.count; i++) {
+        for (struct bytes name, value; generation_next(&packs, &name, &value);) {
             struct znode node;
-            znode_decode_node(names.row.value, &node);
+            znode_decode_node(value, &node);
             bytes += node.data.size;
-            (void)keyspace_next(&names.row);
         }
     }
+    return bytes;
+}
+
+uint64_t znode_descendants(const struct machine *machine, struct bytes path, uint64_t *ret_bytes)
+{
+    struct znode_key key;
+    uint64_t count = children_of(znode_row(machine, znode_key_family(&key, path)));
     if (ret_bytes != NULL)
-        *ret_bytes = bytes;
+        *ret_bytes = bytes_below(machine, path);
+    if (count > 0 && path.size <= 1)
+        return znode_totals(machine).nodes - 1;
+    (void)znode_key_add(&key, bytes_text("/"));
+    for (struct znode_names families = znode_rows(machine, &key, 0); families.rows-- > 0;) {
+        count += children_of(reader_of(families.row.value));
+        (void)keyspace_next(&families.row);
+    }
     return count;
 }
 
-uint32_t znode_leaves(const struct machine *machine, struct bytes path, struct bytes *ret_paths,
-                      uint32_t max)
+uint32_t znode_leaves(const struct machine *machine, struct bytes path, struct arena *arena,
+                      struct bytes *ret_paths, uint32_t max)
 {
     struct znode node;
     uint32_t count = 0;
     uint32_t below = 0;
-    while (below < ZNODE_PATH_MAX && generation(machine, path, below + 1).count > 0)
+    while (below < ZNODE_PATH_MAX && generation(machine, path, below + 1).rows > 0)
         below++;
     for (; below > 0 && count < max; below--) {
-        struct znode_names names = generation(machine, path, below);
-        names.skip = ZNODE_KEY_NODE;
-        while (count < max && znode_names_next(&names, &ret_paths[count]))
-            count++;
+        struct znode_names packs = generation(machine, path, below);
+        for (struct bytes name, value; count < max && generation_next(&packs, &name, &value);) {
+            struct znode_key key;
+            (void)znode_key(&key, ZNODE_ROW_NODE, bytes_from(packs.pack.stem, 1));
+            ret_paths[count++] = arena_copy(arena, znode_key_path(znode_key_add(&key, name)));
+        }
     }
     if (count < max && znode_get(machine, path, &node))
         ret_paths[count++] = path;
@@ -103,7 +143,9 @@ static uint64_t count_rows(const struct machine *machine, enum znode_row row)
 struct znode_totals znode_totals(const struct machine *machine)
 {
     const struct keyspace *keys = machine->keyspaces[KEYSPACE_ZNODES];
-    return (struct znode_totals){.nodes = count_rows(machine, ZNODE_ROW_NODE),
+    struct znode_key key;
+    struct reader nodes = znode_row(machine, znode_key(&key, ZNODE_ROW_NODES, BYTES_EMPTY));
+    return (struct znode_totals){.nodes = read_u64(&nodes),
                                  .ephemerals = count_rows(machine, ZNODE_ROW_EPHEMERAL),
                                  .sessions = count_rows(machine, ZNODE_ROW_SESSION),
                                  .bytes = keyspace_content(keys),

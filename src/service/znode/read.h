@@ -16,11 +16,23 @@ struct znode {
     uint32_t creates;     /* so many: the next sequence number */
 };
 
+#define ZNODE_NAME_SHORT 32u /* such names are stored without what they share with a sibling */
+
+/* Siblings that share a row, being read. */
+struct znode_pack {
+    struct bytes stem; /* the row's key is this and the first name */
+    struct bytes first;
+    struct reader left;
+    uint8_t name[ZNODE_NAME_SHORT];
+};
+
 /* Names or paths, in the order of their bytes. A copy walks by itself. */
 struct znode_names {
     uint32_t count; /* that are left */
-    size_t skip;
-    struct row row;
+    uint32_t rows;
+    size_t skip;    /* bytes of a key before its name; 0: the rows are packs */
+    struct row row; /* the next */
+    struct znode_pack pack;
 };
 
 struct znode_totals {
@@ -38,12 +50,14 @@ bool znode_get(const struct machine *machine, struct bytes path, struct znode *r
 struct znode_names znode_children(const struct machine *machine, struct bytes path);
 struct znode_names znode_ephemerals(const struct machine *machine, uint64_t session,
                                     struct bytes prefix);
+/* The name is valid until the next call. */
 bool znode_names_next(struct znode_names *names, struct bytes *ret_name);
-/* How many nodes are below this one. `ret_bytes`, unless NULL: their data, which takes a walk. */
+/* How many nodes are below this one, in a step for each that has had children. `ret_bytes`, unless
+ * NULL: their data, in a step for each of them. */
 uint64_t znode_descendants(const struct machine *machine, struct bytes path, uint64_t *ret_bytes);
-/* Up to `max` paths at and below this one, the deepest first. Returns how many. */
-uint32_t znode_leaves(const struct machine *machine, struct bytes path, struct bytes *ret_paths,
-                      uint32_t max);
+/* Up to `max` paths at and below this one, the deepest first, in `arena`. Returns how many. */
+uint32_t znode_leaves(const struct machine *machine, struct bytes path, struct arena *arena,
+                      struct bytes *ret_paths, uint32_t max);
 
 /* A list by its number, and its entries one by one. */
 struct reader znode_acl_list(const struct machine *machine, uint64_t acl);

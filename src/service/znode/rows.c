@@ -97,17 +97,17 @@ struct znode_names znode_rows(const struct machine *machine, struct znode_key *p
     uint64_t before = keyspace_rank(keys, key);
     while (++prefix->data[key.size - 1] == 0) /* the first byte is a letter */
         key.size--;
-    names.count = (uint32_t)(keyspace_rank(keys, key) - before);
+    names.count = names.rows = (uint32_t)(keyspace_rank(keys, key) - before);
     return names;
 }
 
-void znode_encode_node(struct buffer *buffer, const struct znode *node)
+struct bytes znode_encode_node(struct arena *arena, const struct znode *node)
 {
     const struct znode_stat *stat = &node->stat;
     bool changed = stat->version != 0 || stat->mzxid != stat->czxid || stat->mtime != stat->ctime;
     bool acl = node->acl != ZNODE_ACL_OPEN || stat->aversion != 0;
-    uint8_t head[8 * VARINT_SIZE_MAX];
-    struct writer w = writer_of(head, sizeof head);
+    size_t room = (size_t)8 * VARINT_SIZE_MAX + node->data.size;
+    struct writer w = writer_of(arena_alloc(arena, room), room);
     write_u8(&w, (uint8_t)(node->null * HAS_NULL | changed * HAS_CHANGED | acl * HAS_ACL |
                            node->parent * HAS_FAMILY | (int)node->mode << MODE_SHIFT));
     write_varint(&w, stat->czxid);
@@ -123,8 +123,8 @@ void znode_encode_node(struct buffer *buffer, const struct znode *node)
     }
     if (node->mode != ZNODE_PERSISTENT)
         write_varint(&w, node->mode == ZNODE_EPHEMERAL ? stat->owner : node->ttl_ms);
-    buffer_append(buffer, writer_bytes(&w));
-    buffer_append(buffer, node->data);
+    write_bytes(&w, node->data);
+    return writer_bytes(&w);
 }
 
 void znode_decode_node(struct bytes value, struct znode *ret_node)

@@ -12,8 +12,9 @@ enum znode_row {
     ZNODE_ROW_DUE = 'd',        /* key of a node or a session: when its timer is due */
     ZNODE_ROW_EPHEMERAL = 'e',  /* session, path */
     ZNODE_ROW_FAMILY = 'f',     /* path: creates, children, pzxid; apart, for data may be large */
+    ZNODE_ROW_NODES = 'k',      /* how many there are */
     ZNODE_ROW_SERVER = 'm',     /* member: what it announced */
-    ZNODE_ROW_NODE = 'n',       /* depth, path: so the children of a node lie side by side */
+    ZNODE_ROW_NODE = 'n',       /* depth, path: a pack. So siblings lie side by side */
     ZNODE_ROW_SESSION = 's',    /* id: the session, and the start of the member that seated it */
     ZNODE_ROW_TIMER = 't',      /* when, key of a node or a session */
     ZNODE_ROW_ZXID = 'z',
@@ -46,7 +47,13 @@ struct reader znode_row(const struct machine *machine, struct bytes key);
 /* The rows whose keys begin with `prefix`, which is changed; named without `skip` bytes. */
 struct znode_names znode_rows(const struct machine *machine, struct znode_key *prefix, size_t skip);
 
-void znode_encode_node(struct buffer *buffer, const struct znode *node);
+/* Walks the row of a pack (pack.c). A name is valid until the next step. */
+struct znode_pack znode_pack_of(struct bytes key, struct bytes value);
+bool znode_pack_next(struct znode_pack *pack, struct bytes *ret_name, struct bytes *ret_node);
+/* The encoded node, valid until it or a sibling changes; empty if there is none. */
+struct bytes znode_pack_get(const struct machine *machine, struct bytes path);
+
+struct bytes znode_encode_node(struct arena *arena, const struct znode *node);
 /* All but its family. */
 void znode_decode_node(struct bytes value, struct znode *ret_node);
 

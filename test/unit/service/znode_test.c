@@ -1,4 +1,5 @@
 /* The tree in one machine: what the simulator's model leaves out. */
+#include "base/prng.h"
 #include "quorum/support_era.h"
 #include "service/support_machine.h"
 #include "service/znode/edit.h"
@@ -235,7 +236,63 @@ static void a_node_of_100_bytes_is_small(void **state)
     for (int i = 0; i < 20000; i++)
         WRITE({NODE("/group-000/node-"), .data = bytes_of(data, sizeof data),
                .mode = ZNODE_PERSISTENT_SEQUENTIAL});
-    assert_in_range(machine_keyspaces_size(feed.machine) / 20000, 100, 190);
+    assert_in_range(machine_keyspaces_size(feed.machine) / 20000, 100, 125);
+}
+
+enum {
+    SIBLINGS = 200
+};
+
+/* In the order of their numbers: short and long ones, some the beginning of the next. */
+static struct bytes sibling(char *room, size_t size, uint64_t number)
+{
+    snprintf(room, size, "/p/q/%03d%.*d", (int)number / 4, (int)number % 4 * 15, 0);
+    return T(room);
+}
+
+/* `sizes`: of their data; 0 for those that are not there. */
+static void assert_siblings(const size_t *sizes)
+{
+    struct znode_names names = znode_children(feed.machine, T("/p/q"));
+    uint64_t bytes;
+    assert_int_equal(znode_totals(feed.machine).nodes, names.count + 6);
+    assert_int_equal(znode_descendants(feed.machine, T("/p"), &bytes), names.count + 1);
+    for (uint64_t i = 0; i < SIBLINGS; i++) {
+        char room[64];
+        struct bytes path = sibling(room, sizeof room, i);
+        struct bytes name;
+        struct znode node = {0};
+        assert_int_equal(znode_get(feed.machine, path, &node), sizes[i] > 0);
+        assert_int_equal(node.data.size, sizes[i]);
+        assert_true(sizes[i] == 0 ||
+                    (znode_names_next(&names, &name) && bytes_equal(name, bytes_from(path, 5))));
+        bytes -= sizes[i];
+    }
+    assert_int_equal(names.count + bytes, 0);
+}
+
+static void siblings_that_share_rows_stay_apart(void **state)
+{
+    static const uint8_t data[2000];
+    size_t sizes[SIBLINGS] = {0};
+    struct prng prng = prng_seed(1);
+    (void)state;
+    WRITE({NODE("/p")}, {NODE("/p/q")});
+    for (int step = 0; step < 4000; step++) {
+        char path[64];
+        uint64_t i = prng_below(&prng, SIBLINGS);
+        size_t size = 1 + prng_below(&prng, step % 9 == 0 ? sizeof data : 200);
+        (void)sibling(path, sizeof path, i);
+        enum znode_verb verb = sizes[i] == 0 ? ZNODE_CREATE
+                               : step % 2    ? ZNODE_DELETE
+                                             : ZNODE_SET_DATA;
+        const struct znode_op op = {verb, NODE(path), .data = bytes_of(data, size)};
+        assert_int_equal(WRITE(op, {NODE("/p")}), ZNODE_NODE_EXISTS);
+        assert_int_equal(WRITE(op), ZNODE_OK);
+        sizes[i] = verb == ZNODE_DELETE ? 0 : size;
+        if (step % 10 == 0)
+            assert_siblings(sizes);
+    }
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -252,6 +309,7 @@ int main(void)
         TEST(a_client_of_another_history_is_turned_away),
         TEST(a_seat_ends_with_the_incarnation_of_its_member),
         TEST(a_node_of_100_bytes_is_small),
+        TEST(siblings_that_share_rows_stay_apart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,149 @@
+/* Small nodes share their row with siblings: a row of its own would cost each its whole path and
+ * some 40 bytes more. Such a pack has the key of its first node. Its value is, for each node in the
+ * order of names: how many bytes its name shares with the first, the rest of it, and the node.
+ *
+ * Invariant: a pack is not empty, its names come before those of the next, and one of more than
+ * PACK_MAX bytes has a single node. Where packs are cut depends on nothing but the commands. */
+#include "service/znode/edit.h"
+
+#include <string.h>
+
+#define PACK_MAX 960u /* every change copies and hashes a whole pack */
+
+/* Where the name begins in a node's key. */
+static size_t name_offset(struct bytes key)
+{
+    while (key.size > ZNODE_KEY_NODE && key.data[key.size - 1] != '/')
+        key.size--;
+    return key.size;
+}
+
+struct znode_pack znode_pack_of(struct bytes key, struct bytes value)
+{
+    size_t offset = name_offset(key);
+    return (struct znode_pack){.stem = bytes_of(key.data, offset),
+                               .first = bytes_from(key, offset),
+                               .left = reader_of(value)};
+}
+
+bool znode_pack_next(struct znode_pack *pack, struct bytes *ret_name, struct bytes *ret_node)
+{
+    uint64_t shared = read_varint(&pack->left);
+    struct bytes rest = read_sized(&pack->left);
+    *ret_node = read_sized(&pack->left);
+    if (pack->left.failed || shared > pack->first.size)
+        return false;
+    *ret_name = shared == 0 ? rest : bytes_of(pack->first.data, shared);
+    if (shared > 0 && rest.size > 0 && shared + rest.size <= sizeof pack->name) {
+        memcpy(pack->name, pack->first.data, shared);
+        memcpy(pack->name + shared, rest.data, rest.size);
+        *ret_name = bytes_of(pack->name, shared + rest.size);
+    }
+    return true;
+}
+
+static void pack_add(struct buffer *pack, struct bytes first, struct bytes name, struct bytes node)
+{
+    size_t shared = 0;
+    while (shared < first.size && shared < name.size && first.data[shared] == name.data[shared])
+        shared++;
+    if (shared < name.size && name.size > ZNODE_NAME_SHORT)
+        shared = 0;
+    buffer_varint(pack, shared);
+    buffer_sized(pack, bytes_from(name, shared));
+    buffer_sized(pack, node);
+}
+
+/* Where a node is, or would be. */
+struct place {
+    struct bytes key; /* of the pack */
+    struct bytes before;
+    struct bytes node; /* empty: it is not there */
+    struct bytes behind;
+};
+
+static struct place find(const struct machine *machine, struct bytes key)
+{
+    const struct keyspace *keys = machine->keyspaces[KEYSPACE_ZNODES];
+    const struct znode_pack wanted = znode_pack_of(key, BYTES_EMPTY);
+    struct row row;
+    if (!keyspace_seek_floor(keys, key, &row) || !bytes_begin(row.key, wanted.stem))
+        return (struct place){.key = key};
+    struct znode_pack pack = znode_pack_of(row.key, row.value);
+    struct place place = {.key = row.key, .before = bytes_of(row.value.data, 0)};
+    size_t passed = 0;
+    for (struct bytes name, node; place.node.size == 0 && znode_pack_next(&pack, &name, &node);) {
+        int order = bytes_compare(name, wanted.first);
+        if (order > 0)
+            break;
+        passed = row.value.size - reader_left(&pack.left);
+        if (order == 0)
+            place.node = node;
+        else
+            place.before.size = passed;
+    }
+    place.behind = bytes_from(row.value, passed);
+    return place;
+}
+
+struct bytes znode_pack_get(const struct machine *machine, struct bytes path)
+{
+    struct znode_key key;
+    return find(machine, znode_key_node(&key, path)).node;
+}
+
+/* Makes packs of these nodes, and begins a new one when one has `enough` bytes. */
+static void repack(struct edit *e, struct znode_pack nodes, size_t enough)
+{
+    struct bytes name;
+    struct bytes node;
+    for (bool more = znode_pack_next(&nodes, &name, &node); more;) {
+        struct buffer *pack = edit_buffer(e);
+        struct znode_key room;
+        room.size = 0;
+        (void)znode_key_add(&room, nodes.stem);
+        struct bytes key = znode_key_add(&room, name);
+        size_t size = 0;
+        for (; more && size < enough; more = znode_pack_next(&nodes, &name, &node)) {
+            pack_add(pack, bytes_from(key, nodes.stem.size), name, node);
+            if (size > 0 && pack->size > PACK_MAX)
+                break;
+            size = pack->size;
+        }
+        edit_put(e, key, bytes_of(pack->data, size));
+    }
+}
+
+void znode_pack_put(struct edit *e, struct bytes path, struct bytes node)
+{
+    struct arena *arena = &e->machine->scratch;
+    struct znode_key room;
+    struct bytes key = znode_key_node(&room, path);
+    struct place place = find(e->machine, key);
+    size_t offset = name_offset(key);
+    /* Names that come in order leave full packs behind, and a large node is not touched. */
+    if (place.node.size + place.behind.size == 0 && place.before.size + node.size > PACK_MAX)
+        place = (struct place){.key = key};
+    int more = (node.size > 0) - (place.node.size > 0);
+    struct buffer *pack = edit_buffer(e);
+    buffer_append(pack, place.before);
+    if (node.size > 0)
+        pack_add(pack, bytes_from(place.key, offset), bytes_from(key, offset), node);
+    buffer_append(pack, place.behind);
+
+    bool overfull = pack->size > PACK_MAX && place.before.size + place.behind.size > 0;
+    bool first_gone = place.before.size + node.size == 0;
+    if (overfull || first_gone) {
+        key = arena_copy(arena, place.key);
+        edit_delete(e, key);
+        repack(e, znode_pack_of(key, arena_copy(arena, buffer_bytes(pack))),
+               overfull && place.behind.size > 0 ? PACK_MAX / 2 : PACK_MAX);
+    } else {
+        edit_put(e, place.key, buffer_bytes(pack));
+    }
+    if (more != 0) {
+        key = znode_key(&room, ZNODE_ROW_NODES, BYTES_EMPTY);
+        struct reader count = znode_row(e->machine, key);
+        edit_put_number(e, key, read_u64(&count) + (uint64_t)more);
+    }
+}
