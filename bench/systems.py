@@ -77,7 +77,6 @@ class EtcdLike(System):
         for member in self.members:
             member.api.close()
         self.cluster.stop()
-        self.run.clusters.remove(self.cluster)
         shutil.rmtree(self.cluster.folder, ignore_errors=True)
 
 

@@ -5,9 +5,13 @@ all of which end with it whichever way it ends. Only processes started here are 
 
 The tests are written so that they pass against etcd as well (--system etcd): what they demand is
 etcd's behaviour, not ours.
+
+A test never forks, be it by os.fork, multiprocessing or a preexec_fn: grpc has threads. What a child
+needs is set by env(1), setpriv(1) or prlimit(1).
 """
 import argparse
 import concurrent.futures
+import faulthandler
 import os
 import random
 import re
@@ -29,6 +33,8 @@ from fault_proxy import FaultProxy
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 ENGINES = sorted(entry.name for entry in os.scandir(os.path.join(ROOT, "src/consensus")) if entry.is_dir())
 LEVEL = os.environ.get("SYNOD_TEST_LEVEL", "normal")
+# Read when the first channel is made. Before a fork grpc would wait for threads that wait for the fork.
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 
 
 def by_level(quick, normal, nightly):
@@ -58,6 +64,34 @@ def wait_until(what, condition, seconds=60, pause=0.02):
         if time.monotonic() > end:
             raise Failure(f"waited {seconds} s in vain: {what}")
         time.sleep(pause)
+
+
+def side_by_side(calls, seconds=120):
+    """Their results, each from a thread. The first failure is raised at once: the others may be waiting
+    for the one that has failed."""
+    pool = concurrent.futures.ThreadPoolExecutor(len(calls))
+    futures = [pool.submit(call) for call in calls]
+    done, left = concurrent.futures.wait(futures, seconds, concurrent.futures.FIRST_EXCEPTION)
+    for future in done:
+        future.result()
+    if left:
+        faulthandler.dump_traceback()
+        raise Failure(f"waited {seconds} s in vain; the stacks above show for what")
+    return [future.result() for future in futures]
+
+
+def in_time(call, seconds=120):
+    """For what has no deadline of its own, such as reading from a pipe."""
+    return side_by_side([call], seconds)[0]
+
+
+def has_ended(pid):
+    """Also an orphan that nobody reaps."""
+    try:
+        with open(f"/proc/{pid}/stat", encoding="ascii") as file:
+            return file.read().rpartition(")")[2].split()[0] == "Z"
+    except OSError:
+        return True
 
 
 def http_get(url, timeout=3):
@@ -380,9 +414,6 @@ class Run:
         return Cluster(self, *args, **kwargs)
 
     def end(self, failed):
-        for cluster in self.clusters:
-            for member in cluster.machines:
-                member.api.close()
         for process in self.processes:
             if process.poll() is None:
                 process.kill()
@@ -444,12 +475,26 @@ def in_namespaces(*kinds):
     os.execvp("unshare", ["unshare", *kinds, sys.executable, *sys.argv])
 
 
+def refuse_fork():
+    say("FAILED: a test must not fork (see cluster.py)\n" + "".join(traceback.format_stack()[:-1]))
+    os._exit(1)
+
+
+def terminated(*_):
+    faulthandler.dump_traceback_later(5, exit=True)  # a `finally` on the way out may hang too
+    sys.exit("ended by SIGTERM")
+
+
 def main(test, arguments):
-    """Runs test(run); exit status 0 only if it returned, or had to be skipped."""
+    """Runs test(run); exit status 0 only if it returned, or had to be skipped. SIGTERM, which is how
+    script/test ends one that hangs, prints the stacks of all threads."""
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     run = Run(arguments)
     failed = True
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    signal.signal(signal.SIGTERM, terminated)
+    faulthandler.register(signal.SIGTERM, chain=True)  # needs no interpreter, which may be what is stuck
+    faulthandler.enable()
+    os.register_at_fork(before=refuse_fork)
     # A shell starts what runs in the background deaf to this one, and so would be all that is started here.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     say(f"{os.path.basename(sys.argv[0])}: {run.system}"
@@ -463,12 +508,12 @@ def main(test, arguments):
         failed = False
     except Failure as failure:
         say(f"FAILED: {failure}")
-    except Exception:
+    except BaseException:  # a signal too; if it met a clean-up, this shows the failure that led there
         say("FAILED: " + traceback.format_exc())
-    finally:
-        run.end(failed)
+    faulthandler.dump_traceback_later(120, exit=True)
+    run.end(failed)
     sys.stdout.flush()
-    # Threads of grpc may still wait for streams whose servers are gone.
+    # Threads may still wait for streams and pipes whose other ends are gone.
     os._exit(1 if failed else 0)
 
 

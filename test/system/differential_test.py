@@ -542,7 +542,6 @@ def test(run):
     for seed in range(arguments.seed, arguments.seed + arguments.seeds):
         size = 3 if seed % 2 else 1
         made = [other.cluster(size, name=f"etcd-{seed}"), run.cluster(size, name=f"this-{seed}")]
-        run.clusters.append(made[0])
         for one in made:
             for member in one.members:
                 member.start()

@@ -252,7 +252,6 @@ def scene(run, name, number, tally):
             disk.remove()
         for member in made.members:
             member.api.close()
-        run.clusters.remove(made)
 
 
 def cannot():

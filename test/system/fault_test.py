@@ -42,7 +42,6 @@ class World:
         for machine in self.made.machines:
             machine.api.close()
         self.prober.close()
-        self.run.clusters.remove(self.made)
 
     @property
     def members(self):

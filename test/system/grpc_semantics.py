@@ -763,7 +763,6 @@ def test(run):
     other = cluster.Run(cluster.parser("").parse_args(["--system", "etcd"]))
     other.folder, other.ports, other.processes = run.folder, run.ports, run.processes
     made = [other.cluster(name="etcd"), run.cluster(name="other")]
-    run.clusters = made
     for one in made:
         for member in one.members:
             member.start()

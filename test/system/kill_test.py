@@ -113,7 +113,6 @@ def play_round(run, number, kinds, tally):
     for member in made.members:
         member.api.close()
     nemesis.prober.close()
-    run.clusters.remove(made)
     return collections.Counter(nemesis.counts)
 
 

@@ -6,7 +6,6 @@ processes is in test/unit/front_etcd/lock_test.c; other people's clients are in 
 """
 import base64
 import collections
-import concurrent.futures
 import http.client
 import itertools
 import json
@@ -17,6 +16,8 @@ import signal
 import subprocess
 import threading
 import time
+
+import grpc
 
 import cluster
 import etcd_api as api
@@ -37,14 +38,6 @@ def b64(text):
     return base64.b64encode(text.encode()).decode()
 
 
-def ended(pid):
-    try:
-        with open(f"/proc/{pid}/stat", encoding="ascii") as file:
-            return file.read().rpartition(")")[2].split()[0] == "Z"
-    except OSError:
-        return True
-
-
 class Stage:
     """A cluster. Clients turn first to its leader, which is struck when all stories are ready for that."""
 
@@ -59,7 +52,7 @@ class Stage:
         self.environment = {**run.environment(), "PYTHONPATH": os.path.dirname(os.path.abspath(__file__)),
                             "PATH": f"{os.path.dirname(os.path.abspath(run.binary))}:{os.environ['PATH']}",
                             "ETCDCTL_ENDPOINTS": ",".join(m.endpoint for m in [self.first, *self.others])}
-        side_by_side([lambda story=story: story(self) for story in stories])
+        cluster.side_by_side([lambda story=story: story(self) for story in stories])
         self.made.stop()
 
     def start(self, *command, **options):
@@ -77,8 +70,14 @@ class Stage:
 
     def keys(self, name, count):
         """Waits until there are so many under the name."""
-        request = api.RangeRequest(key=f"{name}/".encode(), range_end=f"{name}0".encode(), serializable=True)
-        cluster.wait_until(f"{count} keys under {name}", lambda: self.others[0].api.Range(request).count == count)
+        request = api.RangeRequest(key=f"{name}/".encode(), range_end=f"{name}0".encode())
+
+        def counted():
+            try:
+                return self.others[0].api.Range(request, timeout=10).count == count
+            except grpc.RpcError:  # there may be no leader just now
+                return False
+        cluster.wait_until(f"{count} keys under {name}", counted)
 
     def post(self, path, **body):
         connection = http.client.HTTPConnection(self.first.endpoint, timeout=60)
@@ -87,12 +86,6 @@ class Stage:
 
     def ask(self, path, **body):
         return json.load(self.post(path, **body).getresponse())
-
-
-def side_by_side(calls):
-    pool = concurrent.futures.ThreadPoolExecutor(len(calls))
-    for done in concurrent.futures.as_completed([pool.submit(call) for call in calls], 120):
-        done.result()
 
 
 # --- while all is well ---------------------------------------------------------------------------------------------
@@ -116,8 +109,9 @@ def gateway(s):
     leader = s.ask("/v3/election/campaign", name=b64("vote"), value=b64("a"))["leader"]
     observes = s.post("/v3/election/observe", name=b64("vote"))
     said = observes.getresponse()
+    first = said.readline()
     s.ask("/v3/election/proclaim", leader=leader, value=b64("b"))
-    s.check.equal("gateway: observe", [json.loads(said.readline())["result"]["kv"]["value"] for _ in "ab"],
+    s.check.equal("gateway: observe", [json.loads(line)["result"]["kv"]["value"] for line in (first, said.readline())],
                   [b64("a"), b64("b")])
     s.ask("/v3/election/resign", leader=leader)
     s.check.equal("gateway: leader", s.ask("/v3/election/leader", name=b64("vote"))["error"], "election: no leader")
@@ -158,7 +152,7 @@ def lock_command(s):
     s.synod("del", line[0]["key"])
     s.check.equal("lock: a loss ends it", ours[0].wait(), 76)
     ours[1].kill()
-    cluster.wait_until("their commands' children are dead", lambda: all(map(ended, pids)))
+    cluster.wait_until("their commands' children are dead", lambda: all(map(cluster.has_ended, pids)))
     ours[2].stdout.readline()
     ours[2].terminate()
     s.check.equal("lock: a signal is passed on", ours[2].wait(), 128 + signal.SIGTERM)
@@ -208,7 +202,7 @@ def cut_command(s):
     heir = s.start("synod", "lock", "c", "--ttl=5s", "--", "echo", "in")
     s.keys("c", 2)
     s.struck.wait()
-    s.check("who is cut off has killed its command when the next one holds", heir.stdout.readline() and ended(pid))
+    s.check("who is cut off has killed its command when the next one holds", heir.stdout.readline() and cluster.has_ended(pid))
     s.check.equal("and says so", holder.wait(), 76)
 
 
@@ -238,6 +232,7 @@ def example_master(s):
         s.keys("pool/master", len(workers))
     first = workers[0].stdout.readline()
     workers[0].kill()
+    workers[0].stdout.read()  # to its end: all of them are dead, and take no task
     for task, worker in enumerate(("nobody", "ann", "nobody")):
         s.synod(f"put pool/task/{task} {worker}")
     s.struck.wait()
@@ -299,7 +294,7 @@ def with_tls_and_users(run, check):
 def awkward_commands(run, check):
     made = run.cluster(size=1, name="awkward").start()
     lock = [run.binary, "lock", "--endpoints", made.endpoints[0], "--timeout=60s"]
-    failed = subprocess.run([*lock, "a", "--", "false"], preexec_fn=lambda: signal.signal(signal.SIGCHLD, signal.SIG_IGN))
+    failed = subprocess.run(["env", "--ignore-signal=CHLD", *lock, "a", "--", "false"], check=False)
     check.equal("a failure is told although SIGCHLD was ignored", failed.returncode, 1)
     holder = run.spawn([*lock, "b", "--ttl=4s", "--", "timeout", "100", "sh", "-c", "sleep 0.5; echo $$; exec sleep 100"],
                        stdout=subprocess.PIPE)
@@ -323,13 +318,13 @@ def handover(run, check):
 
 def test(run):
     check = cluster.Checks()
-    side_by_side([
+    cluster.side_by_side([
         lambda: Stage(run, check, "well", None, [gateway, frozen_hold, lock_command, barrier_command, bench_command]),
         lambda: Stage(run, check, "cut", cut_off, [cut_hold, cut_command]),
         lambda: Stage(run, check, "dies", lambda s: s.first.kill(),
                       [election, example_master, example_map_reduce, example_shared_file]),
-        lambda: with_tls_and_users(run, check)])
-    awkward_commands(run, check)
+        lambda: with_tls_and_users(run, check),
+        lambda: awkward_commands(run, check)])
     if cluster.LEVEL == "nightly":
         handover(run, check)
     check.finish()
