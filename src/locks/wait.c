@@ -74,7 +74,6 @@ static void submit(struct wait *wait, struct command command, request_done_fn do
 {
     wait->busy = true;
     request_init(&wait->request, done);
-    wait->request.who = wait->state.command.who;
     replica_submit(replica_of(wait), &wait->request, &command);
 }
 
@@ -128,7 +127,7 @@ static void on_withdrawn(struct request *request, enum status status, const stru
         return;
     }
     wait->withdraw = false;
-    if (answered(request, status, result) != NULL && result->txn.succeeded)
+    if (answered(request, status, result) != NULL && result->withdrawn)
         wait->state.token = 0;
 }
 
@@ -138,7 +137,8 @@ static bool withdrawing(struct wait *wait)
     const struct wait_state *state = &wait->state;
     if (!wait->withdraw || state->token == 0 || state->token != state->revision)
         return false;
-    submit(wait, lock_withdraw(scratch_of(wait), state->key, state->token), on_withdrawn);
+    submit(wait, (struct command){COMMAND_WITHDRAW, .withdraw = {state->key, state->token}},
+           on_withdrawn);
     return true;
 }
 
@@ -255,8 +255,9 @@ static void look_at_lock(struct wait *wait, uint64_t now)
         grant(wait);
 }
 
-/* A party's key goes when the phase opens, or with its lease. The revision of that tells which,
- * even if somebody has removed the barrier since. What is open stays so: an old state will do. */
+/* A party's key goes when the phase opens, with its lease, or when another run comes this far.
+ * The revision of that tells which, even if somebody has removed the barrier since. What is open
+ * stays so: an old state will do. */
 static void look_at_barrier(struct wait *wait, uint64_t now)
 {
     const struct command_arrive *arrive = &wait->state.command.arrive;
@@ -266,10 +267,10 @@ static void look_at_barrier(struct wait *wait, uint64_t now)
     struct kv kv;
     enum watch_state state = watch_next(store, wait->watcher, arena, 1, 1, &gone);
     if (wait->state.phase <= arrive->phase && state == WATCH_EVENTS)
-        wait->state.phase =
-            barrier_phase(store, arrive->name, gone.events[0].kv.mod_revision, arena);
+        wait->state.phase = barrier_phase(store, arrive->name, wait->state.revision,
+                                          gone.events[0].kv.mod_revision, arena);
     if (wait->state.phase <= arrive->phase)
-        wait->state.phase = barrier_phase(store, arrive->name, 0, arena);
+        wait->state.phase = barrier_phase(store, arrive->name, wait->state.revision, 0, arena);
     if (wait->state.phase > arrive->phase) {
         wait->state.others = arrive->parties;
         grant(wait);
@@ -355,6 +356,7 @@ struct wait *wait_begin(struct locks *locks, const struct wait_spec *spec)
     wait->renewal_ns = now;
     if (spec->grant_ttl != 0) {
         struct command lease = {.kind = COMMAND_LEASE_GRANT,
+                                .who = spec->command->who,
                                 .lease = {spec->command->lock.lease, spec->grant_ttl}};
         submit(wait, lease, on_granted);
     } else if (spec->hold) {

@@ -56,6 +56,7 @@ enum command_kind {
     /* service 7: locks and barriers (lock/command.h) */
     COMMAND_LOCK = 0x0701,
     COMMAND_ARRIVE = 0x0702,
+    COMMAND_WITHDRAW = 0x0703,
 };
 
 enum compare_result {
@@ -168,6 +169,7 @@ struct command {
         struct users_change users;
         struct command_lock lock;
         struct command_arrive arrive;
+        struct command_withdraw withdraw;
     };
 };
 

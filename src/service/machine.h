@@ -73,6 +73,7 @@ struct result {
             uint64_t id;
         } member;
         struct result_lock lock;
+        bool withdrawn;
         struct {
             uint64_t phase; /* that the barrier is in afterwards */
         } arrive;

@@ -204,6 +204,16 @@ static void go_on_holding(struct locker *locker, uint32_t place)
     send(locker, place, lock_release(&w->arena, locker->key, locker->token), locker->token);
 }
 
+/* Its key alone: the arrivals stay. */
+static void reset_barrier(struct locker *locker, uint32_t place)
+{
+    struct workload *w = locker->all->w;
+    struct bytes name = bytes_text(LOCK_NAME);
+    struct kv kv;
+    if (store_get(workload_store(w, place), name, &kv))
+        send(locker, place, lock_release(&w->arena, name, kv.create_revision), 0);
+}
+
 static void locker_wake(void *owner, uint64_t unused)
 {
     struct locker *locker = owner;
@@ -227,6 +237,8 @@ static void locker_wake(void *owner, uint64_t unused)
     if (what < (locker->all->subject == SUBJECT_BARRIER ? 40 : 5)) { /* it dies, and comes back */
         abandon(locker);
         locker->lease = locker->token = 0;
+    } else if (what < 55 && locker->all->subject == SUBJECT_BARRIER) {
+        reset_barrier(locker, place);
     } else if (locker->token != 0) {
         go_on_holding(locker, place);
     } else if (locker->attempt == NULL || what < 150) {

@@ -70,29 +70,52 @@ static void arrive_in_phase(struct truth *t, const struct command_arrive *arrive
     char phase[48];
     char key[96];
     char value[32];
-    snprintf(phase, sizeof phase, "%.*s/%llu", (int)arrive->name.size, arrive->name.data,
+    snprintf(phase, sizeof phase, "%.*s/%llu/", (int)arrive->name.size, arrive->name.data,
              (unsigned long long)arrive->phase);
-    snprintf(key, sizeof key, "%s/%.*s", phase, (int)arrive->party.size, arrive->party.data);
+    snprintf(key, sizeof key, "%s%.*s", phase, (int)arrive->party.size, arrive->party.data);
     snprintf(value, sizeof value, "%u", arrive->parties);
-    struct older there = model_older(t, bytes_text(phase), INT64_MAX, t->revision);
-    if (arrive->phase != model_phase(model_key(t, arrive->name, t->revision)) ||
-        (there.count > 0 && !bytes_equal(there.first->value, bytes_text(value))) ||
+    const struct truth_version *barrier = model_key(t, arrive->name, t->revision);
+    int64_t since = barrier == NULL ? INT64_MAX : barrier->mod;
+    uint32_t first = truth_find(t, bytes_text(phase));
+    uint32_t end = first;
+    uint32_t arrived = 1;
+    if (arrive->phase != model_phase(barrier) ||
         (arrive->lease != 0 && !truth_lease_lives(t, arrive->lease)))
         return;
-    if (there.count + (model_key(t, bytes_text(key), t->revision) == NULL) < arrive->parties) {
-        truth_put(t, &(struct put){bytes_text(key), bytes_text(value), .lease = arrive->lease});
-        return;
+    for (; end < t->keys_count && begins(t->keys[end]->key, phase); end++) {
+        const struct truth_version *v = truth_version_at(t->keys[end], t->revision);
+        if (v == NULL || v->mod < since)
+            continue;
+        if (!bytes_equal(v->value, bytes_text(value)))
+            return;
+        arrived += !bytes_equal(v->key->key, bytes_text(key));
     }
-    snprintf(key, sizeof key, "%s0", phase);
-    truth_delete(t, &(struct key_range){bytes_text(phase), bytes_text(key)});
-    snprintf(value, sizeof value, "phase %llu", (unsigned long long)arrive->phase + 1);
-    truth_put(t, &(struct put){.key = arrive->name, .value = bytes_text(value)});
+    bool opens = arrived >= arrive->parties;
+    for (uint32_t i = first; i < end; i++) {
+        const struct truth_version *v = truth_version_at(t->keys[i], t->revision);
+        if (v != NULL && (opens || (v->mod < since && !bytes_equal(v->key->key, bytes_text(key)))))
+            truth_delete(t, &(struct key_range){.key = v->key->key});
+    }
+    if (!opens)
+        truth_put(t, &(struct put){bytes_text(key), bytes_text(value), .lease = arrive->lease});
+    snprintf(value, sizeof value, "phase %llu", (unsigned long long)arrive->phase + opens);
+    if (opens || barrier == NULL)
+        truth_put(t, &(struct put){.key = arrive->name, .value = bytes_text(value)});
+}
+
+static void leave_line(struct truth *t, const struct command_withdraw *withdraw)
+{
+    const struct truth_version *v = model_key(t, withdraw->key, t->revision);
+    if (v != NULL && v->mod == withdraw->token)
+        truth_delete(t, &(struct key_range){.key = withdraw->key});
 }
 
 void model_lock(struct truth *t, const struct command *command)
 {
     if (command->kind == COMMAND_LOCK)
         join_line(t, &command->lock);
+    else if (command->kind == COMMAND_WITHDRAW)
+        leave_line(t, &command->withdraw);
     else
         arrive_in_phase(t, &command->arrive);
 }

@@ -97,13 +97,20 @@ void judge_hold(const struct attempt *attempt)
 
 /* --- All who wait ---------------------------------------------------------------------------- */
 
+/* A later run opens nothing for those of this one. */
+static bool opens_for(const struct wait_state *state, const struct truth_version *barrier)
+{
+    return barrier != NULL && model_phase(barrier) > state->command.arrive.phase &&
+           barrier->create <= state->revision;
+}
+
 /* At any time from the arrival up to this revision: somebody may have deleted the barrier since. */
 static bool was_open(const struct truth *t, const struct wait_state *state, int64_t revision)
 {
     const struct command_arrive *arrive = &state->command.arrive;
     const struct truth_key *key = truth_key(t, arrive->name);
     for (const struct truth_version *v = key != NULL ? key->newest : NULL; v; v = v->before) {
-        if (v->mod <= revision && model_phase(v) > arrive->phase)
+        if (v->mod <= revision && opens_for(state, v))
             return true;
         if (v->mod <= state->revision)
             break;
@@ -115,7 +122,7 @@ static bool may_pass(const struct truth *t, const struct wait_state *state, int6
 {
     const struct command *command = &state->command;
     if (command->kind == COMMAND_ARRIVE)
-        return model_phase(model_key(t, command->arrive.name, revision)) > command->arrive.phase;
+        return opens_for(state, model_key(t, command->arrive.name, revision));
     return has_key(t, state, revision) &&
            model_holds(model_older(t, command->lock.name, state->token, revision),
                        command->lock.shared_by);
@@ -254,6 +261,7 @@ void judge_command(void *owner, const struct command *command)
     uint32_t first = all->followed;
     bool guarded = command->kind == COMMAND_TXN && command->txn.compares_count == 1 &&
                    command->txn.compares[0].range.key.data[0] == (uint8_t)LOCK_NAME[0];
+    guarded |= command->kind == COMMAND_WITHDRAW;
     all->followed = t->events_count;
     if (first == t->events_count ||
         !(guarded || command->kind == COMMAND_LOCK || command->kind == COMMAND_ARRIVE))

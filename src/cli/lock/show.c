@@ -15,8 +15,9 @@
 
 #define MOMENTS_MAX 100 /* each is a call */
 
-/* All keys under NAME/, the oldest first. */
-static enum exit_code read_line(struct session *session, struct bytes name, int64_t revision)
+/* All keys under NAME/ that were put at `since` or later, the oldest first. */
+static enum exit_code read_line(struct session *session, struct bytes name, int64_t since,
+                                int64_t revision)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     struct arena arena;
@@ -25,6 +26,7 @@ static enum exit_code read_line(struct session *session, struct bytes name, int6
     request.key = data_of(line.key);
     request.range_end = data_of(line.end);
     request.revision = revision;
+    request.min_mod_revision = since;
     request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
     request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
     enum exit_code code = session_call(session, &rpc_range, &request.base);
@@ -123,7 +125,7 @@ enum exit_code show_lock(struct session *session, const char *name, bool electio
     bool exclusive = false;
     if (name == NULL)
         return show_all(session);
-    enum exit_code code = read_line(session, bytes_text(name), 0);
+    enum exit_code code = read_line(session, bytes_text(name), 0, 0);
     if (code != EXIT_CODE_OK)
         return code;
     Etcdserverpb__RangeResponse *line = session_take_response(session);
@@ -211,6 +213,7 @@ enum exit_code show_barrier(struct session *session, const char *name)
     arena_init(&arena, cli_mem());
     struct bytes prefix = barrier_arrivals(&arena, bytes_text(name), phase).key;
     code = read_line(session, bytes_of(prefix.data, prefix.size - 1),
+                     read->n_kvs == 0 ? INT64_MAX : read->kvs[0]->mod_revision,
                      read->header != NULL ? read->header->revision : 0);
     arena_release(&arena);
     if (code != EXIT_CODE_OK)

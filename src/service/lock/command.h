@@ -29,6 +29,14 @@ struct result_lock {
     bool acquired;  /* none of them is in the way. Of a key that was there, some may be younger */
 };
 
+/* A member takes back the place of a call that was given up: in its own name, for the caller may
+ * have lost its rights. It does nothing if the key was put again: then another call has asked with
+ * the same lease, and may have been told that it holds. */
+struct command_withdraw {
+    struct bytes key;
+    int64_t token;
+};
+
 struct command_arrive {
     struct bytes name;
     struct bytes party;

@@ -136,14 +136,14 @@ enum refusal lock_leader(const struct store *store, struct bytes name, struct ar
     return found ? REFUSAL_NONE : REFUSAL_KEY_NOT_FOUND;
 }
 
-/* Puts, or without `put` deletes, if that revision of the key is the token. */
-static struct command guarded(struct arena *arena, struct bytes key, enum compare_target revision,
-                              int64_t token, const struct put *put)
+/* Puts, or without `put` deletes, if the key has that token. */
+static struct command guarded(struct arena *arena, struct bytes key, int64_t token,
+                              const struct put *put)
 {
     struct compare *guard = arena_alloc(arena, sizeof *guard);
     struct command *then = arena_alloc(arena, sizeof *then);
     *guard = (struct compare){
-        .range.key = key, .result = COMPARE_EQUAL, .target = revision, .number = token};
+        .range.key = key, .result = COMPARE_EQUAL, .target = COMPARE_CREATE, .number = token};
     if (put != NULL)
         *then = (struct command){.kind = COMMAND_PUT, .put = *put};
     else
@@ -155,17 +155,12 @@ static struct command guarded(struct arena *arena, struct bytes key, enum compar
 
 struct command lock_release(struct arena *arena, struct bytes key, int64_t token)
 {
-    return guarded(arena, key, COMPARE_CREATE, token, NULL);
+    return guarded(arena, key, token, NULL);
 }
 
 struct command lock_proclaim(struct arena *arena, const struct put *put, int64_t token)
 {
-    return guarded(arena, put->key, COMPARE_CREATE, token, put);
-}
-
-struct command lock_withdraw(struct arena *arena, struct bytes key, int64_t token)
-{
-    return guarded(arena, key, COMPARE_MOD, token, NULL);
+    return guarded(arena, put->key, token, put);
 }
 
 /* --- Barriers -------------------------------------------------------------------------------- */
@@ -206,12 +201,14 @@ uint64_t barrier_phase_of(struct bytes value)
     return bytes_equal(bytes_of(value.data, before), bytes_text(PHASE)) ? phase : 0;
 }
 
-uint64_t barrier_phase(const struct store *store, struct bytes name, int64_t revision,
-                       struct arena *arena)
+uint64_t barrier_phase(const struct store *store, struct bytes name, int64_t arrived,
+                       int64_t revision, struct arena *arena)
 {
     struct range_query query = {.range.key = name, .revision = revision};
     struct range_result found;
     if (store_range(store, &query, arena, &found) != REFUSAL_NONE)
         return 0;
-    return found.kvs_count == 0 ? 1 : barrier_phase_of(found.kvs[0].value);
+    if (found.kvs_count == 0)
+        return 1;
+    return found.kvs[0].create_revision > arrived ? 0 : barrier_phase_of(found.kvs[0].value);
 }

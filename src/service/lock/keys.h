@@ -5,7 +5,9 @@
  *     NAME                       of a barrier: "phase N", the first that is not open; absent: 1
  *     NAME/N/<party>             has arrived in phase N; the value is how many it expects
  *
- * A line is in the order of create revisions. Keys and ranges are made in the arena. */
+ * A line is in the order of create revisions. A run of a barrier lasts from its first arrival until
+ * NAME is deleted; arrivals that were put before NAME was do not count.
+ * Keys and ranges are made in the arena. */
 #ifndef SYNOD_SERVICE_LOCK_KEYS_H
 #define SYNOD_SERVICE_LOCK_KEYS_H
 
@@ -34,17 +36,16 @@ enum refusal lock_leader(const struct store *store, struct bytes name, struct ar
 /* Transactions that do nothing unless the key still has that token. They borrow the bytes. */
 struct command lock_release(struct arena *arena, struct bytes key, int64_t token);
 struct command lock_proclaim(struct arena *arena, const struct put *put, int64_t token);
-/* The release for a call that was given up. It also does nothing if the key was put again: then
- * another call has asked with the same lease, and may have been told that it holds. */
-struct command lock_withdraw(struct arena *arena, struct bytes key, int64_t token);
 
 struct key_range barrier_arrivals(struct arena *arena, struct bytes name, uint64_t phase);
+/* A zero byte follows it. */
 struct bytes barrier_key(struct arena *arena, const struct command_arrive *arrive);
 /* The value of NAME, and back: 0 if it names no phase. */
 struct bytes barrier_phase_text(struct arena *arena, uint64_t phase);
 uint64_t barrier_phase_of(struct bytes value);
-/* At a revision, or now if that is 0. 0 if NAME holds something else, or that was compacted. */
-uint64_t barrier_phase(const struct store *store, struct bytes name, int64_t revision,
-                       struct arena *arena);
+/* For one who arrived at a revision: the phase at a later one, or now if that is 0. 0 if NAME holds
+ * something else, if another run has begun since, or if that was compacted. */
+uint64_t barrier_phase(const struct store *store, struct bytes name, int64_t arrived,
+                       int64_t revision, struct arena *arena);
 
 #endif

@@ -102,7 +102,7 @@ static void apply_lock(struct machine *machine, const struct command *command, b
     result->lock.acquired = lock_holds(lock->shared_by, result->lock.ahead, exclusive);
     if (lock->try_only && !result->lock.acquired && !again)
         return;
-    /* Also a key that is there: its new mod revision disarms lock_withdraw. */
+    /* Also a key that is there: its new mod revision disarms a WITHDRAW. */
     put.ignore_value = again && !lock->has_value;
     store_begin(store);
     (void)store_put(store, &put, NULL);
@@ -114,6 +114,35 @@ static void describe_lock(struct text *fields, const struct command *command)
 {
     describe_text(fields, "name", command->lock.name);
     describe_lease(fields, command->lock.lease);
+}
+
+/* --- WITHDRAW -------------------------------------------------------------------------------- */
+
+static void encode_withdraw(struct buffer *buffer, const struct command *command)
+{
+    buffer_sized(buffer, command->withdraw.key);
+    buffer_u64(buffer, (uint64_t)command->withdraw.token);
+}
+
+static void decode_withdraw(struct decoder *d, struct command *command)
+{
+    command->withdraw.key = read_sized(&d->r);
+    command->withdraw.token = (int64_t)read_u64(&d->r);
+}
+
+static void apply_withdraw(struct machine *machine, const struct command *command, bool results,
+                           struct result *result)
+{
+    (void)results;
+    struct key_range place = {.key = command->withdraw.key};
+    struct kv kv;
+    result->withdrawn =
+        store_get(machine->store, place.key, &kv) && kv.mod_revision == command->withdraw.token;
+    if (!result->withdrawn)
+        return;
+    store_begin(machine->store);
+    (void)store_delete(machine->store, &place, &machine->scratch, NULL);
+    store_commit(machine->store);
 }
 
 /* --- ARRIVE ---------------------------------------------------------------------------------- */
@@ -163,10 +192,20 @@ static enum refusal authorize_arrive(const struct authority *authority,
 
 static uint64_t cost_arrive(const struct command *command)
 {
-    return KEY_COST + command->arrive.name.size + command->arrive.party.size;
+    return 2 * (KEY_COST + command->arrive.name.size) + command->arrive.party.size;
 }
 
-/* In the phase that the barrier is in. */
+/* All but the arrival that is about to be put: a key changes at most once in a revision. */
+static void delete_others(struct machine *machine, struct key_range arrivals, struct bytes own)
+{
+    struct key_range before = {arrivals.key, own};
+    struct key_range behind = {bytes_of(own.data, own.size + 1), arrivals.end};
+    (void)store_delete(machine->store, &before, &machine->scratch, NULL);
+    (void)store_delete(machine->store, &behind, &machine->scratch, NULL);
+}
+
+/* In the phase that the barrier is in. The first to arrive deletes what an earlier run has left
+ * there, so any one arrival tells whether they all count. */
 static enum refusal join_phase(struct machine *machine, const struct command_arrive *arrive)
 {
     struct store *store = machine->store;
@@ -180,19 +219,28 @@ static enum refusal join_phase(struct machine *machine, const struct command_arr
                                 .limit = 1};
     struct range_result others;
     struct kv before;
+    struct kv barrier;
     (void)store_range(store, &query, arena, &others);
-    if (others.kvs_count > 0 && !bytes_equal(others.kvs[0].value, put.value))
+    bool runs = store_get(store, arrive->name, &barrier);
+    bool first =
+        others.kvs_count == 0 || !runs || others.kvs[0].mod_revision < barrier.mod_revision;
+    if (!first && !bytes_equal(others.kvs[0].value, put.value))
         return REFUSAL_BARRIER_PARTIES;
     if (store_put_check(store, &put) != REFUSAL_NONE)
         return REFUSAL_LEASE_NOT_FOUND;
-    bool last = others.count + !store_get(store, put.key, &before) >= arrive->parties;
+    bool last = (first ? 1 : others.count + !store_get(store, put.key, &before)) >= arrive->parties;
     store_begin(store);
-    if (last) { /* its own key is never put: a key changes at most once in a revision */
+    if (last) {
         (void)store_delete(store, &query.range, arena, NULL);
-        put = (struct put){.key = arrive->name,
-                           .value = barrier_phase_text(arena, arrive->phase + 1)};
+    } else {
+        if (first)
+            delete_others(machine, query.range, put.key);
+        (void)store_put(store, &put, NULL);
     }
-    (void)store_put(store, &put, NULL);
+    put =
+        (struct put){.key = arrive->name, .value = barrier_phase_text(arena, arrive->phase + last)};
+    if (last || !runs)
+        (void)store_put(store, &put, NULL);
     store_commit(store);
     return REFUSAL_NONE;
 }
@@ -202,14 +250,15 @@ static void apply_arrive(struct machine *machine, const struct command *command,
 {
     (void)results;
     struct command_arrive arrive = command->arrive;
-    uint64_t phase = barrier_phase(machine->store, arrive.name, 0, &machine->scratch);
+    uint64_t phase = barrier_phase(machine->store, arrive.name, INT64_MAX, 0, &machine->scratch);
     if (phase == 0)
         result->refusal = REFUSAL_NO_BARRIER;
     else if (arrive.phase > phase)
         result->refusal = REFUSAL_BARRIER_AHEAD;
     else if (arrive.phase == phase)
         result->refusal = join_phase(machine, &arrive);
-    result->arrive.phase = barrier_phase(machine->store, arrive.name, 0, &machine->scratch);
+    result->arrive.phase =
+        barrier_phase(machine->store, arrive.name, INT64_MAX, 0, &machine->scratch);
 }
 
 static void describe_arrive(struct text *fields, const struct command *command)
@@ -237,6 +286,11 @@ static const struct command_type types[] = {
                                   .cost = cost_arrive,
                                   .apply = apply_arrive,
                                   .describe = describe_arrive},
+    [PLACE_OF(COMMAND_WITHDRAW)] = {.level = LEVEL,
+                                    .data = true,
+                                    .encode = encode_withdraw,
+                                    .decode = decode_withdraw,
+                                    .apply = apply_withdraw},
 };
 
 const struct service lock_service = {

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <synod_lock.pb-c.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -451,6 +452,48 @@ static void only_root_raises_an_alarm(void **state)
     guarded_close(&g);
 }
 
+static struct exchange *stand_in_line(struct rig *rig, const char *token, int64_t lease)
+{
+    Synod__V1__AcquireRequest request = SYNOD__V1__ACQUIRE_REQUEST__INIT;
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    grant.id = lease;
+    grant.ttl = 60;
+    assert_fine(call_as(rig, token, "/etcdserverpb.Lease/LeaseGrant", &grant.base));
+    struct exchange *call = rig_begin(rig, "/synod.v1.Lock/Acquire", "token", token);
+    request.name = rig_data("l");
+    request.lease = lease;
+    rig_send(call, &request.base);
+    rig_end(call);
+    rig_turn(rig);
+    return call;
+}
+
+static void who_loses_its_rights_in_a_line_blocks_nobody(void **state)
+{
+    (void)state;
+    struct guarded g = guarded_open(0);
+    struct command right = {
+        COMMAND_USERS, .who = &(struct principal){bytes_text("root"), UINT64_MAX},
+        .users = {ROLES_GRANT, .name = bytes_text("r1"),
+                  .permission = {{bytes_text("l/"), bytes_text("l0")}, PERMISSION_BOTH}}};
+    Etcdserverpb__LeaseRevokeRequest first = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    first.id = 1;
+    fake_replica_apply(g.rig->replica, &right);
+    assert_fine(stand_in_line(g.rig, g.root, first.id));
+    struct exchange *leaves = stand_in_line(g.rig, g.u1, 2);
+    struct exchange *stays = stand_in_line(g.rig, g.u1, 3);
+    struct exchange *last = stand_in_line(g.rig, g.root, 4);
+    assert_false(leaves->closed || stays->closed || last->closed);
+    right.users.verb = ROLES_REVOKE;
+    fake_replica_apply(g.rig->replica, &right);
+    rig_reset(leaves);
+    assert_fine(call_as(g.rig, g.root, "/etcdserverpb.Lease/LeaseRevoke", &first.base));
+    rig_turn(g.rig);
+    assert_denied(stays);
+    assert_fine(last);
+    guarded_close(&g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -464,6 +507,7 @@ int main(void)
         cmocka_unit_test(a_certificate_says_who_one_is_unless_there_is_a_token),
         cmocka_unit_test(who_changes_the_members_is_judged_on_a_fresh_state),
         cmocka_unit_test(only_root_raises_an_alarm),
+        cmocka_unit_test(who_loses_its_rights_in_a_line_blocks_nobody),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -283,6 +283,29 @@ static void a_barrier_may_be_removed_as_soon_as_it_is_open(void **state)
     assert_int_equal(call->grpc_status, 0);
 }
 
+static void reset_barrier(void)
+{
+    apply((struct command){COMMAND_DELETE, .delete.range.key = bytes_text("b")});
+}
+
+static void a_barrier_that_is_reset_counts_no_old_arrivals(void **state)
+{
+    (void)state;
+    for (uint64_t phase = 1; phase <= 2; phase++) {
+        struct exchange *old[] = {arrive("w", 0, 4, phase), arrive("x", 1, 4, phase),
+                                  arrive("xx", 2, 4, phase)};
+        reset_barrier();
+        if (phase == 2)
+            assert_int_equal(arrive("x", 0, 1, 1)->grpc_status, 0);
+        struct exchange *again = arrive("x", 3, 2, phase);
+        assert_false(again->closed);
+        assert_true(old[0]->grpc_status == 10 && old[2]->grpc_status == 10);
+        assert_int_equal(arrive("y", 0, 2, phase)->grpc_status, 0);
+        assert_int_equal(again->grpc_status, 0);
+        assert_int_equal(old[1]->grpc_status, 10);
+    }
+}
+
 static void nonsense_is_refused(void **state)
 {
     (void)state;
@@ -316,6 +339,7 @@ int main(void)
         TEST(a_line_has_a_bound_and_may_go_at_once),
         TEST(a_phase_opens_for_all_in_one_revision),
         TEST(a_barrier_may_be_removed_as_soon_as_it_is_open),
+        TEST(a_barrier_that_is_reset_counts_no_old_arrivals),
         TEST(nonsense_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

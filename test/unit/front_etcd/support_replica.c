@@ -192,7 +192,7 @@ static void submit(struct replica *replica, struct request *request, enum fake_k
     buffer_init(&held->command, replica->mem, SIZE_MAX / 2);
     if (command != NULL) {
         struct command asked = *command;
-        asked.who = request->who;
+        asked.who = request->who != NULL ? request->who : asked.who;
         command_encode(&held->command, &asked);
     }
     request->sequence = (uint64_t)(uintptr_t)held; /* how a cancellation finds it */
