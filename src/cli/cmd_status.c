@@ -25,6 +25,7 @@ static const struct options_spec spec = {
         "heard it, SYNC P99 how slow its disk was in the last minute, AGE how old its state may\n"
         "be (with --max-staleness), VERSION that of Synod. Columns that do not fit are left out;\n"
         "--json has everything. A browser finds the same at the address of any member.\n"
+        "A LAG with <= is by the last report of a member that did not answer itself.\n"
         "Exit codes: 0 healthy, 1 degraded, 2 usage, 3 no quorum or no leader, 4 no member gave a\n"
         "verdict.\n",
     .examples = "  synod status\n"

@@ -176,8 +176,8 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
         add(verdict, "lost directory", PLACE(place),
             "%s has lost its data directory: it still runs, but what it writes will not be found "
             "again\n"
-            "Restart %s with the flags of its first start: it learns everything from the others. "
-            "If they have no quorum without it, `synod snapshot save FILE` first.",
+            "If the others have no quorum without it, first `synod snapshot save FILE`. "
+            "Restart %s with the flags of its first start: it learns everything from the others.",
             name, name);
     else if (report->disk_full)
         add(verdict, "full disk", PLACE(place),

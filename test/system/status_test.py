@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import select
+import signal
 import subprocess
 import sys
 import termios
@@ -67,11 +68,24 @@ def long_names(run, check):
         member.name = f"ip-10-120-130-140.eu-central-1.compute.internal.{member.name}"
     made.start().members[1].kill()
     synod = f"{run.binary} status --endpoints {made.endpoints[0]}"
+    cluster.wait_until("the death is noticed", lambda: shell(run, synod)[0] == 3)
     status, output = shell(run, synod)
     check("long names fit 80 columns", status == 3 and max(map(len, output.splitlines())) <= 80, output)
     version = json.loads(cluster.http_get(made.members[0].client_url + "/version", 30)[1])["synod"]
     check("the version is Synod's", f" {version}\n" in output, output)
     check.equal("--json has the verdict", json.loads(shell(run, f"{synod} --json")[1])["verdict"]["health"], "unavailable")
+
+
+def just_frozen(run, check):
+    """For three seconds the others still show its last report."""
+    made = run.cluster(name="frozen").start()
+    leader = made.leader()
+    frozen = next(m for m in made.members if m is not leader)
+    synod = f"SYNOD_ENDPOINTS={leader.endpoint} {run.binary}"
+    cluster.wait_until(HEALTHY, lambda: HEALTHY in shell(run, f"{synod} status")[1], pause=0.2)
+    frozen.send(signal.SIGSTOP)
+    output = shell(run, f"{synod} put a 1 --timeout 30s && {synod} status")[1]
+    check("who has missed a write has no lag of 0", re.search(rf"(?m)^{frozen.name} .* (<=[1-9]\d*|- +- +- +-) ", output), output)
 
 
 def quorums(run, check):
@@ -92,7 +106,7 @@ def quorums(run, check):
 def test(run):
     check = cluster.Checks()
     demonstration(run, check)
-    long_names(run, check)
+    cluster.side_by_side([lambda: long_names(run, check), lambda: just_frozen(run, check)])
     if cluster.LEVEL == "nightly":
         quorums(run, check)
     check.finish()

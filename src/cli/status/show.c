@@ -43,12 +43,24 @@ static void cell(struct table *table, bool known, int decimals, double value, co
         table_cell(table, "-");
 }
 
-static void add_row(struct table *table, const json_t *member, double furthest)
+/* The judge's figure is of the time when a report came. Who has not answered us may have stood
+ * still since, or not. */
+static void lag_cell(struct table *table, const json_t *member, bool answered, double furthest)
+{
+    const json_t *report = json_object_get(member, "report");
+    bool heard = json_object_get(member, "hears") != NULL;
+    double behind = furthest - figure(report, "slot");
+    if (heard && !answered && behind > figure(member, "lag_slots"))
+        table_cell(table, "<=%.0f", behind);
+    else
+        cell(table, report != NULL, 0, heard ? figure(member, "lag_slots") : behind, "");
+}
+
+static void add_row(struct table *table, const json_t *member, bool answered, double furthest)
 {
     const json_t *report = json_object_get(member, "report");
     const char *name = survey_text(member, "name");
     const char *state = survey_text(member, "state");
-    bool heard = json_object_get(member, "hears") != NULL;
     bool known = report != NULL;
     double quota = figure(report, "quota_bytes");
     if (strlen(name) > NAME_COLUMNS) /* long names differ at either end */
@@ -62,8 +74,7 @@ static void add_row(struct table *table, const json_t *member, double furthest)
     cell(table, known, 0, figure(report, "term"), "");
     cell(table, known, 0, figure(report, "revision"), "");
     cell(table, known, 0, figure(report, "slot"), "");
-    cell(table, known, 0, heard ? figure(member, "lag_slots") : furthest - figure(report, "slot"),
-         "");
+    lag_cell(table, member, answered, furthest);
     cell(table, json_object_get(member, "silent_ms") != NULL, 1, figure(member, "silent_ms") / 1000,
          " s");
     cell(table, figure(report, "sync_p99_us") > 0, 1, figure(report, "sync_p99_us") / 1000, " ms");
@@ -78,7 +89,7 @@ static int by_name(const void *a, const void *b)
                       survey_text(*(json_t *const *)b, "name"));
 }
 
-static void print_members(const json_t *members, FILE *out)
+static void print_members(const json_t *members, const json_t *answers, FILE *out)
 {
     static const char *const titles[] = {"MEMBER", "ROLE", ">TERM",    ">REVISION",
                                          ">SLOTS", ">LAG", ">CONTACT", ">SYNC P99",
@@ -99,7 +110,8 @@ static void print_members(const json_t *members, FILE *out)
     qsort(sorted, count, sizeof *sorted, by_name);
     table_init(&table, titles);
     for (size_t i = 0; i < count; i++)
-        add_row(&table, sorted[i], furthest);
+        add_row(&table, sorted[i], json_object_get(answers, survey_text(sorted[i], "id")) != NULL,
+                furthest);
     if (!aged)
         table_hide(&table, "AGE");
     for (size_t i = 0; spare[i] != NULL && table_width(&table) > COLUMNS; i++)
@@ -153,7 +165,7 @@ void survey_print(struct survey *survey, FILE *out)
     const char *health = survey_text(verdict, "health");
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
     if (members != NULL)
-        print_members(members, out);
+        print_members(members, survey->answers, out);
     print_unanswered(survey, members, out);
     for (size_t i = 0; i < json_array_size(findings); i++) {
         print_wrapped(out, "! ", survey_text(json_array_get(findings, i), "text"));
