@@ -8,8 +8,8 @@ members that are named in it. By day all ten happen at once, each to a cluster o
 --hold N stages failure N and keeps it for a person to find; --hold 0 draws one. It prints the addresses
 and how to act on the machines, and not what it did, until it is ended.
 """
-import concurrent.futures
 import contextlib
+import functools
 import os
 import pathlib
 import re
@@ -66,8 +66,8 @@ class Site:
         if self.made.proxy:
             self.made.proxy.end()
 
-    def synod(self, *arguments):
-        return command(self.run, self.run.binary, *arguments, "--endpoints", ",".join(self.made.endpoints), "--timeout", "2s")
+    def synod(self, *arguments, timeout="2s"):
+        return command(self.run, self.run.binary, *arguments, "--endpoints", ",".join(self.made.endpoints), "--timeout", timeout)
 
     def wait_for(self, code, verdict, finding=""):
         """Returns what `synod status` says, in one line."""
@@ -136,7 +136,7 @@ def follow(site, advice):
         for found in re.finditer(asks, advice):
             getattr(site, verb)(*(site.members[name] for name in found.groups()))
     for typed in re.findall(r"with `?synod (\w+ \w+)", advice):
-        site.synod(*typed.split())
+        site.synod(*typed.split(), timeout="25s")
 
 
 def fill(site, m, _):
@@ -145,6 +145,11 @@ def fill(site, m, _):
             m.api.Put(api.PutRequest(key=b"app/report", value=bytes(500000)), timeout=10)
         return m.api.Alarm(api.AlarmRequest(), timeout=30).alarms
     cluster.wait_until("the alarm", refused)
+
+
+def lose(site, m, _):
+    """Its member may make a file meanwhile."""
+    cluster.wait_until("the directory is gone", lambda: shutil.rmtree(m.data, ignore_errors=True) or not os.path.exists(m.data))
 
 
 def cut(site, m, other):
@@ -169,8 +174,8 @@ FAILURES = [
     ("slow disk", lambda site, m, _: pathlib.Path(f"{m.data}.disk").touch(), 1,
      "Degraded: {0} has a slow disk, one more failure is safe", r"a sync takes about \d\d\d ms"),
     ("full quota", fill, 1, "Degraded: writes are refused for a full quota, one more failure is safe", "NOSPACE"),
-    ("lost directory", lambda site, m, _: shutil.rmtree(m.data), 1,
-     "Degraded: {0} has lost its data directory, no further failure is safe", "it still runs"),
+    ("lost directory", lose, 1,
+     "Degraded: {0} has lost its data directory, no further failure is safe", "it still runs.*snapshot save.*Restart"),
     ("clock off", lambda site, m, _: pathlib.Path(f"{m.data}.clock").touch(), 1,
      "Degraded: the clock of {0} is off, one more failure is safe", "90 s ahead"),
     ("lagging", throttle, 1, "Degraded: {0} is lagging, no further failure is safe", "s behind"),
@@ -244,8 +249,9 @@ def test(run):
     if browser:
         browser.resize(1280)
     sites = [Site(run, f"site{number}", authority, FAILURES[number - 1][1] in (cut, throttle)) for number in numbers]
-    with concurrent.futures.ThreadPoolExecutor(1 if browser else len(sites)) as pool:
-        list(pool.map(lambda site, number: incident(site, number, browser), sites, numbers))
+    stories = [functools.partial(incident, site, number, browser) for site, number in zip(sites, numbers)]
+    for together in [[story] for story in stories] if browser else [stories]:
+        cluster.side_by_side(together, 400)
     if browser:
         browser.close()
         if browser.errors:

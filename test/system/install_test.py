@@ -77,8 +77,12 @@ def notifies(run, check):
 
     def heard_until(word, times=1):
         heard = ""
-        while heard.count(word) < times:
+
+        def hears():
+            nonlocal heard
             heard += manager.recv(256).decode() + "\n"
+            return heard.count(word) >= times
+        cluster.wait_until(word, hears, pause=0)
         return heard
 
     first, *others = run.cluster().members

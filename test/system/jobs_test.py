@@ -77,6 +77,8 @@ def work(endpoints):
 
 
 def keep_working(endpoints):
+    """This process may fork: it makes no channel, so grpc starts no thread in it."""
+    assert len(os.listdir("/proc/self/task")) == 1
     while os.fork() != 0:
         if os.waitstatus_to_exitcode(os.wait()[1]) != -signal.SIGALRM:
             sys.exit(1)

@@ -105,8 +105,8 @@ def check_page(check, ours, etcds):
 
 
 def synod(run, member, *arguments, given=""):
-    return subprocess.run([run.binary, *arguments, "--endpoints", member.endpoint], input=given, text=True,
-                          capture_output=True, check=False)
+    return subprocess.run([run.binary, *arguments, "--endpoints", member.endpoint, "--timeout=30s"], input=given, text=True,
+                          capture_output=True, check=False, timeout=120)
 
 
 def count_work(run, member, prometheus):

@@ -147,8 +147,11 @@ class Machine:
         return self.type(f"{{ {command}\n}} >/dev/null 2>&1; echo $?").strip() == "0"
 
     def die(self):
+        """Until its ports are free: the first process of a namespace ends after all others."""
+        first = int(subprocess.check_output(["pgrep", "-P", str(self.shell.pid)]))
         self.shell.kill()
         self.shell.wait()
+        cluster.wait_until("the machine is dead", lambda: cluster.has_ended(first))
 
 
 class Site:
@@ -233,6 +236,8 @@ def try_page(run, path):
         site.start(f"m{number}")
     cluster.wait_until("the cluster serves", lambda: not site.founders or "a set" in site.on("here").type(
         "synod put a 1 --endpoints 10.0.0.1:2379"))
+    for number in range(2, site.founders + 1):
+        site.type("here", f"synod get a --endpoints 10.0.0.{number}:2379", None)
     for name, what, shown in steps:
         problem = site.happen(what) if name is None else site.type(name, what, shown)
         if problem:

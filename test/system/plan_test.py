@@ -16,8 +16,8 @@ PLAIN = (CLIENTS, "engine multipaxos", "acks leader", "read-mode lease")
 
 
 def synod(run, *words, text=None):
-    return subprocess.run([run.binary, *words], input=text, capture_output=True, text=True, timeout=900,
-                          check=False, env=run.environment())
+    return subprocess.run([run.binary, *words], input=text, capture_output=True, text=True,
+                          timeout=cluster.by_level(120, 120, 900), check=False, env=run.environment())
 
 
 def plans(run, *lines):

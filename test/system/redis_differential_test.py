@@ -233,4 +233,6 @@ def test(run):
 if __name__ == "__main__":
     options = cluster.parser(__doc__)
     options.add_argument("--commands", type=int, default=cluster.by_level(2000, 4000, 100000))
+    if cluster.LEVEL != "nightly":  # the same commands by day, so that a commit is judged by what it changed
+        options.set_defaults(seed=1)
     cluster.main(test, options.parse_args())

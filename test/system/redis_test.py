@@ -46,7 +46,7 @@ def typed(port, text):
 
 def check_ports(check, member):
     said = subprocess.run(["redis-cli", "-p", str(member.client_port), "XADD", "jobs", "*", "data", "hello"],
-                          capture_output=True, text=True, check=True).stdout
+                          capture_output=True, text=True, check=True, timeout=60).stdout
     check("redis-cli adds an entry at the client port; its id is the time",
           abs(int(said.split("-")[0]) / 1000 - time.time()) < 600, said)
     check.equal("typed commands are answered, also when the client has stopped sending",
@@ -94,7 +94,8 @@ def check_later_commands(check, c):
 
 
 def check_waiting(check, made):
-    first, second, third = made.members
+    first, *others = made.members
+    second, third = sorted(others, key=lambda member, leader=made.leader(): member is leader)  # who sleeps does not lead
     c = Client(third.client_port)
     c("XGROUP CREATE w g 0 MKSTREAM")
     take = "XREADGROUP GROUP g a BLOCK 0 STREAMS w >"
@@ -176,15 +177,18 @@ def check_greed(check, member):
 
 def check_failover(check, made, start):
     """Programs as one would write them: they know three sentinels, and try again when a connection breaks."""
-    sentinel = redis.sentinel.Sentinel([("127.0.0.1", m.client_port) for m in made.members], min_other_sentinels=2)
+    sentinel = redis.sentinel.Sentinel([("127.0.0.1", m.client_port) for m in made.members], min_other_sentinels=2,
+                                       socket_timeout=30)
     server = sentinel.master_for("mymaster")
     server.xgroup_create("work", "g", 0, mkstream=True)
     sent, done, enough = [], [], threading.Event()
 
     def persistently(step):
-        while not enough.is_set() or (step is work and len(set(done)) < len(sent)):
+        while True:  # it ends only behind a step that was answered
             try:
                 step()
+                if enough.is_set() and (step is publish or len(set(done)) >= len(sent)):
+                    return
             except redis.RedisError:
                 time.sleep(0.02)
 
@@ -216,8 +220,7 @@ def check_failover(check, made, start):
         made.wait_ready()
     check("the new leader is announced", announced[2] != announced[4] and f"{announced[3]}:{announced[4]}" in made.endpoints)
     enough.set()
-    threads[0].join()
-    threads[1].join()
+    cluster.wait_until("all jobs are done", lambda: not any(thread.is_alive() for thread in threads))
     work()
     check.equal("each job is in the stream once", [entry for entry, _ in server.xrange("work")], sent)
     check.equal("and was done", (set(done), server.xpending("work", "g")["pending"]), (set(sent), 0))
