@@ -117,6 +117,7 @@ synod_module(front_etcd src/front/etcd synod_front_http synod_net synod_locks sy
     PkgConfig::UV PkgConfig::CRYPTO PkgConfig::JANSSON)
 target_link_libraries(synod_front_etcd PUBLIC crypt)
 synod_module(front_redis src/front/redis synod_front_etcd)
+synod_module(front_zookeeper src/front/zookeeper synod_front_etcd)
 
 # What every program needs of the command line: flags, tables, JSON.
 set(cli ${PROJECT_SOURCE_DIR}/src/cli)
@@ -128,7 +129,7 @@ target_link_libraries(synod_cli PUBLIC synod_plan synod_service synod_consensus 
 file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${cli}/*.c)
 list(REMOVE_ITEM cli_sources ${cli_common})
 add_executable(synod ${cli_sources})
-target_link_libraries(synod PRIVATE synod_cli synod_front_redis synod_front_etcd synod_front_http synod_replica synod_world synod_proto
+target_link_libraries(synod PRIVATE synod_cli synod_front_zookeeper synod_front_redis synod_front_etcd synod_front_http synod_replica synod_world synod_proto
     PkgConfig::NGHTTP2 PkgConfig::UV m)
 
 add_compile_options(-fno-lto) # what follows is not part of the program

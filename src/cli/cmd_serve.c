@@ -9,6 +9,7 @@
 #include "front/etcd/front.h"
 #include "front/etcd/jwt.h"
 #include "front/redis/front.h"
+#include "front/zookeeper/front.h"
 #include "journal/journal.h"
 #include "monitor/monitor.h"
 #include "world/mem_system.h"
@@ -43,7 +44,7 @@ static const struct options_spec serve_spec = {
     .arguments_max = -1, /* complained about as etcd does */
     .env_prefix = "ETCD_",
     .env_is_exclusive = true,
-    .tables = {serve_flags, serve_flags_unused, serve_flags_refused},
+    .tables = {serve_flags, serve_flags_zookeeper, serve_flags_unused, serve_flags_refused},
 };
 
 struct server {
@@ -60,6 +61,7 @@ struct server {
     struct etcd_front *front;
     struct monitor *monitor;
     struct front_protocol *redis;
+    struct front_protocol *zookeeper; /* NULL: it listens nowhere */
     struct compactor *compactor;
     struct jwt *jwt; /* signs tokens; NULL: they are simple */
     uv_signal_t terminate;
@@ -133,19 +135,25 @@ static bool read_urls(struct server *s, const char *flag, const char **urls, uin
     return true;
 }
 
-static bool read_redis_urls(struct server *s)
+static bool read_protocol_urls(struct server *s, const char *flag, struct front_protocol *protocol,
+                               unsigned usual_port)
 {
     size_t listed;
-    const char *const *list = options_list(&s->options, "listen-redis-urls", &listed);
-    s->redis = redis_front_new(s->mem);
+    const char *const *list = options_list(&s->options, flag, &listed);
     for (size_t i = 0; i < listed; i++) {
+        const char *scheme = protocol->method.name;
         struct net_address address;
-        if (net_address_parse_as(list[i], "redis", &address) != NULL)
-            return complain(s, "--listen-redis-urls takes URLs such as redis://127.0.0.1:6379, "
-                               "rediss://... for TLS, or unix:///path");
+        if (net_address_parse_as(list[i], scheme, &address) != NULL) {
+            char line[256];
+            snprintf(
+                line, sizeof line,
+                "--%s takes URLs such as %s://127.0.0.1:%u, %ss://... for TLS, or unix:///path",
+                flag, scheme, usual_port, scheme);
+            return complain(s, line);
+        }
         if (s->listen_urls_count == LISTEN_MAX)
             return complain(s, "too many URLs in one list");
-        s->listen_protocols[s->listen_urls_count] = s->redis;
+        s->listen_protocols[s->listen_urls_count] = protocol;
         s->listen_urls[s->listen_urls_count++] = list[i];
     }
     return true;
@@ -155,12 +163,15 @@ static bool read_listen_flags(struct server *s, struct real_world_config *config
 {
     const char *peer_urls[LISTEN_MAX];
     uint32_t peers = 0;
+    s->redis = redis_front_new(s->mem);
     if (options_given(&s->options, "listen-client-urls") &&
         !options_given(&s->options, "advertise-client-urls"))
         return complain(s, "--advertise-client-urls is required when --listen-client-urls is set "
                            "explicitly");
     if (!read_urls(s, "listen-client-urls", s->listen_urls, &s->listen_urls_count) ||
-        !read_redis_urls(s) ||
+        !read_protocol_urls(s, "listen-redis-urls", s->redis, 6379) ||
+        !serve_zookeeper_open(&s->options, s->mem, &s->zookeeper, &s->error) ||
+        !read_protocol_urls(s, "listen-zookeeper-urls", s->zookeeper, 2181) ||
         !read_urls(s, "listen-metrics-urls", s->listen_urls, &s->listen_urls_count) ||
         !read_urls(s, "advertise-client-urls", s->client_urls, &s->client_urls_count) ||
         !read_urls(s, "listen-peer-urls", peer_urls, &peers))
@@ -362,6 +373,8 @@ static void on_ready(void *owner)
 {
     struct server *s = owner;
     serve_notify("READY=1\nSTATUS=has joined its cluster");
+    if (s->stopping == 0)
+        zookeeper_front_start(s->zookeeper, s->front);
     for (uint32_t i = 0; i < s->listen_urls_count; i++) {
         char line[512];
         struct text fields = text_of(line, sizeof line);
@@ -541,6 +554,7 @@ static void on_front_closed(void *owner)
     monitor_close(s->monitor);
     compactor_close(s->compactor);
     redis_front_free(s->redis);
+    zookeeper_front_free(s->zookeeper);
     jwt_close(s->jwt);
     replica_halt(s->replica);
     real_world_close(s->real, on_world_drained, NULL, s);
@@ -549,6 +563,7 @@ static void on_front_closed(void *owner)
 static void on_replica_stopped(void *owner)
 {
     struct server *s = owner;
+    zookeeper_front_stop(s->zookeeper);
     etcd_front_close(s->front, on_front_closed, s);
 }
 

@@ -14,6 +14,7 @@
 #include <uv.h>
 
 extern const struct option serve_flags[];
+extern const struct option serve_flags_zookeeper[];
 extern const struct option serve_flags_unused[];
 extern const struct option serve_flags_refused[];
 bool serve_flag_departs(const struct options *options, const struct option *flag);
@@ -74,6 +75,12 @@ struct serve_limits serve_limits_find(const struct options *options);
 const char *serve_limits_warning(const struct serve_limits *limits);
 /* As fields of a line of the log. */
 void serve_limits_describe(const struct serve_limits *limits, struct text *fields);
+
+struct front_protocol;
+
+/* The ZooKeeper front as the flags say; NULL if it listens nowhere. False, and what is wrong. */
+bool serve_zookeeper_open(const struct options *options, struct mem *mem,
+                          struct front_protocol **ret_protocol, struct text *error);
 
 struct jwt;
 

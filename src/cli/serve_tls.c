@@ -190,7 +190,7 @@ static bool check(const struct flags *flags, const struct net_tls_config *config
 }
 
 /* No error: that is how a running cluster moves to TLS. */
-static void warn_of_plain(const struct serve_tls *tls, const char *listen)
+static void warn_of_plain(const struct serve_tls *tls, const char *listen, const char *scheme)
 {
     size_t count;
     const char *const *urls = options_list(tls->options, listen, &count);
@@ -199,7 +199,7 @@ static void warn_of_plain(const struct serve_tls *tls, const char *listen)
         char line[512];
         struct text fields = text_of(line, sizeof line);
         log_field_text(&fields, listen, urls[i]);
-        if (net_address_parse_as(urls[i], "redis", &address) == NULL && !address.tls)
+        if (net_address_parse_as(urls[i], scheme, &address) == NULL && !address.tls)
             real_world_log(tls->real, LOG_WARN, "cli/serve",
                            "nobody is asked for a certificate at an address without TLS", line);
     }
@@ -235,9 +235,11 @@ static bool read_flags(const struct serve_tls *tls, const struct flags *flags,
         ret_config->trusts_all = true;
     }
     if (ret_config->asks)
-        warn_of_plain(tls, flags->listen);
-    if (ret_config->asks && flags == &client_flags)
-        warn_of_plain(tls, "listen-redis-urls");
+        warn_of_plain(tls, flags->listen, "http");
+    if (ret_config->asks && flags == &client_flags) {
+        warn_of_plain(tls, "listen-redis-urls", "redis");
+        warn_of_plain(tls, "listen-zookeeper-urls", "zk");
+    }
     return check(flags, ret_config, error);
 }
 

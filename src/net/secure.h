@@ -52,6 +52,7 @@ int verify_certificate(int good, X509_STORE_CTX *store);
 bool verify_common_name(X509 *certificate, struct text *name);
 /* That of the other side, if it was asked for one. */
 bool verify_name(const SSL *ssl, struct text *name);
+bool verify_subject(const SSL *ssl, struct text *subject);
 /* Why the last call on `ssl` failed, for a person; empties OpenSSL's queue of errors. */
 void verify_explain(const SSL *ssl, struct text *reason);
 

@@ -112,6 +112,11 @@ bool net_stream_name(const struct net_stream *stream, struct text *name)
     return stream->secure != NULL && verify_name(stream->secure->ssl, name);
 }
 
+bool net_stream_subject(const struct net_stream *stream, struct text *subject)
+{
+    return stream->secure != NULL && verify_subject(stream->secure->ssl, subject);
+}
+
 void net_stream_tune(struct net_stream *stream, unsigned keepalive_s)
 {
     if (stream->detached || stream->handle.any.type != UV_TCP)

@@ -86,6 +86,8 @@ void net_stream_secure(struct net_stream *stream, struct net_tls *tls, bool plai
 /* The common name of the certificate by which the other side has proved who it is; false: it did
  * not have to, or has none. From its first `read` on. */
 bool net_stream_name(const struct net_stream *stream, struct text *name);
+/* The same for its whole subject, as RFC 2253 writes it. */
+bool net_stream_subject(const struct net_stream *stream, struct text *subject);
 
 /* Small writes leave at once; a host that died is asked for after so many seconds. */
 void net_stream_tune(struct net_stream *stream, unsigned keepalive_s);

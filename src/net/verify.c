@@ -67,11 +67,31 @@ int verify_certificate(int good, X509_STORE_CTX *store)
     return error == X509_V_OK;
 }
 
+/* The other side's certificate, if it was asked for and is good. */
+static X509 *verified(const SSL *ssl)
+{
+    bool good = (SSL_get_verify_mode(ssl) & SSL_VERIFY_PEER) != 0 &&
+                SSL_get_verify_result(ssl) == X509_V_OK;
+    return good ? SSL_get0_peer_certificate(ssl) : NULL;
+}
+
 bool verify_name(const SSL *ssl, struct text *name)
 {
-    X509 *certificate = SSL_get0_peer_certificate(ssl);
-    return certificate != NULL && (SSL_get_verify_mode(ssl) & SSL_VERIFY_PEER) != 0 &&
-           SSL_get_verify_result(ssl) == X509_V_OK && verify_common_name(certificate, name);
+    return verified(ssl) != NULL && verify_common_name(verified(ssl), name);
+}
+
+bool verify_subject(const SSL *ssl, struct text *subject)
+{
+    const unsigned long in_utf8 = XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
+    BIO *printed = verified(ssl) != NULL ? BIO_new(BIO_s_mem()) : NULL;
+    char *data = NULL;
+    bool good = printed != NULL &&
+                X509_NAME_print_ex(printed, X509_get_subject_name(verified(ssl)), 0, in_utf8) > 0;
+    long size = good ? BIO_get_mem_data(printed, &data) : 0;
+    if (good)
+        text_bytes(subject, bytes_of(data, (size_t)size));
+    BIO_free(printed);
+    return good && !subject->truncated;
 }
 
 /* --- Reasons ----------------------------------------------------------------------------------*/

@@ -174,6 +174,20 @@ struct password_job *password_compare(struct call *call, const char *password, s
     return job;
 }
 
+struct password_job *password_compare_user(struct call *call, const struct user *user,
+                                           struct bytes password, password_done_fn done)
+{
+    char room[PASSWORD_MAX + 1];
+    struct text text = text_of(room, sizeof room);
+    text_bytes(&text, password);
+    /* Cut at a NUL byte or at the limit, it would be another password. */
+    bool possible = user != NULL && strlen(room) == password.size;
+    struct password_job *job =
+        password_compare(call, room, possible ? user->password : BYTES_EMPTY, done);
+    OPENSSL_cleanse(room, sizeof room);
+    return job;
+}
+
 void password_cancel(struct password_job *job)
 {
     job->call = NULL;

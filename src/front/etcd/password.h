@@ -10,6 +10,7 @@
 struct call;
 struct etcd_front;
 struct password_job;
+struct user;
 
 #define PASSWORD_MAX 72 /* bytes; bcrypt looks at no more */
 #define PASSWORD_HASH_SIZE 60
@@ -32,6 +33,9 @@ struct password_job *password_hash(struct call *call, const char *password, pass
 /* Does the password fit the hash? What is no hash fits none, and takes as long to find out. */
 struct password_job *password_compare(struct call *call, const char *password, struct bytes hash,
                                       password_done_fn done);
+/* The same for any bytes, and a user who may be NULL. */
+struct password_job *password_compare_user(struct call *call, const struct user *user,
+                                           struct bytes password, password_done_fn done);
 /* `done` will not be called. */
 void password_cancel(struct password_job *job);
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #define CALLS_MAX 262144U
+#define SUBJECT_MAX 1024
 #define CERTIFIED_MAX 256 /* of a user in a certificate, and one more */
 #define HEADER_BYTES_MAX 16384U
 #define STREAM_WINDOW (1024 * 1024)
@@ -241,11 +242,11 @@ void front_session_teardown(struct etcd_front *front)
 }
 
 /* The name that the client has proved by its certificate; empty: none. */
-static struct bytes certified_name(const struct front_socket *socket)
+static struct bytes certified_name(const struct front_socket *socket, bool whole)
 {
-    char room[CERTIFIED_MAX];
-    struct text name = text_of(room, sizeof room);
-    if (!net_stream_name(&socket->stream, &name))
+    char room[SUBJECT_MAX];
+    struct text name = text_of(room, whole ? SUBJECT_MAX : CERTIFIED_MAX);
+    if (!(whole ? net_stream_subject : net_stream_name)(&socket->stream, &name))
         return BYTES_EMPTY;
     return bytes_of(memcpy(mem_alloc(socket->io->mem, name.size), room, name.size), name.size);
 }
@@ -257,7 +258,9 @@ struct front_session *front_session_open_plain(struct front_socket *socket, stru
     session->io = socket->io;
     session->gateway = gateway;
     if (gateway == NULL)
-        session->certified = certified_name(socket);
+        session->certified = certified_name(socket, false);
+    if (socket->protocol != NULL)
+        session->subject = certified_name(socket, true);
     session->secure = socket->stream.secure != NULL;
     session->holds = 1;
     list_init(&session->streams);
@@ -313,6 +316,7 @@ void front_session_let_go(struct front_session *session)
     if (--session->holds > 0)
         return;
     mem_free(session->io->mem, (void *)(uintptr_t)session->certified.data, session->certified.size);
+    mem_free(session->io->mem, (void *)(uintptr_t)session->subject.data, session->subject.size);
     mem_free(session->io->mem, session, sizeof *session);
 }
 

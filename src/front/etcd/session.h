@@ -19,8 +19,9 @@ struct front_session {
      * client is that user, unless it shows a token. Set before the first stream, and kept as long
      * as the session. */
     struct bytes certified;
-    char remote[64]; /* its address */
-    bool secure;     /* it speaks TLS */
+    struct bytes subject; /* all of that certificate's; only on a raw connection */
+    char remote[64];      /* its address */
+    bool secure;          /* it speaks TLS */
     struct list streams;
     struct list pinged;  /* of them, those that wait for the answer to our ping */
     struct list crowded; /* the core's: calls that wait until more of the output was taken */

@@ -3,7 +3,6 @@
 
 #include "front/etcd/audit.h"
 
-#include <openssl/crypto.h>
 #include <string.h>
 
 #define DEFAULT_USER "default" /* of who gives a password alone */
@@ -27,14 +26,8 @@ static void on_compared(struct call *call, const char *hash)
 
 static void compare(struct redis_request *request, const struct user *user, struct bytes password)
 {
-    char room[PASSWORD_MAX + 1];
-    struct text text = text_of(room, sizeof room);
-    text_bytes(&text, password);
-    /* Cut at a NUL byte or at the limit, it would be another password. */
-    bool possible = user != NULL && strlen(room) == password.size;
-    request->client->password = password_compare(
-        request->client->call, room, possible ? user->password : BYTES_EMPTY, on_compared);
-    OPENSSL_cleanse(room, sizeof room);
+    request->client->password =
+        password_compare_user(request->client->call, user, password, on_compared);
     if (request->client->password == NULL)
         redis_fail(request, redis_busy);
     else

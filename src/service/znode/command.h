@@ -25,9 +25,12 @@
 
 enum znode_error {
     ZNODE_OK = 0,
+    ZNODE_RUNTIME_INCONSISTENCY = -2, /* an operation before it in its multi has failed */
     ZNODE_MARSHALLING_ERROR = -5,
     ZNODE_UNIMPLEMENTED = -6,
     ZNODE_BAD_ARGUMENTS = -8,
+    ZNODE_NEW_CONFIG_NO_QUORUM = -13,
+    ZNODE_RECONFIG_IN_PROGRESS = -14,
     ZNODE_NO_NODE = -101,
     ZNODE_NO_AUTH = -102,
     ZNODE_BAD_VERSION = -103,
@@ -36,8 +39,10 @@ enum znode_error {
     ZNODE_NOT_EMPTY = -111,
     ZNODE_SESSION_EXPIRED = -112,
     ZNODE_INVALID_ACL = -114,
+    ZNODE_AUTH_FAILED = -115,
     ZNODE_NOT_READ_ONLY = -119,
     ZNODE_NO_WATCHER = -121,
+    ZNODE_RECONFIG_DISABLED = -123,
     ZNODE_QUOTA_EXCEEDED = -125,
 };
 

@@ -67,3 +67,18 @@ void jute_bytes(struct buffer *buffer, struct bytes bytes)
     jute_int(buffer, (int32_t)bytes.size);
     buffer_append(buffer, bytes);
 }
+
+void jute_stat(struct buffer *buffer, const struct znode_stat *stat)
+{
+    jute_long(buffer, stat->czxid);
+    jute_long(buffer, stat->mzxid);
+    jute_long(buffer, stat->ctime);
+    jute_long(buffer, stat->mtime);
+    jute_int(buffer, stat->version);
+    jute_int(buffer, stat->cversion);
+    jute_int(buffer, stat->aversion);
+    jute_long(buffer, stat->owner);
+    jute_int(buffer, (int32_t)stat->data_size);
+    jute_int(buffer, (int32_t)stat->children);
+    jute_long(buffer, stat->pzxid);
+}

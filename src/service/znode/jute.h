@@ -61,5 +61,6 @@ void jute_read_stat(struct reader *r, bool persisted, struct znode_stat *ret_sta
 void jute_int(struct buffer *buffer, int32_t value);
 void jute_long(struct buffer *buffer, uint64_t value);
 void jute_bytes(struct buffer *buffer, struct bytes bytes);
+void jute_stat(struct buffer *buffer, const struct znode_stat *stat);
 
 #endif

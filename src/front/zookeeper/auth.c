@@ -1,0 +1,189 @@
+/* Who a client is. To ACLs it is a list of identities; to the cluster's users, one of them or
+ * nobody. Both belong to the connection, and libraries repeat their `addauth` on each new one. */
+#include "front/zookeeper/internal.h"
+
+#include "base/panic.h"
+#include "front/etcd/audit.h"
+
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/sha.h>
+#include <string.h>
+
+#define USER_MAX 256u /* bytes of a digest's user: identities travel with each write */
+#define SHA_BASE64_SIZE 28u
+
+static bool is(struct bytes bytes, const char *text)
+{
+    return bytes_equal(bytes, bytes_text(text));
+}
+
+struct bytes zk_user_of(struct bytes id)
+{
+    const uint8_t *colon = id.size > 0 ? memchr(id.data, ':', id.size) : NULL;
+    return colon != NULL ? bytes_of(id.data, (size_t)(colon - id.data)) : id;
+}
+
+/* --- Identities ------------------------------------------------------------------------------ */
+
+/* False: it has too many. */
+static bool add_id(struct zk_client *client, const char *scheme, struct bytes id)
+{
+    struct mem *mem = client->front->mem;
+    uint32_t count = client->znode.ids.count;
+    for (uint32_t i = 0; i < count; i++) {
+        if (is(client->ids[i].scheme, scheme) && bytes_equal(client->ids[i].id, id))
+            return true;
+    }
+    if (count == ZNODE_IDS_MAX)
+        return false;
+    struct writer copy = writer_of(mem_alloc(mem, id.size + 1), id.size);
+    write_bytes(&copy, id);
+    client->ids = mem_resize(mem, client->ids, count * sizeof *client->ids,
+                             (count + 1) * sizeof *client->ids);
+    client->ids[count] = (struct znode_id){bytes_text(scheme), writer_bytes(&copy)};
+    client->znode.ids = (struct znode_ids){client->ids, count + 1};
+    client->ids_bytes += sizeof *client->ids + id.size;
+    (void)zk_hold(client, sizeof *client->ids + id.size, 0);
+    return true;
+}
+
+static bool add_proved(struct zk_client *client, const char *scheme, struct bytes id,
+                       struct bytes super)
+{
+    ensure(id.size > 0);
+    bool is_super = id.size == super.size && CRYPTO_memcmp(id.data, super.data, id.size) == 0;
+    return add_id(client, scheme, id) && (!is_super || add_id(client, "super", BYTES_EMPTY));
+}
+
+/* Any password is right: it makes the identity user:base64(sha1(user:password)). */
+static bool add_digest(struct zk_client *client, struct bytes secret)
+{
+    uint8_t hash[SHA_DIGEST_LENGTH];
+    uint8_t base64[SHA_BASE64_SIZE + 1];
+    uint8_t room[USER_MAX + 1 + SHA_BASE64_SIZE];
+    struct writer id = writer_of(room, sizeof room);
+    if (EVP_Digest(secret.data, secret.size, hash, NULL, EVP_sha1(), NULL) != 1)
+        return false;
+    write_bytes(&id, zk_user_of(secret));
+    write_u8(&id, ':');
+    write_bytes(&id, bytes_of(base64, (size_t)EVP_EncodeBlock(base64, hash, sizeof hash)));
+    return !id.failed &&
+           add_proved(client, "digest", writer_bytes(&id), client->front->config.super_digest);
+}
+
+void zk_auth_init(struct zk_client *client)
+{
+    const struct front_session *session = client->call->stream.session;
+    const struct bytes mapped = bytes_text("::ffff:"); /* IPv4, at a listener for both */
+    struct bytes address = bytes_text(session->remote);
+    buffer_init(&client->user, client->front->mem, INT32_MAX);
+    if (bytes_begin(address, mapped) && strchr(session->remote, '.') != NULL)
+        address = bytes_from(address, mapped.size);
+    if (strpbrk(session->remote, ".:") != NULL) /* a Unix socket has none */
+        (void)add_id(client, "ip", address);
+    if (session->subject.size > 0)
+        (void)add_proved(client, "x509", session->subject, client->front->config.super_x509);
+    if (session->certified.size > 0) { /* no change of a password outdates a certificate */
+        client->call->who = (struct principal){session->certified, UINT64_MAX};
+        client->znode.who = &client->call->who;
+    }
+}
+
+void zk_auth_release(struct zk_client *client)
+{
+    struct mem *mem = client->front->mem;
+    if (client->password != NULL)
+        password_cancel(client->password);
+    for (uint32_t i = 0; i < client->znode.ids.count; i++)
+        mem_free(mem, (void *)(uintptr_t)client->ids[i].id.data, client->ids[i].id.size + 1);
+    mem_free(mem, client->ids, client->znode.ids.count * sizeof *client->ids);
+    client->call->who = (struct principal){BYTES_EMPTY, 0};
+    buffer_release(&client->user);
+}
+
+/* --- The cluster's users --------------------------------------------------------------------- */
+
+static void on_compared(struct call *call, const char *hash)
+{
+    struct zk_client *client = call->state;
+    client->password = NULL;
+    client->progress.error = hash != NULL ? ZNODE_OK : ZNODE_AUTH_FAILED;
+    zk_wake(client);
+}
+
+/* First it waits for the comparison; taken again, it says whether the password was right. */
+static bool log_in(struct zk_client *client, struct bytes secret)
+{
+    const struct users *users = machine_users(zk_machine(client->front));
+    struct bytes name = zk_user_of(secret);
+    if (client->progress.step++ == 0) {
+        client->progress.revision = users->revision;
+        client->state = ZK_WAITING;
+        client->password = password_compare_user(client->call, users_find(users, name),
+                                                 bytes_from(secret, name.size + 1), on_compared);
+        if (client->password == NULL) /* too many wait; after AuthFailed it would not try again */
+            call_finish(client->call);
+        return false;
+    }
+    bool right = client->progress.error == ZNODE_OK;
+    audit_raw(client->call, "auth", name, right ? GRPC_OK : GRPC_UNAUTHENTICATED);
+    if (right) {
+        buffer_clear(&client->user);
+        buffer_append(&client->user, name);
+        client->call->who =
+            (struct principal){buffer_bytes(&client->user), client->progress.revision};
+        client->znode.who = &client->call->who;
+    }
+    return right;
+}
+
+/* --- Requests -------------------------------------------------------------------------------- */
+
+static bool authenticate(struct zk_client *client, struct bytes scheme, struct bytes secret)
+{
+    if (is(scheme, "digest"))
+        return add_digest(client, secret);
+    if (is(scheme, "x509"))
+        return client->call->stream.session->subject.size > 0;
+    if (!is(scheme, "synod"))
+        return is(scheme, "ip");
+    if (zk_user_of(secret).size < secret.size)
+        return log_in(client, secret);
+    client->linearizable = is(secret, "linearizable");
+    return client->linearizable || is(secret, "local");
+}
+
+bool zk_take_auth(struct zk_packet *packet)
+{
+    struct zk_client *client = packet->client;
+    (void)jute_read_int(&packet->body); /* a type, which means nothing */
+    struct bytes scheme = jute_read_bytes(&packet->body, NULL);
+    struct bytes secret = jute_read_bytes(&packet->body, NULL);
+    bool good = !packet->body.failed && authenticate(client, scheme, secret);
+    if (client->state == ZK_WAITING)
+        return false;
+    (void)zk_begin_answer(client->front, packet->xid, 0, good ? ZNODE_OK : ZNODE_AUTH_FAILED);
+    zk_send(client);
+    if (!good)
+        call_finish(client->call);
+    return true;
+}
+
+bool zk_take_who_am_i(struct zk_packet *packet)
+{
+    struct zk_client *client = packet->client;
+    uint64_t zxid = znode_zxid(zk_machine(client->front));
+    struct buffer *out = zk_begin_answer(client->front, packet->xid, zxid, ZNODE_OK);
+    jute_int(out, (int32_t)client->znode.ids.count);
+    for (uint32_t i = 0; i < client->znode.ids.count; i++) {
+        const struct znode_id *who = &client->ids[i];
+        jute_bytes(out, who->scheme);
+        if (is(who->scheme, "super"))
+            jute_int(out, -1);
+        else
+            jute_bytes(out, is(who->scheme, "digest") ? zk_user_of(who->id) : who->id);
+    }
+    zk_send(client);
+    return true;
+}

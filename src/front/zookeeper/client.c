@@ -1,0 +1,433 @@
+/* Connections. Packets are taken only in go_on, never inside a callback of the replica, and only
+ * while there is room for them and their answers: a client that asks faster than it reads waits. */
+#include "front/zookeeper/internal.h"
+
+#include "base/hash.h"
+#include "base/panic.h"
+#include "front/etcd/admit.h"
+#include "front/etcd/answer.h"
+#include "front/etcd/audit.h"
+#include "service/service.h"
+
+#include <openssl/rand.h>
+#include <string.h>
+
+#define CONNECT_MS 10000
+#define WARN_PAUSE_MS 1000
+#define SLICE_NS 1000000u /* for one client, before the others have their turn */
+#define REQUEST_COST 256u /* in the replica's line, beside its bytes */
+#define NAME_SIZE_USUAL 32u
+#define EXPECTED_MAX ((uint64_t)4 * 1024 * 1024)
+#define BEHIND_MAX (2 * ZK_ANSWER_BYTES_MAX) /* events cannot wait for a client to read */
+#define AUDITED_PATH_MAX 256u
+#define STATE_CONNECTED 3 /* in each event */
+
+static struct zk_client *client_at(struct znode_client *znode)
+{
+    return container_of(znode, struct zk_client, znode);
+}
+
+bool zk_hold(struct zk_client *client, size_t more, size_t less)
+{
+    client->held += more - less;
+    return front_hold(client->front->carrier, more, less) || client->held <= FRONT_INPUT_SMALL;
+}
+
+/* The protocol has no way to tell the client why, so the log does. */
+static void turn_away(struct zk_client *client, const char *why)
+{
+    struct zk_front *front = client->front;
+    uint64_t now = uv_now(front->carrier->loop);
+    char room[512];
+    struct text fields = text_of(room, sizeof room);
+    call_finish(client->call);
+    if (now < front->warn_ms)
+        return;
+    front->warn_ms = now + WARN_PAUSE_MS;
+    describe_text(&fields, "remote-addr", bytes_text(zk_remote(client)));
+    describe_text(&fields, "reason", bytes_text(why));
+    front_log(front->carrier, LOG_WARN, "closed the connection of a ZooKeeper client", room);
+}
+
+void zk_send(struct zk_client *client)
+{
+    struct buffer *out = &client->front->out;
+    struct call *call = client->call;
+    ensure(!out->failed);
+    store_u32(out->data, __builtin_bswap32((uint32_t)out->size - ZK_LENGTH_SIZE));
+    if (call->held > BEHIND_MAX && !call->finished) {
+        client->front->carrier->calls_cut++;
+        call_fail(call, failure_not_taken);
+        turn_away(client, "it does not read its events and answers");
+    }
+    call_write(call, buffer_bytes(out));
+    client->znode.congested |= !call_room(call);
+    if (out->capacity > FRONT_OUTPUT_HIGH)
+        buffer_release(out);
+}
+
+/* --- The session ----------------------------------------------------------------------------- */
+
+static void take_connect(struct zk_client *client, struct reader *r)
+{
+    const struct zookeeper_config *config = &client->front->config;
+    struct znode_session *session = &client->znode.session;
+    (void)jute_read_int(r); /* the protocol's version, which ZooKeeper does not look at either */
+    uint64_t zxid = jute_read_long(r);
+    int64_t timeout = jute_read_int(r);
+    session->id = jute_read_long(r);
+    struct bytes password = jute_read_bytes(r, NULL);
+    client->knows_read_only = reader_left(r) > 0;
+    client->znode.read_only = client->knows_read_only && read_u8(r) != 0 && config->read_only;
+    client->znode.zxid_seen = zxid > INT64_MAX ? 0 : zxid;
+    timeout = timeout < config->timeout_ms_min ? config->timeout_ms_min : timeout;
+    session->timeout_ms =
+        timeout > config->timeout_ms_max ? config->timeout_ms_max : (uint32_t)timeout;
+    if (r->failed) {
+        turn_away(client, "its first packet does not ask for a session");
+        return;
+    }
+    /* A password of another size is wrong, as a random one is. */
+    if (session->id != 0 && password.size == ZNODE_PASSWORD_SIZE)
+        memcpy(session->password, password.data, password.size);
+    else if (RAND_bytes(session->password, ZNODE_PASSWORD_SIZE) != 1)
+        panic("the system has no random numbers");
+    timer_clear(front_timers(client->front->carrier), &client->timer);
+    client->state = ZK_WAITING;
+    znode_connect(client->front->carrier->replica, &client->znode);
+}
+
+static void send_session(struct zk_client *client, const struct znode_session *session)
+{
+    struct buffer *out = zk_begin(client->front);
+    jute_int(out, 0);
+    jute_int(out, (int32_t)session->timeout_ms);
+    jute_long(out, session->id);
+    jute_bytes(out, bytes_of(session->password, ZNODE_PASSWORD_SIZE));
+    if (client->knows_read_only)
+        buffer_u8(out, client->znode.read_only);
+    zk_send(client);
+}
+
+static void on_open(struct znode_client *znode)
+{
+    send_session(client_at(znode), &znode->session);
+    zk_wake(client_at(znode));
+}
+
+static void on_closed(struct znode_client *znode, enum znode_closed why)
+{
+    struct zk_client *client = client_at(znode);
+    if (why == ZNODE_CLOSED_UNKNOWN)
+        send_session(client, &(struct znode_session){0});
+    else if (why == ZNODE_CLOSED_AHEAD)
+        turn_away(client, "it has seen a zxid that this cluster never had: restart the client");
+    else if (why == ZNODE_CLOSED_WATCHES)
+        turn_away(client, "watches take too much memory");
+    call_finish(client->call);
+}
+
+/* --- Requests and answers -------------------------------------------------------------------- */
+
+static void audit_oldest(struct zk_client *client, enum grpc_code code)
+{
+    static const char *const verbs[] = {[ZNODE_CREATE] = "create",
+                                        [ZNODE_DELETE] = "delete",
+                                        [ZNODE_SET_DATA] = "setData",
+                                        [ZNODE_SET_ACL] = "setACL",
+                                        [ZNODE_CHECK] = "check"};
+    struct reader r = reader_of(buffer_bytes(&client->audited));
+    uint8_t verb = read_u8(&r);
+    audit_raw(client->call, verb <= ZNODE_CHECK ? verbs[verb] : "multi", read_sized(&r), code);
+    buffer_consume(&client->audited, client->audited.size - reader_left(&r));
+}
+
+static void audit_later(struct zk_client *client, const struct znode_request *request)
+{
+    struct bytes path = request->count > 0 ? request->ops[0].path : BYTES_EMPTY;
+    path.size = path.size < AUDITED_PATH_MAX ? path.size : AUDITED_PATH_MAX;
+    buffer_u8(&client->audited, request->count == 1 ? (uint8_t)request->ops[0].verb : UINT8_MAX);
+    buffer_sized(&client->audited, path);
+}
+
+/* A read between two writes is made between them, whether or not there is room for its answer. So
+ * only as many are let into the line as there probably will be room for. */
+static void expect(struct zk_client *client, const struct znode_read *read)
+{
+    struct znode node;
+    bool data = read->verb == ZNODE_GET_DATA;
+    if ((data || read->verb == ZNODE_GET_CHILDREN) &&
+        znode_get(zk_machine(client->front), read->path, &node))
+        client->expected += data ? node.data.size : (uint64_t)node.stat.children * NAME_SIZE_USUAL;
+}
+
+void zk_ask(const struct zk_packet *packet, struct znode_request *request)
+{
+    struct zk_client *client = packet->client;
+    size_t held =
+        REQUEST_COST + client->ids_bytes + packet->size + request->count * sizeof *request->reads;
+    if (request->kind == ZNODE_REQUEST_PING) /* they are only counted, and share one tag */
+        held = 0;
+    const union zk_tag tag = {{packet->xid, (int8_t)packet->opcode, held & 0xffffff}};
+    ensure(tag.held == held);
+    request->tag = tag.bits;
+    if (request->kind == ZNODE_REQUEST_WRITE && client->front->carrier->config.audit == AUDIT_ALL)
+        audit_later(client, request);
+    if (request->kind == ZNODE_REQUEST_READ) {
+        for (uint32_t i = 0; client->outstanding > 0 && i < request->count; i++)
+            expect(client, &request->reads[i]);
+        client->znode.linearizable = client->linearizable || !call_recent(client->call);
+    }
+    (void)zk_hold(client, held, 0);
+    client->outstanding++;
+    znode_ask(&client->znode, request);
+}
+
+static void on_answer(struct znode_client *znode, const struct znode_answer *answer)
+{
+    struct zk_client *client = client_at(znode);
+    const union zk_tag tag = {.bits = answer->tag};
+    (void)zk_hold(client, 0, tag.held);
+    if (--client->outstanding == 0)
+        client->expected = 0;
+    if (answer->kind == ZNODE_REQUEST_WRITE && client->audited.size > 0) {
+        enum znode_error error = answer->written != NULL ? answer->written->error : answer->error;
+        audit_oldest(client, zk_audit_code(error));
+    }
+    if (tag.opcode != JUTE_ERROR && !client->call->finished) {
+        zk_write_answer(client->front, answer);
+        zk_send(client);
+    }
+    if (client->input.size > 0 || client->ending)
+        call_wake(client->call);
+}
+
+static void on_event(struct znode_client *znode, enum znode_event event, struct bytes path,
+                     uint64_t zxid)
+{
+    struct buffer *out = zk_begin_answer(client_at(znode)->front, JUTE_XID_EVENT, zxid, ZNODE_OK);
+    jute_int(out, (int32_t)event);
+    jute_int(out, STATE_CONNECTED);
+    jute_bytes(out, path);
+    zk_send(client_at(znode));
+}
+
+/* --- Packets --------------------------------------------------------------------------------- */
+
+bool zk_alone(struct zk_client *client)
+{
+    client->state = client->outstanding > 0 ? ZK_ALONE : ZK_OPEN;
+    return client->state == ZK_OPEN;
+}
+
+void zk_wake(struct zk_client *client)
+{
+    client->state = ZK_OPEN;
+    call_wake(client->call);
+}
+
+/* Whatever makes this false wakes the call when it ends. */
+static bool may_take(const struct zk_client *client)
+{
+    if (client->state == ZK_WAITING || client->znode.congested)
+        return false;
+    return client->outstanding == 0 ||
+           (client->state == ZK_OPEN && znode_has_room(&client->znode) &&
+            client->expected < EXPECTED_MAX && !front_input_full(client->front->carrier));
+}
+
+/* Works on the first packet of `input`, which it leaves there unless it is done with it. False:
+ * there is no whole one. */
+static bool take_packet(struct zk_client *client, struct bytes *input)
+{
+    struct reader r = reader_of(*input);
+    struct zk_packet packet = {.client = client, .size = (uint32_t)jute_read_int(&r)};
+    if (packet.size > client->front->config.packet_bytes_max) {
+        turn_away(client, client->state == ZK_NEW
+                              ? "it does not speak ZooKeeper's protocol"
+                              : "a packet is larger than --zookeeper-max-packet-bytes");
+        return false;
+    }
+    packet.body = reader_of(read_bytes(&r, packet.size));
+    if (r.failed)
+        return false;
+    bool done = true;
+    if (front_corrupt(client->front->carrier)) {
+        turn_away(client, "this member's state is corrupt");
+    } else if (client->state == ZK_NEW) {
+        take_connect(client, &packet.body);
+    } else {
+        client->state = ZK_OPEN;
+        packet.xid = jute_read_int(&packet.body);
+        packet.opcode = (enum jute_opcode)jute_read_int(&packet.body);
+        if (packet.body.failed)
+            turn_away(client, "a packet has no header");
+        else
+            done = zk_take(&packet);
+        arena_reset(&client->front->arena);
+    }
+    if (done) {
+        *input = bytes_of(r.at, reader_left(&r));
+        client->progress = (struct zk_progress){0};
+    }
+    return true;
+}
+
+/* Takes packets as long as it can. True: there is no whole one left. */
+static bool take_packets(struct zk_client *client, struct bytes *input)
+{
+    uint64_t end = input->size > 0 ? uv_hrtime() + SLICE_NS : 0;
+    while (input->size > 0) {
+        if (client->call->finished || !may_take(client))
+            return false;
+        if (!take_packet(client, input))
+            break;
+        if (input->size > 0 && uv_hrtime() > end) {
+            call_wake(client->call);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Goes on with what waits and what has `arrived`, which is copied only if it has to wait too.
+ * Returns whether more input is welcome. */
+static bool go_on(struct zk_client *client, struct bytes arrived)
+{
+    struct buffer before = client->input;
+    size_t held = before.size;
+    if (client->znode.congested && call_room(client->call)) {
+        client->znode.congested = false;
+        znode_resume(&client->znode);
+    }
+    if (held > 0)
+        buffer_append(&before, arrived);
+    struct bytes rest = held > 0 ? buffer_bytes(&before) : arrived;
+    buffer_init(&client->input, before.mem, before.limit);
+    bool starved = take_packets(client, &rest);
+    if (rest.size == before.size) {
+        client->input = before;
+    } else {
+        buffer_append(&client->input, rest);
+        buffer_release(&before);
+    }
+    if (rest.size != held && !zk_hold(client, rest.size, held) && rest.size > held)
+        turn_away(client, "too many requests wait at this member");
+    if (client->ending && starved && client->outstanding == 0 && client->state != ZK_WAITING)
+        call_finish(client->call);
+    return starved || rest.size < FRONT_READ_SIZE;
+}
+
+/* --- The connection's call ------------------------------------------------------------------- */
+
+/* Returns how many connections there are from its address now. */
+static uintptr_t count_host(const struct zk_client *client, bool comes)
+{
+    struct map *hosts = &client->front->hosts;
+    uint64_t key = hash_bytes(0, bytes_text(zk_remote(client)));
+    uintptr_t count = (uintptr_t)map_take(hosts, key);
+    count = comes ? count + 1 : count - 1;
+    if (count > 0)
+        map_put(hosts, key, (void *)count);
+    return count;
+}
+
+static void on_timer(struct timer *timer)
+{
+    turn_away(container_of(timer, struct zk_client, timer),
+              "it has not asked for a session in time");
+}
+
+static struct zk_client *client_of(struct call *call)
+{
+    static const struct znode_callbacks callbacks = {
+        .on_open = on_open, .on_answer = on_answer, .on_event = on_event, .on_closed = on_closed};
+    if (call->state != NULL)
+        return call->state;
+    struct zk_front *front = container_of(call_method(call), struct zk_front, protocol.method);
+    struct zk_client *client = call_state(call, sizeof *client);
+    front->carrier = call_front(call);
+    list_push(&front->clients, &client->link);
+    client->front = front;
+    client->call = call;
+    client->linearizable = front->config.linearizable;
+    client->znode.callbacks = &callbacks;
+    client->znode.hard_quotas = front->config.hard_quotas;
+    buffer_init(&client->input, front->mem, INT32_MAX);
+    buffer_init(&client->audited, front->mem, INT32_MAX);
+    timer_init(&client->timer, on_timer);
+    timer_set(front_timers(front->carrier), &client->timer, CONNECT_MS);
+    zk_auth_init(client);
+    uint32_t most = front->config.host_connections_max;
+    if (count_host(client, true) > most && most > 0)
+        turn_away(client, "its address has --zookeeper-max-client-connections already");
+    return client;
+}
+
+static void on_bytes(struct call *call, struct bytes bytes)
+{
+    struct zk_client *client = client_of(call);
+    znode_heard(&client->znode);
+    call->busy = !go_on(client, bytes);
+}
+
+static void on_woken(struct call *call)
+{
+    if (go_on(client_of(call), BYTES_EMPTY) && call->busy)
+        call_resume(call);
+}
+
+static void on_half_closed(struct call *call)
+{
+    client_of(call)->ending = true;
+    on_woken(call);
+}
+
+static void on_over(struct call *call)
+{
+    struct zk_client *client = call->state;
+    znode_disconnect(&client->znode);
+    while (client->audited.size > 0)
+        audit_oldest(client, GRPC_CANCELED);
+    zk_auth_release(client);
+    timer_clear(front_timers(client->front->carrier), &client->timer);
+    (void)zk_hold(client, 0, client->held);
+    (void)count_host(client, false);
+    buffer_release(&client->audited);
+    buffer_release(&client->input);
+    list_remove(&client->link);
+}
+
+struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeeper_config *config)
+{
+    struct zk_front *front = mem_zero(mem, sizeof *front);
+    ensure(config->packet_bytes_max <= ZOOKEEPER_PACKET_BYTES_MAX);
+    front->protocol.method = (struct method){.name = ZOOKEEPER_SCHEME,
+                                             .access = ACCESS_ASKED,
+                                             .stream = true,
+                                             .raw = true,
+                                             .message = on_bytes,
+                                             .half_closed = on_half_closed,
+                                             .woken = on_woken,
+                                             .over = on_over};
+    front->config = *config;
+    front->mem = mem;
+    list_init(&front->clients);
+    map_init(&front->hosts, mem);
+    arena_init(&front->arena, mem);
+    buffer_init(&front->out, mem, ZK_ANSWER_BYTES_MAX);
+    zk_servers_init(front);
+    return &front->protocol;
+}
+
+void zookeeper_front_free(struct front_protocol *protocol)
+{
+    if (protocol == NULL)
+        return;
+    struct zk_front *front = container_of(protocol, struct zk_front, protocol);
+    ensure(list_empty(&front->clients));
+    buffer_release(&front->out);
+    arena_release(&front->arena);
+    map_release(&front->hosts);
+    mem_free(front->mem, front, sizeof *front);
+}

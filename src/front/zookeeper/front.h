@@ -1,0 +1,37 @@
+/* The ZooKeeper front: the tree for ZooKeeper's clients (doc/services/zookeeper.md). It owns no
+ * socket: it is a protocol whose connections the etcd front carries (front/etcd/raw.h). */
+#ifndef SYNOD_FRONT_ZOOKEEPER_FRONT_H
+#define SYNOD_FRONT_ZOOKEEPER_FRONT_H
+
+#include "front/etcd/front.h"
+
+#define ZOOKEEPER_SCHEME "zk"
+#define ZOOKEEPER_PACKET_BYTES_MAX 3145728 /* with its sender's identities it fits an entry */
+
+/* Its texts are borrowed for the front's life; an empty one says that there is none. */
+struct zookeeper_config {
+    uint64_t id;             /* this member's number in /zookeeper/config; 0: the one it has */
+    struct bytes advertised; /* host:port, for clients that read that node */
+    uint32_t timeout_ms_min; /* of sessions */
+    uint32_t timeout_ms_max;
+    uint32_t packet_bytes_max;
+    uint32_t host_connections_max; /* from one address; 0: any number */
+    struct bytes super_digest;     /* identities that no ACL keeps out */
+    struct bytes super_x509;
+    bool linearizable; /* reads are, unless a connection says otherwise */
+    bool read_only;    /* clients that allow it are served without a quorum */
+    bool reconfig;
+    bool hard_quotas;
+};
+
+/* For the configuration of one etcd front. */
+struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeeper_config *config);
+/* The following do nothing for NULL. When the member has joined its cluster: enters it in
+ * /zookeeper/config, and keeps trying until that is done. */
+void zookeeper_front_start(struct front_protocol *protocol, struct etcd_front *carrier);
+/* Right before the carrier is closed. */
+void zookeeper_front_stop(struct front_protocol *protocol);
+/* After it has closed. */
+void zookeeper_front_free(struct front_protocol *protocol);
+
+#endif

@@ -1,0 +1,154 @@
+/* What the files of this folder share. Order, sessions and watches are the replica's
+ * (replica/znodes.h); here bytes become its calls, and its callbacks become bytes.
+ *
+ *     client.c    a connection: packets, its session, when the next packet is taken
+ *     requests.c  from a packet to reads or operations
+ *     answers.c   from what they gave to a packet
+ *     auth.c      who the client is
+ *     servers.c   /zookeeper/config, and reconfig
+ *
+ * The front keeps no requests (doc/decisions/0032). What an answer needs is in its tag; a packet
+ * that has to wait stays at the head of the input, and is read again. */
+#ifndef SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
+#define SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
+
+#include "base/map.h"
+#include "front/etcd/call.h"
+#include "front/zookeeper/front.h"
+#include "replica/znodes.h"
+#include "service/znode/jute.h"
+
+#define ZK_LENGTH_SIZE 4u /* in front of each packet */
+#define ZK_ANSWER_BYTES_MAX ((size_t)32 * 1024 * 1024)
+
+struct zk_front {
+    struct front_protocol protocol;
+    struct zookeeper_config config;
+    struct mem *mem;
+    struct etcd_front *carrier; /* NULL before the start and the first client */
+    struct list clients;
+    struct map hosts;   /* by the hash of an address: how many are from there */
+    struct arena arena; /* for one packet */
+    struct buffer out;  /* the packet that is being made */
+    uint64_t warn_ms;   /* nothing is logged about clients before */
+    struct request announce;
+    struct timer announce_timer;
+};
+
+enum zk_state {
+    ZK_NEW,     /* its first packet asks for a session */
+    ZK_OPEN,    /* the next packet may be taken, */
+    ZK_ALONE,   /* when all before it are answered, */
+    ZK_WAITING, /* or after zk_wake */
+};
+
+/* How far the packet at the head of the input has got. Zero for each new one. */
+struct zk_progress {
+    uint32_t step;
+    enum znode_error error; /* of the last step */
+    uint64_t revision;      /* auth: of the users, when the password was looked up */
+    size_t offset;          /* setWatches: of the next path, */
+    uint32_t left;          /* and how many its list still has */
+};
+
+struct zk_client {
+    struct list link;
+    struct zk_front *front;
+    struct call *call;
+    struct znode_client znode;
+    enum zk_state state;
+    struct timer timer;   /* for its first packet */
+    bool ending;          /* no more input comes */
+    bool knows_read_only; /* old libraries neither send that byte nor take it */
+    bool linearizable;
+
+    struct buffer input;
+    struct zk_progress progress;
+    uint32_t outstanding;  /* requests that the replica has not answered; */
+    uint64_t expected;     /* about the bytes that reads have asked for since there was none */
+    size_t held;           /* of the carrier's budget for input */
+    struct buffer audited; /* the paths of outstanding writes, if they go to the audit log */
+
+    struct znode_id *ids; /* znode.ids */
+    size_t ids_bytes;     /* they travel with each write */
+    struct buffer user;   /* call->who */
+    struct password_job *password;
+};
+
+struct zk_packet {
+    struct zk_client *client;
+    int32_t xid;
+    enum jute_opcode opcode;
+    size_t size;
+    struct reader body;
+};
+
+/* A znode_request's tag. */
+union zk_tag {
+    struct {
+        int32_t xid;
+        signed int opcode : 8;  /* JUTE_ERROR: it gets no answer */
+        unsigned int held : 24; /* bytes for which it counts until then */
+    };
+    uint64_t bits;
+};
+
+static inline struct machine *zk_machine(const struct zk_front *front)
+{
+    return replica_machine(front->carrier->replica);
+}
+
+static inline const char *zk_remote(const struct zk_client *client)
+{
+    return client->call->stream.session->remote;
+}
+
+/* What the audit log calls an outcome. */
+static inline enum grpc_code zk_audit_code(enum znode_error error)
+{
+    if (error == ZNODE_OK)
+        return GRPC_OK;
+    return error == ZNODE_NO_AUTH ? GRPC_PERMISSION_DENIED : GRPC_FAILED_PRECONDITION;
+}
+
+/* client.c */
+/* Counts memory that the client causes. False: there is too much, and its share is not small. */
+bool zk_hold(struct zk_client *client, size_t more, size_t less);
+/* Hands a request to the replica, and sees to its answer. */
+void zk_ask(const struct zk_packet *packet, struct znode_request *request);
+/* Is all before this packet answered? If not, it is taken again when that is so. */
+bool zk_alone(struct zk_client *client);
+/* Ends ZK_WAITING. */
+void zk_wake(struct zk_client *client);
+/* Sends front->out, whose length it fills in. */
+void zk_send(struct zk_client *client);
+
+/* requests.c. Here and below, who takes a packet returns false to be given it again. */
+bool zk_take(struct zk_packet *packet);
+
+/* answers.c */
+/* Begins front->out: a packet, or one with the header of an answer. */
+struct buffer *zk_begin(struct zk_front *front);
+struct buffer *zk_begin_answer(struct zk_front *front, int32_t xid, uint64_t zxid,
+                               enum znode_error error);
+/* Makes front->out. */
+void zk_write_answer(struct zk_front *front, const struct znode_answer *answer);
+/* As getData has it. */
+void zk_write_node(struct buffer *out, const struct znode *node);
+/* Takes a packet by answering it with an error, in its turn. */
+bool zk_refuse(const struct zk_packet *packet, enum znode_error error);
+
+/* auth.c */
+/* Gives it the identities of its address and its certificate. */
+void zk_auth_init(struct zk_client *client);
+void zk_auth_release(struct zk_client *client);
+bool zk_take_auth(struct zk_packet *packet);
+bool zk_take_who_am_i(struct zk_packet *packet);
+/* What stands before the first colon; all, if there is none. */
+struct bytes zk_user_of(struct bytes id);
+
+/* servers.c */
+void zk_servers_init(struct zk_front *front);
+bool zk_take_reconfig(struct zk_packet *packet);
+
+#endif

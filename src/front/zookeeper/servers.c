@@ -1,0 +1,402 @@
+/* The cluster as ZooKeeper's clients see it: the lines of /zookeeper/config. Each member announces
+ * its own, and `reconfig` changes who belongs.
+ *
+ * An era changes one member, where a reconfig may name many. So it is judged as a whole, and then
+ * carried out in steps: a read round, the first change that is still missing, a read round, ... */
+#include "front/zookeeper/internal.h"
+
+#include "front/etcd/audit.h"
+#include "net/address.h"
+#include "service/authorize.h"
+
+#include <string.h>
+
+#define ANNOUNCE_PAUSE_MS 500
+#define STEPS_MAX (8 * MEMBERS_MAX) /* more are needed only if somebody else undoes them */
+#define HOST_MAX 200u
+#define ADDRESS_MAX (NET_HOST_MAX + 32)
+
+/* Where the others reach a member. False: not by TCP, or it is no member. */
+static bool peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address)
+{
+    uint32_t count;
+    const struct command_member *members =
+        replica_members(front->carrier->replica, &front->arena, &count);
+    char url[ADDRESS_MAX];
+    struct text text = text_of(url, sizeof url);
+    for (uint32_t i = 0; i < count; i++) {
+        if (members[i].id == id && members[i].peer_urls_count > 0)
+            text_bytes(&text, members[i].peer_urls[0]);
+    }
+    return net_address_parse(url, ret_address) == NULL && !ret_address->local;
+}
+
+/* --- This member's line ---------------------------------------------------------------------- */
+
+static void on_announced(struct request *request, enum status status, const struct result *result)
+{
+    struct zk_front *front = container_of(request, struct zk_front, announce);
+    if (status != STATUS_OK || result->refusal != REFUSAL_NONE)
+        timer_set(front_timers(front->carrier), &front->announce_timer, ANNOUNCE_PAUSE_MS);
+}
+
+static void announce(struct timer *timer)
+{
+    struct zk_front *front = container_of(timer, struct zk_front, announce_timer);
+    struct znode_server own = {.member = front_status(front->carrier)->member,
+                               .number = front->config.id,
+                               .client_address = front->config.advertised};
+    struct znode_server known;
+    struct net_address peer;
+    char room[ADDRESS_MAX];
+    struct text address = text_of(room, sizeof room);
+    if (!peer_address(front, own.member, &peer))
+        return;
+    net_address_text(&peer, &address);
+    text_add(&address,
+             ":0"); /* there is no port for elections, and clients reject the same twice */
+    own.address = bytes_text(room);
+    if (own.number == 0 && znode_server(zk_machine(front), own.member, &known))
+        own.number = known.number;
+    arena_reset(&front->arena);
+    replica_submit(front->carrier->replica, &front->announce,
+                   &(struct command){.kind = COMMAND_ZNODE_ANNOUNCE, .znode = {.server = own}});
+}
+
+void zk_servers_init(struct zk_front *front)
+{
+    request_init(&front->announce, on_announced);
+    timer_init(&front->announce_timer, announce);
+}
+
+void zookeeper_front_start(struct front_protocol *protocol, struct etcd_front *carrier)
+{
+    if (protocol == NULL)
+        return;
+    struct zk_front *front = container_of(protocol, struct zk_front, protocol);
+    front->carrier = carrier;
+    timer_set(front_timers(carrier), &front->announce_timer, 0);
+}
+
+void zookeeper_front_stop(struct front_protocol *protocol)
+{
+    if (protocol == NULL)
+        return;
+    struct zk_front *front = container_of(protocol, struct zk_front, protocol);
+    replica_cancel(&front->announce);
+    if (front->carrier != NULL)
+        timer_clear(front_timers(front->carrier), &front->announce_timer);
+}
+
+/* --- What a reconfig asks for ---------------------------------------------------------------- */
+
+struct line {
+    struct znode_server server; /* without a member if it is none yet */
+    struct bytes peer;          /* host:port */
+    bool observer;
+    bool moves; /* its member has another peer address so far */
+};
+
+struct wish {
+    struct line lines[MEMBERS_MAX];
+    uint32_t lines_count;
+    bool whole; /* who has no line leaves; else who has one of these numbers */
+    uint64_t numbers[MEMBERS_MAX];
+    uint32_t numbers_count;
+    uint64_t version; /* of the config node; UINT64_MAX: any */
+    uint64_t leaves;  /* the member that does so next; 0: none */
+    uint32_t staying; /* voters */
+};
+
+static bool skip(struct reader *r, const char *text)
+{
+    bool there = !r->failed && bytes_begin(bytes_of(r->at, reader_left(r)), bytes_text(text));
+    if (there)
+        r->at += strlen(text);
+    return there;
+}
+
+/* Goes to the next item of a list. False: there is none. */
+static bool next_item(struct reader *r, uint32_t count)
+{
+    bool apart = count == 0;
+    while (skip(r, ",") || skip(r, " ") || skip(r, "\n"))
+        apart = true;
+    r->failed |= reader_left(r) > 0 && (!apart || count == MEMBERS_MAX);
+    return !r->failed && reader_left(r) > 0;
+}
+
+static struct bytes read_host(struct reader *r)
+{
+    const uint8_t *begin = r->at;
+    bool bracket = skip(r, "[");
+    const char *allowed = bracket
+                              ? "0123456789abcdefABCDEF:."
+                              : "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_";
+    while (reader_left(r) > 0 && *r->at != 0 && strchr(allowed, *r->at) != NULL)
+        r->at++;
+    r->failed |= (bracket && !skip(r, "]")) || r->at == begin || r->at - begin > HOST_MAX;
+    return bytes_of(begin, (size_t)(r->at - begin));
+}
+
+/* Reads a port, and returns it behind `before` and a colon. */
+static struct bytes read_port(struct reader *r, struct arena *arena, struct bytes before,
+                              uint64_t least)
+{
+    struct text text = text_of(arena_alloc(arena, ADDRESS_MAX), ADDRESS_MAX);
+    uint64_t port = read_digits(r, 10, UINT16_MAX);
+    r->failed |= port < least;
+    text_bytes(&text, before);
+    text_add(&text, ":");
+    text_u64(&text, port);
+    return bytes_of(text.data, text.size);
+}
+
+static void demand(struct reader *r, const char *text)
+{
+    bool there = skip(r, text);
+    r->failed |= !there;
+}
+
+/* server.N=host:port:port[:participant|:observer][;[host:]port] */
+static struct line read_line(struct reader *r, struct arena *arena)
+{
+    struct line line = {0};
+    demand(r, "server.");
+    line.server.number = read_digits(r, 10, INT64_MAX);
+    demand(r, "=");
+    struct bytes host = read_host(r);
+    demand(r, ":");
+    line.peer = read_port(r, arena, host, 1);
+    demand(r, ":");
+    line.server.address = read_port(r, arena, line.peer, 0);
+    line.observer = !skip(r, ":participant") && skip(r, ":observer");
+    if (skip(r, ";")) {
+        struct reader ahead = *r;
+        struct bytes own = read_host(&ahead);
+        if (skip(&ahead, ":")) {
+            *r = ahead;
+            host = bytes_equal(own, bytes_text("0.0.0.0")) ? host : own;
+        }
+        line.server.client_address = read_port(r, arena, host, 1);
+    }
+    r->failed |= line.server.number == 0;
+    return line;
+}
+
+static bool leaves(const struct wish *wish, uint64_t number)
+{
+    bool named = wish->whole;
+    for (uint32_t i = 0; i < wish->numbers_count; i++)
+        named |= wish->numbers[i] == number;
+    for (uint32_t i = 0; i < wish->lines_count; i++)
+        named &= wish->lines[i].server.number != number;
+    return named;
+}
+
+static bool read_wish(struct reader *body, struct arena *arena, struct wish *wish)
+{
+    struct bytes joining = jute_read_bytes(body, NULL);
+    struct reader leaving = reader_of(jute_read_bytes(body, NULL));
+    struct bytes whole = jute_read_bytes(body, NULL);
+    wish->version = jute_read_long(body);
+    wish->whole = whole.size > 0;
+    struct reader lines = reader_of(wish->whole ? whole : joining);
+    while (next_item(&lines, wish->lines_count)) {
+        struct line line = read_line(&lines, arena);
+        for (uint32_t i = 0; i < wish->lines_count; i++)
+            lines.failed |= wish->lines[i].server.number == line.server.number ||
+                            bytes_equal(wish->lines[i].peer, line.peer);
+        wish->lines[wish->lines_count++] = line;
+    }
+    while (next_item(&leaving, wish->numbers_count))
+        wish->numbers[wish->numbers_count++] = read_digits(&leaving, 10, INT64_MAX);
+    return !body->failed && !lines.failed && !leaving.failed;
+}
+
+/* Finds what the wish means for one member. It is known by its number; before it has one, by its
+ * address. False: it cannot be done. */
+static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id, bool votes)
+{
+    struct znode_server known;
+    struct net_address peer;
+    char room[ADDRESS_MAX];
+    struct text address = text_of(room, sizeof room);
+    bool numbered = znode_server(zk_machine(front), id, &known);
+    if (peer_address(front, id, &peer))
+        net_address_text(&peer, &address);
+    for (struct line *line = wish->lines; line < wish->lines + wish->lines_count; line++) {
+        bool there = bytes_equal(line->peer, bytes_text(room));
+        bool meant = numbered ? known.number == line->server.number : there;
+        if (!meant && !there)
+            continue;
+        if (!meant || line->server.member != 0 ||
+            (line->observer && !replica_learns(front->carrier->replica, id)))
+            return false;
+        line->server.member = id;
+        line->moves = !there;
+    }
+    if (!numbered || !leaves(wish, known.number))
+        wish->staying += votes;
+    else if (wish->leaves == 0 || id != front_status(front->carrier)->member) /* this one last */
+        wish->leaves = id;
+    return true;
+}
+
+static enum znode_error match_members(struct zk_front *front, struct wish *wish)
+{
+    const struct configuration *configuration = &machine_era(zk_machine(front))->configuration;
+    uint32_t coming = 0;
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        if (!match_member(front, wish, configuration->members[i].id,
+                          configuration_voters(configuration) >> i & 1))
+            return ZNODE_BAD_ARGUMENTS;
+    }
+    for (uint32_t i = 0; i < wish->lines_count; i++)
+        coming += wish->lines[i].server.member == 0 && !wish->lines[i].observer;
+    /* New members are started afterwards, and until then they stand in for nobody. */
+    return wish->leaves != 0 && wish->staying <= coming ? ZNODE_NEW_CONFIG_NO_QUORUM : ZNODE_OK;
+}
+
+/* --- Carrying it out ------------------------------------------------------------------------- */
+
+static enum znode_error error_of(enum refusal refusal)
+{
+    if (refusal == REFUSAL_ERA_OVER)
+        return ZNODE_RECONFIG_IN_PROGRESS;
+    if (refusal == REFUSAL_MEMBER_BEHIND || refusal == REFUSAL_MEMBER_UNHEALTHY ||
+        refusal == REFUSAL_MEMBER_NOT_ENOUGH_STARTED)
+        return ZNODE_NEW_CONFIG_NO_QUORUM;
+    return refusal == REFUSAL_NONE ? ZNODE_OK : ZNODE_BAD_ARGUMENTS;
+}
+
+static void on_round(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = call_done(request, status);
+    (void)result;
+    if (call != NULL)
+        zk_wake(call->state);
+}
+
+/* A member that has removed itself has nothing to read any more. */
+static void on_changed(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = call_done(request, status);
+    if (call == NULL)
+        return;
+    struct zk_client *client = call->state;
+    const struct era *era = machine_era(zk_machine(client->front));
+    client->progress.error = error_of(result->refusal);
+    if (configuration_member(&era->configuration, front_status(call_front(call))->member) == NULL)
+        zk_wake(client);
+    else
+        call_read(call, on_round);
+}
+
+static struct request *begin_change(struct zk_client *client)
+{
+    client->state = ZK_WAITING;
+    call_ask(client->call, on_changed);
+    return &client->call->request;
+}
+
+/* Begins the next change that a line needs. False: it needs none. */
+static bool change_for(struct zk_client *client, const struct line *line)
+{
+    struct zk_front *front = client->front;
+    struct replica *replica = front->carrier->replica;
+    struct znode_server known;
+    struct net_address own;
+    char room[ADDRESS_MAX];
+    struct text text = text_of(room, sizeof room);
+    bool tls = peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
+    text_add(&text, tls ? "https://" : "http://");
+    text_bytes(&text, line->peer);
+    const struct bytes url = bytes_text(room);
+    struct member_change change = {
+        .id = line->server.member, .peer_urls = &url, .peer_urls_count = 1};
+    if (change.id == 0) {
+        change.verb = line->observer ? MEMBER_ADD_LEARNER : MEMBER_ADD;
+    } else if (line->moves) {
+        change.verb = MEMBER_UPDATE;
+    } else if (!line->observer && replica_learns(replica, change.id)) {
+        change.verb = MEMBER_PROMOTE;
+    } else if (znode_server(zk_machine(front), change.id, &known) &&
+               bytes_equal(known.address, line->server.address) &&
+               bytes_equal(known.client_address, line->server.client_address)) {
+        return false;
+    } else {
+        replica_submit(
+            replica, begin_change(client),
+            &(struct command){.kind = COMMAND_ZNODE_ANNOUNCE, .znode = {.server = line->server}});
+        return true;
+    }
+    replica_change_member(replica, begin_change(client), &change);
+    return true;
+}
+
+static bool change_next(struct zk_client *client, const struct wish *wish)
+{
+    for (uint32_t i = 0; i < wish->lines_count; i++) {
+        if (change_for(client, &wish->lines[i]))
+            return true;
+    }
+    if (wish->leaves != 0)
+        replica_change_member(client->front->carrier->replica, begin_change(client),
+                              &(struct member_change){.verb = MEMBER_REMOVE, .id = wish->leaves});
+    return wish->leaves != 0;
+}
+
+/* Before each step; that with the number 1 is the first on a fresh state. */
+static enum znode_error judge(struct zk_packet *packet, const struct znode *config,
+                              struct wish *wish)
+{
+    const struct zk_client *client = packet->client;
+    const struct machine *machine = zk_machine(client->front);
+    const struct authority authority = {.users = machine_users(machine)};
+    if (client->progress.error != ZNODE_OK)
+        return client->progress.error;
+    if (!znode_allows(machine, config->acl, client->znode.ids, ZNODE_MAY_WRITE) ||
+        authorize_root(&authority, client->znode.who) != REFUSAL_NONE)
+        return ZNODE_NO_AUTH;
+    if (!read_wish(&packet->body, &client->front->arena, wish))
+        return ZNODE_BAD_ARGUMENTS;
+    if (client->progress.step == 1 && wish->version != UINT64_MAX &&
+        wish->version != config->stat.mzxid)
+        return ZNODE_BAD_VERSION;
+    return client->progress.step > STEPS_MAX ? ZNODE_RECONFIG_IN_PROGRESS
+                                             : match_members(client->front, wish);
+}
+
+bool zk_take_reconfig(struct zk_packet *packet)
+{
+    struct zk_client *client = packet->client;
+    const struct machine *machine = zk_machine(client->front);
+    struct wish wish = {0};
+    struct znode config;
+    if (client->znode.read_only || !znode_get(machine, bytes_text(ZNODE_CONFIG_PATH), &config))
+        return zk_refuse(packet, ZNODE_NOT_READ_ONLY);
+    if (!client->front->config.reconfig)
+        return zk_refuse(packet, ZNODE_RECONFIG_DISABLED);
+    if (client->progress.step == 0) {
+        char room[32];
+        struct text fields = text_of(room, sizeof room);
+        text_add(&fields, ",\"command\":\"reconfig\"");
+        audit_fields(client->call, &fields);
+        client->progress.step = 1;
+        client->state = ZK_WAITING;
+        call_read(client->call, on_round);
+        return false;
+    }
+    enum znode_error error = judge(packet, &config, &wish);
+    client->progress.step++;
+    if (error == ZNODE_OK && change_next(client, &wish))
+        return false;
+    audit_end(client->call, zk_audit_code(error));
+    if (error != ZNODE_OK)
+        return zk_refuse(packet, error);
+    zk_write_node(zk_begin_answer(client->front, packet->xid, znode_zxid(machine), ZNODE_OK),
+                  &config);
+    zk_send(client);
+    return true;
+}

@@ -1,0 +1,252 @@
+#!/usr/bin/python3
+"""ZooKeeper's clients against three members, through kazoo and packet by packet: order, watches, identities, limits,
+sessions that move and expire, a killed leader, reconfig, a lost quorum. One member has --front-threads.
+
+That each answer is ZooKeeper's is shown by night: zookeeper_differential_test.py, zookeeper_clients_test.py.
+"""
+import logging
+import queue
+import signal
+import ssl
+import time
+import types
+
+from kazoo.client import KazooClient
+from kazoo.security import make_digest_acl_credential
+
+import cluster
+import jute
+import tls_test
+import users_test
+from jute import OPEN, Connection
+from redis_test import metric
+
+SUPER = ("auth", 0, "digest", "super:secret")
+CREATED, DELETED, CHANGED, CHILDREN = 1, 2, 3, 4
+LARGE = bytes(500000)
+
+
+def start(member):
+    number = int(member.name[1:])
+    jute.start(member, "--listen-zookeeper-urls=zks://127.0.0.1:PORT", "--advertise-zookeeper-address=127.0.0.1:PORT",
+               f"--zookeeper-id={number * (number < 4)}", f"--front-threads={int(number == 2)}",
+               f"--audit-log={'all' if number == 3 else 'none'}", f"--zookeeper-reconfig={number != 2}",
+               f"--zookeeper-max-client-connections={2 * (number == 4)}")
+
+
+def connect(member, **how):
+    """Tries again, as libraries do, while the member has no leader."""
+    return cluster.wait_until("an answer", lambda: (one := Connection(member.zk_port, **how)).session is not None and one)
+
+
+def brief(answers):
+    """Of each answer its error, of each event its kind and path."""
+    return [one and ((one.fields[0], one.fields[2].decode()) if one.name == "event" else one.error) for one in answers]
+
+
+def check_order(check, made):
+    for member in made.members[:2]:
+        one, path = connect(member), f"/{member.name}"
+        one("create", path, None, OPEN, 0)
+        got = one.pipeline(*(request for i in range(700) for request in [("getData", path, True), ("setData", path, str(i), i)]))
+        check(f"{member.name}: an event comes before the answer to its write", brief(got) == [0, (CHANGED, path), 0] * 700)
+        check("a read sees the write before it, and no later one",
+              [read.fields[0] for read in got[::3]] == [None, *(b"%d" % i for i in range(699))])
+    check.equal("a multi has an error for each operation", [part[2] for part in one("multi", [
+        ("create", "/n", "", OPEN, 0), ("check", "/n", 1), ("delete", "/n", -1)]).fields[0]], [0, -103, -2])
+    check.equal("and so has multiRead", one("multiRead", [("getData", "/n", False), ("getChildren", "/zookeeper", False)]).fields,
+                [[["error", -101, -101], ["getChildren", 0, [b"config", b"quota"]]]])
+    check.equal("a recursive watch stays until it is removed", brief(one.pipeline(
+        ("addWatch", "/r", 1), ("createContainer", "/r", "", OPEN, 4), ("createTTL", "/r/", "", OPEN, 6, 10 ** 9),
+        ("removeWatches", "/r", 5), ("checkWatches", "/r", 3), ("setData", "/r", "", -1))),
+        [0, (CREATED, "/r"), 0, (CREATED, "/r/0000000000"), 0, 0, -121, 0])
+    check.equal("a hard quota holds", brief(one.pipeline(*(("create", path, data, OPEN, 0) for path, data in [
+        ("/zookeeper/quota/r", ""), ("/zookeeper/quota/r/zookeeper_limits", "count=-1,bytes=-1=;countHardLimit=3"),
+        ("/zookeeper/quota/r/zookeeper_stats", ""), ("/r/a", ""), ("/r/b", "")]))), [0, 0, 0, 0, -125])
+    check.equal("bad requests are answered in their turn, and an unknown one ends the connection", brief([*one.pipeline(
+        ("setData", "/r", "", -1), ("getData",), ("sync", "/"), ("unknown",)), one.next()]), [0, -5, 0, -6, None])
+
+
+def check_sessions(check, made):
+    first, other = connect(made.members[0]), connect(made.members[2], read_only=None)
+    check.equal("an old library gets no byte that it does not know", (first.read_only, other.read_only), (b"\0", b""))
+    seen = first("create", "/mine", "", OPEN, 1).zxid
+    other.pipeline(("setData", "/m1", "", -1), ("create", "/w1499", "", OPEN, 0))
+    moved = connect(made.members[1], of=first, zxid=seen)
+    check.equal("a session moves with its nodes, and loses its old connection",
+                (moved("getEphemerals", "/").fields, first.next()), ([[b"/mine"]], None))
+    check.equal("setWatches tells what was missed, and sets the others", brief(moved.pipeline(
+        ("setWatches2", seen, ["/m1", "/m2", "/gone"], [f"/w{i}" for i in range(1500)], ["/"], ["/mine"], []),
+        ("create", "/w512", "", OPEN, 0), ("close",))),
+        [(CHANGED, "/m1"), (DELETED, "/gone"), (CREATED, "/w1499"), (CHILDREN, "/"), 0, (CREATED, "/w512"), 0, (DELETED, "/mine"), 0])
+    for password in (bytes(16), other.password[:15], None):
+        check.equal("a wrong password gets no session", connect(
+            made.members[0], of=types.SimpleNamespace(session=other.session, password=password)).session, 0)
+    check.equal("who has seen the future is turned away", Connection(made.members[0].zk_port, zxid=1 << 60).session, None)
+    owner = connect(made.members[0])
+    owner("create", "/silent", "", OPEN, 1)
+    other.pipeline(("sync", "/"), ("exists", "/silent", True))
+    began = time.monotonic()
+    silent = connect(made.members[1], of=owner, timeout=1)
+    check.equal("a silent session expires, not before its time",
+                (silent.timeout, brief([other.next(), silent.next()]), time.monotonic() - began > 0.29),
+                (300, [(DELETED, "/silent"), None], True))
+    check.equal("and its client is told so", connect(made.members[2], of=owner).session, 0)
+
+
+def check_identities(check, made, tls):
+    ann, stranger, certified = connect(made.members[1]), connect(made.members[1]), connect(made.members[1], tls=tls)
+    ann.pipeline(("auth", 0, "digest", "ann:pw"), ("create", "/ann", "", [
+        (31, "auth", ""), (1, "ip", "127.0.0.0/8"), (2, "x509", "O=a\\, b,CN=app")], 0))
+    check.equal("only an admin sees a digest's hash", [one("getACL", "/ann").fields[0][0][2].decode() for one in (ann, stranger)],
+                [make_digest_acl_credential("ann", "pw"), "ann:x"])
+    write = ("setData", "/ann", "", -1)
+    check.equal("ACLs know digests and certificates", brief(one(*write) for one in (ann, certified, stranger)), [0, 0, -102])
+    check.equal("super counts from its place in the line", brief(stranger.pipeline(write, SUPER, write)), [-102, 0, 0])
+    check.equal("whoAmI", ann("whoAmI").fields, [[[b"ip", b"127.0.0.1"], [b"digest", b"ann"]]])
+    for request in [("auth", 0, "x509", ""), ("auth", 0, "super", ""), ("auth", 0, "synod", "fast"), ("sasl", "")]:
+        one = connect(made.members[0])
+        check.equal(f"{request} fails", brief([one(*request), one.next()]), [-115, None])
+
+
+def check_users(check, made, tls):
+    member, secret = made.members[2], users_test.SECRETS
+    shell = users_test.Shell(made.run, made)
+    users_test.make_users(shell)
+    users_test.must(shell("role", "grant", "app", "readwrite", "/m1", user="root"))
+    app, certified = connect(member), connect(member, tls=tls)
+    tries = [("setData", "/m1", "", -1), ("getData", "/m1", False), ("setData", "/m2", "", -1), ("getData", "/m2", False)]
+    check.equal("with the cluster's users enabled, nobody gets nothing", brief(app.pipeline(*tries)), [-102] * 4)
+    check.equal("a user has the rights of its roles, also as super", brief(app.pipeline(
+        ("auth", 0, "synod", f"app:{secret['app']}"), SUPER, *tries, ("reconfig", None, "1", None, -1))), [0, 0, 0, 0, -102, -102, -102])
+    check.equal("a certificate names one", brief(certified.pipeline(*tries)), [0, 0, -102, -102])
+    check.equal("a wrong password fails", app("auth", 0, "synod", "root:guess").error, -115)
+    cluster.wait_until("the audit log has the last login", lambda: '"command":"auth","name":"root"' in member.log_tail(100))
+    log = member.log_tail(100)
+    check("and the writes, and no password", '"setData","name":"/m2","outcome":"PermissionDenied"' in log and secret["app"] not in log, log)
+    users_test.must(shell("auth", "disable", user="root"))
+
+
+def check_limits(check, made):
+    member = made.members[0]
+    deaf, other = connect(member), connect(member)
+    deaf("create", "/large", LARGE, OPEN, 0)
+    deaf.send(*[("setData", "/m1", "", -1), ("getData", "/large", False)] * 200)
+    cluster.wait_until("answers wait", lambda: metric(member, "held_bytes") > 0)
+    other("setData", "/m2", "", -1)
+    check("who does not read 100 MB costs little", metric(member, "held_bytes") < 20 << 20)
+    check("and gets it all in the end", all(deaf.next().error == 0 for _ in range(400)))
+    check.equal("an answer has a limit", deaf("multiRead", [("getData", "/large", False)] * 80).error, -5)
+    for junk in (jute.pack("i", 1 << 20), jute.pack("i", -1), jute.pack("s", "x")):
+        one = connect(member)
+        one.socket.sendall(junk)
+        check.equal(f"{junk} ends the connection", one.next(), None)
+    deaf("delete", "/large", -1)
+
+
+def check_killed_leader(check, made):
+    leader = made.leader()
+    members = sorted(made.members, key=lambda member: member is not leader)
+    holder, waiter = (KazooClient(",".join(f"127.0.0.1:{member.zk_port}" for member in order), timeout=120, randomize_hosts=False,
+                                  command_retry={"max_tries": -1, "deadline": 60}) for order in (members, members[::-1]))
+    holder.start(60)
+    waiter.start(60)
+    session, lock, seen = holder.client_id, holder.Lock("/lock", "holder"), queue.Queue()
+    lock.acquire(timeout=60)
+    holder.create("/jobs")
+    holder.DataWatch("/news", lambda data, _: seen.put(data))
+    writes = [holder.create_async("/jobs/", b"%d" % i, sequence=True) for i in range(100)]
+    writes[10].get(timeout=60)
+    leader.kill()
+    waiter.retry(waiter.ensure_path, "/news")
+    check("kazoo's watch outlives a killed leader", cluster.wait_until("the news", lambda: seen.get(timeout=60) == b""))
+    check.equal("as do its session and its lock", (holder.client_id, waiter.Lock("/lock").contenders()), (session, ["holder"]))
+    check("no write that was acknowledged is lost", all(
+        holder.get(write.value)[0] == b"%d" % i for i, write in enumerate(writes) if write.wait(60) and write.successful()))
+    holder.stop()
+    check("the lock goes with the session", waiter.Lock("/lock").acquire(timeout=60))
+    waiter.stop()
+    start(leader)
+    made.wait_ready()
+
+
+def check_reconfig(check, made):
+    spare, admin = made.machines[3], connect(made.members[0])
+    line = f"server.9=127.0.0.1:{spare.peer_port}:0"
+
+    def reconfig(joining=None, leaving=None, members=None, version=-1):
+        return admin("reconfig", joining, leaving, members, version)
+
+    def done(**how):
+        """Members have to be heard of, and to catch up, first."""
+        return cluster.wait_until(f"reconfig {how}", lambda: reconfig(**how).fields, pause=0.1)[0].decode()
+
+    check.equal("reconfig needs its flag, and the right", brief(
+        [connect(made.members[1])("reconfig", line, None, None, -1), reconfig(line), admin(*SUPER)]), [-123, -102, 0])
+    text, stat = admin("getData", "/zookeeper/config", False).fields
+    lines = [f"server.{m.name[1:]}=127.0.0.1:{m.peer_port}:0:participant;127.0.0.1:{m.zk_port}" for m in made.members]
+    check.equal("the config node", sorted(text.decode().split()), [*lines, f"version={stat.mzxid:x}"])
+    check.equal("what cannot be done changes nothing", (brief([
+        reconfig(line, version=1), reconfig(f"{line},group.1=1:2"), reconfig(f"{line},{line}"), reconfig(line, "1,2"),
+        reconfig(leaving="1,2,3"), reconfig(f"{line},{lines[0].replace('participant', 'observer')}")]), done()),
+        ([-103, -8, -8, -13, -13, -8], text.decode()))
+    check("an observer joins", f"{line}:observer;127.0.0.1:7" in done(joining=f"{line}:observer;7", version=stat.mzxid))
+    spare.joined = [*made.members, spare]
+    start(spare)
+    cluster.wait_until("it announces its address under that number", lambda: f"{line}:observer;127.0.0.1:{spare.zk_port}" in done())
+    both = [connect(spare), connect(spare)]
+    check.equal("it serves as many from one address as it was told", (both[1]("exists", "/m1", False).error,
+                Connection(spare.zk_port).session), (0, None))
+    after = done(members=",".join([*lines[:2], line]))
+    check.equal("and takes another one's place", sorted(after.split())[:-1], [*lines[:2], f"{line}:participant"])
+    made.members = [*made.members[:2], spare]
+    check.equal("which ends", made.machines[2].process.wait(60), 0)
+
+
+def check_no_quorum(check, made):
+    last, *others = made.members
+    writer, exact = connect(last), connect(last)
+    exact("auth", 0, "synod", "linearizable")
+    for member in others:
+        member.kill()
+    check.equal("without a quorum neither sync nor a linearizable read is answered",
+                (exact.send(("exists", "/m1", False)), writer("sync", "/"), exact.next()), (None, None, None))
+    reader = connect(last, read_only=True)
+    check.equal("who allows it may read", (reader.read_only, brief(reader.pipeline(
+        ("getData", "/m1", False), ("setData", "/m1", "", -1), ("sync", "/"), ("multi", []), ("ping",)))), (b"\1", [0, -119, -119, -119, 0]))
+    check.equal("others are sent on", Connection(last.zk_port).session, None)
+    for member in others:
+        start(member)
+    check.equal("until there is a quorum again", reader.next(), None)
+    back = connect(last, of=writer)
+    check.equal("and no session has expired", back.session, writer.session)
+    check.equal("a member stops with clients connected", (last.stop(), back.next()), (-signal.SIGTERM, None))
+
+
+def test(run):
+    logging.getLogger("kazoo").setLevel(logging.CRITICAL)
+    check = cluster.Checks()
+    authority = tls_test.Authority(run.folder, "authority")
+    _, certificate, _, key = authority.issue("server")
+    tls = ssl.create_default_context(cafile=authority.path)
+    tls.load_cert_chain(*authority.issue("app", "app/O=a, b")[1::2])
+    made = run.cluster(spare=1, extra=[
+        "--bcrypt-cost=4", "--cert-file", certificate, "--key-file", key, "--trusted-ca-file", authority.path,
+        "--zookeeper-min-session-timeout=300ms", "--zookeeper-max-session-timeout=10m", "--zookeeper-read-only",
+        "--zookeeper-enforce-quota", "--zookeeper-super-digest", make_digest_acl_credential("super", "secret")])
+    for member in made.members:
+        start(member)
+    jute.wait_listed(made)
+    check_order(check, made)
+    check_sessions(check, made)
+    check_identities(check, made, tls)
+    check_users(check, made, tls)
+    check_limits(check, made)
+    check_killed_leader(check, made)
+    check_reconfig(check, made)
+    check_no_quorum(check, made)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
