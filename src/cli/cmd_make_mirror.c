@@ -6,6 +6,7 @@
  * changes. */
 #include "base/arena.h"
 #include "cli/commands.h"
+#include "cli/copying.h"
 #include "cli/json.h"
 #include "cli/range.h"
 #include "cli/watcher.h"
@@ -15,8 +16,6 @@
 
 #define TXN_OPS_MAX 128                     /* what members take unless told otherwise, */
 #define TXN_BYTES_MAX ((size_t)1024 * 1024) /* and well within it */
-#define PAGE_KEYS 1024     /* etcd counts all that remains for each page, so they should be few; */
-#define PAGE_KEYS_LARGE 16 /* but an answer has a limit */
 
 static const struct option flags[] = {
     {.group = "Mirror",
@@ -102,7 +101,6 @@ static void mirror_commit(struct mirror *mirror)
     arena_reset(&mirror->arena);
 }
 
-/* Borrows the value until the next commit. */
 static void mirror_add(struct mirror *mirror, const Mvccpb__KeyValue *pair, bool deleted)
 {
     struct arena *arena = &mirror->arena;
@@ -129,7 +127,7 @@ static void mirror_add(struct mirror *mirror, const Mvccpb__KeyValue *pair, bool
         operation->request_put = arena_alloc(arena, sizeof(Etcdserverpb__PutRequest));
         etcdserverpb__put_request__init(operation->request_put);
         operation->request_put->key = key;
-        operation->request_put->value = pair->value;
+        operation->request_put->value = copying_keep(arena, bytes_pb(pair->value));
     }
     mirror->operations[mirror->count++] = operation;
     mirror->bytes += key.len + pair->value.len;
@@ -140,34 +138,12 @@ static void mirror_add(struct mirror *mirror, const Mvccpb__KeyValue *pair, bool
 /* Copies all keys, page by page; returns the revision at which they were read. */
 static int64_t mirror_copy(struct mirror *mirror)
 {
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    struct buffer next;
-    buffer_init(&next, cli_mem(), INT32_MAX);
-    request.key = mirror->range.key;
-    request.range_end = mirror->range.end;
-    request.limit = PAGE_KEYS;
-    while (mirror->code == EXIT_CODE_OK) {
-        if (session_try(mirror->source, &rpc_range, &request.base) != EXIT_CODE_OK) {
-            request.limit = PAGE_KEYS_LARGE;
-            mirror->code = session_call(mirror->source, &rpc_range, &request.base);
-        }
-        if (mirror->code != EXIT_CODE_OK)
-            break;
-        const Etcdserverpb__RangeResponse *page = session_response(mirror->source);
-        if (request.revision == 0 && page->header != NULL)
-            request.revision = page->header->revision;
-        for (size_t i = 0; i < page->n_kvs; i++)
-            mirror_add(mirror, page->kvs[i], false);
-        mirror_commit(mirror);
-        if (!page->more || page->n_kvs == 0)
-            break;
-        buffer_clear(&next);
-        buffer_append(&next, bytes_pb(page->kvs[page->n_kvs - 1]->key));
-        buffer_u8(&next, 0);
-        request.key = (ProtobufCBinaryData){next.size, next.data};
-    }
-    buffer_release(&next);
-    return request.revision;
+    struct pages pages = pages_of(mirror->source, &mirror->range, 0, &mirror->code);
+    for (const Mvccpb__KeyValue *pair; (pair = pages_next(&pages)) != NULL;)
+        mirror_add(mirror, pair, false);
+    mirror_commit(mirror);
+    pages_release(&pages);
+    return pages.request.revision;
 }
 
 static bool on_events(void *owner, Mvccpb__Event *const *events, size_t count)
@@ -199,21 +175,13 @@ static void mirror_report(const struct mirror *mirror, const char *what_next, in
 /* Within one cluster, a mirror that writes where it reads would copy its own copies for ever. */
 static enum exit_code mirror_check(struct mirror *mirror, const struct options *options)
 {
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    struct session *sides[] = {mirror->source, &mirror->destination};
-    uint64_t ids[2];
-    for (size_t i = 0; i < 2; i++) {
-        enum exit_code code = session_call(sides[i], &rpc_member_list, &request.base);
-        if (code != EXIT_CODE_OK)
-            return code;
-        const Etcdserverpb__MemberListResponse *list = session_response(sides[i]);
-        ids[i] = list->header != NULL ? list->header->cluster_id : i;
-    }
+    bool same;
+    enum exit_code code = copying_same_cluster(mirror->source, &mirror->destination, &same);
     size_t shorter = strnlen(mirror->prefix, strlen(mirror->prefix_new));
-    if (ids[0] == ids[1] && memcmp(mirror->prefix, mirror->prefix_new, shorter) == 0)
+    if (same && memcmp(mirror->prefix, mirror->prefix_new, shorter) == 0)
         return usage_error(options, "source and destination have the same cluster id: --prefix and "
                                     "--dest-prefix must not overlap");
-    return EXIT_CODE_OK;
+    return code;
 }
 
 static enum exit_code mirror_run(struct mirror *mirror, const struct options *options)
@@ -233,32 +201,6 @@ static enum exit_code mirror_run(struct mirror *mirror, const struct options *op
     return code != EXIT_CODE_OK ? code : mirror->code;
 }
 
-/* A session by the flags that begin with "dest-". What proves who we are at the source, by flag or
- * by variable, is never shown to the destination. */
-static enum exit_code destination_open(struct session *session, const struct options *options)
-{
-    static const struct options_spec plain = {.command = "make-mirror", .tables = {session_flags}};
-    struct options theirs;
-    char error[256];
-    options_init(&theirs, &plain);
-    bool good =
-        options_set(&theirs, "endpoints", options->arguments[0], error, sizeof error) &&
-        options_set(&theirs, "timeout", options_text(options, "timeout"), error, sizeof error);
-    static const char *const names[] = {"dest-cacert", "dest-cert", "dest-key", "dest-user",
-                                        "dest-password"};
-    for (size_t i = 0; good && i < sizeof names / sizeof names[0]; i++)
-        good = options_set(&theirs, names[i] + strlen("dest-"), options_string(options, names[i]),
-                           error, sizeof error);
-    enum exit_code code = EXIT_CODE_USAGE;
-    if (good)
-        code = session_open(session, &theirs);
-    else
-        (void)options_complain(options->spec, "DESTINATION: %s", error);
-    session->command = "make-mirror: the destination";
-    options_release(&theirs);
-    return code;
-}
-
 static enum exit_code make_mirror(struct session *source, const struct options *options)
 {
     struct mirror mirror = {.source = source, .prefix = options_string(options, "prefix")};
@@ -270,7 +212,7 @@ static enum exit_code make_mirror(struct session *source, const struct options *
         replaced || dropped ? options_string(options, "dest-prefix") : mirror.prefix;
     enum exit_code code = range_of_prefix(options, mirror.prefix, &mirror.range);
     if (code == EXIT_CODE_OK)
-        code = destination_open(&mirror.destination, options);
+        code = copying_open(&mirror.destination, options, "dest", "make-mirror: the destination");
     if (code != EXIT_CODE_OK)
         return code;
     arena_init(&mirror.arena, cli_mem());

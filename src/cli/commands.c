@@ -33,7 +33,7 @@ const struct subcommand commands[] = {
     {"snapshot", "save the whole database to a file, look at it, restore it", cmd_snapshot},
     {"backup", "save the database again and again, and keep the newest files", cmd_backup},
     {"make-mirror", "copy keys to another cluster, and then every change of them", cmd_make_mirror},
-    {"import", "copy the tree of a ZooKeeper into this cluster", cmd_import},
+    {"import", "copy an etcd or a ZooKeeper into this cluster", cmd_import},
     {"bench", "measure throughput and latency", cmd_bench},
     {"recover", "go on with one member when the others are lost for good", cmd_recover},
     {"journal", "read a member's log on disk", cmd_journal},

@@ -119,6 +119,7 @@ enum exit_code watcher_run(struct session *session, Etcdserverpb__WatchCreateReq
             watcher.code = EXIT_CODE_UNREACHABLE;
         } else {
             uv_run(loop, UV_RUN_ONCE);
+            watcher.done = watcher.done || !on_events(owner, NULL, 0);
         }
     }
     grpc_call_release(&watcher.call);

@@ -7,7 +7,8 @@
 
 #include "cli/session.h"
 
-/* All events of one revision, borrowed; each has its `kv`. Returning false ends the watch. */
+/* All events of one revision, borrowed; each has its `kv`. None: all that has come is handed on.
+ * Returning false ends the watch. */
 typedef bool (*watcher_events_fn)(void *owner, Mvccpb__Event *const *events, size_t count);
 
 /* Watches until `on_events` has had enough or SIGINT or SIGTERM comes, then EXIT_CODE_OK; any other

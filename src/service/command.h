@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "quorum/era.h"
 #include "service/clock.h"
+#include "service/copy.h"
 #include "service/lock/command.h"
 #include "service/stream/command.h"
 #include "service/users.h"
@@ -22,6 +23,7 @@ enum command_kind {
     COMMAND_TXN = 0x0103,
     COMMAND_COMPACT = 0x0104,
     COMMAND_RANGE = 0x0105, /* only inside a transaction */
+    COMMAND_COPY = 0x0106,
     /* service 2: lease */
     COMMAND_LEASE_GRANT = 0x0201,
     COMMAND_LEASE_REVOKE = 0x0202,
@@ -125,6 +127,7 @@ struct command {
         struct stream_command stream;
         struct znode_command znode;
         struct txn txn;
+        struct command_copy copy;
         struct {
             int64_t revision;
         } compact;

@@ -63,6 +63,24 @@ enum refusal store_lease_grant(struct store *store, int64_t id, int64_t ttl)
     return REFUSAL_NONE;
 }
 
+void store_lease_regrant(struct store *store, int64_t id, int64_t ttl)
+{
+    const struct lease_events *events = &store->lease_events;
+    ensure(ttl <= LEASE_TTL_MAX);
+    if (store_lease_grant(store, id, ttl) == REFUSAL_NONE)
+        return;
+    /* A new generation, so that an expiry which is on its way does not count. */
+    struct lease *lease = lease_find(store, id);
+    lease->info = (struct lease_info){id, ttl, ++store->leases_granted};
+    list_remove(&lease->link);
+    list_push(&store->leases_list, &lease->link);
+    lease_fold(store, id, ttl);
+    if (events->on_revoke != NULL)
+        events->on_revoke(events->owner, id);
+    if (events->on_grant != NULL)
+        events->on_grant(events->owner, &lease->info);
+}
+
 static void lease_free(struct store *store, struct lease *lease)
 {
     tree_release(&lease->keys);

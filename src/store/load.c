@@ -66,7 +66,7 @@ static bool load_fits(const struct store *store, const struct version *before,
     if (spec->tombstone)
         return lives;
     if (!lives)
-        return spec->number == 1;
+        return spec->number == 1 || spec->mod <= store->compacted; /* put with a `past` */
     return spec->create == version_create(before) && spec->number == version_number(before) + 1;
 }
 

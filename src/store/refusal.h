@@ -55,6 +55,8 @@ enum refusal {
     REFUSAL_PASSWORD_WRONG = 44,
     REFUSAL_PASSWORDLESS = 45,   /* a password was given for somebody who has none */
     REFUSAL_USERS_DISABLED = 46, /* nobody has to say who he is */
+    REFUSAL_COPY_INVALID = 48,
+    REFUSAL_COPY_MISPLACED = 49, /* the store is not at the revision that it follows */
     REFUSAL_LOCK_NAME = 50,
     REFUSAL_LOCK_MODE = 51, /* the lease stands in this line in another mode */
     REFUSAL_LINE_TOO_LONG = 52,

@@ -119,6 +119,13 @@ int64_t store_commit(struct store *store)
     return store->revision;
 }
 
+void store_leap(struct store *store, int64_t revision)
+{
+    ensure(!store->open);
+    if (revision > store->revision)
+        store->revision = revision;
+}
+
 static void store_fold(struct store *store, const struct version *v)
 {
     uint64_t digest = hash_fold(store->digest, (uint64_t)v->mod);
@@ -190,6 +197,9 @@ static struct version *store_make(struct store *store, struct key *key, const st
         spec.number = version_number(before) + 1;
         spec.lease = put->ignore_lease ? version_lease(before) : put->lease;
         spec.value = put->ignore_value ? version_value(before) : put->value;
+    } else if (put->past != NULL) {
+        spec.create = put->past->create_revision;
+        spec.number = put->past->version;
     }
     return version_new(&store->mem, key, &spec);
 }

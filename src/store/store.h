@@ -67,6 +67,8 @@ uint64_t store_digest(const struct store *store);
 void store_begin(struct store *store);
 /* Closes it: revision + 1 if anything changed; wakes watchers. Returns the revision after it. */
 int64_t store_commit(struct store *store);
+/* Between revisions: goes on from this one, if it is ahead. */
+void store_leap(struct store *store, int64_t revision);
 
 struct put {
     struct bytes key;
@@ -75,6 +77,9 @@ struct put {
     bool ignore_value;
     bool ignore_lease;
     bool want_previous; /* for the caller; store_put always tells */
+    /* NULL; or a key that is new here has this create_revision and version from elsewhere. The
+     * caller then compacts, since the history does not lead to them. */
+    const struct kv *past;
 };
 /* Would this put be refused? KEY_NOT_FOUND (ignore_* on a missing key), LEASE_NOT_FOUND. */
 enum refusal store_put_check(const struct store *store, const struct put *put);
@@ -109,6 +114,8 @@ struct lease_info {
 
 /* LEASE_EXISTS, LEASE_TTL_TOO_LARGE. id must not be 0. */
 enum refusal store_lease_grant(struct store *store, int64_t id, int64_t ttl);
+/* The same with a TTL that is not too large; a lease that exists is replaced, and its keys stay. */
+void store_lease_regrant(struct store *store, int64_t id, int64_t ttl);
 /* LEASE_NOT_FOUND; deletes all attached keys in key order, within the open revision. */
 enum refusal store_lease_revoke(struct store *store, int64_t id);
 bool store_lease_get(const struct store *store, int64_t id, struct lease_info *ret_info);

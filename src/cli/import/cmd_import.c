@@ -1,4 +1,4 @@
-/* synod import zookeeper: its command line. See import.h. */
+/* synod import: its command line. See import.h. */
 #include "base/duration.h"
 #include "cli/commands.h"
 #include "cli/import/import.h"
@@ -7,22 +7,33 @@
 #include <unistd.h>
 
 static const struct option flags[] = {
-    {.group = "Import",
-     .name = "replace",
-     .kind = OPTION_BOOL,
-     .help = "first delete what the cluster has at PATH"},
-    {.group = "From a running ZooKeeper",
+    {.group = "From a running etcd or ZooKeeper",
      .name = "once",
      .kind = OPTION_BOOL,
      .help = "copy, and do not follow"},
+    {.name = "source-cacert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cacert"},
+    {.name = "source-cert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cert"},
+    {.name = "source-key", .kind = OPTION_STRING, .hint = "FILE", .help = "as --key"},
+    {.group = "From etcd",
+     .name = "source-user",
+     .kind = OPTION_STRING,
+     .env = "SYNOD_SOURCE_USER",
+     .hint = "NAME[:PASSWORD]",
+     .help = "as --user; must be able to read all keys"},
+    {.name = "source-password",
+     .kind = OPTION_STRING,
+     .env = "SYNOD_SOURCE_PASSWORD",
+     .hint = "TEXT",
+     .help = "as --password"},
+    {.group = "From ZooKeeper",
+     .name = "replace",
+     .kind = OPTION_BOOL,
+     .help = "first delete what the cluster has at PATH"},
     {.name = "digest",
      .kind = OPTION_LIST,
      .env = "SYNOD_DIGEST",
      .hint = "USER:PASSWORD",
      .help = "who we are at the source; it takes READ and ADMIN to copy a node"},
-    {.name = "source-cacert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cacert"},
-    {.name = "source-cert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cert"},
-    {.name = "source-key", .kind = OPTION_STRING, .hint = "FILE", .help = "as --key"},
     {.group = "From its files",
      .name = "log-dir",
      .kind = OPTION_STRING,
@@ -38,9 +49,14 @@ static const struct option flags[] = {
 
 static const struct options_spec spec = {
     .command = "import",
-    .summary = "copy the tree of a ZooKeeper into this cluster",
-    .arguments = "zookeeper SOURCE [PATH]",
+    .summary = "copy an etcd or a ZooKeeper into this cluster",
+    .arguments = "ENDPOINTS | zookeeper SOURCE [PATH]",
     .description =
+        "From the etcd at ENDPOINTS: copies all keys with their revisions, versions and leases,\n"
+        "and follows the changes. Stop its clients, and press Ctrl-C (or send SIGTERM): it\n"
+        "compares both sides, and lets the leases run. This cluster must be new, or hold an\n"
+        "earlier state of the source: from an import, or from a backup, which also brings users.\n"
+        "\nFrom ZooKeeper:\n"
         "Copies PATH (default /) and all below it, with data, ACLs, every field of Stat, and the\n"
         "next sequence numbers. If SOURCE is the HOST:PORT of a running ZooKeeper, it then "
         "follows\n"
@@ -52,31 +68,38 @@ static const struct options_spec spec = {
         "ZooKeeper's clients cannot connect to Synod yet: keep your ZooKeeper.\n"
         "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH, 4 cannot connect, 5 no answer in "
         "time.\n",
-    .examples = "  synod import zookeeper 10.0.0.7:2181 /kafka\n"
+    .examples = "  synod import 10.0.0.7:2379,10.0.0.8:2379 --endpoints 10.0.0.1:2379\n"
+                "  synod import zookeeper 10.0.0.7:2181 /kafka\n"
                 "  synod import zookeeper /var/lib/zookeeper --log-dir /var/lib/zookeeper-log\n",
-    .arguments_min = 2,
+    .arguments_min = 1,
     .arguments_max = 3,
     .tables = {flags, session_flags},
 };
 
 static enum exit_code run(struct session *session, const struct options *options)
 {
-    const char *source = options->arguments[1];
+    const char *source = options->arguments[options->arguments_count > 1];
     struct import import = {
         .session = session,
         .options = options,
         .path = bytes_text(options->arguments_count > 2 ? options->arguments[2] : "/"),
+        .etcd = strcmp(options->arguments[0], "zookeeper") != 0,
         .state = "copying",
         .reported_ns = uv_hrtime()};
-    if (strcmp(options->arguments[0], "zookeeper") != 0)
-        return usage_error(options, "there is only \"import zookeeper\"; from etcd, use snapshot "
-                                    "restore or make-mirror");
+    if (import.etcd != (options->arguments_count == 1))
+        return usage_error(
+            options, "name an etcd's endpoints with commas between them, or \"zookeeper SOURCE\"");
+    if (import.etcd && options_given(options, "replace"))
+        return usage_error(
+            options, "--replace is for ZooKeeper: revisions cannot go back, so take a new cluster");
     if (!znode_path_valid(import.path))
         return usage_error(options, "PATH is like /kafka, without a slash at its end");
     if (options_given(options, "source-cert") != options_given(options, "source-key"))
         return usage_error(options, "--source-cert and --source-key belong together");
     arena_init(&import.arena, cli_mem());
-    if (strchr(source, ':') == NULL || access(source, F_OK) == 0)
+    if (import.etcd)
+        import_etcd(&import);
+    else if (strchr(source, ':') == NULL || access(source, F_OK) == 0)
         import_files(&import, source);
     else
         import_live(&import, source);

@@ -1,6 +1,7 @@
 /* The cluster's side of an import. One request is under way at a time, and one whose outcome is
  * unknown ends the import: sent again, the first might still be applied on top of newer ones. */
 #include "base/duration.h"
+#include "cli/copying.h"
 #include "cli/import/import.h"
 #include "cli/json.h"
 
@@ -37,12 +38,18 @@ void import_report(struct import *import, const char *state, const char *more)
     if (import->session->json) {
         json_object_begin(&json, NULL);
         json_text(&json, "state", state);
+        if (import->etcd)
+            json_u64(&json, "read", import->read);
         json_u64(&json, "written", import->written);
         json_u64(&json, "deleted", import->deleted);
-        json_u64(&json, "sessions", import->sessions_written);
-        json_u64(&json, "source_zxid", import->zxid);
+        json_u64(&json, import->etcd ? "leases" : "sessions", import->sessions_written);
+        json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
         json_object_end(&json);
         json_line(&json);
+    } else if (import->etcd) {
+        printf("%-9s  %" PRIu64 " keys read, %" PRIu64 " written, %" PRIu64
+               " deleted; at revision %" PRIu64 "\n%s",
+               state, import->read, import->written, import->deleted, import->zxid, more);
     } else {
         printf("%-9s  %" PRIu64 " nodes written, %" PRIu64 " deleted, %" PRIu64
                " sessions; source at zxid 0x%" PRIx64 "\n%s",
@@ -50,6 +57,12 @@ void import_report(struct import *import, const char *state, const char *more)
                more);
     }
     fflush(stdout);
+}
+
+void import_progress(struct import *import)
+{
+    if (uv_hrtime() - import->reported_ns > SECOND)
+        import_report(import, import->state, "");
 }
 
 /* --- Writing --------------------------------------------------------------------------------- */
@@ -65,22 +78,15 @@ void import_flush(struct import *import)
     request.n_sessions = import->sessions_count;
     if (import->code == EXIT_CODE_OK && request.n_nodes + request.n_sessions > 0) {
         import->code = session_call(import->session, &rpc_graft, &request.base);
-        if (uv_hrtime() - import->reported_ns > SECOND)
-            import_report(import, import->state, "");
+        import_progress(import);
     }
     import->nodes_count = import->sessions_count = 0;
     arena_reset(&import->arena);
 }
 
-static ProtobufCBinaryData kept(struct import *import, struct bytes bytes)
-{
-    bytes = arena_copy(&import->arena, bytes);
-    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
-}
-
 static void describe(struct import *import, const struct znode_op *op, Synod__V1__TreeNode *node)
 {
-    node->data = kept(import, op->data);
+    node->data = copying_keep(&import->arena, op->data);
     node->null_data = op->null;
     node->mode = op->mode;
     node->ttl_ms = op->ttl_ms;
@@ -100,8 +106,8 @@ static void describe(struct import *import, const struct znode_op *op, Synod__V1
         Synod__V1__TreeAcl *acl = node->acl[i] = arena_alloc(&import->arena, sizeof *acl);
         synod__v1__tree_acl__init(acl);
         acl->rights = op->acl[i].rights;
-        acl->scheme = kept(import, op->acl[i].who.scheme);
-        acl->id = kept(import, op->acl[i].who.id);
+        acl->scheme = copying_keep(&import->arena, op->acl[i].who.scheme);
+        acl->id = copying_keep(&import->arena, op->acl[i].who.id);
     }
 }
 
@@ -114,7 +120,7 @@ void import_node(struct import *import, const struct znode_op *op)
             "%.*s: a path has up to %u bytes and an ACL %u entries: change it at the source",
             (int)op->path.size, (const char *)op->path.data, ZNODE_PATH_MAX, ZNODE_ACL_MAX);
     synod__v1__tree_node__init(node);
-    node->path = kept(import, op->path);
+    node->path = copying_keep(&import->arena, op->path);
     node->gone = op->verb == ZNODE_PRUNE;
     if (node->gone) {
         import->deleted++;
@@ -133,7 +139,8 @@ void import_session(struct import *import, const struct znode_session *session)
     synod__v1__tree_session__init(message);
     message->id = session->id;
     message->timeout_ms = session->timeout_ms;
-    message->password = kept(import, bytes_of(session->password, ZNODE_PASSWORD_SIZE));
+    message->password =
+        copying_keep(&import->arena, bytes_of(session->password, ZNODE_PASSWORD_SIZE));
     import->sessions[import->sessions_count++] = message;
     import->sessions_written++;
     if (import->sessions_count == IMPORT_BATCH_MAX)
@@ -147,7 +154,7 @@ static bool occupied(struct import *import, struct bytes path, bool prune)
 {
     Synod__V1__LeavesRequest request = SYNOD__V1__LEAVES_REQUEST__INIT;
     bool found = false;
-    request.path = kept(import, path);
+    request.path = copying_keep(&import->arena, path);
     if (import->code == EXIT_CODE_OK)
         import->code = session_call(import->session, &rpc_leaves, &request.base);
     if (import->code != EXIT_CODE_OK)

@@ -1,5 +1,5 @@
-/* synod import zookeeper: a tree is read from a running ZooKeeper (live.c, over client.c) or from
- * its files (files.c), and written to the cluster (graft.c). */
+/* synod import: keys come from an etcd (etcd.c); a tree is read from a running ZooKeeper (live.c,
+ * over client.c) or from its files (files.c), and written to the cluster (graft.c). */
 #ifndef SYNOD_CLI_IMPORT_IMPORT_H
 #define SYNOD_CLI_IMPORT_IMPORT_H
 
@@ -15,9 +15,11 @@ struct import {
     struct session *session;
     const struct options *options;
     enum exit_code code; /* of the first failure; nothing is written after it */
+    bool etcd; /* is the source: `zxid` is the revision that is copied, sessions are leases */
     struct bytes path;
     struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
     uint64_t zxid;    /* the source's, as far as it is known */
+    uint64_t read;    /* keys, in the last pass over all */
     uint64_t written;
     uint64_t deleted;
     uint64_t sessions_written;
@@ -37,6 +39,8 @@ void import_fail(struct import *import, enum exit_code code, const char *format,
     __attribute__((format(printf, 3, 4)));
 /* A line with the counts so far. `state` is one word; `more` is for people. */
 void import_report(struct import *import, const char *state, const char *more);
+/* The same again, if the last is a second old. */
+void import_progress(struct import *import);
 /* When the source has proved readable: fails if the cluster has nodes at the path, or with
  * --replace deletes them; and finds `top`. */
 void import_prepare(struct import *import);
@@ -47,6 +51,7 @@ void import_node(struct import *import, const struct znode_op *op);
 void import_session(struct import *import, const struct znode_session *session);
 void import_flush(struct import *import);
 
+void import_etcd(struct import *import);
 void import_live(struct import *import, const char *address);
 void import_files(struct import *import, const char *directory);
 

@@ -113,6 +113,11 @@ static const struct failure refusals[] = {
         {GRPC_INVALID_ARGUMENT,
          "synod: a graft has up to 1000 nodes and 1000 sessions, each session an id and a password "
          "of 16 bytes, and a zxid below 2^62"},
+    [REFUSAL_COPY_INVALID] = {GRPC_INVALID_ARGUMENT,
+                              "synod: no history has these changes or leases"},
+    [REFUSAL_COPY_MISPLACED] =
+        {GRPC_FAILED_PRECONDITION,
+         "synod: the cluster is at another revision: let nobody else write during an import"},
     [REFUSAL_LOCK_NAME] = {GRPC_INVALID_ARGUMENT,
                            "synod: the name of a lock, a barrier or a party has 1 to 1024 bytes"},
     [REFUSAL_LOCK_MODE] =

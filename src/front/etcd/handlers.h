@@ -19,6 +19,7 @@ void call_put(struct call *call, struct bytes message);
 void call_delete_range(struct call *call, struct bytes message);
 void call_txn(struct call *call, struct bytes message);
 void call_txn_woken(struct call *call);
+void call_copy(struct call *call, struct bytes message);
 void call_compact(struct call *call, struct bytes message);
 
 /* watch.c */

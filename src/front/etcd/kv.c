@@ -4,8 +4,10 @@
 #include "front/etcd/answer.h"
 #include "front/etcd/convert.h"
 #include "front/etcd/handlers.h"
+#include "front/etcd/message.h"
 
 #include <string.h>
+#include <synod_import.pb-c.h>
 
 /* --- Put, DeleteRange, Compact ----------------------------------------------------------------*/
 
@@ -191,4 +193,46 @@ void call_txn(struct call *call, struct bytes message)
         txn_ready(call);
     else
         call_read_recent(call, on_txn_read);
+}
+
+/* --- Import.Copy ----------------------------------------------------------------------------- */
+
+static void on_copied(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = call_written(request, status, result);
+    Synod__V1__CopyResponse response = SYNOD__V1__COPY_RESPONSE__INIT;
+    if (call != NULL)
+        call_reply(call, &response.base);
+}
+
+void call_copy(struct call *call, struct bytes message)
+{
+    const Synod__V1__CopyRequest *request =
+        call_decode(call, &synod__v1__copy_request__descriptor, message);
+    if (request == NULL)
+        return;
+    struct arena *arena = &call_front(call)->arena;
+    struct kv *changes = arena_alloc(arena, request->n_changes * sizeof *changes);
+    struct lease_info *leases = arena_alloc(arena, request->n_leases * sizeof *leases);
+    for (size_t i = 0; i < request->n_changes; i++) {
+        const Mvccpb__KeyValue *kv = request->changes[i];
+        changes[i] = (struct kv){message_bytes(kv->key),
+                                 message_bytes(kv->value),
+                                 kv->create_revision,
+                                 kv->mod_revision,
+                                 kv->version,
+                                 kv->lease};
+    }
+    for (size_t i = 0; i < request->n_leases; i++)
+        leases[i] =
+            (struct lease_info){.id = request->leases[i]->id, .ttl = request->leases[i]->ttl};
+    const struct command command = {.kind = COMMAND_COPY,
+                                    .copy = {.after = request->after,
+                                             .upto = request->upto,
+                                             .without_past = request->without_past,
+                                             .changes = changes,
+                                             .changes_count = (uint32_t)request->n_changes,
+                                             .leases = leases,
+                                             .leases_count = (uint32_t)request->n_leases}};
+    call_submit(call, &command, on_copied);
 }

@@ -20,6 +20,7 @@
 #define BARRIER "synod.v1.Barrier"
 #define HEALTH "grpc.health.v1.Health"
 #define TREE "synod.v1.Tree"
+#define IMPORT "synod.v1.Import"
 #define CLOCK "synod.v1.Clock"
 #define AGREEMENT "synod.Cluster"
 
@@ -104,6 +105,7 @@ const struct method methods[METHODS_COUNT] = {
     {AUTH, "RoleRevokePermission", ACCESS_ASKED, .message = call_role_revoke_permission},
     {CLOCK, "Moment", ACCESS_USER, .fresh = true, .message = call_moment},
     {CLOCK, "AsOf", ACCESS_USER, .fresh = true, .message = call_as_of},
+    {IMPORT, "Copy", ACCESS_ROOT, .message = call_copy},
     {TREE, "Graft", ACCESS_ROOT, .message = call_graft},
     {TREE, "Leaves", ACCESS_ROOT, .fresh = true, .message = call_leaves},
     {AGREEMENT, "Health", ACCESS_ANYBODY, .message = call_cluster_health},

@@ -55,7 +55,7 @@ static inline bool method_takes_several(const struct method *method)
     return method->stream && !method->waits;
 }
 
-#define METHODS_COUNT 70
+#define METHODS_COUNT 71
 extern const struct method methods[METHODS_COUNT];
 
 /* Its place in the table; METHODS_COUNT for NULL, and for what is no method of gRPC. */

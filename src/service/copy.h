@@ -1,0 +1,27 @@
+/* COPY: a stretch of another cluster's history becomes ours, with its revisions. */
+#ifndef SYNOD_SERVICE_COPY_H
+#define SYNOD_SERVICE_COPY_H
+
+#include "store/store.h"
+
+#define COPY_LEASES_MAX 1024u
+#define COPY_NUMBER_MAX (INT64_C(1) << 62) /* revisions and versions have room to grow above it */
+
+struct command_copy {
+    /* It takes the store from exactly this revision to that one, so it can be sent twice. Both 0:
+     * at any revision, and without changes. */
+    int64_t after;
+    int64_t upto;
+    /* Keys that are new here keep create_revision and version, and the store
+     * is compacted at `upto`. */
+    bool without_past;
+    /* In the order of mod_revision. A lease that is unknown is granted for LEASE_TTL_MAX. Version 0
+     * revokes `lease`, or without one deletes the range from `key` to `value`. */
+    const struct kv *changes;
+    uint32_t changes_count;
+    /* Each id begins anew with its ttl, and keeps its keys. */
+    const struct lease_info *leases;
+    uint32_t leases_count;
+};
+
+#endif

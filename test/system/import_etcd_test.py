@@ -1,0 +1,125 @@
+#!/usr/bin/python3
+"""`synod import` from a real etcd: afterwards no client can tell the two apart by keys, revisions, events or leases."""
+import json
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+
+import cluster
+import etcd_api as api
+
+ALL = {"key": b"\0", "range_end": b"\0"}
+
+
+def put(member, keys, value=b"v", lease=0):
+    for first in range(0, len(keys), 100):
+        member.api.Txn(api.TxnRequest(success=[api.RequestOp(request_put=api.PutRequest(key=key, value=value, lease=lease))
+                                               for key in keys[first:first + 100]]), timeout=60)
+
+
+def grant(member, number, ttl):
+    member.api.LeaseGrant(api.LeaseGrantRequest(ID=number, TTL=ttl), timeout=60)
+
+
+def state(member):
+    found = member.api.Range(api.RangeRequest(**ALL), timeout=60)
+    return found.header.revision, list(found.kvs)
+
+
+def leases(member):
+    return {lease.ID: member.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=lease.ID), timeout=60).grantedTTL
+            for lease in member.api.LeaseLeases(api.LeaseLeasesRequest(), timeout=60).leases}
+
+
+def events(member, first):
+    """From that revision to the current one; or the revision at which the history begins."""
+    last, over, seen = state(member)[0], threading.Event(), []
+
+    def requests():
+        yield api.WatchRequest(create_request=api.WatchCreateRequest(start_revision=first, **ALL))
+        over.wait(60)
+    for response in member.api.Watch(requests(), timeout=60):
+        seen += response.events
+        if response.compact_revision or (seen and seen[-1].kv.mod_revision == last):
+            over.set()
+            return response.compact_revision or seen
+    raise cluster.Failure("the watch ended")
+
+
+class Import:
+    def __init__(self, run, source, made, *flags):
+        self.process = run.spawn([run.binary, "import", source.endpoint, "--endpoints", ",".join(made.endpoints), "--json",
+                                  "--timeout=60s", *flags], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        threading.Timer(120, self.process.kill).start()
+
+    def following(self):
+        if not any(json.loads(line)["state"] == "following" for line in self.process.stdout):
+            raise cluster.Failure(f"it ended: {self.end()}")
+        return self
+
+    def end(self, number=0):
+        self.process.send_signal(number)
+        complaint = self.process.communicate()[1]
+        return self.process.returncode, complaint
+
+
+def moves(run, check, source, made):
+    one = made.members[2]
+    for number in (1, -2, 3):
+        grant(source, number, 1000 + number)
+    put(source, [b"k/%d" % i for i in range(2500)])
+    put(source, [b"k/7", b"\0", b"\xff"], b"", lease=-2)
+    put(source, [b"large"], bytes(400000))
+    source.api.DeleteRange(api.DeleteRangeRequest(key=b"k/1", range_end=b"k/11"), timeout=60)
+    began = state(source)[0]
+    running = Import(run, source, made).following()
+    check("the first copy has the source's revisions and versions", state(one) == state(source))
+    check.equal("what came before it counts as compacted", events(one, began - 1), began)
+
+    long = [b"long/%03d" % i + bytes(1000) for i in range(1000)]
+    put(source, long[::2], lease=3)
+    made.members[0].kill()
+    put(source, long[1::2])
+    source.api.LeaseRevoke(api.LeaseRevokeRequest(ID=3), timeout=60)
+    source.api.DeleteRange(api.DeleteRangeRequest(key=b"long/", range_end=b"long0"), timeout=60)
+    made.members[0].start()
+    made.wait_ready()
+    cluster.wait_until("it follows", lambda: running.process.poll() or state(one) == state(source), pause=0.2)
+    check.equal("it survives a member, and deletions that no request could list", running.end(signal.SIGKILL), (-9, ""))
+
+    grant(source, 4, 500)
+    put(source, [b"k/7", b"k/8"], b"later", lease=4)
+    source.api.LeaseRevoke(api.LeaseRevokeRequest(ID=-2), timeout=60)
+    check.equal("run again it goes on, and switches", Import(run, source, made).following().end(signal.SIGINT), (0, ""))
+    check("a watch sees the same events on both", events(one, began + 1) == events(source, began + 1))
+    cluster.wait_until("the lease ends that has ended there", lambda: -2 not in leases(one), pause=0.1)
+    made.stop()
+    made.start()
+    check("after a restart the keys are the same", state(one) == state(source))
+    check.equal("and the leases, also one without keys", leases(one), {1: 1001, 4: 500})
+
+
+def refuses(run, check, source, made):
+    def refused(what, result, status, words):
+        check(what, result[0] == status and words in result[1], str(result))
+    refused("a cluster is not its own source", Import(run, made.members[0], made).end(), 2, "same cluster id")
+    running = Import(run, source, made).following()
+    put(made.members[0], [b"stray"], b"ours")
+    put(source, [b"stray"], b"theirs")
+    refused("another writer ends it", running.end(), 1, "let nobody else write")
+    refused("one value that differs is found", Import(run, source, made, "--once").end(), 1, "the two sides differ")
+
+
+def test(run):
+    check = cluster.Checks()
+    source = run.cluster(1, name="etcd", server=[shutil.which("etcd")]).start().members[0]
+    made = run.cluster(extra=["--max-request-bytes=450000"]).start()
+    moves(run, check, source, made)
+    refuses(run, check, source, made)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
