@@ -110,7 +110,8 @@ void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
         stopped(owner);
         return;
     }
-    r->stop_deadline = replica_clock(r) + r->config.election_ns;
+    /* The handing over begins only when its lease for reads has run out. */
+    r->stop_deadline = replica_clock(r) + r->config.lease_ns + r->config.election_ns;
     r->stopped = stopped;
     replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = ranks_heir(r)});
     replica_turn(r);

@@ -648,13 +648,14 @@ bool standing_has_lost(const struct replica *r, uint16_t node)
 }
 
 /* Engines hold to what an earlier life may have granted for as long as a lease lasts now. If it was
- * longer then, this member waits for its end before it votes. */
-static void keep_leases(struct replica *r, uint64_t now)
+ * longer then, this member waits for its end before it votes. So it does if the engine has found no
+ * ballot, and takes this life for the first: granting waits for no disk. */
+static void keep_leases(struct replica *r, uint64_t now, struct ballot ballot)
 {
     uint64_t before = r->metadata.lease_ns;
-    if (before > r->config.lease_ns)
+    if (before > r->config.lease_ns || (before != 0 && ballot.round == 0))
         r->greetings.quiet_ns = now + before + before / 1000000 * LEASE_DRIFT + LEASE_DRIFT;
-    else
+    if (before < r->config.lease_ns)
         r->metadata.lease_ns = r->config.lease_ns;
 }
 
@@ -682,7 +683,7 @@ void standing_begin(struct replica *r)
         r->metadata.founded = true;
         r->metadata.reach = 0;
     }
-    keep_leases(r, now);
+    keep_leases(r, now, engine.ballot);
     metadata_end_life(r);
     metadata_begin(r, 0);
     ranks_begin(r);

@@ -1,6 +1,7 @@
 /* Shares and direct acknowledgements in whole clusters over distances: what happens when members
  * come, go and change. The simulator's oracles judge every read. */
 #include "base/duration.h"
+#include "replica/internal.h"
 #include "replica/support_cluster.h"
 
 #include <setjmp.h>
@@ -136,6 +137,68 @@ static void a_share_ends_with_its_era(void **state)
     finish(c);
 }
 
+static void on_stopped(void *owner)
+{
+    *(bool *)owner = true;
+}
+
+/* With the longest lease there may be, which is what the planner gives to continents. */
+static void a_leader_that_stops_outlasts_its_lease_and_hands_over(void **state)
+{
+    static const char *const continents[] = {"virginia", "amsterdam", "tokyo"};
+    bool stopped = false;
+    cluster_use_engine(*state);
+    struct cluster *c = cluster_new_far(continents, 3, 3, SECOND, 1 << TOKYO);
+    take_share(c, TOKYO);
+    replica_stop(cluster_replica(c, VIRGINIA), &stopped, on_stopped);
+    for (uint32_t i = 0; i < 3000 && !stopped; i++)
+        cluster_run(c, MS);
+    assert_true(stopped);
+    assert_int_not_equal(cluster_replica(c, VIRGINIA)->role, ROLE_LEADER);
+    assert_int_not_equal(cluster_replica(c, VIRGINIA)->leader, NODE_NONE);
+    finish(c);
+}
+
+/* Granting waits for no disk, so a log without any ballot does not prove that nothing was. */
+static void a_lease_is_honoured_by_one_whose_first_ballot_never_reached_its_disk(void **state)
+{
+    const uint32_t grantor = 2;
+    cluster_use_engine(*state);
+    struct cluster *c = cluster_new(1, 3);
+    cluster_set_lease(c, SECOND);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_begin_without(c, i, 0);
+    const struct replica *r = cluster_replica(c, grantor);
+    while (!r->greetings.engine_runs || journal_durable(r->journal) < journal_last(r->journal)) {
+        assert_true(cluster_now(c) < 1000 * SECOND);
+        cluster_run(c, MS / 10);
+    }
+    cluster_hold_log(c, grantor, true);
+    for (int mute = 1; mute >= 0; mute--) { /* so that another one is elected */
+        cluster_cut(c, grantor, 0, mute);
+        cluster_cut(c, grantor, 1, mute);
+        cluster_run(c, 3 * SECOND);
+    }
+    uint32_t leader = (uint32_t)cluster_run_until_leader(c, 0);
+    assert_in_range(leader, 0, 1);
+    cluster_cut(c, leader, 1 - leader, true);
+    cluster_cut(c, 1 - leader, leader, true);
+    cluster_read(c, leader);
+    cluster_run(c, 20 * MS);
+    cluster_crash(c, grantor, true);
+    cluster_hold_log(c, grantor, false);
+    cluster_cut(c, leader, grantor, true);
+    cluster_cut(c, grantor, leader, true);
+    cluster_cut(c, 1 - leader, grantor, true); /* so that it dials again at once */
+    cluster_restart(c, grantor);
+    cluster_cut(c, 1 - leader, grantor, false);
+    cluster_put(c, 1 - leader);
+    cluster_run(c, 950 * MS);
+    cluster_read(c, leader);
+    cluster_run(c, MS);
+    finish(c);
+}
+
 static void direct_acknowledgements_are_refused_while_somebody_reads_locally(void **state)
 {
     struct cluster *c = begin(&engine_multipaxos);
@@ -184,6 +247,10 @@ int main(void)
             cmocka_unit_test_prestate(a_read_is_stale_only_if_clocks_leave_their_bound, engine),
             cmocka_unit_test_prestate(a_learner_reads_locally_even_if_its_disk_hangs, engine),
             cmocka_unit_test_prestate(a_share_ends_with_its_era, engine),
+            cmocka_unit_test_prestate(a_leader_that_stops_outlasts_its_lease_and_hands_over,
+                                      engine),
+            cmocka_unit_test_prestate(
+                a_lease_is_honoured_by_one_whose_first_ballot_never_reached_its_disk, engine),
         };
         failed += cmocka_run_group_tests_name(engines_all[i]->name, tests, NULL, NULL);
     }

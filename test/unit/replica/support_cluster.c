@@ -385,6 +385,7 @@ void cluster_set_loss(struct cluster *c, uint32_t millionths)
 void cluster_set_lease(struct cluster *c, uint64_t ns)
 {
     c->sim.options.lease_ns = ns;
+    c->sim.options.lease_reads = true;
 }
 
 void cluster_put(struct cluster *c, uint32_t member)

@@ -117,7 +117,7 @@ struct replica *cluster_replica(struct cluster *cluster, uint32_t member);
 uint64_t cluster_slot(struct cluster *cluster, uint32_t member);
 /* A live member is asked for its log from a slot on, as if by a member that lags. */
 void cluster_ask_log(struct cluster *cluster, uint32_t from, uint32_t member, uint64_t slot);
-/* Members that are started from now on grant leases for reads of that length. */
+/* Members that are started from now on grant leases of that length, and read by them. */
 void cluster_set_lease(struct cluster *cluster, uint64_t ns);
 /* A member in each of these regions, by name; nothing takes time but distance. They read by leases
  * of `lease_ns` if that is not 0, those in `local` by shares. The first leads, and all is quiet. */
