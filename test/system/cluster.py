@@ -489,6 +489,9 @@ def main(test, arguments):
     """Runs test(run); exit status 0 only if it returned, or had to be skipped. SIGTERM, which is how
     script/test ends one that hangs, prints the stacks of all threads."""
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
+    # While calls fail at once, only this poller sees a new connection. At its usual 5 s it comes after
+    # the attempt was given up, again and again: members that served seemed dead for over a minute.
+    os.environ.setdefault("GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS", "100")
     run = Run(arguments)
     failed = True
     signal.signal(signal.SIGTERM, terminated)
