@@ -63,6 +63,13 @@ static const struct option flags[] = {
      .maximum = 3600 * 1000 * MILLION,
      .help = "of each load; far apart at least ten round trips, and the steady load twice that for "
              "each member"},
+    {.name = "passes",
+     .kind = OPTION_NUMBER,
+     .preset = "1",
+     .minimum = 1,
+     .maximum = 15,
+     .help = "of the steady load; each request counts with its median, so that 3 or 5 outvote the "
+             "stalls of a machine"},
     {.name = "steady-only",
      .kind = OPTION_BOOL,
      .help = "far apart, leave out the full loads and the death"},
@@ -124,6 +131,7 @@ struct race {
     struct plan_world world;
     double longest; /* round trip */
     bool steady_only;
+    uint32_t passes;
     uint32_t regions[DEMO_MEMBERS_MAX];
     size_t members;
     unsigned port;
@@ -310,8 +318,8 @@ static bool measure_far(struct race *race, struct result *result)
         return false;
     result->planned = predict(race, &result->layout);
     return (race->steady_only || !loads_first || measure_loads(race, &result->measured)) &&
-           steady_measure(&race->demo, puts, gets_a_second(race), 500 + 6 * (uint64_t)race->longest,
-                          &result->measured.via) &&
+           steady_measure(&race->demo, puts, gets_a_second(race), race->passes,
+                          500 + 6 * (uint64_t)race->longest, &result->measured.via) &&
            (race->steady_only || loads_first || measure_loads(race, &result->measured));
 }
 
@@ -603,6 +611,7 @@ static enum exit_code run(struct race *race, const struct options *options)
     bool near = !options_bool(options, "far-only");
     bool far = !options_bool(options, "near-only");
     race->steady_only = options_bool(options, "steady-only");
+    race->passes = (uint32_t)options_number(options, "passes");
     race->port = (unsigned)options_number(options, "port");
     race->duration_ms = (uint64_t)(options_duration_ns(options, "duration") / MILLION);
     if (near && !run_all(race, &race->near))

@@ -12,8 +12,9 @@ struct steady {
 };
 
 /* Each member takes `puts` in all, and about `gets` a second, which begin `warmup_ms` earlier.
- * False after a message. */
-bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint64_t warmup_ms,
-                    struct steady *ret_steady);
+ * All that is done `passes` times, and each request counts with its median. False after a message.
+ */
+bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t passes,
+                    uint64_t warmup_ms, struct steady *ret_steady);
 
 #endif
