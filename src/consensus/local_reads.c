@@ -4,8 +4,6 @@
 
 /* Requests in the length of a lease: with a lease of four round trips, shares leave no gap. */
 #define ASKS_A_LEASE 6
-/* Election timeouts after its last read at which a member stops making writes wait for it. */
-#define IDLE_TIMEOUTS 10
 
 static const struct head_field fields[] = {
     {"life", HEAD_CLOCK, offsetof(struct share_message, life)},
@@ -87,7 +85,7 @@ static void on_ask(struct read_index *reads, const struct read_index_view *view,
 bool local_reads_use(struct local_reads *local, const struct local *my)
 {
     if (my->config.local_reads)
-        local->wanted_until = my->now + IDLE_TIMEOUTS * my->config.election_ns;
+        local->wanted_until = my->now + SHARE_IDLE_TIMEOUTS * my->config.election_ns;
     return share_holds(&local->share, my->now);
 }
 

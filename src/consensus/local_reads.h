@@ -10,6 +10,9 @@
 #include "consensus/local.h"
 #include "consensus/quorum_lease.h"
 
+/* Election timeouts after its last read at which a member stops making writes wait for it. */
+#define SHARE_IDLE_TIMEOUTS 10
+
 /* An answer repeats `life` and `stamp` of its question. */
 enum share_kind {
     SHARE_ASK = HEAD_KIND_COMMON, /* life, stamp, lease: 0 if it only tries the link */

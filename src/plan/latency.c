@@ -223,11 +223,17 @@ static double read_held_up(const struct model *m, uint32_t member, double from)
     return held_up(m, announced, from);
 }
 
+/* How likely is it that members with this part of the reads have stopped asking for shares? */
+static double unshared(const struct model *m, double part)
+{
+    return exp(-part * m->world->reads * SHARE_IDLE_TIMEOUTS * timings_of(m).election / 1000);
+}
+
 /* Until the leader has found the slot for a read. A lease runs out if nobody reads. */
 static double read_at_leader(const struct model *m)
 {
     double round = model_when(m, CONFIRMS, m->leader, m->leader);
-    double unleased = m->layout->reads == PLAN_QUORUM;
+    double unleased = m->layout->reads == PLAN_LOCAL ? unshared(m, 1) : 1;
     if (m->layout->reads == PLAN_LEASE)
         unleased = exp(-m->world->reads * timings_of(m).lease / 1000);
     double asking = queued(round, m->world->reads, read_index_rounds((uint64_t)(round * 1e6)));
@@ -241,7 +247,8 @@ static double read_time(const struct model *m, uint32_t via, double at_leader)
     double asking = m->r[via][m->leader] + at_leader;
     if (m->layout->reads != PLAN_LOCAL || via == m->leader)
         return asking;
-    return read_held_up(m, via, 0) - read_held_up(m, via, asking);
+    double holding = read_held_up(m, via, 0) - read_held_up(m, via, asking);
+    return holding + unshared(m, m->part[via]) * (asking - holding);
 }
 
 /* --- All of it ------------------------------------------------------------------------------- */

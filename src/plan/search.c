@@ -9,9 +9,11 @@
 #define WORTH_IT                                                                                   \
     1.05 /* more members, another engine or a second choice have to be faster by this factor */
 /* Of layouts that are equally fast the plainer one wins, then the one that stands still less. In
- * milliseconds: for each departure from the defaults, and for a minute a year. */
+ * milliseconds: for each departure from the defaults, for a minute a year, and for a millisecond of
+ * a write (of which the load may have none). */
 #define TIE_OPTION 0.05
 #define TIE_MINUTE 1e-5
+#define TIE_WRITE 1e-6
 
 struct search {
     const struct plan_world *world;
@@ -75,7 +77,7 @@ static void judge(struct search *s, uint32_t options)
     for (enum plan_merit merit = 0; merit < PLAN_MERITS; merit++) {
         double score =
             merit == PLAN_WRITES ? times.mean.write + times.request / 100 : times.request;
-        score = score * handicap(s) + options * TIE_OPTION;
+        score = score * handicap(s) + options * TIE_OPTION + times.mean.write * TIE_WRITE;
         if (times.writes_max < s->world->writes || !wins(s, merit, score))
             continue;
         if (standstill < 0)

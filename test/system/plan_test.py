@@ -5,19 +5,23 @@ measures. By night: real members over emulated distances wait what it predicts, 
 """
 import json
 import shlex
+import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import cluster
 from client_test import ports_in_a_row
 
 CLIENTS = "clients vir 40% ams 40% tok 20%"
+CLUSTER_BYTES = 128 << 20  # twice what its logs take
 PLAIN = (CLIENTS, "engine multipaxos", "acks leader", "read-mode lease")
 
 
-def synod(run, *words, text=None):
+def synod(run, *words, text=None, **variables):
     return subprocess.run([run.binary, *words], input=text, capture_output=True, text=True,
-                          timeout=cluster.by_level(120, 120, 900), check=False, env=run.environment())
+                          timeout=cluster.by_level(120, 120, 900), check=False,
+                          env={**run.environment(), **variables})
 
 
 def plans(run, *lines):
@@ -51,9 +55,30 @@ def choices(run, check):
     for line in ("members vir/0", "clients vir", "clients vir 50%", "load nan/s", "load 5/s reads", "rtt a b",
                  "survive region+", "still 10", "layout vir* ams*", "layout" + " vir" * 10, "engine paxos",
                  "members mars", "quorum q1=1 q2=1", "member vir", "members " + "x" * 2000, "machines sync",
-                 "members " + " ".join("abcdefghijklmn")):
+                 "members " + " ".join("abcdefghijklmn"), "survive region\nsurvive 2"):
         told = synod(run, "plan", "members vir ams tok", line)
-        check(f"\"{line[:30]}\" is refused", told.returncode == 2 and told.stderr, told.stderr)
+        check(f"{line[:30]!r} is refused", told.returncode == 2 and told.stderr, told.stderr)
+
+
+def sloppy(run, check):
+    meant = plans(run, "members vir ams tok", "survive region")[0]["write_ms"]
+    for lines in (("members vir,ams,tok", "survive region"), ("members Virginia, AMS, tok\nsurvive region",)):
+        check.equal(f"{lines} is understood", plans(run, *lines)[0]["write_ms"], meant)
+    for words, text, remedy in (
+            (("members", "vir", "ams"), None, "in quotes"), (("-",), "members vir\n\0survive 2", "not text"),
+            (("layout vir/3 ams tok",), None, "like this"), (("members vir; survive region",), None, "like this"),
+            (("layout vir ams",), None, "survive 0"),
+            (("layout vir iow dub ams tok", "quorum q1=2 q2=4", "engine raft"), None, "raft and zab")):
+        told = synod(run, "plan", *words, text=text)
+        check(f"{words}: \"{remedy}\"", told.returncode != 0 and remedy in told.stderr, told.stderr)
+
+
+def extremes(run, check):
+    plan = plans(run, "layout vir ams tok", "load 50/s reads 100%")[0]
+    check.equal("without writes, the leader still stands where they would be fastest", plan["leader"], "m1")
+    plan = plans(run, "layout vir* ams tok", "load 0.001/s", "read-mode local")[0]
+    check("who reads once an hour has no share, and finds no lease: 172 + 86 ms",
+          abs(plan["clients"]["tok"]["read_ms"] - 258) < 3, str(plan["clients"]))
 
 
 def carried_out(run, check):
@@ -84,28 +109,41 @@ def carried_out(run, check):
     check.equal("nobody to ask", synod(run, "plan", f"rtt from {first.endpoint}").returncode, 4)
 
 
-def as_planned(run, port, engine, mode, acks):
+def measured_and_planned(run, port, engine, mode, acks):
+    """Pairs of microseconds. The plan is about distances: data are in memory, where a sync costs nothing."""
     told = synod(run, "bench", "engines", "--far-only", "--steady-only", "--regions=vir,ams,tok", "--json",
-                 f"--engines={engine}", f"--read-modes={mode}", f"--acks={acks}", f"--port={port}")
+                 "--passes=5", f"--engines={engine}", f"--read-modes={mode}", f"--acks={acks}",
+                 f"--port={port}", TMPDIR="/dev/shm")
+    if told.returncode != 0:
+        raise cluster.Failure(f"{engine} {mode} {acks}: {told.stdout}{told.stderr}")
     line = json.loads(told.stdout)["far"][0]
-    pairs = [(round(took), round(planned)) for kind in ("put_us", "get_us")
-             for took, planned in zip(line[kind], line["planned"][kind])]
-    cluster.say(f"  measured and planned, in microseconds: {pairs}")
+    return [(round(took), round(planned)) for kind in ("put_us", "get_us")
+            for took, planned in zip(line[kind], line["planned"][kind])]
+
+
+def within(pairs):
     return all(abs(took - planned) <= max(1000, planned / 10) for took, planned in pairs)
 
 
 def far_apart(run, check):
-    """One stall of the machine spoils a mean, so a line gets several tries; a wrong model fails all."""
-    port = ports_in_a_row(run, 9)
+    """A line takes a minute in which its cluster is nearly idle, so several run at once. Its passes
+    outvote short stalls; one of over a second moves the leader, so a line that is off runs again, alone."""
     lines = [(engine, mode, "leader") for engine in ("multipaxos", "raft", "zab", "mencius", "fastpaxos")
              for mode in ("quorum", "lease", "local")]
-    for line in (*lines, ("multipaxos", "quorum", "direct"), ("multipaxos", "lease", "direct")):
-        check(f"{' '.join(line)}: within 10 % or 1 ms", any(as_planned(run, port, *line) for _ in range(5)))
+    lines += [("multipaxos", "quorum", "direct"), ("multipaxos", "lease", "direct")]
+    ports = [ports_in_a_row(run, 9) for _ in lines]
+    room = shutil.disk_usage("/dev/shm").free // CLUSTER_BYTES
+    with ThreadPoolExecutor(max(1, min(6, room))) as pool:
+        found = list(pool.map(lambda port, line: measured_and_planned(run, port, *line), ports, lines))
+    for line, pairs in zip(lines, found):
+        cluster.say(f"  measured and planned, in microseconds: {pairs}")
+        pairs = pairs if within(pairs) else measured_and_planned(run, ports[0], *line)
+        check(f"{' '.join(line)}: within 10 % or 1 ms", within(pairs), str(pairs))
 
 
 def test(run):
     check = cluster.Checks()
-    for part in (figures, choices, carried_out, *cluster.by_level((), (), (far_apart,))):
+    for part in (figures, choices, sloppy, extremes, carried_out, *cluster.by_level((), (), (far_apart,))):
         part(run, check)
     check.finish()
 

@@ -219,7 +219,8 @@ void answer_print(const struct question *q, const struct plan_choices *choices)
         printf("\n  %s\n", texts[0]);
     }
     for (uint32_t i = 0, count = change_commands(layout, texts); i < count; i++)
-        printf("%s  %s\n", i == 0 ? "\n  # once they run\n" : "", texts[i]);
+        printf("%s  %s\n", i == 0 ? "\n  # once they run, on one of their machines\n" : "",
+               texts[i]);
 }
 
 /* --- JSON ------------------------------------------------------------------------------------ */

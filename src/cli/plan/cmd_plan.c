@@ -4,6 +4,8 @@
 #include "cli/read_all.h"
 #include "cli/status/survey.h"
 
+#include "base/panic.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -50,17 +52,26 @@ static const struct options_spec spec = {
     .tables = {session_flags},
 };
 
-/* An argument with a blank in it is a line, unless there is such a file. */
+/* An argument with a blank in it is the text itself, unless there is such a file. */
 static enum exit_code read_argument(struct question *q, const struct options *options,
                                     const char *argument)
 {
     uint8_t *data = NULL;
-    size_t size;
-    bool good = true;
-    if (strchr(argument, ' ') != NULL && access(argument, F_OK) != 0)
-        good = question_read(q, argument);
+    size_t size = strlen(argument);
+    bool file = strcmp(argument, "-") == 0 || access(argument, F_OK) == 0;
+    if (!file && strchr(argument, ' ') == NULL)
+        return usage_error(
+            options, "there is no file \"%s\"; a line goes in quotes: \"members vir ams tok\"",
+            argument);
+    if (!file)
+        data = (uint8_t *)strdup(argument);
     else if (!read_all(argument, spec.command, &data, &size))
         return EXIT_CODE_USAGE;
+    if (data == NULL)
+        panic("out of memory");
+    bool good = strlen((char *)data) == size;
+    if (!good)
+        snprintf(q->error, sizeof q->error, "%s is not text in UTF-8", argument);
     for (char *rest = (char *)data; good && rest != NULL;)
         good = question_read(q, strsep(&rest, "\n"));
     free(data);
@@ -114,10 +125,10 @@ static const char *obstacle(const struct question *q, const struct plan_choices 
                "minutes";
     if (choices->layouts > 0)
         return "no layout takes so many writes, or these modes do not go together: direct acks "
-               "need multipaxos, and no local reads";
+               "need multipaxos, and no local reads; raft and zab need a q1 of more than half";
     if (q->goals.domain == PLAN_NOTHING)
         return "no layout survives that: it takes 2N+1 members to lose N, and at most three stand "
-               "at a site";
+               "at a site; to ask for nothing: survive 0";
     return "no layout survives that: to lose one site or zone it takes members in three, and in "
            "four to lose a member as well";
 }

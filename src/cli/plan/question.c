@@ -8,6 +8,7 @@
 #include "quorum/quorum_text.h"
 #include "quorum/regions.h"
 
+#include <ctype.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -67,13 +68,22 @@ static bool milliseconds(const char *word, double most, double *ret_value)
     return parsed && ns > 0 && *ret_value <= most;
 }
 
+/* As region_find(), with capitals too. */
+static uint32_t region_of(const char *name)
+{
+    char small[PLAN_NAME_MAX] = "";
+    for (size_t i = 0; i < sizeof small - 1 && name[i] != '\0'; i++)
+        small[i] = (char)tolower((unsigned char)name[i]);
+    return region_find(small);
+}
+
 static bool site(struct question *q, const char *name, uint32_t *ret_site)
 {
     struct plan_world *world = &q->world;
-    uint32_t region = region_find(name);
+    uint32_t region = region_of(name);
     for (*ret_site = 0; *ret_site < world->count; ++*ret_site) {
         const char *known = world->sites[*ret_site].name;
-        if (is(name, known) || (region < REGIONS && region == region_find(known)))
+        if (is(name, known) || (region < REGIONS && region == region_of(known)))
             return true;
     }
     if (name[0] == '\0' || strlen(name) >= PLAN_NAME_MAX || !bytes_printable(bytes_text(name)))
@@ -84,11 +94,26 @@ static bool site(struct question *q, const char *name, uint32_t *ret_site)
     return true;
 }
 
+/* The same for a word that was typed: with these signs it belongs to another line. */
+static bool named(struct question *q, const char *word, uint32_t *ret_site)
+{
+    return strpbrk(word, "/*;%") == NULL && site(q, word, ret_site);
+}
+
 static bool choices(char **words, const char *(*choice)(size_t i), uint32_t *ret_set)
 {
     for (*ret_set = 0; *words != NULL && choice_bit(choice, *words) != 0; words++)
         *ret_set |= choice_bit(choice, *words);
     return *words == NULL;
+}
+
+static bool join(char **words, const char *between, struct text text)
+{
+    for (; *words != NULL; words++) {
+        text_add(&text, text.size > 0 ? between : "");
+        text_add(&text, *words);
+    }
+    return text.size > 0;
 }
 
 /* --- Lines: each gets the words behind the first, at least one, and NULL behind them ---------- */
@@ -100,9 +125,10 @@ static bool read_rtt(struct question *q, char **words)
     double rtt;
     if (words[1] == NULL)
         return is(words[0], "cloud");
-    if (is(words[0], "from") && words[2] == NULL)
-        return snprintf(q->endpoint, sizeof q->endpoint, "%s", words[1]) > 0;
-    if (!milliseconds(words[2], TIME_MAX, &rtt) || !site(q, words[0], &a) || !site(q, words[1], &b))
+    if (is(words[0], "from"))
+        return join(words + 1, ",", text_of(q->endpoint, sizeof q->endpoint));
+    if (!milliseconds(words[2], TIME_MAX, &rtt) || !named(q, words[0], &a) ||
+        !named(q, words[1], &b))
         return false;
     q->world.rtt[a][b] = q->world.rtt[b][a] = rtt;
     return words[3] == NULL;
@@ -114,7 +140,7 @@ static bool read_members(struct question *q, char **words)
         uint32_t at;
         int64_t zones = 1;
         char *rest = *words;
-        if (!site(q, strsep(&rest, "/"), &at) || (rest != NULL && !number_parse(rest, &zones)) ||
+        if (!named(q, strsep(&rest, "/"), &at) || (rest != NULL && !number_parse(rest, &zones)) ||
             zones < 1 || zones > 99)
             return false;
         q->world.sites[at].zones = (uint32_t)zones;
@@ -126,7 +152,7 @@ static bool read_clients(struct question *q, char **words)
 {
     for (; *words != NULL; words += 2) {
         uint32_t at;
-        if (!site(q, words[0], &at) ||
+        if (!named(q, words[0], &at) ||
             !number(words[1], "%", 0.001, 100, &q->world.sites[at].clients))
             return false;
     }
@@ -156,6 +182,9 @@ static bool read_survive(struct question *q, char **words)
     char *more = words[0];
     const char *first = strsep(&more, "+");
     int64_t spare = 0;
+    if (q->survives) /* it would silently replace the other */
+        return wrong(q, "say in one line what is to be survived, like: survive region+1");
+    q->survives = true;
     q->goals.domain = is(first, "region") ? PLAN_REGION
                       : is(first, "zone") ? PLAN_ZONE
                                           : PLAN_NOTHING;
@@ -194,7 +223,7 @@ static bool read_layout(struct question *q, char **words)
     *layout = (struct plan_layout){.leader = PLAN_MEMBERS_MAX, .ordered = true};
     for (; *words != NULL && layout->count < PLAN_MEMBERS_MAX; words++) {
         char *star = *words;
-        if (!site(q, strsep(&star, "*"), &layout->sites[layout->count]))
+        if (!named(q, strsep(&star, "*"), &layout->sites[layout->count]))
             return false;
         if (star != NULL && (*star != '\0' || layout->leader < PLAN_MEMBERS_MAX))
             return false;
@@ -206,12 +235,7 @@ static bool read_layout(struct question *q, char **words)
 
 static bool read_quorum(struct question *q, char **words)
 {
-    struct text text = text_of(q->quorums, sizeof q->quorums);
-    for (; *words != NULL; words++) {
-        text_add(&text, text.size > 0 ? " " : "");
-        text_add(&text, *words);
-    }
-    return true;
+    return join(words, " ", text_of(q->quorums, sizeof q->quorums));
 }
 
 static bool read_engine(struct question *q, char **words)
@@ -256,7 +280,7 @@ bool question_read(struct question *q, const char *line)
     size_t count = 0;
     if (snprintf(copy, sizeof copy, "%.*s", (int)strcspn(line, "#"), line) >= QUESTION_LINE_MAX)
         return wrong(q, "a line has %d characters at most", QUESTION_LINE_MAX - 1);
-    while ((words[count] = strtok_r(count == 0 ? copy : NULL, " \t\r", &rest)) != NULL)
+    while ((words[count] = strtok_r(count == 0 ? copy : NULL, " ,\t\r", &rest)) != NULL)
         count++;
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         if (!is(words[0], lines[i].name))
@@ -288,11 +312,11 @@ static bool finish_rtt(struct question *q, uint32_t a, uint32_t b)
     double *rtt = &q->world.rtt[a][b];
     if (*rtt >= 0 || to->zones == 0 || (from->zones == 0 && from->clients == 0))
         return true;
-    if (a != b && (region_find(from->name) == REGIONS || region_find(to->name) == REGIONS))
+    if (a != b && (region_of(from->name) == REGIONS || region_of(to->name) == REGIONS))
         return wrong(q, "how far is %s from %s? Add a line like: rtt %s %s 20ms", from->name,
                      to->name, from->name, to->name);
     *rtt = a == b ? PLAN_WITHIN_A_SITE
-                  : region_round_trip_ms(region_find(from->name), region_find(to->name));
+                  : region_round_trip_ms(region_of(from->name), region_of(to->name));
     return true;
 }
 

@@ -9,6 +9,7 @@
 struct question {
     struct plan_world world; /* round trips that are not known yet are negative */
     struct plan_goals goals;
+    bool survives;                    /* a line has said what */
     char endpoint[QUESTION_LINE_MAX]; /* whose cluster has measured round trips; empty: none */
     char quorums[QUESTION_LINE_MAX];
     char error[2 * QUESTION_LINE_MAX]; /* why a function below returned false */
