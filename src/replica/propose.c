@@ -123,16 +123,15 @@ static void close_batch(struct replica *r)
 }
 
 /* Encodes a command into the open batch; `request` may be NULL. */
-static void open_encode(struct proposals *p, struct request *request, const struct command *command)
+static void open_encode(struct replica *r, struct request *request, const struct command *command)
 {
-    struct command asked;
-    if (request != NULL && request->who != NULL) {
-        asked = *command;
+    struct command asked = *command;
+    if (request != NULL && request->who != NULL)
         asked.who = request->who;
-        command = &asked;
-    }
-    command_encode(&p->open, command);
-    ensure(!p->open.failed);
+    if (command_type(command->kind)->capped)
+        asked.stream.ceiling = space_ceiling(r);
+    command_encode(&r->proposals.open, &asked);
+    ensure(!r->proposals.open.failed);
 }
 
 /* All or none. A batch that is not full yet has room for the largest command behind what it holds.
@@ -153,7 +152,7 @@ static enum status open_add(struct replica *r, struct request *const *requests,
     if (tick)
         command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
     for (uint32_t i = 0; i < count; i++) {
-        open_encode(p, requests != NULL ? requests[i] : NULL, &commands[i]);
+        open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
         if (p->open.size - before > p->entry_max - p->batch_target) {
             p->open.size = before;
             return STATUS_TOO_LARGE;

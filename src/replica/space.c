@@ -11,7 +11,8 @@
 
 #include <string.h>
 
-#define FULL_NS (3 * SECOND) /* a peer whose disk is full says so every second */
+#define FULL_NS (3 * SECOND)            /* a peer whose disk is full says so every second */
+#define CEILING_MIN (UINT64_C(1) << 20) /* even if keys have taken everything */
 
 /* What a compaction is giving back is not held against anybody. That bounds the store less well,
  * but not for long: a snapshot that keeps the compaction waiting hurries. */
@@ -29,6 +30,16 @@ uint64_t space_backlog(const struct replica *r)
     if (r->config.quota_bytes == 0 || part > BACKLOG_BYTES_MAX)
         return BACKLOG_BYTES_MAX;
     return part < BACKLOG_BYTES_MIN ? BACKLOG_BYTES_MIN : part;
+}
+
+uint64_t space_ceiling(const struct replica *r)
+{
+    uint64_t part = r->config.quota_bytes / 8 * 7;
+    uint64_t others = store_size(machine_store(r->machine)) + machine_keyspaces_size(r->machine) -
+                      keyspace_size(machine_keyspace(r->machine, KEYSPACE_STREAMS));
+    if (r->config.quota_bytes == 0)
+        return 0;
+    return others + CEILING_MIN < part ? part - others : CEILING_MIN;
 }
 
 bool space_scarce(const struct replica *r)

@@ -194,6 +194,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
     int64_t revision = store_revision(machine->store);
     machine->incarnation = header->incarnation;
     machine->wall_ms = header->wall_ms;
+    machine->batch_work = 0;
     moments_open(machine, header);
     struct reader r = reader_of(entry);
     read_bytes(&r, BATCH_HEADER_SIZE);

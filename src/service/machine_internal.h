@@ -31,7 +31,8 @@ struct machine {
     struct clock clock;
     uint64_t incarnation; /* of the batch that is being applied, */
     uint64_t wall_ms;     /* and its wall clock */
-    uint64_t moment_ms;   /* the greatest of these (moments.h) */
+    uint64_t batch_work;  /* done in it so far (STREAM_BATCH_WORK) */
+    uint64_t moment_ms;   /* the greatest wall clock (moments.h) */
     struct arena scratch;
     struct buffer stream_row; /* where the value of a row is put together */
     struct {

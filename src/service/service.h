@@ -38,6 +38,7 @@ struct command_type {
     /* Adds rows without a cost, because it is needed to make room. Refused only when the keyspaces
      * alone take the quota one and a half times. */
     bool overdraws;
+    bool capped; /* what it adds depends on the state: it is proposed with a `stream.ceiling` */
 };
 
 /* A kind's high byte is its service, and its low byte its place there. */

@@ -181,6 +181,12 @@ uint64_t keyspace_rank(const struct keyspace *keyspace, struct bytes key)
     return tree_rank(&keyspace->rows, key);
 }
 
+bool keyspace_at(const struct keyspace *keyspace, uint64_t rank, struct row *ret_row)
+{
+    *ret_row = (struct row){.at = tree_at(&keyspace->rows, rank)};
+    return row_show(ret_row);
+}
+
 uint64_t keyspace_rows(const struct keyspace *keyspace)
 {
     return keyspace->rows.count;

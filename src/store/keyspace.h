@@ -16,6 +16,8 @@
 
 /* Key and value together are smaller. */
 #define KEYSPACE_ROW_MAX ((size_t)32 * 1024 * 1024)
+/* The usual bytes of a row beside its key and value, for estimates that members must agree on. */
+#define KEYSPACE_ROW_OVERHEAD 36u
 
 struct keyspace;
 
@@ -43,6 +45,8 @@ bool keyspace_next(struct row *row);
 bool keyspace_prev(struct row *row);
 /* How many rows are before `key`, in logarithmic time: two of these count a range. */
 uint64_t keyspace_rank(const struct keyspace *keyspace, struct bytes key);
+/* The row with that rank. False: there is none. */
+bool keyspace_at(const struct keyspace *keyspace, uint64_t rank, struct row *ret_row);
 uint64_t keyspace_rows(const struct keyspace *keyspace);
 /* Bytes of memory, with what savers hold: what the quota counts. */
 uint64_t keyspace_size(const struct keyspace *keyspace);

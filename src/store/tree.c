@@ -289,19 +289,27 @@ struct tree_cursor tree_seek(const struct tree *tree, struct bytes key)
     return cursor;
 }
 
+struct tree_cursor tree_at(const struct tree *tree, uint64_t rank)
+{
+    struct tree_node *node = tree->root;
+    if (rank >= tree->live)
+        return (struct tree_cursor){NULL, 0};
+    for (uint32_t level = 1; level < tree->depth; level++) {
+        uint32_t child = 0;
+        while (rank >= node_lives(node)[child])
+            rank -= node_lives(node)[child++];
+        node = node_children(node)[child];
+    }
+    uint64_t live = node->live;
+    for (; rank > 0; rank--)
+        live &= live - 1;
+    return (struct tree_cursor){node, (uint32_t)__builtin_ctzll(live)};
+}
+
 struct tree_cursor tree_seek_live(const struct tree *tree, struct tree_cursor from)
 {
-    if (from.node != NULL && from.node->live >> from.index == 0) {
-        /* It is the first that lives in a later leaf, which the counts lead to. */
-        uint64_t rank = tree_rank(tree, key_bytes(tree_key(&from)));
-        from = (struct tree_cursor){rank < tree->live ? tree->root : NULL, 0};
-        for (uint32_t level = 1; from.node != NULL && level < tree->depth; level++) {
-            uint32_t child = 0;
-            while (rank >= node_lives(from.node)[child])
-                rank -= node_lives(from.node)[child++];
-            from.node = node_children(from.node)[child];
-        }
-    }
+    if (from.node != NULL && from.node->live >> from.index == 0) /* it is in a later leaf */
+        return tree_at(tree, tree_rank(tree, key_bytes(tree_key(&from))));
     if (from.node != NULL)
         from.index += (uint32_t)__builtin_ctzll(from.node->live >> from.index);
     return from;

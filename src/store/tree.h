@@ -60,6 +60,8 @@ uint64_t tree_rank(const struct tree *tree, struct bytes key);
 
 /* The first key that is not less than `key`. */
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key);
+/* The living key that has so many living ones before it. */
+struct tree_cursor tree_at(const struct tree *tree, uint64_t rank);
 /* The first living key from the cursor on, however many deleted ones lie between. */
 struct tree_cursor tree_seek_live(const struct tree *tree, struct tree_cursor from);
 struct tree_cursor tree_first(const struct tree *tree);

@@ -12,6 +12,7 @@ import grpc
 
 import cluster
 import etcd_api as api
+import resp
 from streams import DEAD, GROUP, body, metric, publishing, queue, settling, taking
 
 check = cluster.Checks()
@@ -168,6 +169,25 @@ def quota(one):
         call.result()
 
 
+def copies(member):
+    """One transaction is admitted at once, so only those who apply it can see that it is too much."""
+    one, redis = member.api, resp.Client(member.client_port)
+    redis(["XADD", "big", "1", "f", "x" * (QUOTA // 32)])
+    one.Configure(api.ConfigureRequest(stream=b"big", group=GROUP, group_settings=api.GroupSettings(dead=b"big.dead")))
+    redis.pipeline("MULTI", *["XCLAIM big workers c 0 1 FORCE JUSTID", "XNACK big workers FATAL IDS 1 1"] * 50, "EXEC")
+    letters = redis("XLEN big.dead")
+    check(f"dead letters end at {letters}/32 of the quota", 22 <= letters <= 27)
+    check.equal("the next one stays, marked dead", one.Describe(api.DescribeRequest(stream=b"big")).streams[0].groups[0].dead, letters + 1)
+    redis("DEL big.dead")
+    ids = list(one.Publish(publishing(b"big", *[b""] * 1000)).ids)
+    redis.pipeline(*[f"XGROUP CREATE big {i} $" for i in range(40)], *["XNACK big workers FATAL FORCE IDS 1 1"] * 22)
+    forced = redis.pipeline("MULTI", *[["XNACK", "big", str(i), "FAIL", "FORCE", "IDS", "1000", *ids] for i in range(40)], "EXEC")[-1]
+    check("entries are made pending by force only while there is room", forced[0] == 1000 and "OOM" in str(forced[-1]), str(forced))
+    check.equal("keys still go on", code(one.Put, api.PutRequest(key=b"after")), "OK")
+    redis("DEL big big.dead")
+    cluster.wait_until("their rows are gone", lambda: one.Status(api.StatusRequest()).dbSize < QUOTA // 32)
+
+
 def failures(members):
     follower = start(members, *"synod topic follow moves --all --count 3".split())
     synod(members, "topic publish moves a")
@@ -255,6 +275,7 @@ def test(run):
     check("the live view sees the queue become empty",
           cluster.in_time(lambda: any(line.split()[2:7] == ["0", "0", "0", "0", "-"] for line in view.stdout)))
     view.kill()
+    copies(members.members[0])
     quota(one)
     failures(members)
     rights(members)

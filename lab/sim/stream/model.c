@@ -226,6 +226,10 @@ static void end_delays(struct stream_model *m)
             m->repeats[first->job].id = id;
         m->streams[first->stream]->delayed--;
         m->streams[first->stream]->bytes -= fields.encoded.size;
+        if (!m->settings[first->stream].queue) {
+            retain(m->streams[first->stream], &m->settings[first->stream], m->clock.now);
+            sweep(m->streams[first->stream], false);
+        }
         *first = m->delays[--m->delays_count];
     }
 }
@@ -292,11 +296,11 @@ static void bury(const struct group *g, struct item *item)
     snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, item->id.ms, item->id.seq);
     snprintf(count, sizeof count, "%" PRIu64, hand->deliveries);
     snprintf(letter, sizeof letter,
-             JOB_FORMAT "$12\r\nsynod-stream\r\n$1\r\na\r\n$8\r\nsynod-id\r\n$%zu\r\n%s\r\n"
-                        "$16\r\nsynod-deliveries\r\n$%zu\r\n%s\r\n",
+             JOB_FORMAT "$12\r\nsynod-stream\r\n$1\r\na\r\n$11\r\nsynod-group\r\n$1\r\na\r\n"
+                        "$8\r\nsynod-id\r\n$%zu\r\n%s\r\n$16\r\nsynod-deliveries\r\n$%zu\r\n%s\r\n",
              item->content.job, strlen(id), id, strlen(count), count);
     if (item->content.job != 0)
-        append(g->m, LETTERS, (struct stream_fields){4, bytes_text(letter)});
+        append(g->m, LETTERS, (struct stream_fields){5, bytes_text(letter)});
     *hand = (struct hand){0};
 }
 
@@ -518,7 +522,9 @@ static uint64_t answer_fact(const struct stream_model *m, uint64_t slot,
 {
     struct buffer encoded;
     buffer_init(&encoded, m->truth->mem, UINT32_MAX);
-    command_encode(&encoded, command);
+    struct command asked = *command;
+    asked.stream.ceiling = 0; /* a member adds it, and ITEMS_MAX entries never reach it */
+    command_encode(&encoded, &asked);
     uint64_t hash = hash_bytes(0, buffer_bytes(&encoded));
     buffer_release(&encoded);
     return FACT(FACT_ANSWER, slot, hash, refusal == REFUSAL_NONE ? m->answer : refusal);

@@ -50,7 +50,10 @@ bool redis_allowed(struct redis_request *request, enum refusal refusal)
     case REFUSAL_TOO_LARGE:
         return redis_fail(request, too_large);
     case REFUSAL_TOO_MANY_OPS:
-        return redis_fail(request, "ERR a command may name 4096 ids or channels, or 256 streams");
+        return redis_fail(
+            request,
+            "ERR a command may name 4096 ids or channels, or 256 streams; a stream may have 16384 "
+            "groups, and with many, DELREF and ACKED must come fewer at a time");
     case REFUSAL_NO_STREAM:
         return redis_fail(request, redis_no_key);
     case REFUSAL_GROUP_EXISTS:

@@ -29,23 +29,24 @@ static enum refusal choose_id(const struct stream_new_entry *entry, uint64_t wal
     return REFUSAL_NONE;
 }
 
-static bool append(struct apply *a, struct stream_info *stream,
-                   const struct stream_new_entry *entry)
+/* Under the stream's last id. */
+static void append(struct apply *a, struct stream_info *stream, struct stream_entry *entry)
 {
-    if (choose_id(entry, a->wall, &stream->last) != REFUSAL_NONE)
-        return false;
-    code_entry(&a->value, &(struct stream_entry){.fields = entry->fields, .added_ms = a->now});
+    entry->added_ms = a->now;
+    code_entry(&a->value, entry);
     apply_put(a, ENTRY_KEY(stream, stream->last));
     if (stream->length++ == 0)
         stream->first = stream->last;
     stream->bytes += entry->fields.encoded.size;
     stream->added++;
-    return true;
 }
 
-bool entry_append(struct apply *a, struct stream_info *stream, struct stream_fields fields)
+bool entry_append(struct apply *a, struct stream_info *stream, struct stream_entry entry)
 {
-    return append(a, stream, &(struct stream_new_entry){.fields = fields});
+    if (choose_id(&(struct stream_new_entry){0}, a->wall, &stream->last) != REFUSAL_NONE)
+        return false;
+    append(a, stream, &entry);
+    return true;
 }
 
 /* --- Repeat ids ------------------------------------------------------------------------------ */
@@ -167,12 +168,14 @@ void delayed_enter(struct apply *a)
     a->stream.delayed--;
     a->stream.bytes -= delayed.fields.encoded.size;
     a->budget -= COPY_COST(delayed.fields);
-    if (!entry_append(a, &a->stream, delayed.fields)) {
+    if (!entry_append(a, &a->stream, (struct stream_entry){.fields = delayed.fields})) {
         delay(a, &delayed, EXHAUSTED_PAUSE_MS); /* until somebody sets the last id back */
     } else if (repeat_find(a, delayed.repeat_key, &repeat) && repeat.delayed == delayed.n) {
         repeat.id = a->stream.last;
         repeat_remember(a, delayed.repeat_key, &repeat);
     }
+    if (!a->stream.settings.queue)
+        entries_retain(a);
     delayed_set_timer(a, true);
     apply_close(a);
 }
@@ -224,7 +227,8 @@ static struct stream_id add_one(struct apply *a, const struct stream_add *add,
         repeat.delayed = machine_token(a->machine);
         delay(a, &(struct delayed){repeat.delayed, entry->fields, key}, add->delay_ms);
     } else {
-        ensure(append(a, &a->stream, entry));
+        ensure(choose_id(entry, a->wall, &a->stream.last) == REFUSAL_NONE);
+        append(a, &a->stream, &(struct stream_entry){.fields = entry->fields});
         repeat.id = a->stream.last;
     }
     if (key.size > 0)

@@ -15,11 +15,14 @@ struct apply {
     bool results;
     struct stream_result *result;
     int64_t budget;            /* for what is neither named by the command nor delivered */
+    bool lean;                 /* the batch has done its STREAM_BATCH_WORK */
+    uint64_t ceiling;          /* the command's */
     struct stream_info stream; /* number 0: none is open */
     struct group_info group;   /* the same */
     struct codec value;        /* of the row that is being written */
 };
 
+#define ROW_COST 96u /* bytes, at most, beside names and fields */
 /* What it takes from the budget to copy an entry. */
 #define COPY_COST(fields) ((int64_t)((fields).encoded.size / (STREAM_WORK_BYTES / STREAM_WORK_MAX)))
 
@@ -44,8 +47,9 @@ void apply_save_consumer(struct apply *a, struct consumer_info *consumer);
 
 /* add.c */
 enum refusal apply_add(struct apply *a, const struct stream_command *command);
-/* Appends with the next id, whatever the settings say. False: there is no next id. */
-bool entry_append(struct apply *a, struct stream_info *stream, struct stream_fields fields);
+/* Appends with the next id and the present time, whatever the settings say. False: no id is left.
+ */
+bool entry_append(struct apply *a, struct stream_info *stream, struct stream_entry entry);
 /* Takes the open stream's timer out, or puts it in: around each change of its delayed entries. */
 void delayed_set_timer(struct apply *a, bool set);
 /* When the first delayed entry of all streams is due; STREAM_NEVER. And: lets that one enter. */
@@ -60,7 +64,7 @@ bool entry_delete(struct apply *a, struct stream_info *stream, struct stream_id 
 enum stream_fate entry_cut(struct apply *a, struct stream_id id, enum stream_references references);
 uint64_t entries_trim(struct apply *a, const struct stream_trim *trim);
 void entries_retain(struct apply *a);
-/* May one command look up the references of all groups to so many entries? */
+/* May this command look up the references of all groups to so many entries? */
 bool references_affordable(const struct apply *a, enum stream_references references,
                            uint32_t count);
 /* The open group has settled it: a queue deletes it, unless another group needs it. */

@@ -1,6 +1,7 @@
 #include "service/stream/codec.h"
 
 #include "service/operation.h"
+#include "service/service.h"
 
 #include <string.h>
 
@@ -101,6 +102,8 @@ void code_entry(struct codec *c, struct stream_entry *entry)
 {
     code_u64(c, &entry->added_ms);
     code_fields(c, &entry->fields);
+    if (c->out != NULL ? entry->only_for.data != NULL : reader_left(&c->in.r) > 0)
+        code_bytes(c, &entry->only_for);
 }
 
 void code_group(struct codec *c, struct group_info *group)
@@ -341,6 +344,8 @@ static void code_command(struct codec *c, enum command_kind kind, struct stream_
     } else {
         code_bytes(c, &command->payload);
     }
+    if (command_type(kind)->capped)
+        code_u64(c, &command->ceiling);
 }
 
 void stream_encode(struct buffer *buffer, const struct command *command)

@@ -24,6 +24,12 @@ struct txn;
  * further one once it has delivered so many bytes. */
 #define STREAM_WORK_MAX 1000u
 #define STREAM_WORK_BYTES (2u << 20)
+/* Once the commands of a batch have together done so much of such work, each of the rest does only
+ * STREAM_WORK_LEAN. A visit to a group counts as an entry; who has to visit more groups than that
+ * (REFERENCES_DROP, REFERENCES_ACKED) then gets REFUSAL_TOO_MANY_OPS. */
+#define STREAM_BATCH_WORK 16384u
+#define STREAM_WORK_LEAN 8u
+#define STREAM_GROUPS_MAX STREAM_BATCH_WORK /* of one stream: beyond it, REFUSAL_TOO_MANY_OPS */
 /* The longest hold, delay, age or window (139 years): beyond it, REFUSAL_STREAM_INVALID. */
 #define STREAM_MS_MAX (UINT64_C(1) << 42)
 #define STREAM_NEVER UINT64_MAX
@@ -167,7 +173,7 @@ struct stream_settle {
     uint32_t items_count;
     bool remove; /* XACKDEL: what is DONE is also deleted, as `references` says */
     enum stream_references references;
-    bool force;          /* XNACK: an entry that exists and is not pending becomes so first */
+    bool force;          /* XNACK: an entry that exists and is not pending becomes so. NO_SPACE */
     bool set_deliveries; /* XNACK: of what is given back */
     uint64_t deliveries;
     const struct txn *txn; /* on etcd's keys; NULL: none */
@@ -210,7 +216,7 @@ enum group_verb {
     /* `count` of its pending entries, `more`. They are forgotten; but in a queue, or with a hold,
      * they return to the group. */
     GROUP_DROP_CONSUMER,
-    /* Dead letters get their deliveries anew: all, or those that had one of `ids`. Those in the
+    /* Its dead letters get their deliveries anew: all, or those that had one of `ids`. Those in the
      * stream `dead` are looked at behind `place`. `count`; `more` and `next`. */
     GROUP_REVIVE,
 };
@@ -263,6 +269,9 @@ struct stream_command {
         struct stream_change change;      /* COMMAND_STREAM_CHANGE */
         struct bytes payload; /* COMMAND_STREAM_BROADCAST. `count`: receivers at this member */
     };
+    /* TAKE, SETTLE, CLAIM: up to how many bytes all streams may grow by dead letters and `force`;
+     * 0: no limit. The member that proposes fills it in, for quotas are not replicated. */
+    uint64_t ceiling;
 };
 
 struct stream_delivery {

@@ -69,6 +69,8 @@ enum refusal apply_group(struct apply *a, const struct stream_command *command)
         bool creates = change->verb == GROUP_CREATE || change->verb == GROUP_CONFIGURE;
         if (!creates || (refusal == REFUSAL_NO_STREAM && !change->make_stream))
             return refusal;
+        if (a->stream.groups >= STREAM_GROUPS_MAX)
+            return REFUSAL_TOO_MANY_OPS;
         if (refusal == REFUSAL_NO_STREAM)
             a->stream.number = apply_number(a);
         group_create(a, &change->settings);

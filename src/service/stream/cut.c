@@ -53,6 +53,11 @@ enum need {
     NEED_UNREAD, /* and so is all behind it */
 };
 
+static bool groups_affordable(const struct apply *a)
+{
+    return !a->lean || a->stream.groups <= STREAM_WORK_LEAN;
+}
+
 static enum need entry_need(struct apply *a, struct stream_id id)
 {
     struct group_info group;
@@ -96,8 +101,8 @@ static bool references_release(struct apply *a, struct stream_id id,
 
 bool references_affordable(const struct apply *a, enum stream_references references, uint32_t count)
 {
-    return references == REFERENCES_KEEP || count == 1 ||
-           count * a->stream.groups <= STREAM_ITEMS_MAX;
+    return references == REFERENCES_KEEP ||
+           (groups_affordable(a) && (count == 1 || count * a->stream.groups <= STREAM_ITEMS_MAX));
 }
 
 enum stream_fate entry_cut(struct apply *a, struct stream_id id, enum stream_references references)
@@ -165,7 +170,7 @@ static bool clean_settled(struct apply *a, struct stream_id *after)
     struct stream_entry entry;
     while (a->stream.settings.queue && a->stream.groups > 0 &&
            streams_entry_after(a->keys, &a->stream, *after, &entry)) {
-        if (a->budget <= 0)
+        if (a->budget <= 0 || !groups_affordable(a))
             return false;
         enum need need = entry_need(a, entry.id);
         if (need == NEED_UNREAD)
@@ -226,7 +231,8 @@ void entry_settled(struct apply *a, struct stream_id id)
 {
     if (!a->stream.settings.queue || stream_id_compare(id, a->group.place) > 0)
         return;
-    if (a->stream.groups > 1 && a->budget <= 0 && stream_id_previous(&id))
+    if (a->stream.groups > 1 && (a->budget <= 0 || !groups_affordable(a)) &&
+        stream_id_previous(&id))
         cleanup_note(a, CLEANUP_SETTLED, 0, id);
     else if (a->stream.groups == 1 || entry_need(a, id) == NEED_NONE)
         entry_delete(a, &a->stream, id);
@@ -255,14 +261,15 @@ static uint64_t trim_count(const struct apply *a, const struct stream_trim *trim
     return count > in_last_block ? count - in_last_block : 0;
 }
 
-/* Trims without looking at each: the last to go is the greatest id with fewer entries before it. */
+/* Trims without looking at each. */
 static void trim_many(struct apply *a, uint64_t count)
 {
-    struct stream_id last = STREAM_ID_ZERO;
-    for (unsigned bit = 0; bit < STREAM_ID_BITS; bit++) {
-        if (count_before(a, stream_id_with_bit(last, bit)) < count)
-            last = stream_id_with_bit(last, bit);
-    }
+    uint64_t rank = keyspace_rank(a->keys, ENTRY_KEY(&a->stream, a->stream.first)) + count - 1;
+    struct found found;
+    if (!keyspace_at(a->keys, rank, &found.row) ||
+        !rows_under(KEY(a->stream.number, ROW_ENTRY, a->stream.run), &found))
+        return; /* a damaged backup has told a wrong length */
+    struct stream_id last = found_id(&found);
     cleanup_note(a, CLEANUP_TRIMMED, 0, STREAM_ID_ZERO);
     a->stream.length -= count;
     advance_first(a, &a->stream, last);
@@ -270,7 +277,7 @@ static void trim_many(struct apply *a, uint64_t count)
 
 uint64_t entries_trim(struct apply *a, const struct stream_trim *trim)
 {
-    uint64_t count = trim_count(a, trim);
+    uint64_t count = references_affordable(a, trim->references, 1) ? trim_count(a, trim) : 0;
     if (count > 0 && (int64_t)count > a->budget && trim->references == REFERENCES_KEEP) {
         trim_many(a, count);
         return count;
@@ -314,13 +321,13 @@ enum refusal apply_cut(struct apply *a, const struct stream_command *command)
     struct stream_result *result = a->result;
     if (!streams_find(a->keys, command->name, &a->stream))
         return REFUSAL_NO_STREAM;
+    if (!references_affordable(a, cut->trim.references, cut->ids_count))
+        return REFUSAL_TOO_MANY_OPS;
     if (cut->trim.by != TRIM_NONE) {
         result->count = entries_trim(a, &cut->trim);
         result->more = a->budget < 0 && result->count > 0 && cut->trim.limit == 0;
         return REFUSAL_NONE;
     }
-    if (!references_affordable(a, cut->trim.references, cut->ids_count))
-        return REFUSAL_TOO_MANY_OPS;
     enum stream_fate *fates = arena_alloc(a->arena, cut->ids_count * sizeof *fates);
     for (uint32_t i = 0; i < cut->ids_count; i++) {
         fates[i] = entry_cut(a, cut->ids[i], cut->trim.references);

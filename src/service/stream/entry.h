@@ -46,7 +46,8 @@ bool stream_fields_valid(const struct stream_fields *fields);
 struct stream_entry {
     struct stream_id id;
     struct stream_fields fields;
-    uint64_t added_ms; /* by the log's clock */
+    uint64_t added_ms;     /* by the log's clock */
+    struct bytes only_for; /* unless its data is NULL: the group whose dead letter it was */
 };
 
 #endif

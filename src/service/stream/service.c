@@ -5,7 +5,6 @@
 #include "service/stream/apply.h"
 
 #define STREAM_LEVEL CLOCK_LEVEL
-#define ROW_COST 96u /* beside names and fields */
 
 /* --- Checks ---------------------------------------------------------------------------------- */
 
@@ -164,8 +163,6 @@ static uint64_t cost(const struct command *command)
         return (verb == STREAM_CREATE || verb == STREAM_CONFIGURE) && !s->change.no_create ? bytes
                                                                                            : 0;
     }
-    if (command->kind == COMMAND_STREAM_SETTLE && s->settle.force)
-        return bytes + 2 * (uint64_t)ROW_COST * s->settle.items_count;
     if (command->kind != COMMAND_STREAM_ADD)
         return stream_txn(command, &txn) ? operation_cost(&txn) : 0;
     for (uint32_t i = 0; i < s->add.entries_count; i++) {
@@ -215,9 +212,15 @@ static void apply(struct machine *machine, const struct command *command, bool r
 {
     struct apply a;
     apply_begin(&a, machine, results, &result->stream);
+    a.ceiling = command->stream.ceiling;
+    a.lean = machine->batch_work >= STREAM_BATCH_WORK;
+    if (a.lean)
+        a.budget = STREAM_WORK_LEAN;
     result->refusal = appliers[PLACE_OF(command->kind)](&a, &command->stream);
     if (result->refusal == REFUSAL_NONE)
         apply_close(&a);
+    if (a.budget < STREAM_WORK_MAX)
+        machine->batch_work += (uint64_t)(STREAM_WORK_MAX - a.budget);
 }
 
 static uint64_t due(const struct machine *machine)
@@ -255,9 +258,9 @@ static void release(struct machine *machine)
 
 static const struct command_type types[] = {
     [PLACE_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true},
-    [PLACE_OF(COMMAND_STREAM_TAKE)] = {COMMON, .timed = true, .overdraws = true},
-    [PLACE_OF(COMMAND_STREAM_SETTLE)] = {COMMON, .timed = true},
-    [PLACE_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .timed = true, .overdraws = true},
+    [PLACE_OF(COMMAND_STREAM_TAKE)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
+    [PLACE_OF(COMMAND_STREAM_SETTLE)] = {COMMON, .capped = true, .timed = true},
+    [PLACE_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
     [PLACE_OF(COMMAND_STREAM_CUT)] = {COMMON},
     [PLACE_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true},
     [PLACE_OF(COMMAND_STREAM_CHANGE)] = {COMMON},

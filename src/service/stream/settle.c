@@ -8,8 +8,9 @@
 #include "service/txn.h"
 
 /* The pairs that a dead letter has behind those of its entry. */
-#define LETTER_PAIRS 3u
+#define LETTER_PAIRS 4u
 #define LETTER_STREAM "synod-stream"
+#define LETTER_GROUP "synod-group"
 #define LETTER_ID "synod-id"
 #define LETTER_DELIVERIES "synod-deliveries"
 
@@ -73,6 +74,7 @@ static struct stream_fields letter_of(struct apply *a, const struct stream_entry
     text_u64(&count, deliveries);
     const struct bytes strings[2 * LETTER_PAIRS] = {
         bytes_text(LETTER_STREAM),     a->stream.name,
+        bytes_text(LETTER_GROUP),      a->group.name,
         bytes_text(LETTER_ID),         bytes_text(id.data),
         bytes_text(LETTER_DELIVERIES), bytes_text(count.data)};
     struct bytes note = stream_fields_of(a->arena, strings, LETTER_PAIRS).encoded;
@@ -83,7 +85,7 @@ static struct stream_fields letter_of(struct apply *a, const struct stream_entry
     return (struct stream_fields){entry->fields.pairs + LETTER_PAIRS, writer_bytes(&w)};
 }
 
-/* The entry that a letter was made of; false if it is no letter from the open stream. */
+/* The entry that a letter was made of; false if it is no letter from the open group. */
 static bool letter_read(const struct apply *a, struct stream_fields letter,
                         struct stream_entry *ret_entry)
 {
@@ -94,22 +96,33 @@ static bool letter_read(const struct apply *a, struct stream_fields letter,
     for (uint64_t i = 0; i < 2 * (uint64_t)letter.pairs; i++)
         stream_fields_read(&r);
     letter.encoded.size -= reader_left(&r);
-    ret_entry->fields = letter;
+    *ret_entry = (struct stream_entry){.fields = letter};
     return bytes_equal(stream_fields_read(&r), bytes_text(LETTER_STREAM)) &&
            bytes_equal(stream_fields_read(&r), a->stream.name) &&
+           bytes_equal(stream_fields_read(&r), bytes_text(LETTER_GROUP)) &&
+           bytes_equal(stream_fields_read(&r), a->group.name) &&
            bytes_equal(stream_fields_read(&r), bytes_text(LETTER_ID)) &&
            stream_id_parse(stream_fields_read(&r), 0, &ret_entry->id);
+}
+
+/* By the rows alone: the memory that they really take differs between members. */
+static bool has_room(const struct apply *a, uint64_t bytes)
+{
+    uint64_t size = keyspace_content(a->keys) + KEYSPACE_ROW_OVERHEAD * keyspace_rows(a->keys);
+    return a->ceiling == 0 || size + bytes <= a->ceiling;
 }
 
 /* Letters that go round between streams grow; the bound keeps them within a row. */
 static bool letter_send(struct apply *a, const struct stream_entry *entry, uint64_t deliveries)
 {
     struct stream_info dead;
-    if (a->group.settings.dead.size == 0 || entry->fields.encoded.size > STREAM_ENTRY_MAX)
+    if (a->group.settings.dead.size == 0 || entry->fields.encoded.size > STREAM_ENTRY_MAX ||
+        !has_room(a, entry->fields.encoded.size) ||
+        (a->lean && COPY_COST(entry->fields) > STREAM_WORK_LEAN))
         return false;
     if (!streams_find(a->keys, a->group.settings.dead, &dead))
         dead.number = apply_number(a);
-    if (!entry_append(a, &dead, letter_of(a, entry, deliveries)))
+    if (!entry_append(a, &dead, (struct stream_entry){.fields = letter_of(a, entry, deliveries)}))
         return false;
     apply_save_stream(a, &dead);
     a->budget -= COPY_COST(entry->fields);
@@ -146,16 +159,18 @@ static void revive_marked(struct apply *a, struct stream_id id)
     a->result->count++;
 }
 
-/* If the stream still has the entry, only this group gets it again; if not, it is appended. */
+/* Only this group gets it again: under its old id if the stream still has it, else appended. */
 static bool revive_letter(struct apply *a, const struct stream_entry *entry)
 {
     struct stream_entry there;
     struct pending_info pending;
     if (!streams_entry(a->keys, &a->stream, entry->id, &there) ||
         !bytes_equal(there.fields.encoded, entry->fields.encoded))
-        return entry_append(a, &a->stream, entry->fields);
+        return entry_append(
+            a, &a->stream,
+            (struct stream_entry){.fields = entry->fields, .only_for = a->group.name});
     if (streams_pending(a->keys, &a->group, entry->id, &pending))
-        return false; /* the letter is another group's */
+        return false; /* the group has it already */
     if (stream_id_compare(entry->id, a->group.place) > 0)
         return false;
     revive(a, entry->id);
@@ -240,7 +255,6 @@ static enum stream_fate settle_one(struct apply *a, const struct stream_settle *
     if (may_settle(a, item, &pending))
         pending_remove(a, &a->group, &pending);
     else if (!settle->force || item->token != 0 || item->outcome == OUTCOME_EXTEND ||
-             (item->outcome == OUTCOME_DEAD && a->group.settings.dead.size > 0) || /* no copies */
              !streams_entry(a->keys, &a->stream, item->id, &entry))
         return FATE_MISSING;
     switch (item->outcome) {
@@ -316,6 +330,9 @@ enum refusal apply_settle(struct apply *a, const struct stream_command *command)
         (!references_affordable(a, settle->references, settle->items_count) ||
          !letters_affordable(a, settle)))
         refusal = REFUSAL_TOO_MANY_OPS;
+    if (refusal == REFUSAL_NONE && settle->force &&
+        !has_room(a, 2 * (uint64_t)ROW_COST * settle->items_count))
+        refusal = REFUSAL_NO_SPACE;
     if (refusal == REFUSAL_NONE && settle->txn != NULL)
         refusal = settle_txn(a, settle);
     if (refusal != REFUSAL_NONE)

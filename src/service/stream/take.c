@@ -41,6 +41,7 @@ static void deliver(struct giving *g, const struct stream_entry *entry,
     }
     g->deliveries[at] = (struct stream_delivery){
         g->taker, g->source, *entry, pending->token, pending->deliveries, idle_ms, pending->due_ms};
+    g->deliveries[at].entry.only_for = BYTES_EMPTY;
     if (a->stream.settings.queue) /* this very command may delete it */
         g->deliveries[at].entry.fields.encoded = arena_copy(a->arena, entry->fields.encoded);
     a->result->deliveries = g->deliveries;
@@ -138,6 +139,10 @@ static void take_new(struct giving *g, bool no_ack)
         advance_place(a, entry.id);
         if (known && out_of_reach(g, &old)) {
             a->budget--;
+        } else if (!known && entry.only_for.data != NULL &&
+                   !bytes_equal(entry.only_for, a->group.name)) {
+            a->budget--;
+            entry_settled(a, entry.id);
         } else if (no_ack) {
             deliver(g, &entry, &pending, 0);
             if (!known)
@@ -209,7 +214,9 @@ enum refusal apply_take(struct apply *a, const struct stream_command *command)
     const struct stream_take *take = &command->take;
     for (uint32_t i = 0; i < take->sources_count; i++) {
         enum refusal refusal = apply_open(a, take->sources[i].name, command->group);
-        if (refusal == REFUSAL_NO_STREAM || (refusal == REFUSAL_NO_GROUP && !take->make_group)) {
+        if (refusal == REFUSAL_NO_GROUP && take->make_group)
+            refusal = a->stream.groups < STREAM_GROUPS_MAX ? REFUSAL_NONE : REFUSAL_TOO_MANY_OPS;
+        if (refusal != REFUSAL_NONE) {
             a->result->source = i;
             return refusal;
         }

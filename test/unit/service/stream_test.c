@@ -3,6 +3,7 @@
 #include "service/stream/rows.h"
 #include "service/support_machine.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define T(text) bytes_text(text)
@@ -31,16 +32,21 @@ static void on_result(void *owner, uint64_t sequence, uint32_t index, const stru
 }
 
 /* The wall clock stands at 0, so the ids are 0-1, 0-2, ... */
-static enum refusal apply(const struct command *command)
+static enum refusal apply_batch(const struct command *commands, uint32_t count)
 {
     struct batch_header header = {
-        .origin = 9, .incarnation = 1, .sequence = ++feed.sequence, .count = 1};
+        .origin = 9, .incarnation = 1, .sequence = ++feed.sequence, .count = count};
     machine_listen(feed.machine,
                    &(struct machine_events){.node = 9, .incarnation = 1, .on_result = on_result});
     buffer_clear(&feed.buffer);
-    encode_batch(&feed.buffer, &header, command);
+    encode_batch(&feed.buffer, &header, commands);
     machine_apply(feed.machine, ++feed.slot, buffer_bytes(&feed.buffer));
     return feed.result.refusal;
+}
+
+static enum refusal apply(const struct command *command)
+{
+    return apply_batch(command, 1);
 }
 
 static enum refusal run(enum command_kind kind, struct stream_command command)
@@ -142,12 +148,18 @@ static void queue(struct group_settings settings, unsigned entries)
     add(entries);
 }
 
-static uint32_t take(const char *consumer, uint32_t count)
+static uint32_t take_in(const char *name, const char *consumer, uint32_t count)
 {
     const struct stream_source source = {.name = T("s")};
     const struct stream_taker taker = {T(consumer), .count = count};
-    assert_int_equal(RUN(TAKE, .take = {&source, 1, &taker, .takers_count = 1}), REFUSAL_NONE);
+    assert_int_equal(RUN(TAKE, .group = T(name), .take = {&source, 1, &taker, .takers_count = 1}),
+                     REFUSAL_NONE);
     return last.deliveries_count;
+}
+
+static uint32_t take(const char *consumer, uint32_t count)
+{
+    return take_in("g", consumer, count);
 }
 
 static bool settle(const struct stream_delivery *delivery, enum stream_outcome outcome, uint64_t ms,
@@ -349,6 +361,93 @@ static void one_take_gives_an_entry_once_and_no_more_than_its_bound(void **state
     assert_true(last.more);
 }
 
+static void a_revived_letter_is_for_its_own_group_alone(void **state)
+{
+    const struct group_settings settings = {.dead = T("dead")};
+    (void)state;
+    queue(settings, 1);
+    group("other", settings);
+    const struct stream_settlement failed = {added, .outcome = OUTCOME_DEAD};
+    take("c", 0);
+    take_in("other", "c", 0);
+    RUN(SETTLE, .settle = {&failed, .items_count = 1});
+    RUN(SETTLE, .group = T("other"), .settle = {&failed, .items_count = 1});
+    RUN(GROUP, .group_change.verb = GROUP_REVIVE);
+    assert_int_equal(take("c", 0), 1);
+    assert_true(settle(&given, OUTCOME_DONE, 0, NULL));
+    assert_int_equal(take_in("other", "c", 0), 0);
+    assert_int_equal(stream("s").length, 0);
+    RUN(GROUP, .group = T("other"), .group_change.verb = GROUP_REVIVE);
+    assert_int_equal(take("c", 0), 0);
+    assert_int_equal(take_in("other", "c", 0), 1);
+}
+
+static void delayed_entries_keep_to_the_limits_of_a_topic(void **state)
+{
+    (void)state;
+    configure("s", (struct stream_settings){.max_length = 2});
+    for (unsigned i = 0; i < 5; i++)
+        add_one("", 10);
+    pass(10);
+    assert_int_equal(stream("s").length, 2);
+    assert_int_equal(stream("s").first.seq, 4);
+}
+
+/* Returns how many were made. */
+static unsigned add_groups(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "%u", i);
+        if (RUN(GROUP, .group = T(name), .group_change = {GROUP_CREATE, true, .at_end = true}) !=
+            REFUSAL_NONE)
+            return i;
+    }
+    return count;
+}
+
+#define CROWD 2000
+#define STEPS 50
+
+static void a_batch_visits_only_so_many_groups(void **state)
+{
+    struct stream_settlement items[STEPS];
+    struct command cuts[STEPS];
+    struct command settles[STEPS];
+    (void)state;
+    queue((struct group_settings){0}, 2 * STEPS);
+    take("c", 0);
+    add_groups(CROWD);
+    for (unsigned i = 0; i < STEPS; i++) {
+        items[i] = (struct stream_settlement){.id.seq = i + 1};
+        cuts[i] = (struct command){
+            .kind = COMMAND_STREAM_CUT,
+            .stream = {T("s"), .cut = {{.references = REFERENCES_DROP}, &items[i].id, 1}}};
+        settles[i] =
+            (struct command){.kind = COMMAND_STREAM_SETTLE,
+                             .stream = {T("s"), T("g"), .settle = {&items[i], .items_count = 1}}};
+    }
+    assert_int_equal(apply_batch(cuts, STEPS), REFUSAL_TOO_MANY_OPS);
+    uint64_t afforded = STREAM_BATCH_WORK / CROWD + 1;
+    assert_int_equal(stream("s").first.seq, afforded + 1);
+    /* Settling is not refused: its entries go later. */
+    assert_int_equal(apply_batch(settles, STEPS), REFUSAL_NONE);
+    assert_int_equal(backlog().held, STEPS);
+    assert_int_equal(stream("s").first.seq, 2 * afforded + 1);
+    clean_up();
+    assert_int_equal(stream("s").length, STEPS);
+}
+
+static void a_stream_has_only_so_many_groups(void **state)
+{
+    const struct stream_source source = {.name = T("s")};
+    const struct stream_taker taker = {.consumer = T("c")};
+    (void)state;
+    assert_int_equal(add_groups(STREAM_GROUPS_MAX + 1), STREAM_GROUPS_MAX);
+    assert_int_equal(RUN(TAKE, .take = {&source, 1, &taker, 1, .make_group = true}),
+                     REFUSAL_TOO_MANY_OPS);
+}
+
 /* Most fields of most commands are varints that mean something when they are small, so small random
  * bytes reach every verb with every mixture of options. */
 static void run_any(struct prng *prng)
@@ -479,6 +578,12 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(one_take_gives_an_entry_once_and_no_more_than_its_bound,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(a_revived_letter_is_for_its_own_group_alone, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(delayed_entries_keep_to_the_limits_of_a_topic, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_batch_visits_only_so_many_groups, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_stream_has_only_so_many_groups, setup, teardown),
         cmocka_unit_test_setup_teardown(counters_and_indexes_agree_after_any_commands, setup,
                                         teardown),
         cmocka_unit_test(damaged_rows_crash_nothing),
