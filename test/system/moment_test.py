@@ -1,15 +1,56 @@
 #!/usr/bin/python3
 """Revisions and the time of day: `get --as-of` reads the past at every member, also after a snapshot and a
-restart; a write with --commit-wait returns only when its moment is over on every clock."""
+restart; a write with --commit-wait returns only when its moment is over on every clock. The same as JSON,
+over TLS, and as a user."""
 import datetime
 import json
+import ssl
 import time
+import urllib.request
 
 import cluster
 import etcd_api as api
 from backup_test import tool
 
 UNCERTAINTY_MS = 150
+
+
+def check_programs(check, run):
+    url = f"https://127.0.0.1:{run.take_ports(1)[0]}"
+    member, = run.cluster(1, ["--auto-tls", "--listen-client-urls", url, "--bcrypt-cost", "4",
+                              "--clock-uncertainty", f"{UNCERTAINTY_MS}ms"], "secure").start().members
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}),
+                                         urllib.request.HTTPSHandler(context=ssl._create_unverified_context()))
+
+    def post(method, token, **request):
+        try:
+            return json.load(opener.open(urllib.request.Request(f"{url}/synod/v1/clock/{method}", json.dumps(request).encode(),
+                                                                {"Authorization": token} if token else {}), timeout=60))
+        except urllib.error.HTTPError as error:
+            return json.load(error)["code"]
+
+    def synod(words, fails=False):
+        return tool(run, run.binary, *words.split(), "--endpoints", url, "--insecure-skip-tls-verify", "--timeout", "30s", fails=fails)
+
+    one = member.api
+    for user in "root", "ann":
+        one.UserAdd(api.AuthUserAddRequest(name=user, password="p"), timeout=30)
+    one.UserGrantRole(api.AuthUserGrantRoleRequest(user="root", role="root"), timeout=30)
+    one.AuthEnable(api.AuthEnableRequest(), timeout=30)
+    ann = one.Authenticate(api.AuthenticateRequest(name="ann", password="p"), timeout=30).token
+    synod("put k old --user root:p")
+    ms = int(post("moment", ann, revision=2, wait=True)["moment_ms"])
+    check("JSON: a user without any role waits for a moment", ms + 2 * UNCERTAINTY_MS < time.time() * 1000)
+    synod("put k new --commit-wait --user root:p")
+    check.equal("JSON: as of it, just before, and now",
+                [post("asof", ann, time_ms=str(t))["revision"] for t in (ms, ms - 1, int(time.time() * 1000))], ["2", "1", "3"])
+    check.equal("JSON: the future, and nonsense", [post("moment", ann, revision=9), post("asof", ann, time_ms=str(2**63 - 1)),
+                                                   post("asof", ann, time_ms="soon")], [11, 11, 3])
+    check.equal("nothing without a token, or with a false one",
+                [post(method, token) for method in ("moment", "asof") for token in (None, "false")], [3, 16] * 2)
+    past = f"get k --value-only --as-of @{ms / 1000:.3f} --user "
+    check.equal("the past over TLS", synod(past + "root:p"), "old")
+    check("only for those who may read the key", "denied" in synod(past + "ann:p", fails=True))
 
 
 def test(run):
@@ -56,6 +97,7 @@ def test(run):
     check.equal("after a restart", value(f"@{times['red']:.6f}"), "red")
     synod("compact", "4")
     check("not behind a compaction", "compacted" in synod("get", "colour", "--as-of", f"@{times['red']}", fails=True))
+    check_programs(check, run)
     check.finish()
 
 
