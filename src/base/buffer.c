@@ -89,12 +89,14 @@ void buffer_u64(struct buffer *buffer, uint64_t value)
 
 void buffer_varint(struct buffer *buffer, uint64_t value)
 {
-    size_t size = value < 0x80 ? 1 : varint_size(value);
-    uint8_t *at = buffer_extend(buffer, size);
-    if (at != NULL && size == 1) /* as most are */
-        *at = (uint8_t)value;
-    else if (at != NULL)
-        write_varint(&(struct writer){.at = at, .end = at + size}, value);
+    size_t end = buffer->size + VARINT_SIZE_MAX;
+    if (end <= buffer->capacity && end <= buffer->limit && !buffer->failed) {
+        buffer->size += store_varint(buffer->data + buffer->size, value);
+        return;
+    }
+    uint8_t *at = buffer_extend(buffer, varint_size(value));
+    if (at != NULL)
+        (void)store_varint(at, value);
 }
 
 void buffer_sized(struct buffer *buffer, struct bytes bytes)

@@ -97,13 +97,16 @@ uint64_t read_u64(struct reader *r)
 uint64_t read_varint(struct reader *r)
 {
     uint64_t value = 0;
-    for (unsigned shift = 0; shift < 70 && r->at != r->end && !r->failed; shift += 7) {
-        uint8_t byte = *r->at++;
-        if (shift == 63 && byte > 1)
+    size_t left = r->failed ? 0 : reader_left(r);
+#pragma GCC unroll 10 /* the shifts become constants */
+    for (unsigned i = 0; i < VARINT_SIZE_MAX; i++) {
+        if (i == left || (i == VARINT_SIZE_MAX - 1 && r->at[i] > 1))
             break;
-        value |= (uint64_t)(byte & 0x7f) << shift;
-        if ((byte & 0x80) == 0)
+        value |= (uint64_t)(r->at[i] & 0x7f) << (7 * i);
+        if (r->at[i] < 0x80) {
+            r->at += i + 1;
             return value;
+        }
     }
     r->failed = true;
     return 0;
@@ -201,11 +204,8 @@ void write_u64(struct writer *w, uint64_t value)
 void write_varint(struct writer *w, uint64_t value)
 {
     uint8_t *at = writer_take(w, varint_size(value));
-    if (at == NULL)
-        return;
-    for (; value >= 0x80; value >>= 7)
-        *at++ = (uint8_t)(value | 0x80);
-    *at = (uint8_t)value;
+    if (at != NULL)
+        (void)store_varint(at, value);
 }
 
 void write_bytes(struct writer *w, struct bytes bytes)

@@ -96,18 +96,30 @@ static inline uint64_t load_u64(const uint8_t *at)
 
 static inline void store_u32(uint8_t *at, uint32_t value)
 {
-    for (int i = 0; i < 4; i++)
-        at[i] = (uint8_t)(value >> (8 * i));
+    at[0] = (uint8_t)value;
+    at[1] = (uint8_t)(value >> 8);
+    at[2] = (uint8_t)(value >> 16);
+    at[3] = (uint8_t)(value >> 24);
 }
 
 static inline void store_u64(uint8_t *at, uint64_t value)
 {
-    for (int i = 0; i < 8; i++)
-        at[i] = (uint8_t)(value >> (8 * i));
+    store_u32(at, (uint32_t)value);
+    store_u32(at + 4, (uint32_t)(value >> 32));
 }
 
 #define VARINT_SIZE_MAX 10
 /* Encoded size of a varint, 1 to 10. */
 size_t varint_size(uint64_t value);
+
+/* Writes so many bytes, and returns their number. */
+static inline size_t store_varint(uint8_t *at, uint64_t value)
+{
+    size_t size = 0;
+    for (; value >= 0x80; value >>= 7)
+        at[size++] = (uint8_t)(value | 0x80);
+    at[size] = (uint8_t)value;
+    return size + 1;
+}
 
 #endif

@@ -29,7 +29,9 @@ uint64_t hash_bytes(uint64_t hash, struct bytes bytes)
     for (; left >= 8; left -= 8, at += 8)
         hash = hash_fold(hash, load_u64(at));
     uint64_t tail = 0;
-    for (size_t i = 0; i < left; i++)
+    if (left > 0 && bytes.size > 8)
+        tail = load_u64(at + left - 8) >> (64 - 8 * left);
+    for (size_t i = 0; bytes.size < 8 && i < left; i++)
         tail |= (uint64_t)at[i] << (8 * i);
     return hash_fold(hash_fold(hash, tail), bytes.size);
 }

@@ -148,7 +148,7 @@ union item {
 
 /* A count and so many items of `size` bytes; returns them, in the arena if they were read. */
 static const void *code_list(struct codec *c, const void *items, uint32_t *count, size_t size,
-                             void (*code_item)(struct codec *c, union item *item))
+                             void (*code_item)(struct codec *c, void *item))
 {
     uint8_t *read = NULL;
     if (c->out != NULL) {
@@ -158,11 +158,9 @@ static const void *code_list(struct codec *c, const void *items, uint32_t *count
         items = read = arena_zero(c->in.arena, *count * size);
     }
     for (size_t i = 0; i < *count; i++) {
-        union item item;
-        memcpy(&item, (const uint8_t *)items + i * size, size);
-        code_item(c, &item);
-        if (read != NULL)
-            memcpy(read + i * size, &item, size);
+        union item copy; /* coding stores into it, also when it writes */
+        code_item(c, read != NULL ? read + i * size
+                                  : memcpy(&copy, (const uint8_t *)items + i * size, size));
     }
     return items;
 }
@@ -170,44 +168,47 @@ static const void *code_list(struct codec *c, const void *items, uint32_t *count
 #define CODE_LIST(c, list, code_item)                                                              \
     ((list) = code_list(c, list, &list##_count, sizeof *(list), code_item))
 
-static void item_id(struct codec *c, union item *item)
+static void item_id(struct codec *c, void *item)
 {
-    code_id(c, &item->id);
+    code_id(c, item);
 }
 
-static void item_name(struct codec *c, union item *item)
+static void item_name(struct codec *c, void *item)
 {
-    code_bytes(c, &item->name);
+    code_bytes(c, item);
 }
 
-static void item_entry(struct codec *c, union item *item)
+static void item_entry(struct codec *c, void *item)
 {
-    item->entry.choice = (enum stream_id_choice)code(c, item->entry.choice, ID_GIVEN);
-    if (item->entry.choice != ID_AUTO)
-        code_id(c, &item->entry.id);
-    code_fields(c, &item->entry.fields);
-    code_bytes(c, &item->entry.repeat_id);
+    struct stream_new_entry *entry = item;
+    entry->choice = (enum stream_id_choice)code(c, entry->choice, ID_GIVEN);
+    if (entry->choice != ID_AUTO)
+        code_id(c, &entry->id);
+    code_fields(c, &entry->fields);
+    code_bytes(c, &entry->repeat_id);
 }
 
-static void item_source(struct codec *c, union item *item)
+static void item_source(struct codec *c, void *item)
 {
-    code_bytes(c, &item->source.name);
-    code_bool(c, &item->source.history);
-    if (item->source.history)
-        code_id(c, &item->source.after);
+    struct stream_source *source = item;
+    code_bytes(c, &source->name);
+    code_bool(c, &source->history);
+    if (source->history)
+        code_id(c, &source->after);
 }
 
-static void item_taker(struct codec *c, union item *item)
+static void item_taker(struct codec *c, void *item)
 {
-    code_bytes(c, &item->taker.consumer);
-    code_u32(c, &item->taker.count);
-    code_u32(c, &item->taker.total);
-    code_u64(c, &item->taker.bytes);
+    struct stream_taker *taker = item;
+    code_bytes(c, &taker->consumer);
+    code_u32(c, &taker->count);
+    code_u32(c, &taker->total);
+    code_u64(c, &taker->bytes);
 }
 
-static void item_settlement(struct codec *c, union item *item)
+static void item_settlement(struct codec *c, void *item)
 {
-    struct stream_settlement *settlement = &item->settlement;
+    struct stream_settlement *settlement = item;
     code_id(c, &settlement->id);
     code_u64(c, &settlement->token);
     settlement->outcome = (enum stream_outcome)code(c, settlement->outcome, OUTCOME_RETURN);

@@ -11,10 +11,14 @@ struct bytes key_of_numbers(uint8_t room[KEY_NUMBERS_SIZE], const uint64_t *numb
     ensure(count * (1 + sizeof *numbers) <= KEY_NUMBERS_SIZE);
     for (size_t i = 0; i < count; i++) {
         uint64_t number = numbers[i];
-        unsigned size = number <= SMALL_MAX ? 0 : 8 - (unsigned)__builtin_clzll(number) / 8;
-        *at++ = (uint8_t)(size == 0 ? number : SMALL_MAX + size);
-        for (; size > 0; size--)
-            *at++ = (uint8_t)(number >> (8 * (size - 1)));
+        if (number <= SMALL_MAX) {
+            *at++ = (uint8_t)number;
+            continue;
+        }
+        unsigned size = 8 - (unsigned)__builtin_clzll(number) / 8;
+        *at++ = (uint8_t)(SMALL_MAX + size);
+        store_u64(at, __builtin_bswap64(number << (64 - 8 * size)));
+        at += size;
     }
     return bytes_of(room, (size_t)(at - room));
 }
