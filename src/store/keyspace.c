@@ -9,11 +9,14 @@
 
 #include <string.h>
 
+#define FINGERS 16u
+
 struct keyspace {
     struct mem mem; /* counts what the keyspace takes; asks `parent` */
     struct mem *parent;
     struct tree rows;
-    uint64_t digest; /* the sum of the rows' */
+    struct tree_finger *fingers; /* no part of the state: reading moves them too */
+    uint64_t digest;             /* the sum of the rows' */
     uint64_t content;
     uint32_t saves; /* begun ever; each row has the number at which it was written */
     struct list savers;
@@ -86,6 +89,7 @@ struct keyspace *keyspace_new(struct mem *mem)
     keyspace->mem.resize = keyspace_resize;
     keyspace->parent = mem;
     tree_init(&keyspace->rows, &keyspace->mem);
+    keyspace->fingers = mem_zero(mem, FINGERS * sizeof *keyspace->fingers);
     list_init(&keyspace->savers);
     return keyspace;
 }
@@ -116,15 +120,23 @@ void keyspace_free(struct keyspace *keyspace)
         row_free(keyspace, tree_key(&at));
     tree_release(&keyspace->rows);
     ensure(keyspace->mem.used == 0);
+    mem_free(keyspace->parent, keyspace->fingers, FINGERS * sizeof *keyspace->fingers);
     mem_free(keyspace->parent, keyspace, sizeof *keyspace);
 }
 
 /* --- Reading --------------------------------------------------------------------------------- */
 
+/* A service works at a few places in turn: the ends of a queue and of its indexes. Their keys
+ * mostly differ in size or in how they begin, so each place gets a finger of its own. */
+static struct tree_finger *finger_for(const struct keyspace *keyspace, struct bytes key)
+{
+    return &keyspace->fingers[key.size == 0 ? 0 : (key.size + key.data[0]) % FINGERS];
+}
+
 bool keyspace_get(const struct keyspace *keyspace, struct bytes key, struct bytes *ret_value)
 {
-    struct tree_path path;
-    const struct key *row = tree_find(&keyspace->rows, key, &path);
+    struct tree_finger *finger = finger_for(keyspace, key);
+    const struct key *row = tree_find_near(&keyspace->rows, key, finger);
     *ret_value = row == NULL ? BYTES_EMPTY : row_value(row);
     return row != NULL;
 }
@@ -141,7 +153,9 @@ static bool row_show(struct row *row)
 
 bool keyspace_seek(const struct keyspace *keyspace, struct bytes key, struct row *ret_row)
 {
-    *ret_row = (struct row){.at = tree_seek(&keyspace->rows, key)};
+    struct tree_finger *finger = finger_for(keyspace, key);
+    (void)tree_find_near(&keyspace->rows, key, finger);
+    *ret_row = (struct row){.at = tree_cursor_of(&keyspace->rows, &finger->path)};
     return row_show(ret_row);
 }
 
@@ -239,16 +253,16 @@ static void before_change(struct keyspace *keyspace, const struct key *row)
 void keyspace_put(struct keyspace *keyspace, struct bytes key, struct bytes value)
 {
     ensure(key.size > 0 && key.size + value.size < KEYSPACE_ROW_MAX);
-    struct tree_path path;
-    struct key *old = tree_find(&keyspace->rows, key, &path);
+    struct tree_finger *finger = finger_for(keyspace, key);
+    struct key *old = tree_find_near(&keyspace->rows, key, finger);
     struct key *row = old;
     before_change(keyspace, old);
     if (old == NULL) {
         row = row_new(keyspace, key, value);
-        tree_insert(&keyspace->rows, &path, row, true);
+        tree_insert(&keyspace->rows, &finger->path, row, true);
     } else if (old->value_size != value.size) {
         row = row_new(keyspace, key, value);
-        tree_replace(&keyspace->rows, &path, row);
+        tree_replace(&keyspace->rows, &finger->path, row);
         row_free(keyspace, old);
     } else {
         row_write(keyspace, row, value);
@@ -259,12 +273,12 @@ void keyspace_put(struct keyspace *keyspace, struct bytes key, struct bytes valu
 
 bool keyspace_delete(struct keyspace *keyspace, struct bytes key)
 {
-    struct tree_path path;
-    struct key *row = tree_find(&keyspace->rows, key, &path);
+    struct tree_finger *finger = finger_for(keyspace, key);
+    struct key *row = tree_find_near(&keyspace->rows, key, finger);
     if (row == NULL)
         return false;
     before_change(keyspace, row);
-    tree_remove_at(&keyspace->rows, &path);
+    tree_remove_at(&keyspace->rows, &finger->path);
     row_free(keyspace, row);
     return true;
 }

@@ -28,7 +28,7 @@ void tree_release(struct tree *tree)
 {
     if (tree->root != NULL)
         tree_free_below(tree, tree->root, 0);
-    tree_init(tree, tree->mem);
+    *tree = (struct tree){.mem = tree->mem, .shape = tree->shape + 1};
 }
 
 struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_path *ret_path)
@@ -47,6 +47,31 @@ struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_pat
         node_prefetch(node);
     }
     return NULL;
+}
+
+/* Would a descent for a key that the leaf does not have end at this place? */
+static bool leaf_takes(const struct tree_step *at, struct bytes key)
+{
+    const struct tree_node *leaf = at->node;
+    if (at->index == 0)
+        return leaf->prev == NULL;
+    return at->index < leaf->count || leaf->next == NULL ||
+           bytes_compare(key, key_bytes(leaf->next->slots[0].key)) < 0;
+}
+
+struct key *tree_find_near(const struct tree *tree, struct bytes key, struct tree_finger *finger)
+{
+    if (tree->depth > 0 && finger->shape == tree->shape) {
+        struct tree_step *last = &finger->path.steps[tree->depth - 1];
+        bool equal;
+        last->index = node_search_near(last->node, key, last->index, &equal);
+        if (equal)
+            return last->node->slots[last->index].key;
+        if (leaf_takes(last, key))
+            return NULL;
+    }
+    finger->shape = tree->shape;
+    return tree_find(tree, key, &finger->path);
 }
 
 /* Makes room in a leaf that is the root and still small. */
@@ -147,9 +172,11 @@ void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, boo
     if (tree->root == NULL) {
         tree->root = node_new_leaf(tree->mem, LEAF_CAPACITY_FIRST);
         tree->depth = 1;
+        tree->shape++;
         path->steps[0] = (struct tree_step){tree->root, 0};
     }
     struct tree_step *last = &path->steps[tree->depth - 1];
+    tree->shape += last->node->count == last->node->capacity;
     if (last->node->count == last->node->capacity && last->node->capacity < TREE_FANOUT)
         tree_grow_root(tree, path);
     struct tree_node *right = tree_insert_leaf(tree, last, key, live);
@@ -180,12 +207,14 @@ void tree_set_live(struct tree *tree, const struct tree_path *path, bool live)
         node_lives(path->steps[level].node)[path->steps[level].index] += change;
 }
 
-static void node_unlink(struct tree_node *node)
+static void tree_drop(struct tree *tree, struct tree_node *node, bool leaf)
 {
     if (node->prev != NULL)
         node->prev->next = node->next;
     if (node->next != NULL)
         node->next->prev = node->prev;
+    node_free(tree->mem, node, leaf);
+    tree->shape++;
 }
 
 /* Merges the child behind `index` into the one at it, if together they are not too full. */
@@ -196,8 +225,7 @@ static void tree_merge(struct tree *tree, struct tree_node *parent, uint32_t ind
     if ((uint32_t)left->count + right->count > MERGE_INTO)
         return;
     node_append(left, right, leaf);
-    node_unlink(right);
-    node_free(tree->mem, right, leaf);
+    tree_drop(tree, right, leaf);
     node_remove(parent, index + 1, false);
     node_renew(parent, index, leaf);
 }
@@ -209,8 +237,7 @@ static void tree_mend(struct tree *tree, const struct tree_step *step, bool leaf
     uint32_t index = step->index;
     struct tree_node *child = node_children(parent)[index];
     if (child->count == 0) {
-        node_unlink(child);
-        node_free(tree->mem, child, leaf);
+        tree_drop(tree, child, leaf);
         node_remove(parent, index, false);
         return;
     }
@@ -251,7 +278,7 @@ void tree_remove_at(struct tree *tree, const struct tree_path *path)
         struct tree_node *root = tree->root;
         tree->root = node_children(root)[0];
         tree->depth--;
-        node_free(tree->mem, root, false);
+        tree_drop(tree, root, false);
     }
     if (tree->count == 0)
         tree_release(tree);
@@ -278,11 +305,15 @@ uint64_t tree_rank(const struct tree *tree, struct bytes key)
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key)
 {
     struct tree_path path;
-    if (tree->root == NULL)
-        return (struct tree_cursor){NULL, 0};
     tree_find(tree, key, &path);
-    ensure(tree->depth > 0);
-    const struct tree_step *last = &path.steps[tree->depth - 1];
+    return tree_cursor_of(tree, &path);
+}
+
+struct tree_cursor tree_cursor_of(const struct tree *tree, const struct tree_path *path)
+{
+    if (tree->depth == 0)
+        return (struct tree_cursor){NULL, 0};
+    const struct tree_step *last = &path->steps[tree->depth - 1];
     struct tree_cursor cursor = {last->node, last->index};
     if (cursor.index == cursor.node->count)
         cursor = (struct tree_cursor){cursor.node->next, 0};

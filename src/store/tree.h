@@ -23,6 +23,7 @@ struct tree {
     uint32_t depth; /* levels; 0: empty */
     uint64_t count; /* keys */
     uint64_t live;  /* of them, living */
+    uint64_t shape; /* grows when nodes come or go */
 };
 
 struct tree_step {
@@ -33,6 +34,13 @@ struct tree_step {
 /* The way from the root to a place in a leaf. Valid until the tree changes. */
 struct tree_path {
     struct tree_step steps[TREE_DEPTH_MAX];
+};
+
+/* Where a search has ended, for the next to begin there. All zero at first; any change of the tree
+ * may come between. */
+struct tree_finger {
+    uint64_t shape;
+    struct tree_path path;
 };
 
 /* A place in the order; node NULL: past the end. Valid until keys come or go. */
@@ -46,6 +54,8 @@ void tree_init(struct tree *tree, struct mem *mem);
 void tree_release(struct tree *tree);
 /* Where the key is, or where it would go. NULL if it is not there. */
 struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_path *ret_path);
+/* The same, into the finger's path. A key in the finger's leaf costs no descent. */
+struct key *tree_find_near(const struct tree *tree, struct bytes key, struct tree_finger *finger);
 /* Inserts a key where tree_find did not find it. */
 void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, bool live);
 /* Changes whether the key at the path lives. */
@@ -60,6 +70,8 @@ uint64_t tree_rank(const struct tree *tree, struct bytes key);
 
 /* The first key that is not less than `key`. */
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key);
+/* The same, of the key that a path was found for. */
+struct tree_cursor tree_cursor_of(const struct tree *tree, const struct tree_path *path);
 /* The living key that has so many living ones before it. */
 struct tree_cursor tree_at(const struct tree *tree, uint64_t rank);
 /* The first living key from the cursor on, however many deleted ones lie between. */

@@ -80,6 +80,8 @@ static uint32_t shared(const struct key *a, const struct key *b, uint32_t most)
     if (size > most)
         size = most;
     uint32_t i = 0;
+    while (i + 8 <= size && load_u64(a->bytes + i) == load_u64(b->bytes + i))
+        i += 8;
     while (i < size && a->bytes[i] == b->bytes[i])
         i++;
     return i;
@@ -171,6 +173,20 @@ uint32_t node_search(const struct tree_node *node, struct bytes key, bool *ret_e
             high = middle;
     }
     return low;
+}
+
+uint32_t node_search_near(const struct tree_node *node, struct bytes key, uint32_t guess,
+                          bool *ret_equal)
+{
+    int order = guess < node->count ? bytes_compare(key_bytes(node->slots[guess].key), key) : 1;
+    bool behind_previous = order <= 0;
+    if (order < 0)
+        order = ++guess < node->count ? bytes_compare(key_bytes(node->slots[guess].key), key) : 1;
+    else if (order > 0 && guess <= node->count)
+        behind_previous =
+            guess == 0 || bytes_compare(key_bytes(node->slots[guess - 1].key), key) < 0;
+    *ret_equal = order == 0;
+    return behind_previous && order >= 0 ? guess : node_search(node, key, ret_equal);
 }
 
 void node_prefetch(const struct tree_node *node)

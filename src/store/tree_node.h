@@ -36,6 +36,9 @@ uint64_t node_live(struct tree_node *node, bool leaf);
 void node_prefetch(const struct tree_node *node);
 /* The first slot that is not less than the key; `ret_equal` tells whether it is the key. */
 uint32_t node_search(const struct tree_node *node, struct bytes key, bool *ret_equal);
+/* The same, faster if the answer is `guess` or the slot behind it. */
+uint32_t node_search_near(const struct tree_node *node, struct bytes key, uint32_t guess,
+                          bool *ret_equal);
 /* The child of an inner node in which the key is or would be. */
 uint32_t node_child(const struct tree_node *node, struct bytes key);
 

@@ -75,6 +75,8 @@ static void assert_tree_is_array(const struct fixture *f)
         assert_non_null(at.node);
         assert_ptr_equal(tree_key(&at), f->keys[i]);
         assert_int_equal(tree_live(&at), f->live[i]);
+        struct tree_cursor ranked = tree_at(&f->tree, rank);
+        assert_true(!f->live[i] || tree_key(&ranked) == f->keys[i]);
         rank += f->live[i];
         tree_next(&at);
     }
@@ -119,6 +121,37 @@ static void tree_agrees_with_a_sorted_array_under_random_changes(void **state)
         assert_tree_is_array(f);
         fixture_free(f);
     }
+}
+
+static void assert_finger_finds(const struct fixture *f, uint32_t i, struct tree_finger *finger)
+{
+    struct tree_path path;
+    struct bytes key = key_bytes(f->keys[i]);
+    assert_ptr_equal(tree_find_near(&f->tree, key, finger), tree_find(&f->tree, key, &path));
+    for (uint32_t level = 0; level < f->tree.depth; level++) {
+        assert_ptr_equal(finger->path.steps[level].node, path.steps[level].node);
+        assert_int_equal(finger->path.steps[level].index, path.steps[level].index);
+    }
+}
+
+static void fingers_find_what_a_descent_finds_while_nodes_come_and_go(void **state)
+{
+    struct fixture *f = fixture_new(11);
+    struct prng prng = prng_seed(11);
+    struct tree_finger fingers[3] = {0};
+    static const uint32_t strides[] = {POOL - 1, 1, 7, 11, 1, POOL - 7};
+    (void)state;
+    for (uint32_t step = 0; step < 6 * POOL; step++) { /* filled and emptied three times */
+        uint32_t i = step * strides[step / POOL] % POOL;
+        assert_finger_finds(f, (i + POOL - 3 + (uint32_t)prng_below(&prng, 7)) % POOL, &fingers[0]);
+        assert_finger_finds(f, POOL / 2 + (uint32_t)prng_below(&prng, 3), &fingers[1]);
+        assert_finger_finds(f, i, &fingers[2]);
+        if (step / POOL % 2 == 0)
+            tree_insert(&f->tree, &fingers[2].path, f->keys[i], true);
+        else
+            tree_remove_at(&f->tree, &fingers[2].path);
+    }
+    fixture_free(f);
 }
 
 /* In so many runs side by side. */
@@ -166,6 +199,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(tree_agrees_with_a_sorted_array_under_random_changes),
+        cmocka_unit_test(fingers_find_what_a_descent_finds_while_nodes_come_and_go),
         cmocka_unit_test(keys_in_order_fill_the_leaves),
         cmocka_unit_test(keys_in_reverse_order_and_emptied_again),
     };
