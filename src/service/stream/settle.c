@@ -117,8 +117,7 @@ static bool letter_send(struct apply *a, const struct stream_entry *entry, uint6
 {
     struct stream_info dead;
     if (a->group.settings.dead.size == 0 || entry->fields.encoded.size > STREAM_ENTRY_MAX ||
-        !has_room(a, entry->fields.encoded.size) ||
-        (a->lean && COPY_COST(entry->fields) > STREAM_WORK_LEAN))
+        !has_room(a, entry->fields.encoded.size) || (a->lean && COPY_COST(entry->fields) > 0))
         return false;
     if (!streams_find(a->keys, a->group.settings.dead, &dead))
         dead.number = apply_number(a);

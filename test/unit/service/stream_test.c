@@ -448,6 +448,25 @@ static void a_stream_has_only_so_many_groups(void **state)
                      REFUSAL_TOO_MANY_OPS);
 }
 
+static void a_batch_copies_only_so_many_letters(void **state)
+{
+    static uint8_t large[STREAM_WORK_BYTES / 2];
+    const struct bytes strings[] = {T("data"), bytes_of(large, sizeof large)};
+    const struct stream_new_entry entry = {.fields = stream_fields_of(&feed.arena, strings, 1)};
+    const struct stream_settlement item = {.id.seq = 1, .outcome = OUTCOME_DEAD};
+    struct command settles[STEPS];
+    (void)state;
+    group("g", (struct group_settings){.dead = T("dead")});
+    RUN(ADD, .add = {&entry, .entries_count = 1});
+    for (unsigned i = 0; i < STEPS; i++)
+        settles[i] =
+            (struct command){.kind = COMMAND_STREAM_SETTLE,
+                             .stream = {T("s"), T("g"), .settle = {&item, 1, .force = true}}};
+    apply_batch(settles, STEPS);
+    assert_int_equal(stream("dead").length, STREAM_BATCH_WORK / (STREAM_WORK_MAX / 2) + 1);
+    assert_int_equal(backlog().dead, stream("dead").length + 1);
+}
+
 /* Most fields of most commands are varints that mean something when they are small, so small random
  * bytes reach every verb with every mixture of options. */
 static void run_any(struct prng *prng)
@@ -584,6 +603,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_batch_visits_only_so_many_groups, setup, teardown),
         cmocka_unit_test_setup_teardown(a_stream_has_only_so_many_groups, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_batch_copies_only_so_many_letters, setup, teardown),
         cmocka_unit_test_setup_teardown(counters_and_indexes_agree_after_any_commands, setup,
                                         teardown),
         cmocka_unit_test(damaged_rows_crash_nothing),
