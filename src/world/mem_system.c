@@ -24,7 +24,7 @@
 #define MEM_TRIM_THRESHOLD (4 * 1024 * 1024)
 /* Blocks from this size on, up to those that are mapped, are accounted for: so much of what they
  * took stays for others when it was freed. */
-#define BLOCK_MIN ((size_t)16 * 1024)
+#define BLOCK_MIN (SLAB_MAX + 1)
 #define BLOCKS_KEPT ((size_t)16 * 1024 * 1024)
 #define SYSTEM_PAGE ((uintptr_t)4096)
 

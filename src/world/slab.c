@@ -9,7 +9,6 @@
 #include <stdint.h>
 #include <sys/mman.h>
 
-#define PAGE_SIZE ((size_t)64 * 1024)
 #define REGION_SIZE ((size_t)2 * 1024 * 1024)
 /* Beyond so many regions a page is asked for at once and not fault by fault: whoever has so much
  * will use it. Huge pages cost less still, but the one request that meets one waits for two
@@ -29,24 +28,34 @@ struct page {
     uint32_t fresh; /* offset of the first block that was never handed out */
     uint32_t used;
     uint32_t size;
-    bool returned; /* empty, and its memory was given back but for this head */
+    bool warm; /* of an empty one: it has its memory; the others have only that of this head */
 };
 
 #define PAGE_FIRST ((sizeof(struct page) + SLAB_STEP - 1) / SLAB_STEP * SLAB_STEP)
 
+#define PAGE_STEPS ((SLAB_PAGE - PAGE_FIRST) / SLAB_STEP)
+#define FINE_CLASSES (SLAB_FINE / SLAB_STEP)
+
+/* Small blocks by their size, the others by how many of them a page holds. */
 static size_t class_of(size_t size)
 {
-    return (size - 1) / SLAB_STEP;
+    size_t steps = (size + SLAB_STEP - 1) / SLAB_STEP;
+    return size <= SLAB_FINE ? steps - 1 : FINE_CLASSES + PAGE_STEPS / steps;
+}
+
+static size_t class_size(size_t class)
+{
+    return (class < FINE_CLASSES ? class + 1 : PAGE_STEPS / (class - FINE_CLASSES)) * SLAB_STEP;
 }
 
 static struct page *page_of(void *block)
 {
-    return (struct page *)((uintptr_t)block & ~(uintptr_t)(PAGE_SIZE - 1));
+    return (struct page *)((uintptr_t)block & ~(uintptr_t)(SLAB_PAGE - 1));
 }
 
 void slabs_init(struct slabs *slabs)
 {
-    *slabs = (struct slabs){.empty_count = 0};
+    *slabs = (struct slabs){.warm_count = 0};
     for (size_t i = 0; i < SLAB_CLASSES; i++)
         list_init(&slabs->roomy[i]);
     list_init(&slabs->empty);
@@ -72,10 +81,9 @@ static bool slabs_grow(struct slabs *slabs)
     if (region == NULL)
         return false;
     slabs->regions++;
-    for (size_t at = 0; at < REGION_SIZE; at += PAGE_SIZE) {
+    for (size_t at = 0; at < REGION_SIZE; at += SLAB_PAGE) {
         struct page *page = (struct page *)(void *)(region + at);
         list_push(&slabs->empty, &page->link);
-        slabs->empty_count++;
     }
     return true;
 }
@@ -88,21 +96,21 @@ static struct page *page_take(struct slabs *slabs, size_t class)
     /* The one that was emptied last: its memory is still there, and in the cache. */
     struct page *page = container_of(slabs->empty.prev, struct page, link);
     list_remove(&page->link);
-    slabs->empty_count--;
-    if (slabs->regions > REGIONS_SMALL)
-        (void)madvise(page, PAGE_SIZE, MADV_POPULATE_WRITE);
+    if (page->warm)
+        slabs->warm_count--;
+    else if (slabs->regions > REGIONS_SMALL)
+        (void)madvise(page, SLAB_PAGE, MADV_POPULATE_WRITE);
     page->freed = NULL;
     page->fresh = PAGE_FIRST;
     page->used = 0;
-    page->size = (uint32_t)((class + 1) * SLAB_STEP);
-    page->returned = false;
+    page->size = (uint32_t)class_size(class);
     list_push(&slabs->roomy[class], &page->link);
     return page;
 }
 
 static bool page_full(const struct page *page)
 {
-    return page->freed == NULL && page->fresh + page->size > PAGE_SIZE;
+    return page->freed == NULL && page->fresh + page->size > SLAB_PAGE;
 }
 
 void *slabs_alloc(struct slabs *slabs, size_t size)
@@ -129,19 +137,19 @@ void *slabs_alloc(struct slabs *slabs, size_t size)
 static void page_empty(struct slabs *slabs, struct page *page)
 {
     list_remove(&page->link);
-    list_push(&slabs->empty, &page->link);
-    slabs->empty_count++;
-    if (slabs->empty_count <= EMPTY_KEPT || page->returned)
-        return;
-    page->returned = true;
-    (void)madvise((uint8_t *)page + SYSTEM_PAGE, PAGE_SIZE - SYSTEM_PAGE, MADV_DONTNEED);
+    page->warm = slabs->warm_count < EMPTY_KEPT;
+    list_push(page->warm ? &slabs->empty : slabs->empty.next, &page->link);
+    if (page->warm)
+        slabs->warm_count++;
+    else
+        (void)madvise((uint8_t *)page + SYSTEM_PAGE, SLAB_PAGE - SYSTEM_PAGE, MADV_DONTNEED);
 }
 
 void slabs_free(struct slabs *slabs, void *at, size_t size)
 {
     struct page *page = page_of(at);
     struct block *block = at;
-    ensure(page->size == (class_of(size) + 1) * SLAB_STEP);
+    ensure(page->size == class_size(class_of(size)));
     bool was_full = page_full(page);
     block->next = page->freed;
     page->freed = block;

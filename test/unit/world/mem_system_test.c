@@ -69,14 +69,14 @@ static void freed_blocks_go_back_to_the_system_from_between_others(struct mem *m
         memset(all[i], 1, SIZE / 2);
         all[i] = mem_resize(mem, all[i], SIZE / 2, SIZE);
         memset(all[i], 2, SIZE);
-        between[i] = mem_alloc(mem, SIZE_BETWEEN);
+        between[i] = malloc(SIZE_BETWEEN);
     }
     assert_true(resident() > before + (size_t)COUNT * SIZE);
     for (size_t i = 0; i < COUNT; i++)
         mem_free(mem, all[i], SIZE);
     assert_true(resident() < before + (size_t)32 * 1024 * 1024);
     for (size_t i = 0; i < COUNT; i++)
-        mem_free(mem, between[i], SIZE_BETWEEN);
+        free(between[i]);
 }
 
 static void what_was_freed_goes_back_to_the_system(void **state)
@@ -86,6 +86,29 @@ static void what_was_freed_goes_back_to_the_system(void **state)
     freed_blocks_go_back_to_the_system_from_between_others(mem_system());
     struct mem mem = mem_for_threads(1);
     freed_blocks_go_back_to_the_system_from_between_others(&mem);
+}
+
+/* Kubernetes' objects, of which one in a hundred outlives the others. */
+static void values_of_some_kilobytes_go_back_to_the_system(void **state)
+{
+    (void)state;
+    skip_with_sanitizers();
+    enum {
+        COUNT = 12000,
+        SIZE_LEAST = 1100
+    };
+    static void *all[COUNT];
+    struct mem *mem = mem_system();
+    for (size_t i = 0; i < COUNT; i++)
+        all[i] = memset(mem_alloc(mem, SIZE_LEAST + i), 1, SIZE_LEAST + i);
+    size_t used = mem->used;
+    size_t full = resident();
+    for (size_t i = 0; i < COUNT; i++)
+        if (i % 100 != 99)
+            mem_free(mem, all[i], SIZE_LEAST + i);
+    assert_true(resident() + used / 4 * 3 < full);
+    for (size_t i = 99; i < COUNT; i += 100)
+        mem_free(mem, all[i], SIZE_LEAST + i);
 }
 
 static void a_million_small_allocations_cost_little_more_than_their_size(void **state)
@@ -130,6 +153,7 @@ int main(void)
         cmocka_unit_test(used_counts_what_was_asked_for),
         cmocka_unit_test(what_was_freed_goes_back_to_the_system),
         cmocka_unit_test(a_million_small_allocations_cost_little_more_than_their_size),
+        cmocka_unit_test(values_of_some_kilobytes_go_back_to_the_system),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
