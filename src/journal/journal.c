@@ -72,14 +72,11 @@ enum status journal_open(const struct journal_config *config, journal_replay_fn 
                          struct text *error, struct journal **ret_journal)
 {
     *ret_journal = NULL;
-    /* A segment holds its header and at least the largest record, alone in a batch. */
-    uint64_t room = config->segment_size < SEGMENT_RECORDS_AT + SECTOR_SIZE + RECORD_HEADER_SIZE
-                        ? 0
-                        : config->segment_size - SEGMENT_RECORDS_AT - SECTOR_SIZE;
     if (config->segment_size % SEGMENT_RECORDS_AT != 0 || config->segment_size > SEGMENT_SIZE_MAX ||
-        room < RECORD_HEADER_SIZE || room - RECORD_HEADER_SIZE < config->record_size_max) {
-        text_add(error, "the size of log segments must be a multiple of 4096, at most 1 GiB, and "
-                        "leave room for the largest record");
+        config->segment_size <= SEGMENT_RECORDS_AT ||
+        config->record_size_max > SEGMENT_SIZE_MAX / 2) {
+        text_add(error, "the size of log segments must be a multiple of 4096, from 8 KiB to 1 GiB, "
+                        "and that of records at most 512 MiB");
         return STATUS_INVALID;
     }
     struct journal *journal = mem_zero(config->mem, sizeof *journal);
@@ -231,6 +228,7 @@ static bool room_for(struct journal *journal, uint64_t size)
     struct segment *active = journal_active(journal);
     if (active->used + size <= active->size)
         return true;
+    spare_fit(journal, size);
     journal->waiting = journal->spare.state != SPARE_READY;
     if (journal->waiting) {
         if (!journal->stats.full)

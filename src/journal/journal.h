@@ -31,9 +31,9 @@ struct journal_config {
     struct mem *mem;
     uint64_t cluster; /* in every segment's header; another cluster's files are refused */
     uint64_t member;
-    uint64_t segment_size; /* bytes of a segment, a multiple of 4096 */
-    uint64_t record_size_max;
-    uint64_t snapshot_slot; /* of the state that the log is replayed onto; 0: none */
+    uint64_t segment_size;    /* bytes of a segment, a multiple of 4096 */
+    uint64_t record_size_max; /* one that no segment holds gets a larger one */
+    uint64_t snapshot_slot;   /* of the state that the log is replayed onto; 0: none */
     void *owner;
     void (*on_durable)(void *owner, uint64_t lsn);
     void (*on_failure)(void *owner, enum status status, const char *what);

@@ -58,6 +58,7 @@ enum spare_state {
 };
 
 struct spare {
+    uint64_t size_min; /* for the batch that waits for it; 0: none does */
     enum spare_state state;
     struct segment segment;
     struct disk_job job;
@@ -119,6 +120,8 @@ void journal_write_next(struct journal *journal);
 void spare_header_fill(const struct journal *journal, uint64_t number, uint64_t size,
                        struct segment *segment, uint8_t *at);
 void spare_prepare(struct journal *journal);
+/* The next segment has to hold a batch of so many bytes: a spare that cannot is given up. */
+void spare_fit(struct journal *journal, uint64_t batch_size);
 /* Takes a spare that is ready. */
 struct segment spare_take(struct journal *journal);
 

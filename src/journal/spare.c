@@ -137,12 +137,26 @@ void spare_prepare(struct journal *journal)
         return;
     uint64_t number = journal_active(journal)->number + 1;
     uint64_t size = journal->config.segment_size;
+    if (size < spare->size_min)
+        size = spare->size_min;
     spare_header_fill(journal, number, size, &spare->segment, spare->header);
     spare->state = SPARE_CREATING;
     spare->job =
         (struct disk_job){.op = DISK_CREATE, .size = size, .done = on_created, .owner = journal};
     name_format(spare->job.name, LOG_DIRECTORY, number, LOG_SUFFIX_NEW);
     submit(journal);
+}
+
+/* The larger one is renamed over it. A crash leaves either, and both are whole and empty. */
+void spare_fit(struct journal *journal, uint64_t batch_size)
+{
+    struct spare *spare = &journal->spare;
+    spare->size_min = record_align(SEGMENT_RECORDS_AT + batch_size, SEGMENT_RECORDS_AT);
+    if (spare->state != SPARE_READY || spare->segment.size >= spare->size_min)
+        return;
+    disk_close_later(journal->config.world, journal->config.mem, DISK_QUEUE_BULK,
+                     spare->segment.file);
+    spare->state = SPARE_NONE;
 }
 
 bool journal_full(const struct journal *journal)
@@ -167,5 +181,6 @@ struct segment spare_take(struct journal *journal)
 {
     ensure(journal->spare.state == SPARE_READY);
     journal->spare.state = SPARE_NONE;
+    journal->spare.size_min = 0;
     return journal->spare.segment;
 }

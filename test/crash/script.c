@@ -19,7 +19,7 @@ static uint32_t draw_size(struct story *story)
 {
     switch (below(story, 8)) {
     case 0:
-        return 0;
+        return story->large && below(story, 4) == 0 ? 4000 + (uint32_t)below(story, 4500) : 0;
     case 1:
     case 2:
         return (uint32_t)below(story, 2900);

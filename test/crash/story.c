@@ -25,6 +25,7 @@ void story_init(struct story *story, struct fake_disk *disk, uint64_t seed)
     memset(story, 0, sizeof *story);
     story->disk = disk;
     story->prng = prng_seed(seed);
+    story->large = seed % 3 == 0;
     story->segment_size = 4096 * (2 + prng_below(&story->prng, 3));
 }
 

@@ -11,7 +11,7 @@
 #define STORY_LSN_MAX 512
 #define STORY_CLUSTER 77
 #define STORY_MEMBER 3
-#define STORY_RECORD_MAX 3000
+#define STORY_RECORD_MAX 8600
 
 struct claims {
     uint64_t appended;  /* the last record that may be found */
@@ -28,6 +28,7 @@ struct story {
     struct fake_disk *disk;
     struct journal *journal;
     uint64_t segment_size;
+    bool large; /* it has records that the smaller segments do not hold */
     struct claims claims;
     struct prng prng;
     /* Of the last boot. */

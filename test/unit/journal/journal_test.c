@@ -717,14 +717,25 @@ static void a_creation_that_failed_once_is_tried_again(void **state)
     host_release(&host);
 }
 
-static void a_segment_too_small_for_a_record_is_refused(void **state)
+static void a_record_that_no_segment_holds_gets_a_larger_one(void **state)
 {
     (void)state;
     host_init(&host, 12);
-    host.config.segment_size = 8192;
-    assert_int_equal(host_open(&host), STATUS_INVALID);
     host.config.segment_size = 32768 + 512;
     assert_int_equal(host_open(&host), STATUS_INVALID);
+    host.config.segment_size = 4096;
+    assert_int_equal(host_open(&host), STATUS_INVALID);
+    host.config.segment_size = 8192;
+    assert_int_equal(host_open(&host), STATUS_OK);
+    for (uint32_t i = 0; i < 30; i++)
+        append_durably(2);
+    struct journal_stats stats;
+    journal_stats(host.journal, &stats);
+    assert_true(stats.disk_bytes > stats.segments * UINT64_C(8192));
+    reopen();
+    assert_int_equal(host.replayed, 60);
+    check("larger", 12);
+    host_close(&host);
     host_release(&host);
 }
 
@@ -755,7 +766,7 @@ int main(void)
         cmocka_unit_test(a_full_disk_makes_the_log_wait),
         cmocka_unit_test(a_spare_that_cannot_be_made_ends_the_log_when_it_is_needed),
         cmocka_unit_test(a_creation_that_failed_once_is_tried_again),
-        cmocka_unit_test(a_segment_too_small_for_a_record_is_refused),
+        cmocka_unit_test(a_record_that_no_segment_holds_gets_a_larger_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
