@@ -160,10 +160,9 @@ static void bench_ranges(struct machine *machine, struct mem *mem)
     report("get of random keys", from, KEYS);
     struct store_hasher hasher;
     from = stopwatch_now();
-    enum refusal refusal = store_hash_begin(machine_store(machine), mem, 0, &hasher);
+    enum refusal refusal = store_hash_begin(machine_store(machine), 0, &hasher);
     while (refusal == REFUSAL_NONE && !hasher.done)
         refusal = store_hash_next(machine_store(machine), &hasher, 1024 * 1024);
-    store_hash_release(&hasher);
     report("hash of everything", from, KEYS);
     arena_release(&arena);
 }

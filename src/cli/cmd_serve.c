@@ -394,6 +394,8 @@ static void tell_limits(struct server *s)
     serve_limits_describe(&s->limits, &fields);
     server_log(s, warning == NULL ? LOG_INFO : LOG_WARN,
                warning == NULL ? "what this member may take of its machine" : warning, line);
+    if ((uint64_t)options_number(&s->options, "max-request-bytes") > s->limits.request_bytes)
+        server_log(s, LOG_WARN, "--max-request-bytes counts as 32 MiB: no write can be larger", "");
 }
 
 static bool open_replica(struct server *s)
@@ -473,7 +475,7 @@ static bool open_front(struct server *s)
         .shared_protocol = s->redis,
         .tls = s->tls.clients,
         .members_tls = s->tls.members_in,
-        .request_bytes_max = (uint64_t)options_number(o, "max-request-bytes"),
+        .request_bytes_max = s->limits.request_bytes,
         .txn_ops_max = (uint32_t)options_number(o, "max-txn-ops"),
         .streams_max = (uint32_t)options_number(o, "max-concurrent-streams"),
         .progress_interval_ns = (uint64_t)options_duration_ns(o, "watch-progress-notify-interval"),

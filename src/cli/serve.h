@@ -62,11 +62,12 @@ bool serve_tls_open(struct serve_tls *tls, uv_loop_t *loop, struct text *error);
 void serve_tls_close(struct serve_tls *tls);
 
 struct serve_limits {
-    uint64_t memory_bytes; /* that there are for this process */
-    uint64_t quota_bytes;  /* of the store */
-    uint64_t input_bytes;  /* of requests that are still arriving */
-    uint64_t descriptors;  /* the process may have so many, */
-    uint32_t connections;  /* of which so many are for clients */
+    uint64_t memory_bytes;  /* that there are for this process */
+    uint64_t quota_bytes;   /* of the store */
+    uint64_t request_bytes; /* of one write */
+    uint64_t input_bytes;   /* of requests that are still arriving */
+    uint64_t descriptors;   /* the process may have so many, */
+    uint32_t connections;   /* of which so many are for clients */
 };
 
 /* Raises the limit of descriptors as far as it may go. */

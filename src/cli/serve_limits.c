@@ -48,6 +48,8 @@ struct serve_limits serve_limits_find(const struct options *options)
                          : quota < 0 ? QUOTA_OFF
                                      : least(limits.memory_bytes / QUOTA_PART, QUOTA_DEFAULT);
     limits.input_bytes = least(limits.memory_bytes / INPUT_PART, INPUT_BYTES_MAX);
+    limits.request_bytes =
+        least((uint64_t)options_number(options, "max-request-bytes"), REPLICA_WRITE_BYTES_MAX);
     uint64_t threads = (uint64_t)options_number(options, "front-threads");
     uint64_t own = OWN_DESCRIPTORS + threads * THREAD_DESCRIPTORS +
                    limits.quota_bytes / LOG_BYTES_A_DESCRIPTOR;

@@ -18,6 +18,7 @@
  */
 #define ERA_LEVEL 3 /* 2: users, three more engines; 3: time in the log, locks, streams */
 #define ERA_LEVEL_DIRECT_ACKS 3
+#define ERA_LEVEL_LARGE 3 /* entries beyond 4 MiB, transactions deeper than 8 */
 
 /* Nobody will ever know more: numbers made of a level have room. */
 #define ERA_LEVEL_MAX 60000u

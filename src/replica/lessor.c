@@ -11,6 +11,7 @@
 #include "replica/internal.h"
 
 #include "base/panic.h"
+#include "base/sort.h"
 
 #define EXPIRE_BATCH_MAX 1000
 #define EXPIRE_LATER_NS (100 * MILLISECOND) /* when too much waits to be proposed */
@@ -233,6 +234,38 @@ void replica_lease_renew(struct replica *r, struct request *request, int64_t id)
 void replica_lease_query(struct replica *r, struct request *request, int64_t id)
 {
     lease_request(r, request, id, REQUEST_QUERY);
+}
+
+struct lease_end {
+    uint64_t due;
+    int64_t id;
+};
+
+static int end_compare(const void *a, const void *b, const void *context)
+{
+    const struct lease_end *x = a;
+    const struct lease_end *y = b;
+    (void)context;
+    if (x->due != y->due)
+        return x->due < y->due ? -1 : 1;
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+int64_t *replica_leases(struct replica *r, struct arena *arena, uint32_t *ret_count)
+{
+    size_t count = *ret_count = r->lessor.due.count;
+    int64_t *ids = arena_alloc(arena, count * sizeof *ids);
+    struct lease_end *ends = arena_alloc(arena, count * sizeof *ends);
+    for (size_t i = 0; i < count; i++) {
+        const struct lease_clock *clock =
+            container_of(r->lessor.due.items[i], struct lease_clock, due);
+        ends[i] = (struct lease_end){clock->expiring ? 0 : clock->due.key, clock->lease.id};
+    }
+    sort_stable(ends, arena_alloc(arena, count * sizeof *ends), count, sizeof *ends, end_compare,
+                NULL);
+    for (size_t i = 0; i < count; i++)
+        ids[i] = ends[i].id;
+    return ids;
 }
 
 /* Numbers are never zero: that means "not asked". */

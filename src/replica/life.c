@@ -5,7 +5,7 @@
 
 #define REQUEST_TIMEOUT_NS (5 * SECOND) /* and two election timeouts, as etcd's clients expect */
 #define SEGMENT_BYTES_DEFAULT (UINT64_C(16) * 1024 * 1024)
-#define RECORD_BYTES_DEFAULT (UINT64_C(8) * 1024 * 1024)
+#define RECORD_BYTES_DEFAULT (ENTRY_BYTES_MAX + ENTRY_RECORD_OVERHEAD)
 
 static void on_durable(void *owner, uint64_t lsn)
 {

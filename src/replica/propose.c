@@ -40,7 +40,8 @@ void proposals_init(struct replica *r)
     p->entry_max = ENTRY_BYTES_MAX;
     if (record_max != 0 && record_max - ENTRY_RECORD_OVERHEAD < ENTRY_BYTES_MAX)
         p->entry_max = (size_t)(record_max - ENTRY_RECORD_OVERHEAD);
-    p->batch_target = p->entry_max / 8;
+    p->entry_usual = p->entry_max < ENTRY_BYTES_USUAL ? p->entry_max : ENTRY_BYTES_USUAL;
+    p->batch_target = p->entry_usual / 8;
     open_batch(r, BATCH_HEADER_SIZE);
 }
 
@@ -137,7 +138,7 @@ static void open_encode(struct replica *r, struct request *request, const struct
 /* All or none. A batch that is not full yet has room for the largest command behind what it holds.
  * `requests` is NULL, or has one for each command. */
 static enum status open_add(struct replica *r, struct request *const *requests,
-                            const struct command *commands, uint32_t count)
+                            const struct command *commands, uint32_t count, size_t entry_max)
 {
     struct proposals *p = &r->proposals;
     if (p->open_count > 0 &&
@@ -153,7 +154,7 @@ static enum status open_add(struct replica *r, struct request *const *requests,
         command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
     for (uint32_t i = 0; i < count; i++) {
         open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
-        if (p->open.size - before > p->entry_max - p->batch_target) {
+        if (p->open.size - before > entry_max - p->batch_target) {
             p->open.size = before;
             return STATUS_TOO_LARGE;
         }
@@ -177,7 +178,7 @@ static enum status open_add(struct replica *r, struct request *const *requests,
 
 void propose_internal(struct replica *r, const struct command *command)
 {
-    enum status status = open_add(r, NULL, command, 1);
+    enum status status = open_add(r, NULL, command, 1, r->proposals.entry_usual);
     ensure(status == STATUS_OK);
 }
 
@@ -197,6 +198,31 @@ bool propose_crowded(const struct replica *r)
     return p->backlog_bytes + blob_begun(&p->open) > space_backlog(r) / 2;
 }
 
+/* Only a write of keys: the other services
+ * count on the usual size when they answer. */
+static bool may_be_large(const struct proposals *p, const struct command *commands, uint32_t count)
+{
+    return count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT) &&
+           p->entry_max > p->entry_usual;
+}
+
+/* UNSUPPORTED: some member is too old for them. */
+static enum status submit_at(struct replica *r, uint16_t level, struct request *const *requests,
+                             const struct command *commands, uint32_t count)
+{
+    struct proposals *p = &r->proposals;
+    if (!level_reach(r, level))
+        return STATUS_UNSUPPORTED;
+    enum status status = open_add(r, requests, commands, count, p->entry_usual);
+    if (status != STATUS_TOO_LARGE || !may_be_large(p, commands, count))
+        return status;
+    if (!level_reach(r, ERA_LEVEL_LARGE))
+        return STATUS_UNSUPPORTED;
+    if (p->open_count > 0)
+        close_batch(r); /* the level rises in an entry that an older member can still receive */
+    return open_add(r, requests, commands, count, p->entry_max);
+}
+
 void replica_submit_together(struct replica *r, struct request *const *requests,
                              const struct command *commands, uint32_t count)
 {
@@ -213,14 +239,14 @@ void replica_submit_together(struct replica *r, struct request *const *requests,
         uint16_t needed = command_level(command);
         level = needed > level ? needed : level;
     }
-    if (status == STATUS_OK && level_reach(r, level)) {
-        status = open_add(r, requests, commands, count);
-        if (status == STATUS_OK)
-            return;
-    }
-    r->writes_failed += status != STATUS_OK ? count : 0;
+    if (status == STATUS_OK)
+        status = submit_at(r, level, requests, commands, count);
+    if (status == STATUS_OK)
+        return;
+    bool old = status == STATUS_UNSUPPORTED;
+    r->writes_failed += old ? 0 : count;
     for (uint32_t i = 0; i < count; i++)
-        request_finish(requests[i], status, status == STATUS_OK ? &old_members : NULL);
+        request_finish(requests[i], old ? STATUS_OK : status, old ? &old_members : NULL);
 }
 
 void replica_submit(struct replica *r, struct request *request, const struct command *command)
@@ -352,8 +378,8 @@ bool propose_takes(const struct replica *r, uint16_t from, const struct message 
 void propose_forwarded(struct replica *r, struct blob *entry)
 {
     struct proposals *p = &r->proposals;
-    if (entry == NULL || r->role == ROLE_FOLLOWER ||
-        p->forwarded_bytes + entry->size > space_backlog(r) || !forwarded_is_new(r, entry))
+    if (entry == NULL || r->role == ROLE_FOLLOWER || p->forwarded_bytes >= space_backlog(r) ||
+        !forwarded_is_new(r, entry))
         return;
     struct forwarded_batch *batch = mem_alloc(r->mem, sizeof *batch);
     batch->entry = blob_keep(entry);

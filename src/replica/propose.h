@@ -8,8 +8,10 @@
 #include "replica/replica.h"
 #include "wire/message.h"
 
-/* Links and the log take no larger entry; a batch is closed at an eighth of it. */
-#define ENTRY_BYTES_MAX (4u * 1024 * 1024)
+/* A batch is closed at an eighth of this, and no entry is larger, but for one write of keys. */
+#define ENTRY_BYTES_USUAL (4u * 1024 * 1024)
+/* Links and the log take no more. */
+#define ENTRY_BYTES_MAX (REPLICA_WRITE_BYTES_MAX + 1024 * 1024)
 #define BATCH_COMMANDS_MAX 8192u /* unless more were submitted together */
 #define BATCHES_INFLIGHT_MAX 8u  /* own batches on their way at once */
 #define RESEND_NS (2 * SECOND)   /* and twice as long with every time in vain, up to */
@@ -39,6 +41,7 @@ struct proposals {
     uint32_t batches_count;
     uint64_t backlog_bytes;
     size_t entry_max;    /* no entry may be larger */
+    size_t entry_usual;  /* only that of one write of keys is */
     size_t batch_target; /* a batch is closed when it has grown to this */
     uint16_t proposer;   /* to whom the batches under way were given */
     uint64_t resend_pause;

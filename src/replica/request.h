@@ -121,11 +121,17 @@ bool replica_close_moment(struct replica *replica, struct request *request, uint
 /* Done with OK when every clock that is no more uncertain than this member's shows more than `ms`.
  * False, and the request is not used: that is minutes away. */
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms);
+/* Of the keys and values of one put or transaction, when all members know ERA_LEVEL_LARGE. */
+#define REPLICA_WRITE_BYTES_MAX (32u * 1024 * 1024)
+
 /* Renews a lease with its lessor; done with OK and value.ttl, 0 if it does not exist or has
  * expired. */
 void replica_lease_renew(struct replica *replica, struct request *request, int64_t id);
 /* Asks the lessor how long a lease has to live; done with OK and value. */
 void replica_lease_query(struct replica *replica, struct request *request, int64_t id);
+/* The ids of all leases, in the arena, in the order in which they end as far as this member knows:
+ * only the lessor hears of renewals. */
+int64_t *replica_leases(struct replica *replica, struct arena *arena, uint32_t *ret_count);
 /* Hands the leadership to the voting member with this id. NOT_FOUND; done with OK when it leads,
  * NOT_LEADER when another one does, TIMEOUT when that took too long. */
 void replica_transfer(struct replica *replica, struct request *request, uint64_t member);

@@ -4,7 +4,7 @@
 
 #include "replica/replica.h"
 
-#define BACKLOG_BYTES_MIN (UINT64_C(8) * 1024 * 1024) /* two of the largest entries */
+#define BACKLOG_BYTES_MIN (UINT64_C(8) * 1024 * 1024) /* twice ENTRY_BYTES_USUAL */
 #define BACKLOG_BYTES_MAX (UINT64_C(64) * 1024 * 1024)
 
 struct space {

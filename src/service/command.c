@@ -74,6 +74,8 @@ uint16_t command_level(const struct command *command)
     const struct command_type *type = command_type(command->kind);
     if (type == NULL)
         return UINT16_MAX;
+    if (command->kind == COMMAND_TXN && command_txn_depth(&command->txn) > COMMAND_TXN_DEPTH_USUAL)
+        return ERA_LEVEL_LARGE;
     return command->who != NULL && type->level < USERS_LEVEL ? USERS_LEVEL : type->level;
 }
 

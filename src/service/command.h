@@ -176,7 +176,10 @@ struct command {
     };
 };
 
-#define COMMAND_TXN_DEPTH_MAX 8
+/* Transactions in each other: as many as etcd's 128 operations allow; and before ERA_LEVEL_LARGE.
+ */
+#define COMMAND_TXN_DEPTH_MAX 129
+#define COMMAND_TXN_DEPTH_USUAL 8
 
 /* Appends the encoded command, preceded by its length. */
 void command_encode(struct buffer *buffer, const struct command *command);
@@ -197,6 +200,8 @@ enum refusal command_check_fields(const struct command *command, uint32_t txn_op
 /* Bytes that it would add to the store at most: what the quota is asked about. 0 for reads,
  * deletes, compaction and alarms. */
 uint64_t command_cost(const struct command *command);
+/* 1, and one more for each level of transactions in it. */
+uint32_t command_txn_depth(const struct txn *txn);
 /* Only ranges (at top level), so it need not be replicated. */
 bool command_txn_read_only(const struct txn *txn);
 /* Every range of it is serializable. */

@@ -182,6 +182,21 @@ uint64_t operation_cost(const struct command *command)
     return success > failure ? success : failure;
 }
 
+static uint32_t branch_depth(const struct command *commands, uint32_t count, uint32_t deepest)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t depth = commands[i].kind == COMMAND_TXN ? command_txn_depth(&commands[i].txn) : 0;
+        deepest = depth > deepest ? depth : deepest;
+    }
+    return deepest;
+}
+
+uint32_t command_txn_depth(const struct txn *txn)
+{
+    uint32_t deepest = branch_depth(txn->success, txn->success_count, 0);
+    return 1 + branch_depth(txn->failure, txn->failure_count, deepest);
+}
+
 static bool branch_only(const struct command *commands, uint32_t count, bool serializable)
 {
     for (uint32_t i = 0; i < count; i++) {

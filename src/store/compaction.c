@@ -10,6 +10,10 @@
 #include "base/panic.h"
 #include "store/store_internal.h"
 
+#include <string.h>
+
+#define HASH_BYTES_A_VERSION 1024u /* are hashed in about the time in which one is freed */
+
 /* Marks the version for the pass to free when it comes by; one that earlier passes left is behind
  * the pass's end, and is freed now. */
 static void compaction_drop(struct store *store, struct history_place *place, struct version *v)
@@ -118,19 +122,41 @@ bool store_compacting(const struct store *store)
     return store->compaction.active || store->compaction.floor < store->compacted;
 }
 
+/* The target of the next pass, when its hash is made; 0 until then. A store that is behind by more
+ * than one compaction makes none: memory has to come back however fast they come. */
+static int64_t compaction_hashed(struct store *store, uint32_t budget)
+{
+    struct compaction *compaction = &store->compaction;
+    struct store_hasher *hash = compaction->hashes;
+    if (hash->revision <= compaction->floor) {
+        const struct store_hasher latest = compaction->latest;
+        compaction->latest.revision = 0;
+        if (latest.revision == 0 || latest.compacted != compaction->floor)
+            return store->compacted;
+        memmove(hash + 1, hash, (COMPACTION_HASHES - 1) * sizeof *hash);
+        *hash = latest;
+    }
+    hash_slice(store, hash, (uint64_t)budget * HASH_BYTES_A_VERSION);
+    return hash->done ? hash->revision : 0;
+}
+
 bool store_work(struct store *store, uint32_t budget)
 {
     struct compaction *compaction = &store->compaction;
+    budget = budget == 0 ? 1 : budget;
     if (!compaction->active) {
         /* A saver walks the history as it is; the next pass waits for it. */
         if (compaction->floor >= store->compacted || !list_empty(&store->savers))
             return false;
+        int64_t target = compaction_hashed(store, budget);
+        if (target == 0)
+            return true;
         compaction->active = true;
-        compaction->target = store->compacted;
+        compaction->target = target;
         compaction->mod = compaction->target + 1;
         compaction->sub = 0;
     }
-    compaction_slice(store, budget == 0 ? 1 : budget);
+    compaction_slice(store, budget);
     return compaction->active ||
            (compaction->floor < store->compacted && list_empty(&store->savers));
 }

@@ -1,100 +1,143 @@
-/* Hashing in slices. Between them it remembers a key by its bytes, for the tree changes; and in the
- * middle of a chain the version itself, which is newer than the last compaction and so stays. */
+/* Hashing in slices, along the history. A version goes in as etcd keeps it in its database
+ * (doc/formats/bolt.md): its place, then its pair as a protocol buffer. */
 #include "store/hash.h"
 
+#include "base/big_endian.h"
 #include "base/crc32c.h"
 #include "base/panic.h"
 #include "store/store_internal.h"
 
-static enum refusal begin(const struct store *store, struct store_hasher *h)
+#define LINK_COST 32u /* of a step along the versions of a key */
+
+static void rewind_to_front(struct store_hasher *h, int64_t living_at)
 {
-    h->newest = store_revision(store);
-    h->revision = h->wanted > 0 ? h->wanted : h->newest;
-    h->compacted = store->compacted;
+    h->living_at = living_at;
+    h->mod = 0;
+    h->sub = 0;
+    h->crc = crc32c(0, bytes_text("key"));
+}
+
+/* Perhaps it is still being made. NULL: none. */
+static const struct store_hasher *remembered(const struct compaction *compaction, int64_t revision)
+{
+    if (compaction->latest.revision == revision)
+        return &compaction->latest;
+    for (uint32_t i = 0; i < COMPACTION_HASHES; i++) {
+        if (compaction->hashes[i].revision == revision)
+            return &compaction->hashes[i];
+    }
+    return NULL;
+}
+
+enum refusal store_hash_begin(const struct store *store, int64_t revision,
+                              struct store_hasher *ret_hasher)
+{
+    struct store_hasher *h = ret_hasher;
+    int64_t newest = store_revision(store);
+    const struct store_hasher *known =
+        revision > 0 ? remembered(&store->compaction, revision) : NULL;
+    if (known != NULL) {
+        *h = *known;
+    } else {
+        *h = (struct store_hasher){.wanted = revision,
+                                   .revision = revision > 0 ? revision : newest,
+                                   .compacted = store->compacted};
+        rewind_to_front(h, h->revision);
+    }
+    h->newest = newest;
     h->generation = store->generation;
-    h->chain = NULL;
-    h->crc = crc32c(0, bytes_of("synod", 5));
-    buffer_clear(&h->from);
-    if (h->revision > h->newest)
+    if (h->revision > newest)
         return REFUSAL_FUTURE_REVISION;
     return h->revision < h->compacted ? REFUSAL_COMPACTED : REFUSAL_NONE;
 }
 
-enum refusal store_hash_begin(const struct store *store, struct mem *mem, int64_t revision,
-                              struct store_hasher *ret_hasher)
+/* A field of a protocol buffer: a number, or the length of bytes that follow. 0 is left out. */
+static void write_field(struct writer *w, uint8_t tag, uint64_t number)
 {
-    *ret_hasher = (struct store_hasher){.wanted = revision};
-    buffer_init(&ret_hasher->from, mem, SIZE_MAX / 2);
-    return begin(store, ret_hasher);
+    if (number == 0)
+        return;
+    write_u8(w, tag);
+    write_varint(w, number);
 }
 
-void store_hash_release(struct store_hasher *hasher)
+/* Adds what was written and what follows it. */
+static void hash_add(struct store_hasher *h, const struct writer *w, struct bytes following)
 {
-    buffer_release(&hasher->from);
+    h->crc = crc32c(h->crc, writer_bytes(w));
+    if (following.size > 0)
+        h->crc = crc32c(h->crc, following);
 }
 
-static void spend(uint64_t *budget, uint64_t cost)
+static void hash_version(struct store_hasher *h, const struct version *v)
 {
-    *budget -= cost < *budget ? cost : *budget;
-}
-
-static void hash_version(struct store_hasher *h, const struct version *v, uint64_t *budget)
-{
-    uint8_t head[44];
-    struct writer w = writer_of(head, sizeof head);
+    uint8_t room[48];
+    uint8_t place[18] = {[8] = '_', [17] = 't'};
     struct kv kv = version_kv(v);
-    write_u64(&w, (uint64_t)kv.mod_revision);
-    write_u64(&w, (uint64_t)kv.create_revision);
-    write_u64(&w, (uint64_t)kv.version);
-    write_u64(&w, (uint64_t)kv.lease);
-    write_u32(&w, v->sub);
-    write_u32(&w, (uint32_t)kv.key.size);
-    write_u32(&w, (uint32_t)kv.value.size);
-    h->crc = crc32c(h->crc, writer_bytes(&w));
-    h->crc = crc32c(h->crc, kv.key);
-    if (kv.value.size > 0)
-        h->crc = crc32c(h->crc, kv.value);
-    spend(budget, READ_KEY_COST + kv.key.size + kv.value.size);
+    struct writer w = writer_of(room, sizeof room);
+    store_be64(place, (uint64_t)v->mod);
+    store_be64(place + 9, v->sub);
+    write_bytes(&w, bytes_of(place, version_tombstone(v) ? 18 : 17));
+    write_field(&w, 1 << 3 | 2, kv.key.size);
+    hash_add(h, &w, kv.key);
+    if (version_tombstone(v))
+        return;
+    w = writer_of(room, sizeof room);
+    write_field(&w, 2 << 3, (uint64_t)kv.create_revision);
+    write_field(&w, 3 << 3, (uint64_t)kv.mod_revision);
+    write_field(&w, 4 << 3, (uint64_t)kv.version);
+    write_field(&w, 5 << 3 | 2, kv.value.size);
+    hash_add(h, &w, kv.value);
+    w = writer_of(room, sizeof room);
+    write_field(&w, 6 << 3, (uint64_t)kv.lease);
+    hash_add(h, &w, BYTES_EMPTY);
 }
 
-/* What is newer than the compaction, and the newest before that if it lives: so the hash does not
- * depend on how far this member has come in giving memory back. False if the budget ends before. */
-static bool hash_chain(struct store_hasher *h, const struct version *v, uint64_t *budget)
+/* Whether a version counts does not depend on how far this member has come in giving memory back.
+ * Returns what the visit has cost. */
+static uint64_t hash_visit(struct store_hasher *h, const struct version *v)
 {
-    for (; v != NULL && v->mod > h->compacted; v = v->prev) {
-        if (*budget == 0) {
-            h->chain = v;
-            return false;
-        }
-        hash_version(h, v, budget);
+    uint64_t cost = READ_KEY_COST;
+    if (v->mod <= h->compacted) {
+        const struct version *current = v->key->newest;
+        for (; current != NULL && current->mod > h->living_at; current = current->prev)
+            cost += LINK_COST;
+        if (current != v || version_tombstone(v))
+            return cost;
+    } else if (v->prev != NULL && v->prev->mod > h->compacted) {
+        h->living -= !version_tombstone(v->prev);
     }
-    if (v != NULL && !version_tombstone(v))
-        hash_version(h, v, budget);
-    h->chain = NULL;
-    return true;
+    h->living += !version_tombstone(v);
+    hash_version(h, v);
+    return cost + v->key->size + v->size;
+}
+
+void hash_slice(const struct store *store, struct store_hasher *h, uint64_t budget)
+{
+    ensure(store->compaction.target <= h->compacted);
+    struct history_place place = history_seek(&store->history, h->mod, h->sub);
+    for (uint64_t spent = 0; spent < budget && !h->done;) {
+        const struct version *v = history_next(&store->history, &place);
+        if (v != NULL && v->mod <= h->revision) {
+            spent += hash_visit(h, v);
+            h->mod = v->mod;
+            h->sub = v->sub + 1;
+        } else if (h->living == 0 && h->compacted > 0 && h->living_at > h->compacted) {
+            /* Where no key lives, etcd counts all that the compaction has left. */
+            rewind_to_front(h, h->compacted);
+            place = history_seek(&store->history, 0, 0);
+        } else {
+            h->done = true;
+        }
+    }
 }
 
 enum refusal store_hash_next(const struct store *store, struct store_hasher *h, uint64_t budget)
 {
-    ensure(!h->done && budget > 0);
-    if (store->compacted != h->compacted || store->generation != h->generation) {
-        enum refusal refusal = begin(store, h);
-        if (refusal != REFUSAL_NONE)
-            return refusal;
-    }
-    struct tree_cursor at = tree_seek(&store->keys, buffer_bytes(&h->from));
-    for (; at.node != NULL; tree_next(&at)) {
-        const struct key *key = tree_key(&at);
-        ensure(h->chain == NULL || h->chain->key == key);
-        const struct version *v =
-            h->chain != NULL ? h->chain : version_at(key->newest, h->revision);
-        if (budget == 0 || !hash_chain(h, v, &budget)) {
-            buffer_clear(&h->from);
-            buffer_append(&h->from, key_bytes(key));
-            return REFUSAL_NONE;
-        }
-        spend(&budget, READ_KEY_COST);
-    }
-    h->done = true;
-    return REFUSAL_NONE;
+    enum refusal refusal = REFUSAL_NONE;
+    ensure(budget > 0);
+    if (store->compaction.target > h->compacted || store->generation != h->generation)
+        refusal = store_hash_begin(store, h->wanted, h);
+    if (refusal == REFUSAL_NONE && !h->done)
+        hash_slice(store, h, budget);
+    return refusal;
 }

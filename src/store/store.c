@@ -284,6 +284,8 @@ enum refusal store_compact(struct store *store, int64_t revision)
         return REFUSAL_COMPACTED;
     if (revision > store->revision)
         return REFUSAL_FUTURE_REVISION;
+    enum refusal refusal = store_hash_begin(store, revision, &store->compaction.latest);
+    ensure(refusal == REFUSAL_NONE);
     store->compacted = revision;
     store->digest = hash_fold(hash_fold(store->digest, UINT64_MAX), (uint64_t)revision);
     return REFUSAL_NONE;

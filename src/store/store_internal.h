@@ -4,6 +4,7 @@
 
 #include "base/id_tree.h"
 #include "base/list.h"
+#include "store/hash.h"
 #include "store/history.h"
 #include "store/store.h"
 #include "store/tree.h"
@@ -16,6 +17,8 @@ struct lease {
     struct tree keys; /* attached, in key order */
 };
 
+#define COMPACTION_HASHES 10u /* as many as etcd remembers */
+
 /* Compaction's second half: giving memory back. It works on what is not newer than `target`, from
  * its end to the front, so that of each key it meets first the version that stays. */
 struct compaction {
@@ -24,6 +27,9 @@ struct compaction {
     int64_t target; /* a revision that was compacted */
     int64_t mod;    /* work goes on before this place */
     uint32_t sub;
+    /* What a pass frees is hashed before. Revision 0: there is no such hash. */
+    struct store_hasher latest; /* of the last compaction, until it has its turn */
+    struct store_hasher hashes[COMPACTION_HASHES]; /* the newest first, which may be under way */
 };
 
 struct store {
@@ -73,6 +79,9 @@ void lease_free_all(struct store *store);
 
 /* Tells those who are saving that the store goes away. */
 void savers_abandon(struct store *store);
+
+/* As store_hash_next, for a hash whose versions are all there. */
+void hash_slice(const struct store *store, struct store_hasher *hasher, uint64_t budget);
 
 /* One slice of compaction. True while the pass goes on. */
 bool compaction_slice(struct store *store, uint32_t budget);

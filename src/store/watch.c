@@ -14,6 +14,10 @@
 /* A revision with more changes than that, or with so many bytes of events, is read in parts. */
 #define REVISION_BYTES ((uint64_t)4 * 1024 * 1024)
 
+/* A batch that has events is worth a longer walk: etcd sends them in one response, however far
+ * apart. */
+#define WATCH_STRETCH (8 * WATCH_SLICE)
+
 #define OWNER_ALIGN ((size_t)16)
 
 static size_t owner_room(size_t size)
@@ -214,7 +218,7 @@ static int64_t pull_history(struct watch_pull *pull, const struct store *store, 
         const struct version *v = history_next(&store->history, &at);
         if (v == NULL || v->mod > store->revision)
             return store->revision + 1;
-        if (pull_full(pull) || pull->passed >= WATCH_SLICE)
+        if (pull_full(pull) || pull->passed >= (pull->count > 0 ? WATCH_STRETCH : WATCH_SLICE))
             return v->mod;
         if (!pull_revision(pull, &store->history, &place, v->mod)) {
             *ret_large = pull->count == 0;
@@ -268,6 +272,7 @@ enum watch_state watch_next(const struct store *store, struct watcher *watcher, 
     watcher->next = next != 0 ? next : pull_history(&pull, store, &large);
     ret_batch->events = pull.events;
     ret_batch->count = pull.count;
+    ret_batch->slices = pull.passed / WATCH_SLICE;
     ret_batch->revision = watcher->next - 1;
     if (pull.count > 0)
         return WATCH_EVENTS;

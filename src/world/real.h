@@ -15,7 +15,7 @@
 #include <uv.h>
 
 #define REAL_WORLD_LISTEN_MAX 8
-#define REAL_WORLD_MESSAGE_BYTES_MAX ((uint32_t)(4 * 1024 * 1024 + 64 * 1024))
+#define REAL_WORLD_MESSAGE_BYTES_MAX ((uint32_t)(33 * 1024 * 1024 + 64 * 1024))
 #define REAL_WORLD_QUEUE_BYTES_MAX ((uint32_t)(16 * 1024 * 1024))
 
 struct real_world_config {

@@ -66,6 +66,7 @@ struct peer {
     uint8_t
         greeting[GREETING_SIZE + 1]; /* the answer; the last byte catches what nobody may send */
     size_t greeting_size;
+    uint64_t largest;         /* message, since nothing was unsent */
     uint32_t message_max;     /* that both of us accept */
     char reason[REASON_SIZE]; /* why the last attempt failed, as it was logged */
     uint64_t reason_at;

@@ -10,9 +10,18 @@ uint64_t send_queued(const struct peer *peer)
     return peer->filling.size + net_stream_unsent(&peer->stream);
 }
 
+/* One frame may be larger than the queue, and a leader has a few of that kind under way. */
+static bool send_fits(struct peer *peer, uint64_t size)
+{
+    uint64_t queued = send_queued(peer);
+    if (queued == 0 || size > peer->largest)
+        peer->largest = size;
+    return queued + size <= peer->real->config.queue_bytes_max ||
+           queued + size <= 5 * peer->largest;
+}
+
 void send_add(struct peer *peer, struct bytes head, struct blob *entry)
 {
-    struct real_world *real = peer->real;
     uint64_t size = (uint64_t)head.size + blob_bytes(entry).size;
     if (peer->state != DIAL_UP) {
         peer->counters.messages_dropped++;
@@ -24,7 +33,7 @@ void send_add(struct peer *peer, struct bytes head, struct blob *entry)
                  NULL);
         return;
     }
-    if (send_queued(peer) + size + FRAME_HEADER_SIZE > real->config.queue_bytes_max) {
+    if (!send_fits(peer, size + FRAME_HEADER_SIZE)) {
         peer->counters.messages_dropped++;
         if (!peer->dropping)
             peer_log(peer, LOG_WARN, "a member reads too slowly: dropping messages for it", NULL,

@@ -21,7 +21,7 @@ not drawn or a difference is normalised:
 - Unknown orders and targets of sorting: 3.4 panics or ignores them, newer ones refuse.
 - A compaction while a watch is still catching up cancels it or does not, as it happens. Watches
   have caught up before the next call is drawn.
-- HashKV of exactly the compacted revision is refused by 3.4 and answered by newer ones.
+- HashKV of exactly a revision at which was compacted is refused by 3.4 and answered by newer ones.
 - A nested list of more than 128 operations is refused by synod before it is unfolded, so before
   other faults of the same transaction are found. Longer ones are drawn at the top only.
 - HashKV tells the revision that it is of since 3.6 (hash_revision); that field is not compared.
@@ -241,6 +241,7 @@ class Generator:
         self.random = random.Random(seed)
         self.revision = 1
         self.compacted = 0
+        self.compactions = set()  # all that were asked for
 
     def chance(self, part):
         return self.random.random() < part
@@ -378,6 +379,7 @@ class Generator:
                                        -1, self.compacted - 1, self.compacted + 1])
         if revision == 0 and self.compacted == 0:
             revision = 1
+        self.compactions.add(revision)
         return api.CompactionRequest(revision=revision, physical=self.chance(0.5))
 
     def lease_request(self):
@@ -407,7 +409,8 @@ class Generator:
         if draw < 0.99:
             return self.lease_request()
         revision = self.random.choice([0, self.past(), self.compacted - 1, self.revision + 9])
-        revision += revision == self.compacted
+        while revision == self.compacted or (revision > 0 and revision in self.compactions):
+            revision += 1
         return "HashKV", api.HashKVRequest(revision=revision)
 
     def watch_request(self):

@@ -12,6 +12,7 @@ import cluster
 
 SOURCES = os.path.join(cluster.ROOT, "test/system/foreign")
 ETCD = "v3.7.4"
+ETCD_3_6 = "v3.6.18"
 ETCDCTL_3_5 = "v3.5.36"
 KUBERNETES = "v1.36.3"
 REDIS_PY = "8.2.1"
@@ -44,6 +45,10 @@ def go_program(name, module, version, package=None):
 
 def etcd():
     return go_program("etcd", "server", ETCD)
+
+
+def etcd_3_6():
+    return go_program("etcd-3.6", "server", ETCD_3_6)
 
 
 def etcdutl():

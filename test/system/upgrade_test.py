@@ -65,10 +65,10 @@ class Upgrade:
                                lambda: not getattr(member.status(), "isLearner", True))
         cluster.say(f"  {member.name} runs the {version} version{' on an empty disk' if empty else ''}")
 
-    def command(self, *words, refused=None):
+    def command(self, *words, refused=None, stdin=None):
         """Of the new version, by a member that has it; `refused` with these words, or done."""
         done = subprocess.run([self.run.binary, *words, "--endpoints", self.made.members[0].endpoint],
-                              text=True, capture_output=True, check=False)
+                              input=stdin, text=True, capture_output=True, check=False)
         text = (done.stdout + done.stderr).strip()
         if (done.returncode == 0) == bool(refused) or (refused or "") not in text:
             raise cluster.Failure(f"synod {' '.join(words)}: {text}")
@@ -98,6 +98,7 @@ class Upgrade:
         self.install(two, "new")
         self.command("member", "engine", "multipaxos")
         self.command("member", "engine", "zab", refused="older version")
+        self.command("put", "large", stdin="v" * 4_000_000, refused="older version")
         if NEWS:
             self.command(*NEWS, refused="older version")
         self.install(three, "new")
@@ -113,7 +114,7 @@ def test(run):
         return
     new = run.server
     run.server = [old, "serve"]
-    made = run.cluster(extra=["--snapshot-count", "300"]).start()
+    made = run.cluster(extra=["--snapshot-count", "300", "--max-request-bytes", str(4 << 20)]).start()
     run.server = new
     endpoints = [(m.name, m.endpoint) for m in made.members]
     watcher = Watcher(endpoints, str(run.arguments.seed))

@@ -45,6 +45,12 @@ static bool branch_reads(const struct command *commands, uint32_t count)
     return false;
 }
 
+uint64_t answer_bytes_max(const struct etcd_front *front)
+{
+    uint64_t two = 2 * front->config.request_bytes_max + FRONT_MESSAGE_SLACK;
+    return two > ANSWER_BYTES_MAX ? two : ANSWER_BYTES_MAX;
+}
+
 bool answer_too_large(struct etcd_front *front, const struct command *command)
 {
     struct txn alone = {.success = command, .success_count = 1};
@@ -54,9 +60,11 @@ bool answer_too_large(struct etcd_front *front, const struct command *command)
     struct result result;
     if (!txn_reads(txn))
         return false;
+    /* Encoding moves an answer once for each transaction around it. */
+    uint64_t most =
+        answer_bytes_max(front) / (1 + (command_txn_depth(txn) - 1) / COMMAND_TXN_DEPTH_USUAL);
     arena_reset(&front->reply);
-    machine_txn_read(replica_machine(front->replica), txn, &front->reply, ANSWER_BYTES_MAX,
-                     &result);
+    machine_txn_read(replica_machine(front->replica), txn, &front->reply, most, &result);
     arena_reset(&front->reply);
     return result.refusal == REFUSAL_READS_TOO_MUCH;
 }

@@ -13,8 +13,10 @@
 
 #include "front/etcd/call.h"
 
-/* An answer that is made at once may have so much. */
+/* An answer that is made at once may have so much, */
 #define ANSWER_BYTES_MAX ((size_t)8 * 1024 * 1024)
+/* or two of the largest values, if that is more. */
+uint64_t answer_bytes_max(const struct etcd_front *front);
 /* Output is made in pieces of about this size, if it can be. */
 #define ANSWER_PIECE ((size_t)64 * 1024)
 

@@ -112,10 +112,12 @@ void *call_state(struct call *call, size_t size)
 
 /* --- News -------------------------------------------------------------------------------------*/
 
+/* Watches and renewals that begin during a takeover wait for its end, as those do that began
+ * before. Other calls cannot: to their clients "no leader" means that nothing was done. */
 static void call_needs_leader(struct call *call)
 {
     struct etcd_front *front = call_front(call);
-    if (front_status(front)->leader == 0) {
+    if (call_method(call)->duplex ? front_leaderless(front) : front_status(front)->leader == 0) {
         call_fail(call, failure_no_leader);
         return;
     }
@@ -441,7 +443,7 @@ void call_reply(struct call *call, const ProtobufCMessage *message)
         return;
     size_t size = protobuf_c_message_get_packed_size(message);
     /* What only reads has read no more than it may. */
-    if (call->written && size > ANSWER_BYTES_MAX)
+    if (call->written && size > answer_bytes_max(call_front(call)))
         call_fail(call, failure_answer_lost);
     else
         call_pack(call, message, size, BYTES_EMPTY);

@@ -62,7 +62,6 @@ void call_defragment(struct call *call, struct bytes message);
 void call_hash(struct call *call, struct bytes message);
 void call_hash_kv(struct call *call, struct bytes message);
 void call_hash_woken(struct call *call);
-void call_hash_over(struct call *call);
 void call_move_leader(struct call *call, struct bytes message);
 
 /* auth.c */

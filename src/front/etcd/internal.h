@@ -131,6 +131,8 @@ struct io_thread *front_io_for(struct etcd_front *front);
 void front_io_ended(struct etcd_front *front, struct io_thread *io);
 /* The replica's status, at most one turn old. */
 const struct replica_status *front_status(struct etcd_front *front);
+/* No leader has been known for longer than a takeover lasts. */
+bool front_leaderless(struct etcd_front *front);
 struct store *front_store(const struct etcd_front *front);
 void front_log(struct etcd_front *front, enum log_level level, const char *message,
                const char *fields);

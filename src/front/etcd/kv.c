@@ -121,7 +121,7 @@ static void txn_read(struct call *call, const struct command *command)
     arena_reset(&front->reply);
     if (result.refusal == REFUSAL_NONE)
         machine_txn_read(replica_machine(front->replica), &command->txn, &front->reply,
-                         ANSWER_BYTES_MAX, &result);
+                         answer_bytes_max(front), &result);
     if (!call_read_holds(call))
         return;
     call_has_read(call, command_txn_serializable(&command->txn));

@@ -193,31 +193,20 @@ void call_lease_time_to_live(struct call *call, struct bytes message)
 }
 
 /* Who may not read all keys that hang on leases sees none of these. */
-static enum refusal may_see_leases(struct call *call)
-{
-    struct etcd_front *front = call_front(call);
-    enum refusal refusal = REFUSAL_NONE;
-    uint32_t count;
-    if (access_who(call) == NULL)
-        return REFUSAL_NONE;
-    const struct lease_info *leases = store_lease_list(front_store(front), &front->arena, &count);
-    for (uint32_t i = 0; i < count && refusal == REFUSAL_NONE; i++)
-        refusal = access_lease(call, leases[i].id, PERMISSION_READ);
-    return refusal;
-}
-
 void call_lease_leases(struct call *call, struct bytes message)
 {
     (void)message;
     struct etcd_front *front = call_front(call);
-    enum refusal refusal = may_see_leases(call);
+    enum refusal refusal = REFUSAL_NONE;
+    uint32_t count;
+    const int64_t *ids = replica_leases(front->replica, &front->arena, &count);
+    for (uint32_t i = 0; i < count && refusal == REFUSAL_NONE; i++)
+        refusal = access_lease(call, ids[i], PERMISSION_READ);
     if (refusal != REFUSAL_NONE) {
         call_refuse(call, refusal);
         return;
     }
-    uint32_t count;
     arena_reset(&front->reply);
-    struct lease_info *leases = store_lease_list(front_store(front), &front->reply, &count);
     Etcdserverpb__LeaseStatus *messages = arena_alloc(&front->reply, count * sizeof *messages);
     Etcdserverpb__LeaseLeasesResponse reply = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header = message_header_now(front);
@@ -226,7 +215,7 @@ void call_lease_leases(struct call *call, struct bytes message)
     reply.leases = arena_alloc(&front->reply, count * sizeof(void *));
     for (uint32_t i = 0; i < count; i++) {
         etcdserverpb__lease_status__init(&messages[i]);
-        messages[i].id = leases[i].id;
+        messages[i].id = ids[i];
         reply.leases[i] = &messages[i];
     }
     call_reply(call, &reply.base);

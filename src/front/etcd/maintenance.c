@@ -250,19 +250,12 @@ void call_hash_woken(struct call *call)
         call_wake(call);
 }
 
-void call_hash_over(struct call *call)
-{
-    struct hashing *hashing = call->state;
-    store_hash_release(&hashing->hasher);
-}
-
 static void hash_begin(struct call *call, bool kv, int64_t revision)
 {
     struct etcd_front *front = call_front(call);
     struct hashing *hashing = call_state(call, sizeof *hashing);
     hashing->kv = kv;
-    enum refusal refusal =
-        store_hash_begin(front_store(front), front->mem, revision, &hashing->hasher);
+    enum refusal refusal = store_hash_begin(front_store(front), revision, &hashing->hasher);
     if (refusal != REFUSAL_NONE)
         call_refuse(call, refusal);
     else

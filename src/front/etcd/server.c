@@ -19,6 +19,12 @@ const struct replica_status *front_status(struct etcd_front *front)
     return &front->standing.status;
 }
 
+bool front_leaderless(struct etcd_front *front)
+{
+    const struct replica_status *status = front_status(front);
+    return status->leader == 0 && status->leaderless_ns > front->config.leaderless_ns_max;
+}
+
 struct store *front_store(const struct etcd_front *front)
 {
     return machine_store(replica_machine(front->replica));
@@ -67,8 +73,7 @@ void front_turn(struct etcd_front *front)
 static void on_leader_check(struct timer *timer)
 {
     struct etcd_front *front = container_of(timer, struct etcd_front, leader_timer);
-    const struct replica_status *status = front_status(front);
-    if (status->leader == 0 && status->leaderless_ns > front->config.leaderless_ns_max) {
+    if (front_leaderless(front)) {
         list_each (at, &front->leader_calls) {
             call_fail(container_of(at, struct call, leader), failure_no_leader);
         }

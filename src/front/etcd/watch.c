@@ -14,6 +14,8 @@
 #include "front/etcd/watch_large.h"
 
 #define BATCH_REVISIONS 1000U
+/* With its last revision a batch stays below the 4 MiB that gRPC's clients take unless told. */
+#define BATCH_BYTES ((uint64_t)1024 * 1024)
 #define PULLS_PER_TURN 64U
 #define PARTS_PER_TURN 4U
 #define WATCHES_MAX 1000000U
@@ -206,8 +208,15 @@ static void on_ready(void *owner, struct watcher *watcher)
     call_wake(watch->stream->call);
 }
 
-/* Pulls the next batch of one watch. */
-static void watch_pull(struct watch *watch)
+/* A large batch is held for as long as its client takes to read it. Where many are slow they get
+ * pieces, which are made only when there is room: so nobody is cut off for being behind. */
+static uint64_t batch_bytes(const struct etcd_front *front)
+{
+    return front->held_bytes < front->config.output_bytes_max / 8 ? BATCH_BYTES : ANSWER_PIECE;
+}
+
+/* Pulls the next batch of one watch; returns for how many pulls that counts. */
+static uint32_t watch_pull(struct watch *watch)
 {
     struct watch_stream *stream = watch->stream;
     struct arena *arena = &call_front(stream->call)->reply;
@@ -218,11 +227,11 @@ static void watch_pull(struct watch *watch)
     if (refusal != REFUSAL_NONE) {
         say_denied(stream, watch->id.id, refusal);
         watch_drop(watch);
-        return;
+        return 1;
     }
     arena_reset(arena);
-    switch (watch_next(stream_store(stream), watcher_of(watch), arena, ANSWER_PIECE,
-                       BATCH_REVISIONS, &batch)) {
+    switch (watch_next(stream_store(stream), watcher_of(watch), arena,
+                       batch_bytes(call_front(stream->call)), BATCH_REVISIONS, &batch)) {
     case WATCH_EVENTS:
         say_events(watch, &batch);
         watch_enqueue(watch);
@@ -244,6 +253,7 @@ static void watch_pull(struct watch *watch)
         break;
     }
     arena_reset(arena);
+    return 1 + batch.slices;
 }
 
 /* An answer to a question for progress is a promise for all watches; if it cannot be made now, the
@@ -295,10 +305,10 @@ void call_watch_woken(struct call *call)
     struct watch_stream *stream = call->state;
     if (stream == NULL || (stream->large.watcher != NULL && !stream_go_on_large(stream)))
         return;
-    for (unsigned i = 0; i < PULLS_PER_TURN && !list_empty(&stream->ready); i++) {
+    for (unsigned i = 0; i < PULLS_PER_TURN && !list_empty(&stream->ready);) {
         if (call->finished || !call_has_room(call))
             return; /* goes on when there is */
-        watch_pull(container_of(stream->ready.next, struct watch, ready));
+        i += watch_pull(container_of(stream->ready.next, struct watch, ready));
         if (stream->large.watcher != NULL) {
             call_wake(call);
             return;

@@ -229,8 +229,7 @@ static void on_fresh(struct request *read, enum status status, const struct resu
 
 bool redis_leaderless(struct redis_front *front)
 {
-    const struct replica_status *status = front_status(front->carrier);
-    return status->leader == 0 && status->leaderless_ns > front->carrier->config.leaderless_ns_max;
+    return front_leaderless(front->carrier);
 }
 
 bool redis_fresh(struct redis_request *request)

@@ -616,6 +616,22 @@ static void a_stream_that_requires_a_leader_ends_when_it_is_gone(void **state)
     rig_close(rig);
 }
 
+static void a_stream_that_is_opened_during_a_takeover_waits(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open();
+    rig->replica->leaderless = rig->replica->takeover = true;
+    struct exchange *watch = rig_begin(rig, "/etcdserverpb.Watch/Watch", "hasleader", "true");
+    struct exchange *put = rig_begin(rig, "/etcdserverpb.KV/Put", "hasleader", "true");
+    rig_turn(rig);
+    rig_assert_failed(put, 14, "etcdserver: no leader");
+    assert_false(watch->closed);
+    rig->replica->takeover = false;
+    rig_wait(rig, watch);
+    rig_assert_failed(watch, 14, "etcdserver: no leader");
+    rig_close(rig);
+}
+
 /* What a fresh connection answers to a text that arrives in pieces. */
 static struct buffer raw_answer(struct rig *rig, const char *text, size_t piece)
 {
@@ -710,6 +726,7 @@ int main(void)
         cmocka_unit_test(a_stopping_front_answers_what_it_has_and_takes_nothing_new),
         cmocka_unit_test(a_call_that_requires_a_leader_fails_without_one),
         cmocka_unit_test(a_stream_that_requires_a_leader_ends_when_it_is_gone),
+        cmocka_unit_test(a_stream_that_is_opened_during_a_takeover_waits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

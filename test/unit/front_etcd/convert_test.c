@@ -278,7 +278,7 @@ static void too_deep_transactions_are_refused(void **state)
 {
     (void)state;
     uint8_t *wire = malloc(200000);
-    for (unsigned depth = 1; depth < 20; depth++) {
+    for (unsigned depth = 1; depth < COMMAND_TXN_DEPTH_MAX + 10; depth++) {
         size_t size = nest(wire, 200000, depth);
         assert_int_equal(status_of(wire, size),
                          depth <= COMMAND_TXN_DEPTH_MAX ? STATUS_OK : STATUS_TOO_LARGE);

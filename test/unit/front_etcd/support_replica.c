@@ -306,6 +306,16 @@ void replica_lease_query(struct replica *replica, struct request *request, int64
     submit(replica, request, FAKE_QUERY, NULL, 0);
 }
 
+int64_t *replica_leases(struct replica *replica, struct arena *arena, uint32_t *ret_count)
+{
+    const struct lease_info *leases =
+        store_lease_list(machine_store(replica_machine(replica)), arena, ret_count);
+    int64_t *ids = arena_alloc(arena, *ret_count * sizeof *ids);
+    for (uint32_t i = 0; i < *ret_count; i++)
+        ids[i] = leases[i].id;
+    return ids;
+}
+
 void replica_transfer(struct replica *replica, struct request *request, uint64_t member)
 {
     submit(replica, request, FAKE_TRANSFER, NULL, member);
@@ -415,7 +425,7 @@ void replica_status(struct replica *replica, struct replica_status *ret_status)
                                           .peers_count = 1,
                                           .peers = {{.id = FAKE_OTHER, .node = 2, .up = true}}};
     if (replica->leaderless)
-        ret_status->leaderless_ns = UINT64_C(60000000000);
+        ret_status->leaderless_ns = replica->takeover ? 1000 : UINT64_C(60000000000);
 }
 
 void replica_report(struct replica *replica, struct bytes report)

@@ -31,6 +31,7 @@ struct replica {
     bool hold;               /* keep requests until fake_replica_release */
     enum status fail;        /* answer every request with this, if not OK */
     bool leaderless;
+    bool takeover; /* only for a moment so far */
     bool diverged;
     bool voteless;
     bool full;          /* no room for writes */

@@ -23,7 +23,7 @@ static void go_on(struct busy *b)
         return;
     }
     if (kind < 4) {
-        store_work(b->store, 3);
+        store_work(b->store, 10); /* just enough to keep up */
         return;
     }
     struct kv before;
@@ -43,18 +43,19 @@ static bool hash_while_busy(struct busy *b, int64_t revision)
     struct store_hasher hasher;
     int64_t compacted = store_compacted(b->store);
     uint32_t before = hash_at_once(b->store, revision);
-    enum refusal refusal = store_hash_begin(b->store, &b->mem, revision, &hasher);
+    enum refusal refusal = store_hash_begin(b->store, revision, &hasher);
+    const struct store_hasher first = hasher;
     for (uint32_t slices = 0; refusal == REFUSAL_NONE && !hasher.done; slices++) {
         if (slices % 4 == 3)
             go_on(b);
         refusal = store_hash_next(b->store, &hasher, 1);
     }
-    store_hash_release(&hasher);
     if (refusal != REFUSAL_NONE) {
         assert_int_equal(refusal, REFUSAL_COMPACTED);
         assert_true(revision > 0 && revision < store_compacted(b->store));
-    } else {
-        assert_int_equal(hasher.compacted, store_compacted(b->store));
+    } else if (hasher.compacted == first.compacted) {
+        assert_int_equal(hasher.crc, before);
+    } else if (hasher.compacted == store_compacted(b->store)) {
         assert_int_equal(hasher.crc, hash_at_once(b->store, hasher.revision));
     }
     if (store_compacted(b->store) != compacted)
@@ -83,8 +84,36 @@ static void a_hash_in_slices_is_that_of_one_revision(void **state)
     assert_int_equal(b.mem.used, 0);
 }
 
+static void a_revision_keeps_its_hash_for_ten_compactions(void **state)
+{
+    (void)state;
+    struct busy b = {.prng = prng_seed(2)};
+    struct store_hasher hasher;
+    int64_t revisions[11];
+    uint32_t hashes[11];
+    test_mem_init(&b.mem);
+    b.store = store_new(&b.mem);
+    for (int round = 0; round < 11; round++) {
+        for (int i = 0; i < 30; i++) /* too few for a compaction of its own */
+            go_on(&b);
+        revisions[round] = store_revision(b.store);
+        hashes[round] = hash_at_once(b.store, 0);
+        assert_int_equal(store_compact(b.store, revisions[round]), REFUSAL_NONE);
+        do
+            assert_int_equal(hash_at_once(b.store, revisions[round]), hashes[round]);
+        while (store_work(b.store, 1));
+    }
+    for (int round = 1; round < 11; round++)
+        assert_int_equal(hash_at_once(b.store, revisions[round]), hashes[round]);
+    assert_int_equal(store_hash_begin(b.store, revisions[0], &hasher), REFUSAL_COMPACTED);
+    store_free(b.store);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_hash_in_slices_is_that_of_one_revision)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_hash_in_slices_is_that_of_one_revision),
+        cmocka_unit_test(a_revision_keeps_its_hash_for_ten_compactions),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

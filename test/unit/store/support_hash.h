@@ -15,9 +15,9 @@
 static inline uint32_t hash_at_once(const struct store *store, int64_t revision)
 {
     struct store_hasher hasher;
-    assert_int_equal(store_hash_begin(store, NULL, revision, &hasher), REFUSAL_NONE);
+    assert_int_equal(store_hash_begin(store, revision, &hasher), REFUSAL_NONE);
     assert_int_equal(store_hash_next(store, &hasher, UINT64_MAX), REFUSAL_NONE);
-    assert_true(hasher.done); /* so it has kept no place, and needed no memory */
+    assert_true(hasher.done);
     return hasher.crc;
 }
 
