@@ -118,13 +118,15 @@ synod_module(front_etcd src/front/etcd synod_front_http synod_net synod_locks sy
 target_link_libraries(synod_front_etcd PUBLIC crypt)
 synod_module(front_redis src/front/redis synod_front_etcd)
 synod_module(front_zookeeper src/front/zookeeper synod_front_etcd)
+synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/
+target_include_directories(synod_client PUBLIC include)
 
 # What every program needs of the command line: flags, tables, JSON.
 set(cli ${PROJECT_SOURCE_DIR}/src/cli)
 set(cli_common ${cli}/options.c ${cli}/options_value.c ${cli}/options_help.c ${cli}/engine_choice.c ${cli}/histogram.c
     ${cli}/print.c ${cli}/json.c ${cli}/membership.c ${cli}/range.c ${cli}/read_all.c ${cli}/txn_text.c ${cli}/import/image.c)
 add_library(synod_cli STATIC ${cli_common})
-target_link_libraries(synod_cli PUBLIC synod_plan synod_service synod_consensus synod_net synod_base synod_proto PkgConfig::UV m)
+target_link_libraries(synod_cli PUBLIC synod_client synod_plan synod_service synod_consensus synod_net synod_base synod_proto PkgConfig::UV m)
 
 file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${cli}/*.c)
 list(REMOVE_ITEM cli_sources ${cli_common})

@@ -8,13 +8,17 @@ install(FILES ../README.md ../CHANGELOG.md systemd/synod.default TYPE DOC)
 install(FILES systemd/synod.service DESTINATION lib/systemd/system)
 install(FILES systemd/synod.sysusers DESTINATION lib/sysusers.d RENAME synod.conf)
 
+if(NOT SYNOD_SANITIZE)
+    add_subdirectory(library)
+endif()
+
 find_program(PYTHON python3 HINTS /usr/bin)
 if(PYTHON AND NOT SYNOD_SANITIZE)
     set(share ${CMAKE_CURRENT_BINARY_DIR}/share)
     add_custom_command(OUTPUT ${share}/man/man1/synod.1
         COMMAND ${CMAKE_COMMAND} -E rm -rf ${share}
         COMMAND ${PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/manual.py $<TARGET_FILE:synod> ${share}
-        DEPENDS manual.py synod synod-lab COMMENT "Writing man pages and completions" VERBATIM)
+        DEPENDS manual.py ../include/synod.h synod synod-lab COMMENT "Writing man pages and completions" VERBATIM)
     add_custom_target(manual ALL DEPENDS ${share}/man/man1/synod.1)
     install(DIRECTORY ${share}/ TYPE DATA)
 else()

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Writes the man pages, and the completions for bash, zsh and fish, from the program's own tables of
-options, which `synod COMMAND --help=json` prints. No command is known here by name.
+options, which `synod COMMAND --help=json` prints. No command is known here by name. The pages of
+libsynod are made of its header.
 
   manual.py PROGRAM FOLDER       FOLDER is laid out as /usr/share is
 """
@@ -75,9 +76,9 @@ def reference(name):
     return rf"\fB{roff('-'.join(['synod', *name.split()]))}\fR(1)"
 
 
-def page(title, version, summary, sections):
+def page(title, version, summary, sections, number=1, names=None):
     day = time.strftime("%Y-%m-%d", time.gmtime(int(os.environ.get("SOURCE_DATE_EPOCH", time.time()))))
-    head = f'.TH {title.upper()} 1 {day} "{version}" "Synod Manual"\n.SH NAME\n{roff(f"{title} - {summary}")}\n'
+    head = f'.TH {title.upper()} {number} {day} "{version}" "Synod Manual"\n.SH NAME\n{roff(f"{names or title} - {summary}")}\n'
     return head + "".join(f".SH {name}\n{text}" for name, text in sections.items() if text)
 
 
@@ -110,6 +111,29 @@ def man_pages(commands, version):
         item("/var/lib/synod", "its log and snapshots") +
         item("/usr/share/doc/synod/doc", "tutorial.md, the runbook in operations/, and cli.md with the exit codes") +
         item("/usr/share/synod", "rules for Prometheus, a board for Grafana, files for containers")})
+
+
+def prose(comment):
+    return paragraphs(re.sub(r"(?m)^(/\*| \*) ?|`", "", comment.removesuffix("*/").rstrip()))
+
+
+def library_pages(version):
+    """A page for each part of the header, under the names of all its functions."""
+    with open(os.path.join(os.path.dirname(__file__), "../include/synod.h"), encoding="utf-8") as file:
+        head, *parts = re.split(r"/\* --- (\w+): (.*?) -+ \*/", file.read().partition("#pragma GCC visibility pop")[0])
+    index = ""
+    for name, summary, text in zip(parts[::3], parts[1::3], parts[2::3]):
+        title, functions = f"libsynod-{name.lower()}", re.findall(r"(?m)^\w.*?(synod_\w+)\(", text)
+        blocks = [re.match(r"(?s)(?:(/\*.*?\*/)\n)?(.*)", block).groups() for block in text.strip().split("\n\n")]
+        yield title, page(title, version, summary, {
+            "SYNOPSIS": ".B #include <synod.h>\n",
+            "DESCRIPTION": ".PP\n".join(f".nf\n.ft B\n{roff(code)}\n.ft R\n.fi\n" + (f".RS\n{prose(comment)}.RE\n" if comment else "")
+                                        for comment, code in blocks),
+            "SEE ALSO": ".BR libsynod (3)\n"}, 3, ", ".join([title, *functions]))
+        yield from ((function, f".so man3/{title}.3\n") for function in functions)
+        index += item(rf"\fB{roff(title)}\fR(3)", f"{summary}: {', '.join(functions)}")
+    summary, comment = re.match(r"(?s)/\* libsynod: (.*?)\.\n(.*?\*/)", head).groups()
+    yield "libsynod", page("libsynod", version, summary, {"DESCRIPTION": prose(comment), "FUNCTIONS": index}, 3)
 
 
 # --- completions ----------------------------------------------------------------------------------
@@ -200,7 +224,9 @@ def main(program, folder):
     commands = read_commands(program)
     files = {"bash-completion/completions/synod": bash(commands), "zsh/site-functions/_synod": zsh(commands),
              "fish/vendor_completions.d/synod.fish": fish(commands)}
-    for title, text in man_pages(commands, output(program, "version").strip()):
+    version = output(program, "version").strip()
+    files.update((f"man/man3/{title}.3", text) for title, text in library_pages(version))
+    for title, text in man_pages(commands, version):
         files[f"man/man1/{title}.1"] = text
     for name, text in files.items():
         path = os.path.join(folder, name)

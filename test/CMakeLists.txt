@@ -1,6 +1,6 @@
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
 set(modules base bolt quorum consensus store service wire journal replica net world monitor front_http front_etcd
-    front_redis front_zookeeper cli check sim explore)
+    front_redis front_zookeeper client cli check sim explore)
 foreach(module ${modules})
     file(GLOB tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/*_test.c)
     file(GLOB support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/support_*.c)
@@ -54,6 +54,20 @@ if(TARGET synod_consensus)
     add_test(NAME unit.transcripts COMMAND engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine
         ${PROJECT_SOURCE_DIR}/lab/learn/stories)
 endif()
+
+# For test/system/library_test.py. Archives are linked so that their allocations can be made to fail too.
+file(GLOB examples CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/examples/c/*.c)
+add_custom_target(library_programs)
+add_library(starve OBJECT system/library/starve.c)
+target_compile_options(starve PRIVATE -Wno-missing-prototypes)
+target_link_libraries(starve PRIVATE synod_client)
+foreach(source ${examples} system/library/promises.c)
+    get_filename_component(stem ${source} NAME_WE)
+    add_executable(library_${stem} ${source})
+    target_link_libraries(library_${stem} PRIVATE starve synod_client synod_proto -l:libnghttp2.a -l:libprotobuf-c.a)
+    target_link_options(library_${stem} PRIVATE -Wl,--wrap=main,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup,--wrap=free)
+    add_dependencies(library_programs library_${stem})
+endforeach()
 
 # test/crash: what a power cut or damage may leave of the journal and the snapshots.
 if(TARGET synod_journal)

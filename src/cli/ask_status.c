@@ -34,8 +34,7 @@ struct target *targets_ask(struct session *session, const struct rpc_method *met
                            const struct grpc_endpoint *endpoints, size_t count)
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT; /* it has no fields */
-    if (session->client.token == NULL)
-        (void)session_login(session); /* if that fails, the members say why */
+    (void)session_login(session); /* if that fails, the members say why */
     return targets_call(session, method, &request.base, session->timeout_ms, endpoints, count);
 }
 
@@ -46,7 +45,6 @@ struct target *targets_call(struct session *session, const struct rpc_method *me
     struct target *targets = calloc(count + 1, sizeof *targets);
     if (targets == NULL)
         panic("out of memory");
-    uv_update_time(&session->client.loop);
     for (size_t i = 0; i < count; i++) {
         struct target *target = &targets[i];
         target->endpoint = &endpoints[i];
@@ -54,7 +52,7 @@ struct target *targets_call(struct session *session, const struct rpc_method *me
         target->connection.endpoints_count = 1;
         target->connection.dial_timeout_ms = timeout_ms / 2;
         rpc_init(&target->rpc);
-        grpc_connection_open(&target->connection, &session->client);
+        grpc_connection_open(&target->connection, session->client.grpc);
         (void)rpc_start(&target->rpc, &target->connection, method, request, timeout_ms);
     }
     for (size_t i = 0; i < count; i++)
@@ -74,6 +72,6 @@ void targets_free(struct session *session, struct target *targets, size_t count)
         rpc_release(&targets[i].rpc);
         grpc_connection_close(&targets[i].connection);
     }
-    session_close_handles(session);
+    cli_host_close_handles(&session->client);
     free(targets);
 }

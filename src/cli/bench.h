@@ -8,8 +8,8 @@
 #ifndef SYNOD_CLI_BENCH_H
 #define SYNOD_CLI_BENCH_H
 
-#include "cli/grpc_client.h"
 #include "cli/histogram.h"
+#include "cli/host.h"
 #include "cli/options.h"
 #include "cli/session.h"
 
@@ -114,11 +114,9 @@ struct bench_watch_stream {
 
 struct bench {
     struct bench_config config;
-    struct net_tls_config tls;
-    struct grpc_client client;
+    struct cli_host *client; /* logged in, if need be; of no other use afterwards */
     struct grpc_endpoint *endpoints;
     size_t endpoints_count;
-    char *token; /* for a cluster that asks who we are; the client's from bench_run on */
     struct bench_lane *lanes;
     struct bench_worker *workers;
     size_t workers_count;

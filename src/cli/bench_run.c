@@ -202,17 +202,15 @@ static enum exit_code keep_leader(struct bench *bench)
                                              .endpoints_count = 1};
         struct rpc rpc;
         rpc_init(&rpc);
-        grpc_connection_open(&connection, &bench->client);
+        grpc_connection_open(&connection, bench->client->grpc);
         rpc_start(&rpc, &connection, &rpc_status, &request.base, bench->config.timeout_ms);
         while (!rpc.done)
-            uv_run(&bench->client.loop, UV_RUN_ONCE);
+            cli_host_turn_transport(bench->client);
         const Etcdserverpb__StatusResponse *response = (const void *)rpc.response;
         bool leads = response != NULL && response->header != NULL &&
                      response->leader == response->header->member_id;
         rpc_release(&rpc);
         grpc_connection_close(&connection);
-        while (connection.stream_open)
-            uv_run(&bench->client.loop, UV_RUN_ONCE);
         if (leads) {
             bench->endpoints[0] = bench->endpoints[i];
             bench->endpoints_count = 1;
@@ -240,7 +238,7 @@ static void open_lanes(struct bench *bench)
         lane->connection.endpoint = i % bench->endpoints_count;
         lane->connection.owner = lane;
         lane->connection.on_state = on_lane_state;
-        grpc_connection_open(&lane->connection, &bench->client);
+        grpc_connection_open(&lane->connection, bench->client->grpc);
     }
     for (size_t i = 0; i < bench->workers_count; i++) {
         struct bench_worker *worker = &bench->workers[i];
@@ -268,7 +266,7 @@ static enum exit_code wait_for_lanes(struct bench *bench)
     uint64_t limit = uv_hrtime() + CONNECT_LIMIT_MS * (uint64_t)NS_PER_MS;
     while (lanes_ready(bench) < bench->config.connections && uv_hrtime() < limit &&
            !bench->interrupted) {
-        uv_run(&bench->client.loop, UV_RUN_ONCE);
+        cli_host_turn_transport(bench->client);
         bool hopeless = true;
         for (size_t i = 0; i < bench->config.connections; i++)
             hopeless = hopeless && bench->lanes[i].connection.failures >= bench->endpoints_count;
@@ -309,7 +307,7 @@ static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limi
     }
     on_pace(&bench->pace);
     while (!phase_over(bench, now, limit_ms)) {
-        uv_run(&bench->client.loop, UV_RUN_ONCE);
+        cli_host_turn_transport(bench->client);
         now = uv_hrtime();
     }
     if (phase == BENCH_MEASURE) {
@@ -325,7 +323,7 @@ static void drain_events(struct bench *bench)
     uint64_t since = uv_hrtime();
     while (bench->events < bench->events_expected &&
            uv_hrtime() < since + DRAIN_LIMIT_MS * (uint64_t)NS_PER_MS) {
-        uv_run(&bench->client.loop, UV_RUN_ONCE);
+        cli_host_turn_transport(bench->client);
         if (bench->event_last_ns > since)
             since = bench->event_last_ns;
     }
@@ -347,9 +345,9 @@ static void run_phases(struct bench *bench)
 static void start_handles(struct bench *bench)
 {
     uint64_t pace_ms = bench->config.rate != 0 ? 1 : 10;
-    uv_timer_init(&bench->client.loop, &bench->pace);
-    uv_timer_init(&bench->client.loop, &bench->progress);
-    uv_signal_init(&bench->client.loop, &bench->interrupt);
+    uv_timer_init(&bench->client->loop, &bench->pace);
+    uv_timer_init(&bench->client->loop, &bench->progress);
+    uv_signal_init(&bench->client->loop, &bench->interrupt);
     bench->pace.data = bench;
     bench->progress.data = bench;
     bench->interrupt.data = bench;
@@ -392,8 +390,6 @@ void bench_release(struct bench *bench)
 
 enum exit_code bench_run(struct bench *bench)
 {
-    grpc_client_init(&bench->client, &bench->tls);
-    bench->client.token = bench->token;
     enum exit_code code = bench->config.leader_only ? keep_leader(bench) : EXIT_CODE_OK;
     if (code == EXIT_CODE_OK) {
         open_lanes(bench);
@@ -406,7 +402,7 @@ enum exit_code bench_run(struct bench *bench)
         run_phases(bench);
     watch_streams_close(bench);
     close_lanes(bench);
-    grpc_client_release(&bench->client);
+    cli_host_close_handles(bench->client);
     free(bench->lanes);
     free(bench->workers);
     return code;

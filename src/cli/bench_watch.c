@@ -86,7 +86,7 @@ static void watchers_await(struct bench *bench)
     while (bench->watchers_created < bench->config.watchers &&
            uv_hrtime() < since + CREATE_LIMIT_MS * UINT64_C(1000000) &&
            bench->errors[SERIES_EVENT] == 0 && !bench->interrupted) {
-        uv_run(&bench->client.loop, UV_RUN_ONCE);
+        cli_host_turn_transport(bench->client);
         if (bench->watchers_created != created)
             since = uv_hrtime();
         created = bench->watchers_created;

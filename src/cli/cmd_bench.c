@@ -266,22 +266,21 @@ static enum exit_code run(struct bench *bench)
     return code;
 }
 
-/* Says who we are, if the flags do, before anything is measured. */
-static enum exit_code log_in(const struct options *options, char **ret_token)
+static enum exit_code run_session(struct session *session, const struct options *options)
 {
-    struct session session;
-    if (options_string(options, "user")[0] == '\0')
-        return EXIT_CODE_OK;
-    enum exit_code code = session_open(&session, options);
+    static struct bench bench; /* zeros; too large for the stack of some machines */
+    enum exit_code code = read_config(options, &bench.config);
     if (code != EXIT_CODE_OK)
         return code;
-    code = session_login(&session);
-    if (code != EXIT_CODE_OK)
-        session_print_error(&session, &session.rpc.status);
-    *ret_token = session.client.token;
-    session.client.token = NULL;
-    session_release(&session);
-    return code;
+    code = session_login(session); /* before anything is measured */
+    if (code != EXIT_CODE_OK) {
+        session_print_error(session, &session->rpc.status);
+        return code;
+    }
+    bench.client = &session->client;
+    bench.endpoints = session->endpoints;
+    bench.endpoints_count = session->endpoints_count;
+    return run(&bench);
 }
 
 int cmd_bench(int argc, char **argv)
@@ -292,21 +291,5 @@ int cmd_bench(int argc, char **argv)
         return cmd_bench_engines(argc - 1, argv + 1);
     if (argc > 1 && (strcmp(argv[1], "queue") == 0 || strcmp(argv[1], "topic") == 0))
         return cmd_bench_stream(argc, argv);
-    struct options options;
-    enum options_result result = options_parse(&options, &spec, argc, argv);
-    if (result != OPTIONS_RUN)
-        return options_exit_code(result);
-    static struct bench bench; /* zeros; too large for the stack of some machines */
-    enum exit_code code = read_config(&options, &bench.config);
-    if (code == EXIT_CODE_OK)
-        code = log_in(&options, &bench.token);
-    if (code == EXIT_CODE_OK && !session_tls(&options, &bench.tls))
-        code = EXIT_CODE_USAGE;
-    if (code == EXIT_CODE_OK) {
-        bench.endpoints = endpoints_parse(&options, &bench.endpoints_count);
-        code = bench.endpoints != NULL ? run(&bench) : EXIT_CODE_USAGE;
-        free(bench.endpoints);
-    }
-    options_release(&options);
-    return (int)code;
+    return session_command(&spec, argc, argv, run_session);
 }

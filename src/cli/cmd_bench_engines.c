@@ -169,7 +169,12 @@ static double measure_puts(struct race *race, size_t first, size_t count, size_t
                                           .prefix = "bench/",
                                           .quiet = true};
     bench_init(bench);
+    struct cli_host host;
+    cli_host_init(&host, NULL);
+    bench->client = &host;
     bool ran = bench_run(bench) == EXIT_CODE_OK;
+    cli_host_release(&host);
+    bench->client = NULL;
     const struct histogram *puts = bench->series[SERIES_WRITE];
     uint64_t median = histogram_quantile(puts, 0.5);
     double ns = race->far ? histogram_mean(puts) : (double)median;

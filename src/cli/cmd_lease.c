@@ -9,7 +9,6 @@
 #include "cli/session.h"
 
 #include <inttypes.h>
-#include <signal.h>
 #include <string.h>
 
 static const struct option flags[] = {
@@ -160,111 +159,30 @@ static enum exit_code lease_list(struct session *session)
 /* --- keep-alive ------------------------------------------------------------------------------ */
 
 struct keepalive {
-    struct session *session;
-    struct grpc_call call;
-    uv_timer_t timer;
-    uv_signal_t interrupt;
-    int64_t id;
+    const struct session *session;
     bool once;
-    bool answered; /* some server has taken the stream: from now on, failures are survived */
-    bool broken;   /* the stream ended: open another */
-    bool done;
-    enum exit_code code;
-    struct grpc_status status;
 };
 
-static void keepalive_ask(struct keepalive *keepalive)
+static bool print_renewal(void *owner, const struct synod_reply *reply)
 {
-    Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-    request.id = keepalive->id;
-    grpc_call_pack(&keepalive->call, &request.base);
-}
-
-static void on_keepalive_timer(uv_timer_t *timer)
-{
-    struct keepalive *keepalive = timer->data;
-    if (!grpc_call_active(&keepalive->call))
-        return;
-    keepalive_ask(keepalive);
-    grpc_call_push(&keepalive->call, false);
-}
-
-static void on_keepalive_message(struct grpc_call *call, struct bytes message)
-{
-    struct keepalive *keepalive = call->owner;
-    Etcdserverpb__LeaseKeepAliveResponse *response =
-        etcdserverpb__lease_keep_alive_response__unpack(NULL, message.size, message.data);
-    if (response == NULL)
-        return;
-    keepalive->answered = true;
-    if (response->ttl <= 0) {
-        fprintf(stderr, "synod lease: lease %" PRIx64 " is gone\n", (uint64_t)keepalive->id);
-        keepalive->code = EXIT_CODE_NOTHING;
-        keepalive->done = true;
-    } else {
-        print_lease(keepalive->session, response->header, response->id, response->ttl, "renewed");
-        keepalive->done = keepalive->once;
-        uint64_t wait_ms = (uint64_t)response->ttl * 1000 / 3;
-        uv_timer_start(&keepalive->timer, on_keepalive_timer, wait_ms > 500 ? wait_ms : 500, 0);
-    }
-    etcdserverpb__lease_keep_alive_response__free_unpacked(response, NULL);
-}
-
-static void on_keepalive_end(struct grpc_call *call, const struct grpc_status *status)
-{
-    struct keepalive *keepalive = call->owner;
-    keepalive->broken = true;
-    keepalive->status = *status;
-}
-
-static void on_interrupt(uv_signal_t *handle, int number)
-{
-    struct keepalive *keepalive = handle->data;
-    (void)number;
-    keepalive->done = true;
-}
-
-static enum exit_code keepalive_open(struct keepalive *keepalive, bool patient)
-{
-    keepalive->broken = false;
-    grpc_call_begin(&keepalive->call);
-    keepalive_ask(keepalive);
-    return session_stream(keepalive->session, &keepalive->call, rpc_lease_keep_alive_path, patient);
+    const struct keepalive *keepalive = owner;
+    Etcdserverpb__ResponseHeader header = {.cluster_id = reply->cluster_id,
+                                           .member_id = reply->member_id,
+                                           .revision = reply->revision,
+                                           .raft_term = reply->term};
+    if (reply->status != SYNOD_OK)
+        return true;
+    print_lease(keepalive->session, &header, reply->lease, reply->ttl_s, "renewed");
+    return !keepalive->once;
 }
 
 static enum exit_code lease_keep_alive(struct session *session, const struct options *options,
                                        int64_t id)
 {
-    struct keepalive keepalive = {
-        .session = session, .id = id, .once = options_bool(options, "once")};
-    grpc_call_init(&keepalive.call);
-    keepalive.call.on_message = on_keepalive_message;
-    keepalive.call.on_end = on_keepalive_end;
-    keepalive.call.owner = &keepalive;
-    uv_timer_init(&session->client.loop, &keepalive.timer);
-    uv_signal_init(&session->client.loop, &keepalive.interrupt);
-    keepalive.timer.data = &keepalive;
-    keepalive.interrupt.data = &keepalive;
-    uv_signal_start(&keepalive.interrupt, on_interrupt, SIGINT);
-    uint64_t limit = uv_now(&session->client.loop) + session->timeout_ms;
-    keepalive.code = keepalive_open(&keepalive, false);
-    while (!keepalive.done && keepalive.code == EXIT_CODE_OK) {
-        uv_run(&session->client.loop, UV_RUN_ONCE);
-        if (!keepalive.answered && uv_now(&session->client.loop) > limit) {
-            fprintf(stderr, "synod %s: no answer within the timeout\n", session->command);
-            keepalive.code = EXIT_CODE_UNREACHABLE;
-        }
-        if (!keepalive.broken)
-            continue;
-        keepalive.code = session_exit_code(&keepalive.status);
-        if (keepalive.code == EXIT_CODE_UNREACHABLE && keepalive.answered)
-            keepalive.code = keepalive_open(&keepalive, true);
-        else
-            session_print_error(session, &keepalive.status);
-    }
-    grpc_call_release(&keepalive.call);
-    session_close_handles(session);
-    return keepalive.code;
+    struct keepalive keepalive = {session, options_bool(options, "once")};
+    enum exit_code code = session_follow(session, synod_keep_alive(session->synod, id), true,
+                                         print_renewal, &keepalive);
+    return code == EXIT_CODE_LOST ? EXIT_CODE_NOTHING : code;
 }
 
 static enum exit_code lease(struct session *session, const struct options *options)

@@ -146,11 +146,13 @@ static int64_t mirror_copy(struct mirror *mirror)
     return pages.request.revision;
 }
 
-static bool on_events(void *owner, Mvccpb__Event *const *events, size_t count)
+static bool on_events(void *owner, const struct synod_pair *events, size_t count)
 {
     struct mirror *mirror = owner;
-    for (size_t i = 0; i < count; i++)
-        mirror_add(mirror, events[i]->kv, events[i]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
+    for (size_t i = 0; i < count; i++) {
+        Mvccpb__KeyValue kv = kv_of(&events[i]);
+        mirror_add(mirror, &kv, events[i].deleted);
+    }
     mirror_commit(mirror);
     return mirror->code == EXIT_CODE_OK;
 }
@@ -186,18 +188,15 @@ static enum exit_code mirror_check(struct mirror *mirror, const struct options *
 
 static enum exit_code mirror_run(struct mirror *mirror, const struct options *options)
 {
-    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    create.key = mirror->range.key;
-    create.range_end = mirror->range.end;
-    create.start_revision = options_number(options, "rev");
+    struct synod_watch_options from = {.revision = options_number(options, "rev")};
     mirror->code = mirror_check(mirror, options);
-    if (create.start_revision == 0)
-        create.start_revision = mirror_copy(mirror) + 1;
+    if (from.revision == 0)
+        from.revision = mirror_copy(mirror) + 1;
     if (mirror->code != EXIT_CODE_OK)
         return mirror->code;
-    mirror_report(mirror, "following the changes from revision", create.start_revision);
-    enum exit_code code = watcher_run(mirror->source, &create, on_events, mirror);
-    mirror_report(mirror, "to go on: --rev", create.start_revision);
+    mirror_report(mirror, "following the changes from revision", from.revision);
+    enum exit_code code = watcher_run(mirror->source, &mirror->range, &from, on_events, mirror);
+    mirror_report(mirror, "to go on: --rev", from.revision);
     return code != EXIT_CODE_OK ? code : mirror->code;
 }
 

@@ -524,8 +524,7 @@ static bool start(struct server *s)
     warn_unused(s);
     warn_open_directory(s, directory);
     tell_limits(s);
-    s->tls = (struct serve_tls){
-        .options = &s->options, .root = directory, .real = s->real, .mem = s->mem};
+    s->tls = (struct serve_tls){.options = &s->options, .root = directory, .real = s->real};
     if (!serve_tls_open(&s->tls, &s->loop, &s->error) || !find_identity(s, directory))
         return false;
     real_world_set_self(s->real, identity_link(&s->identity), s->identity.self);

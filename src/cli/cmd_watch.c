@@ -47,45 +47,49 @@ struct printer {
     int64_t count; /* events still to print; 0: no end */
 };
 
-static void print_event_json(const Mvccpb__Event *event)
+static void print_event_json(const struct synod_pair *event)
 {
     struct json json = json_of(stdout);
     json_object_begin(&json, NULL);
-    json_text(&json, "type", event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? "delete" : "put");
-    json_key_value(&json, "kv", event->kv, event->type != MVCCPB__EVENT__EVENT_TYPE__DELETE);
-    json_key_value(&json, "prev_kv", event->prev_kv, true);
+    json_text(&json, "type", event->deleted ? "delete" : "put");
+    Mvccpb__KeyValue kv = kv_of(event);
+    json_key_value(&json, "kv", &kv, !event->deleted);
+    if (event->before != NULL) {
+        kv = kv_of(event->before);
+        json_key_value(&json, "prev_kv", &kv, true);
+    }
     json_object_end(&json);
     json_line(&json);
 }
 
-static void print_event(const Mvccpb__Event *event)
+static void print_event(const struct synod_pair *event)
 {
-    bool deleted = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+    bool deleted = event->deleted;
     bool terminal = terminal_stdout();
     const char *tab = terminal ? "  " : "\t";
-    printf(terminal ? "%8" PRId64 "%s%-6s%s" : "%" PRId64 "%s%s%s", event->kv->mod_revision, tab,
+    printf(terminal ? "%8" PRId64 "%s%-6s%s" : "%" PRId64 "%s%s%s", event->mod_revision, tab,
            deleted ? "delete" : "put", tab);
-    print_escaped(stdout, bytes_pb(event->kv->key));
+    print_escaped(stdout, bytes_synod(event->key));
     if (!deleted) {
         fputs(tab, stdout);
-        print_escaped(stdout, bytes_pb(event->kv->value));
+        print_escaped(stdout, bytes_synod(event->value));
     }
-    if (event->prev_kv != NULL) {
+    if (event->before != NULL) {
         printf("%s(was ", tab);
-        print_escaped(stdout, bytes_pb(event->prev_kv->value));
+        print_escaped(stdout, bytes_synod(event->before->value));
         putchar(')');
     }
     putchar('\n');
 }
 
-static bool print_events(void *owner, Mvccpb__Event *const *events, size_t count)
+static bool print_events(void *owner, const struct synod_pair *events, size_t count)
 {
     struct printer *printer = owner;
     for (size_t i = 0; i < count; i++) {
         if (printer->json)
-            print_event_json(events[i]);
+            print_event_json(&events[i]);
         else
-            print_event(events[i]);
+            print_event(&events[i]);
         if (printer->count > 0 && --printer->count == 0)
             return false;
     }
@@ -95,22 +99,15 @@ static bool print_events(void *owner, Mvccpb__Event *const *events, size_t count
 static enum exit_code watch(struct session *session, const struct options *options)
 {
     struct printer printer = {session->json, options_number(options, "count")};
-    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    Etcdserverpb__WatchCreateRequest__FilterType filters[2];
     struct range range;
     enum exit_code code = range_read(options, &range);
     if (code != EXIT_CODE_OK)
         return code;
-    if (options_bool(options, "no-put"))
-        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
-    if (options_bool(options, "no-delete"))
-        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
-    create.filters = filters;
-    create.key = range.key;
-    create.range_end = range.end;
-    create.start_revision = options_number(options, "rev");
-    create.prev_kv = options_bool(options, "prev");
-    return watcher_run(session, &create, print_events, &printer);
+    struct synod_watch_options wanted = {.revision = options_number(options, "rev"),
+                                         .before = options_bool(options, "prev"),
+                                         .no_puts = options_bool(options, "no-put"),
+                                         .no_deletions = options_bool(options, "no-delete")};
+    return watcher_run(session, &range, &wanted, print_events, &printer);
 }
 
 int cmd_watch(int argc, char **argv)

@@ -8,7 +8,7 @@
 #define SYNOD_CLI_DEMO_H
 
 #include "cli/far_links.h"
-#include "cli/grpc_client.h"
+#include "cli/host.h"
 #include "cli/options.h"
 #include "cli/session.h"
 
@@ -53,7 +53,7 @@ struct demo_writer {
 };
 
 struct demo {
-    struct grpc_client client;
+    struct cli_host client;
     struct demo_member members[DEMO_MEMBERS_MAX];
     size_t members_count;
     const char *engine;

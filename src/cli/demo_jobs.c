@@ -13,7 +13,7 @@ bool step_push_jobs(struct demo *demo, struct demo_member *leader)
     Synod__V1__Entry job = SYNOD__V1__ENTRY__INIT;
     Synod__V1__Field body = SYNOD__V1__FIELD__INIT;
     old.stream = push.stream = stream_text(QUEUE);
-    body.name = stream_text(STREAM_BODY);
+    body.name = stream_text("data");
     body.value = stream_text("a job");
     job.fields = (Synod__V1__Field *[]){&body};
     push.entries = (Synod__V1__Entry *[]){&job};

@@ -84,7 +84,7 @@ struct demo_member *step_start(struct demo *demo)
         struct demo_member *member = &demo->members[i];
         if (!cluster_start(demo, member))
             return NULL;
-        grpc_connection_open(&member->connection, &demo->client);
+        grpc_connection_open(&member->connection, demo->client.grpc);
         rpc_init(&member->rpc);
     }
     show_done(demo, "started %zu members", demo->members_count);
@@ -217,7 +217,7 @@ bool step_check(struct demo *demo)
 void demo_prepare(struct demo *demo, unsigned port)
 {
     demo->unicode = terminal_unicode() && !demo->quiet;
-    grpc_client_init(&demo->client, NULL);
+    cli_host_init(&demo->client, NULL);
     writer_init(demo);
     uv_signal_t *const signals[] = {&demo->interrupt, &demo->terminate, &demo->child};
     for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++) {
@@ -261,5 +261,5 @@ void demo_finish(struct demo *demo, bool held)
     }
     far_links_close(&demo->links);
     grpc_call_release(&demo->writer.call);
-    grpc_client_release(&demo->client);
+    cli_host_release(&demo->client);
 }

@@ -46,7 +46,6 @@ struct serve_tls {
     const struct options *options;
     const char *root; /* the data directory; while it is opened */
     struct real_world *real;
-    struct mem *mem;
     struct net_tls *clients;     /* each is NULL where TLS is not spoken */
     struct net_tls *members_in;  /* who come to us, */
     struct net_tls *members_out; /* and whom we go to */

@@ -113,10 +113,10 @@ static void on_look(uv_timer_t *timer)
 
 /* --- Certificates of our own making -----------------------------------------------------------*/
 
-static bool is_lasting(const struct serve_tls *tls, const struct own_files *own)
+static bool is_lasting(const struct own_files *own)
 {
     const struct net_tls_config config = {
-        .mem = tls->mem, .accepts = true, .certificate = own->certificate, .key = own->key};
+        .accepts = true, .certificate = own->certificate, .key = own->key};
     char room[512];
     struct text ignored = text_of(room, sizeof room);
     struct net_tls *found;
@@ -143,7 +143,7 @@ static bool make_own(const struct serve_tls *tls, const struct flags *flags, str
     text_add(&key, own->certificate);
     text_add(&key, "/key.pem");
     text_add(&certificate, "/cert.pem");
-    if (is_lasting(tls, own))
+    if (is_lasting(own))
         return true;
 
     struct net_address addresses[HOSTS_MAX];
@@ -211,7 +211,6 @@ static bool read_flags(const struct serve_tls *tls, const struct flags *flags,
 {
     const struct options *options = tls->options;
     *ret_config = (struct net_tls_config){
-        .mem = tls->mem,
         .accepts = true,
         .certificate = file_of(options, flags->certificate),
         .key = file_of(options, flags->key),

@@ -1,13 +1,13 @@
-/* Session: connects, calls, tries the next endpoint, and says what went wrong.
+/* Session: makes a client, waits for its tasks, and says what went wrong.
  *
  * Waiting is turning the loop: everything else on it, a demo's writer for instance, goes on. */
 #include "cli/session.h"
 
+#include "client/task.h"
+
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-
-/* How long a silent endpoint is waited for at first, where there is another. */
-#define PATIENCE_MS 250
 
 const struct option session_flags[] = {
     {.group = "Connection",
@@ -89,7 +89,6 @@ METHOD(member_promote, "Cluster/MemberPromote", member_list_response, "synod mem
 METHOD(status, "Maintenance/Status", status_response, NULL);
 METHOD(hash_kv, "Maintenance/HashKV", hash_kvresponse, NULL);
 METHOD(move_leader, "Maintenance/MoveLeader", move_leader_response, "synod status");
-METHOD(authenticate, "Auth/Authenticate", authenticate_response, NULL);
 
 const char rpc_watch_path[] = "/etcdserverpb.Watch/Watch";
 const char rpc_lease_keep_alive_path[] = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -106,8 +105,9 @@ static void on_rpc_message(struct grpc_call *call, struct bytes message)
 {
     struct rpc *rpc = call->owner;
     rpc_forget(rpc);
-    rpc->response =
-        protobuf_c_message_unpack(rpc->method->response, NULL, message.size, message.data);
+    if (parcel_is_shallow(rpc->method->response, message))
+        rpc->response =
+            protobuf_c_message_unpack(rpc->method->response, NULL, message.size, message.data);
     if (rpc->response != NULL && rpc->on_response != NULL)
         rpc->on_response(rpc->owner, rpc->response);
 }
@@ -139,15 +139,6 @@ void rpc_release(struct rpc *rpc)
     rpc_forget(rpc);
 }
 
-/* Ends a call that has found no connection. */
-static void rpc_unsent(struct rpc *rpc, const struct grpc_connection *connection)
-{
-    rpc_forget(rpc);
-    rpc->done = true;
-    rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
-    memcpy(rpc->status.message, connection->error, sizeof connection->error);
-}
-
 bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
                const ProtobufCMessage *request, uint64_t timeout_ms)
 {
@@ -156,11 +147,12 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
     rpc->done = false;
     rpc->started_ns = uv_hrtime();
     grpc_call_begin(&rpc->call);
-    grpc_call_pack(&rpc->call, request);
-    bool stays_open = method->path == rpc_watch_path; /* a watch ends with its request */
-    if (grpc_call_start(&rpc->call, connection, method->path, timeout_ms, stays_open))
+    if (grpc_call_pack(&rpc->call, request) &&
+        grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false))
         return true;
-    rpc_unsent(rpc, connection);
+    rpc->done = true;
+    rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
+    memcpy(rpc->status.message, connection->error, sizeof connection->error);
     return false;
 }
 
@@ -170,44 +162,35 @@ const char *session_file(const struct options *options, const char *flag)
     return file[0] != '\0' ? file : NULL;
 }
 
-bool session_tls(const struct options *options, struct net_tls_config *ret_config)
-{
-    *ret_config = (struct net_tls_config){
-        .mem = cli_mem(),
-        .certificate = session_file(options, "cert"),
-        .key = session_file(options, "key"),
-        .trusted = session_file(options, "cacert"),
-        .trusts_all = options_bool(options, "insecure-skip-tls-verify"),
-        .http2 = true,
-    };
-    if ((ret_config->certificate == NULL) == (ret_config->key == NULL))
-        return true;
-    (void)options_complain(options->spec, "--cert and --key belong together");
-    return false;
-}
-
-struct grpc_endpoint *endpoints_parse(const struct options *options, size_t *ret_count)
+/* NULL after a message. */
+static struct synod *client_of(const struct session *session, const struct options *options)
 {
     size_t count;
-    const char *command = options->spec->command;
     const char *const *texts = options_list(options, "endpoints", &count);
-    struct grpc_endpoint *endpoints = calloc(count + 1, sizeof *endpoints);
-    bool tls = session_file(options, "cacert") != NULL || session_file(options, "cert") != NULL;
-    char error[400];
-    *ret_count = count;
-    if (count == 0) {
-        fprintf(stderr, "synod %s: no endpoint given\n", command);
-        free(endpoints);
-        return NULL;
+    struct buffer list;
+    struct synod_error error;
+    buffer_init(&list, cli_mem(), SIZE_MAX / 2);
+    for (size_t i = 0; i < count; i++) {
+        buffer_append(&list, bytes_text(texts[i]));
+        buffer_u8(&list, ',');
     }
-    for (size_t i = 0; endpoints != NULL && i < count; i++) {
-        if (!grpc_endpoint_parse(texts[i], tls, &endpoints[i], error, sizeof error)) {
-            fprintf(stderr, "synod %s: %s\n", command, error);
-            free(endpoints);
-            return NULL;
-        }
-    }
-    return endpoints;
+    buffer_u8(&list, '\0');
+    struct synod_config config = {
+        .endpoints = (const char *)list.data,
+        .cacert = session_file(options, "cacert"),
+        .cert = session_file(options, "cert"),
+        .key = session_file(options, "key"),
+        .insecure = options_bool(options, "insecure-skip-tls-verify"),
+        .user = session->login.name,
+        .password = session->login.password,
+        .timeout_ms = (uint32_t)session->timeout_ms,
+        .fail_fast = true,
+    };
+    struct synod *client = synod_open(&config, &error);
+    if (client == NULL)
+        fprintf(stderr, "synod %s: %s\n", session->command, error.message);
+    buffer_release(&list);
+    return client;
 }
 
 enum exit_code session_open(struct session *session, const struct options *options)
@@ -216,32 +199,25 @@ enum exit_code session_open(struct session *session, const struct options *optio
     session->command = options->spec->command;
     session->json = options_bool(options, "json");
     session->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / 1000000;
-    struct net_tls_config tls;
-    if (!session_tls(options, &tls))
-        return EXIT_CODE_USAGE;
-    session->endpoints = endpoints_parse(options, &session->endpoints_count);
-    if (session->endpoints == NULL)
-        return EXIT_CODE_USAGE;
+    if ((session_file(options, "cert") == NULL) != (session_file(options, "key") == NULL))
+        return usage_error(options, "--cert and --key belong together");
     enum exit_code code = login_read(options, &session->login);
-    if (code != EXIT_CODE_OK) {
-        free(session->endpoints);
+    if (code != EXIT_CODE_OK)
         return code;
-    }
-    grpc_client_init(&session->client, &tls);
+    session->synod = client_of(session, options);
+    if (session->synod == NULL)
+        return EXIT_CODE_USAGE;
+    session->endpoints = session->synod->endpoints;
+    session->endpoints_count = session->synod->endpoints_count;
+    cli_host_init(&session->client, session->synod);
     rpc_init(&session->rpc);
-    session->connection.endpoints = session->endpoints;
-    session->connection.endpoints_count = session->endpoints_count;
-    session->connection.dial_timeout_ms =
-        session->endpoints_count > 1 ? PATIENCE_MS : session->timeout_ms;
-    grpc_connection_open(&session->connection, &session->client);
     return EXIT_CODE_OK;
 }
 
 void session_release(struct session *session)
 {
     rpc_release(&session->rpc);
-    grpc_client_release(&session->client);
-    free(session->endpoints);
+    cli_host_release(&session->client);
 }
 
 enum exit_code session_exit_code(const struct grpc_status *status)
@@ -259,105 +235,139 @@ enum exit_code session_exit_code(const struct grpc_status *status)
 
 void session_print_error(const struct session *session, const struct grpc_status *status)
 {
-    fprintf(stderr, "synod %s: %s (%s)\n", session->command,
-            status->message[0] != '\0' ? status->message : "failed",
-            grpc_code_name((unsigned)status->code));
+    if (status->code == GRPC_OK)
+        fprintf(stderr, "synod %s: %s\n", session->command, status->message);
+    else
+        fprintf(stderr, "synod %s: %s (%s)\n", session->command,
+                status->message[0] != '\0' ? status->message : "failed",
+                grpc_code_name((unsigned)status->code));
 }
 
-bool session_unanswered(const struct grpc_status *status)
+const struct synod_reply *session_wait(struct session *session, struct synod_task *task)
 {
-    return status->code == GRPC_UNAVAILABLE || status->code == GRPC_DEADLINE_EXCEEDED ||
-           status->code == GRPC_CANCELED || status->code == GRPC_INTERNAL ||
-           strstr(status->message, GRPC_OUTCOME_UNKNOWN) == status->message;
-}
-
-/* A write that was sent, and that no member has refused, may be done. An unhealthy cluster refuses
- * to change its members, with a code that would leave it open. */
-static enum exit_code outcome_of(const struct rpc_method *method, const struct grpc_status *status)
-{
-    bool refused = !session_unanswered(status) ||
-                   strcmp(status->message, "etcdserver: unhealthy cluster") == 0;
-    return status->code != GRPC_OK && !refused && status->sent && method->find_out != NULL
-               ? EXIT_CODE_IN_DOUBT
-               : session_exit_code(status);
-}
-
-/* Runs the loop until an endpoint has spoken. False, with the status in session->rpc, at the
- * deadline or, unless it is patient, when all of them have refused. */
-static bool wait_for_connection(struct session *session, uint64_t deadline_ms, bool patient)
-{
-    struct grpc_connection *connection = &session->connection;
-    uv_run(&session->client.loop, UV_RUN_NOWAIT); /* it may have ended since the last call */
-    while (connection->state != GRPC_READY) {
-        bool late = uv_now(&session->client.loop) >= deadline_ms;
-        if (late || (!patient && connection->refusals >= session->endpoints_count)) {
-            if (connection->failures == 0)
-                grpc_connection_rotate(connection, "it does not answer");
-            rpc_unsent(&session->rpc, connection);
-            connection->refusals = 0;
-            return false;
-        }
+    const struct synod_reply *reply;
+    while ((reply = synod_wait(task, 0))->status == SYNOD_PENDING)
         uv_run(&session->client.loop, UV_RUN_ONCE);
-    }
-    return true;
+    return reply;
 }
 
-static enum exit_code try_endpoints(struct session *session, const struct rpc_method *method,
-                                    const ProtobufCMessage *request)
+enum exit_code session_note(struct session *session, const struct synod_reply *reply)
 {
-    uv_update_time(&session->client.loop);
-    uint64_t deadline = uv_now(&session->client.loop) + session->timeout_ms;
     struct grpc_status *status = &session->rpc.status;
-    for (size_t attempt = 0; attempt < session->endpoints_count; attempt++) {
-        if (!wait_for_connection(session, deadline, false))
-            break;
-        uint64_t now = uv_now(&session->client.loop);
-        (void)rpc_start(&session->rpc, &session->connection, method, request,
-                        now < deadline ? deadline - now : 1);
-        while (!session->rpc.done)
-            uv_run(&session->client.loop, UV_RUN_ONCE);
-        if (status->code != GRPC_UNAVAILABLE || (status->sent && method->find_out != NULL))
-            break;
-        /* A failed connection has moved on already; an answer "unavailable" leaves it to us. */
-        if (session->connection.state == GRPC_READY && session->endpoints_count > 1)
-            grpc_connection_rotate(&session->connection, "unavailable");
+    *status = (struct grpc_status){.code = reply->grpc_code};
+    snprintf(status->message, sizeof status->message, "%s", reply->message);
+    switch (reply->status) {
+    case SYNOD_OK:
+    case SYNOD_PENDING:
+    case SYNOD_DONE:
+        return EXIT_CODE_OK;
+    case SYNOD_UNKNOWN:
+        return EXIT_CODE_IN_DOUBT;
+    case SYNOD_UNAVAILABLE:
+        return EXIT_CODE_UNREACHABLE;
+    case SYNOD_BUSY:
+        return EXIT_CODE_BUSY;
+    case SYNOD_LOST:
+        return EXIT_CODE_LOST;
+    default:
+        return EXIT_CODE_FAILED;
     }
-    return outcome_of(method, status);
+}
+
+enum exit_code session_report(struct session *session, const struct synod_reply *reply)
+{
+    enum exit_code code = session_note(session, reply);
+    if (code != EXIT_CODE_OK)
+        session_print_error(session, &session->rpc.status);
+    return code;
+}
+
+static void on_signal(uv_signal_t *handle, int number)
+{
+    (void)number;
+    *(bool *)handle->data = true;
+}
+
+enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
+                              bool (*on_reply)(void *owner, const struct synod_reply *reply),
+                              void *owner)
+{
+    uv_signal_t signals[2];
+    struct synod_error outage;
+    enum exit_code code = EXIT_CODE_OK;
+    bool interrupted = false;
+    for (size_t i = 0; i < 2; i++) {
+        uv_signal_init(&session->client.loop, &signals[i]);
+        signals[i].data = &interrupted;
+        uv_signal_start(&signals[i], on_signal, i == 0 ? SIGINT : SIGTERM);
+    }
+    for (unsigned turn = 1; !interrupted && code == EXIT_CODE_OK; turn++) {
+        const struct synod_reply *reply = synod_wait(task, 0);
+        code = session_report(session, reply);
+        if (code != EXIT_CODE_OK || reply->status == SYNOD_DONE || !on_reply(owner, reply))
+            break;
+        if (reply->status == SYNOD_OK) {
+            if (turn % 16 == 0) /* for the signals */
+                uv_run(&session->client.loop, UV_RUN_NOWAIT);
+        } else if (patient ||
+                   synod_outage_ms(session->synod, &outage) <= (int64_t)session->timeout_ms) {
+            uv_run(&session->client.loop, UV_RUN_ONCE);
+        } else {
+            fprintf(stderr, "synod %s: %s\n", session->command, outage.message);
+            code = EXIT_CODE_UNREACHABLE;
+        }
+    }
+    synod_end(task);
+    cli_host_close_handles(&session->client);
+    return code;
 }
 
 enum exit_code session_login(struct session *session)
 {
-    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    if (session->login.name[0] == '\0')
+    if (session->login.name[0] == '\0' || session->synod->logged_in)
         return EXIT_CODE_OK;
-    request.name = session->login.name;
-    request.password = session->login.password;
-    free(session->client.token);
-    session->client.token = NULL;
-    enum exit_code code = try_endpoints(session, &rpc_authenticate, &request.base);
-    const Etcdserverpb__AuthenticateResponse *response = session_response(session);
-    if (code == EXIT_CODE_OK)
-        session->client.token = strdup(response->token);
-    /* A cluster that does not ask who we are need not be told. */
-    bool unasked =
-        strcmp(session->rpc.status.message, "etcdserver: authentication is not enabled") == 0;
-    return unasked ? EXIT_CODE_OK : code;
+    struct synod_task *task = synod_connect(session->synod);
+    enum exit_code code = session_note(session, session_wait(session, task));
+    synod_end(task);
+    return code;
 }
 
-/* A token may become too old between two calls. */
+struct synod_task *session_start(struct session *session, const struct rpc_method *method,
+                                 const ProtobufCMessage *request, unsigned flags)
+{
+    uint8_t *packed = malloc(protobuf_c_message_get_packed_size(request) + 1);
+    if (packed == NULL)
+        return NULL;
+    struct synod_bytes bytes = {(const char *)packed, protobuf_c_message_pack(request, packed)};
+    flags |= method->find_out == NULL ? SYNOD_CALL_READS : 0;
+    struct synod_task *task = synod_call(session->synod, method->path, bytes, flags);
+    free(packed);
+    return task;
+}
+
+enum exit_code session_finish(struct session *session, const struct rpc_method *method,
+                              struct synod_task *task)
+{
+    struct rpc *rpc = &session->rpc;
+    rpc_forget(rpc);
+    rpc->method = method;
+    rpc->started_ns = uv_hrtime();
+    const struct synod_reply *reply = session_wait(session, task);
+    enum exit_code code = session_note(session, reply);
+    if (code == EXIT_CODE_OK) {
+        on_rpc_message(&rpc->call, bytes_synod(reply->bytes));
+        on_rpc_end(&rpc->call, &rpc->status);
+        if (rpc->response == NULL)
+            code = method->find_out != NULL ? EXIT_CODE_IN_DOUBT : EXIT_CODE_FAILED;
+    }
+    synod_end(task);
+    return code;
+}
+
 enum exit_code session_try(struct session *session, const struct rpc_method *method,
                            const ProtobufCMessage *request)
 {
-    enum exit_code code = EXIT_CODE_OK;
-    if (session->client.token == NULL)
-        code = session_login(session);
-    if (code == EXIT_CODE_OK)
-        code = try_endpoints(session, method, request);
-    bool expired =
-        session->client.token != NULL && session->rpc.status.code == GRPC_UNAUTHENTICATED;
-    if (expired && session_login(session) == EXIT_CODE_OK)
-        code = try_endpoints(session, method, request);
-    return code;
+    return session_finish(session, method, session_start(session, method, request, 0));
 }
 
 const void *session_response(const struct session *session)
@@ -392,41 +402,6 @@ void session_explain(const struct session *session, const struct rpc_method *met
             method->find_out);
     else if (code == EXIT_CODE_UNREACHABLE)
         fprintf(stderr, "So nothing was %s.\n", method->find_out == NULL ? "read" : "written");
-}
-
-enum exit_code session_stream(struct session *session, struct grpc_call *call, const char *path,
-                              bool patient)
-{
-    uv_update_time(&session->client.loop);
-    uint64_t deadline = uv_now(&session->client.loop) + session->timeout_ms;
-    enum exit_code code = wait_for_connection(session, deadline, patient) ? session_login(session)
-                                                                          : EXIT_CODE_UNREACHABLE;
-    if (code == EXIT_CODE_OK && !grpc_call_start(call, &session->connection, path, 0, true)) {
-        rpc_unsent(&session->rpc, &session->connection);
-        code = EXIT_CODE_UNREACHABLE;
-    }
-    if (code != EXIT_CODE_OK)
-        session_print_error(session, &session->rpc.status);
-    return code;
-}
-
-static void close_foreign(uv_handle_t *handle, void *argument)
-{
-    const struct session *session = argument;
-    const void *own[] = {&session->client.flush, &session->client.tick,
-                         &session->connection.stream.handle};
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-        if (handle == own[i])
-            return;
-    if (!uv_is_closing(handle))
-        uv_close(handle, NULL);
-}
-
-void session_close_handles(struct session *session)
-{
-    uv_walk(&session->client.loop, close_foreign, session);
-    /* Closing takes one turn of the loop; the tick bounds how long that lasts. */
-    uv_run(&session->client.loop, UV_RUN_ONCE);
 }
 
 int session_command(const struct options_spec *spec, int argc, char **argv,

@@ -1,15 +1,13 @@
-/* Session: what a command holds while it talks to a cluster: endpoints, one connection, one call at
- * a time; and the flags that all such commands share.
- *
- * The one rule: a request is sent again, to the next endpoint, only if that cannot apply it twice:
- * it never left this process, or it only reads. */
+/* Session: what a command holds while it talks to a cluster: a client of libsynod, made of the
+ * flags that all such commands share; and what its failures mean to people. */
 #ifndef SYNOD_CLI_SESSION_H
 #define SYNOD_CLI_SESSION_H
 
 #include "cli/exit_code.h"
-#include "cli/grpc_client.h"
+#include "cli/host.h"
 #include "cli/login.h"
 #include "cli/options.h"
+#include "client/parcel.h"
 
 #include "etcd_rpc.pb-c.h"
 
@@ -54,8 +52,8 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
 
 struct session {
     const char *command; /* for messages */
-    struct grpc_client client;
-    struct grpc_connection connection;
+    struct cli_host client;
+    struct synod *synod; /* the host's */
     struct grpc_endpoint *endpoints;
     size_t endpoints_count;
     uint64_t timeout_ms;
@@ -64,13 +62,31 @@ struct session {
     struct rpc rpc;
 };
 
-/* Reads the endpoints and begins to connect. Returns EXIT_CODE_OK, or another after a message, with
+/* Makes the client. Returns EXIT_CODE_OK, or another after a message, with
  * nothing to release. */
 enum exit_code session_open(struct session *session, const struct options *options);
 void session_release(struct session *session);
-/* Gets a token for whoever we are, if we say so. Calls do that by themselves. On failure the status
- * is in session->rpc.status. */
+/* Gets a token for connections of the command's own, if we say who we are. On failure the status is
+ * in session->rpc.status. */
 enum exit_code session_login(struct session *session);
+/* The task's next reply; the loop turns meanwhile. */
+const struct synod_reply *session_wait(struct session *session, struct synod_task *task);
+/* Puts a reply's status into session->rpc.status, and returns its exit code. */
+enum exit_code session_note(struct session *session, const struct synod_reply *reply);
+/* The same, and prints a failure. */
+enum exit_code session_report(struct session *session, const struct synod_reply *reply);
+/* Hands on the task's replies, and SYNOD_PENDING whenever none is left, until `on_reply` returns
+ * false or SIGINT or SIGTERM comes: then EXIT_CODE_OK. Any other code after a message; unless it is
+ * patient, also when no member was reached for the timeout. Ends the task. */
+enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
+                              bool (*on_reply)(void *owner, const struct synod_reply *reply),
+                              void *owner);
+/* synod_call of a method, with these flags besides. */
+struct synod_task *session_start(struct session *session, const struct rpc_method *method,
+                                 const ProtobufCMessage *request, unsigned flags);
+/* Waits for its reply, and ends it: as session_try. */
+enum exit_code session_finish(struct session *session, const struct rpc_method *method,
+                              struct synod_task *task);
 /* Makes one call and waits; the answer is session_response until the next call. On failure the
  * message is printed and the exit code returned. */
 enum exit_code session_call(struct session *session, const struct rpc_method *method,
@@ -81,28 +97,20 @@ enum exit_code session_try(struct session *session, const struct rpc_method *met
 /* That message, unless `code` is EXIT_CODE_OK. */
 void session_explain(const struct session *session, const struct rpc_method *method,
                      enum exit_code code);
-/* The call has failed, but nobody has refused it. */
-bool session_unanswered(const struct grpc_status *status);
 /* The method's response message, NULL after a failure. */
 const void *session_response(const struct session *session);
 /* The same to keep over further calls; the caller frees it. */
 void *session_take_response(struct session *session);
-/* Starts a stream on the session's connection, waiting for that first: until every endpoint has
- * failed once or, if it is patient, for the whole timeout. Prints a message if it cannot. */
-enum exit_code session_stream(struct session *session, struct grpc_call *call, const char *path,
-                              bool patient);
-/* Closes the command's own timers and signals on the session's loop, before their memory goes. */
-void session_close_handles(struct session *session);
 enum exit_code session_exit_code(const struct grpc_status *status);
 void session_print_error(const struct session *session, const struct grpc_status *status);
 
-/* What --endpoints says; returns NULL after a message. Free with free(). */
-struct grpc_endpoint *endpoints_parse(const struct options *options, size_t *ret_count);
 /* The file that a flag names, or NULL. */
 const char *session_file(const struct options *options, const char *flag);
-/* Who we are where TLS is spoken, and whom we believe, as --cacert and its companions say; false
- * after a message. */
-bool session_tls(const struct options *options, struct net_tls_config *ret_config);
+
+static inline struct bytes bytes_synod(struct synod_bytes bytes)
+{
+    return bytes_of(bytes.data, bytes.size);
+}
 
 /* The whole of most commands: parses, opens, runs, releases; returns the exit code. */
 int session_command(const struct options_spec *spec, int argc, char **argv,

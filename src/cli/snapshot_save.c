@@ -10,15 +10,11 @@
 
 struct saver {
     struct session *session;
-    struct grpc_call call;
-    struct grpc_status status;
     int fd;
     int error; /* of writing */
     uint64_t size;
     uint64_t left;
-    uint64_t progress_ms;
     uint64_t shown_ms;
-    bool done;
 };
 
 static void write_all(struct saver *saver, ProtobufCBinaryData blob)
@@ -46,62 +42,36 @@ static void show_progress(struct saver *saver, uint64_t now)
     fprintf(stderr, "\r%s saved, %s to go \033[K", size, left);
 }
 
-static void on_message(struct grpc_call *call, struct bytes message)
+static bool save_piece(struct saver *saver, struct bytes message)
 {
-    struct saver *saver = call->owner;
     Etcdserverpb__SnapshotResponse *response =
         etcdserverpb__snapshot_response__unpack(NULL, message.size, message.data);
     if (response == NULL)
-        return;
+        return false;
     write_all(saver, response->blob);
     saver->left = response->remaining_bytes;
-    saver->progress_ms = uv_now(&saver->session->client.loop);
-    show_progress(saver, saver->progress_ms);
+    show_progress(saver, uv_hrtime() / 1000000);
     etcdserverpb__snapshot_response__free_unpacked(response, NULL);
-}
-
-static void on_end(struct grpc_call *call, const struct grpc_status *status)
-{
-    struct saver *saver = call->owner;
-    saver->status = *status;
-    saver->done = true;
+    return saver->error == 0;
 }
 
 static enum exit_code receive(struct saver *saver)
 {
     struct session *session = saver->session;
-    Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
-    grpc_call_init(&saver->call);
-    saver->call.on_message = on_message;
-    saver->call.on_end = on_end;
-    saver->call.owner = saver;
-    grpc_call_begin(&saver->call);
-    grpc_call_pack(&saver->call, &request.base);
-    enum exit_code code = session_stream(session, &saver->call, rpc_snapshot_path, false);
-    if (code != EXIT_CODE_OK)
-        return code;
-    grpc_call_push(&saver->call, true);
-    saver->progress_ms = uv_now(&session->client.loop);
-    while (!saver->done && saver->error == 0) {
-        uv_run(&session->client.loop, UV_RUN_ONCE);
-        if (uv_now(&session->client.loop) > saver->progress_ms + session->timeout_ms) {
-            saver->status.code = GRPC_DEADLINE_EXCEEDED;
-            snprintf(saver->status.message, sizeof saver->status.message,
-                     "no progress for a whole timeout");
-            break;
-        }
-    }
-    grpc_call_release(&saver->call);
+    struct synod_task *task = synod_call(session->synod, rpc_snapshot_path, synod_text(""),
+                                         SYNOD_CALL_READS | SYNOD_CALL_STREAMS);
+    const struct synod_reply *reply = session_wait(session, task);
+    while (reply->status == SYNOD_OK && save_piece(saver, bytes_synod(reply->bytes)))
+        reply = session_wait(session, task);
     if (isatty(STDERR_FILENO) == 1 && !session->json)
         fprintf(stderr, "\r\033[K");
-    if (saver->error == 0 && saver->status.code == GRPC_OK && saver->left != 0) {
-        saver->status.code = GRPC_INTERNAL;
-        snprintf(saver->status.message, sizeof saver->status.message,
-                 "the snapshot ends too early");
+    enum exit_code code = saver->error != 0 ? EXIT_CODE_FAILED : session_report(session, reply);
+    if (code == EXIT_CODE_OK && (reply->status != SYNOD_DONE || saver->left != 0)) {
+        fprintf(stderr, "synod %s: the snapshot ends too early\n", session->command);
+        code = EXIT_CODE_FAILED;
     }
-    if (saver->error == 0 && saver->status.code != GRPC_OK)
-        session_print_error(session, &saver->status);
-    return saver->error != 0 ? EXIT_CODE_FAILED : session_exit_code(&saver->status);
+    synod_end(task);
+    return code;
 }
 
 enum exit_code snapshot_save(struct session *session, const char *path, uint64_t *ret_size)

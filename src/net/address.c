@@ -1,5 +1,8 @@
 #include "net/address.h"
 
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <net/if.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,8 +107,16 @@ bool net_address_numeric(const struct net_address *address, struct sockaddr_stor
         memcpy(at->sun_path, address->host, strlen(address->host) + 1);
         return true;
     }
-    return uv_ip4_addr(host, address->port, (struct sockaddr_in *)ret) == 0 ||
-           uv_ip6_addr(host, address->port, (struct sockaddr_in6 *)ret) == 0;
+    struct sockaddr_in *four = (struct sockaddr_in *)ret;
+    *four = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(address->port)};
+    if (inet_pton(AF_INET, host, &four->sin_addr) == 1)
+        return true;
+    char number[NET_HOST_MAX] = "";
+    size_t size = strcspn(host, "%"); /* an interface may follow */
+    struct sockaddr_in6 *six = (struct sockaddr_in6 *)ret;
+    *six = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons(address->port)};
+    six->sin6_scope_id = host[size] == '%' ? if_nametoindex(host + size + 1) : 0;
+    return inet_pton(AF_INET6, memcpy(number, host, size), &six->sin6_addr) == 1;
 }
 
 uint32_t net_address_collect(const struct addrinfo *found, uint16_t port,
@@ -147,4 +158,12 @@ int net_address_resolve(const struct net_address *address, struct sockaddr_stora
     *ret_count = net_address_collect(found, address->port, ret_addresses);
     freeaddrinfo(found);
     return *ret_count > 0 ? 0 : UV_EAI_NODATA;
+}
+
+void net_errno_text(int number, struct text *text)
+{
+    char room[128];
+    char *first = text->data + text->size;
+    text_add(text, strerror_r(number, room, sizeof room));
+    *first = (char)tolower((unsigned char)*first);
 }

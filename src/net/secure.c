@@ -63,25 +63,13 @@ static void wire_method_make(void)
 
 /* --- Beginning and end ------------------------------------------------------------------------*/
 
-/* The host that the address names has to be among those that the certificate is for. */
-static bool expect_host(SSL *ssl, const char *host)
-{
-    X509_VERIFY_PARAM *rules = SSL_get0_param(ssl);
-    if (X509_VERIFY_PARAM_set1_ip_asc(rules, host) == 1)
-        return true;
-    X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
-                                               X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    return SSL_set1_host(ssl, host) == 1 && SSL_set_tlsext_host_name(ssl, host) == 1;
-}
-
 SSL *secure_begin(struct net_tls *tls, const struct net_address *to)
 {
     static uv_once_t once = UV_ONCE_INIT;
     uv_once(&once, wire_method_make);
     SSL *ssl = SSL_new(tls_context(tls));
     BIO *wire = BIO_new(wire_method);
-    if (ssl == NULL || wire == NULL ||
-        (to != NULL && !expect_host(ssl, to->local ? "localhost" : to->host)))
+    if (ssl == NULL || wire == NULL || (to != NULL && !verify_expect(ssl, to)))
         panic("out of memory");
     BIO_set_init(wire, 1);
     SSL_set_bio(ssl, wire, wire);

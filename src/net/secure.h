@@ -48,6 +48,8 @@ bool tls_is_revoked(const SSL *ssl, X509 *certificate);
 /* verify.c */
 /* The rules beyond those of OpenSSL: names, and lists of what was revoked. */
 int verify_certificate(int good, X509_STORE_CTX *store);
+/* The certificate of the other side has to be for this host. False: there is no memory. */
+bool verify_expect(SSL *ssl, const struct net_address *to);
 /* False: it has none, or one that is not whole. */
 bool verify_common_name(X509 *certificate, struct text *name);
 /* That of the other side, if it was asked for one. */

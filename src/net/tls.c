@@ -4,6 +4,7 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -38,10 +39,12 @@ struct net_tls {
 static bool complain(struct text *error, const char *file, const char *what)
 {
     unsigned long number = ERR_peek_error();
-    const char *reason = ERR_SYSTEM_ERROR(number) ? uv_strerror(-ERR_GET_REASON(number)) : NULL;
     text_add(error, file);
     text_add(error, ": ");
-    text_add(error, reason != NULL ? reason : what);
+    if (ERR_SYSTEM_ERROR(number))
+        net_errno_text(ERR_GET_REASON(number), error);
+    else
+        text_add(error, what);
     ERR_clear_error();
     return false;
 }
@@ -137,8 +140,10 @@ static int64_t chain_end(SSL_CTX *context)
     X509_STORE_CTX *search = X509_STORE_CTX_new();
     (void)SSL_CTX_get0_chain_certs(context, &given);
     if (search == NULL || X509_STORE_CTX_init(search, SSL_CTX_get_cert_store(context),
-                                              SSL_CTX_get0_certificate(context), given) != 1)
-        panic("out of memory");
+                                              SSL_CTX_get0_certificate(context), given) != 1) {
+        X509_STORE_CTX_free(search);
+        return first;
+    }
     (void)X509_verify_cert(search); /* whatever it says, it leaves the chain that it has found */
     const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(search);
     for (int i = 0; i < sk_X509_num(chain); i++) {
@@ -278,9 +283,9 @@ static bool contents_read(struct net_tls *tls, struct contents *contents, struct
         text_add(error, "TLS cannot be set up: there is no memory");
         return false;
     }
-    SSL_CTX_set_app_data(contents->context, tls);
     set_manners(config, contents->context);
-    bool good = set_versions(config, contents->context, error) &&
+    bool good = SSL_CTX_set_app_data(contents->context, tls) == 1 &&
+                set_versions(config, contents->context, error) &&
                 set_suites(config, contents->context, error) && read_own(config, contents, error) &&
                 (!checks || read_trusted(config, contents->context, error));
     if (good && config->certificate != NULL)
@@ -345,7 +350,11 @@ SSL_CTX *tls_context(struct net_tls *tls)
 enum status net_tls_open(const struct net_tls_config *config, struct text *error,
                          struct net_tls **ret_tls)
 {
-    struct net_tls *tls = mem_zero(config->mem, sizeof *tls);
+    struct net_tls *tls = calloc(1, sizeof *tls);
+    if (tls == NULL) {
+        text_add(error, "TLS cannot be set up: there is no memory");
+        return STATUS_INVALID;
+    }
     tls->config = *config;
     look(config, tls->stamps);
     if (contents_read(tls, &tls->contents, error) && read_revoked(tls, error)) {
@@ -362,7 +371,7 @@ void net_tls_close(struct net_tls *tls)
         return;
     contents_release(&tls->contents);
     sk_X509_CRL_pop_free(tls->revoked, X509_CRL_free);
-    mem_free(tls->config.mem, tls, sizeof *tls);
+    free(tls);
 }
 
 int64_t net_tls_expires(const struct net_tls *tls)

@@ -6,14 +6,12 @@
 #ifndef SYNOD_NET_TLS_H
 #define SYNOD_NET_TLS_H
 
-#include "base/mem.h"
 #include "base/status.h"
 #include "base/text.h"
 
 #include <stdint.h>
 
 struct net_tls_config {
-    struct mem *mem;
     bool accepts; /* connections that come in; otherwise those that we make */
     /* Files in PEM, borrowed as all that is named here. NULL: we have no certificate, which only
      * those who connect can afford. */

@@ -75,6 +75,17 @@ static X509 *verified(const SSL *ssl)
     return good ? SSL_get0_peer_certificate(ssl) : NULL;
 }
 
+bool verify_expect(SSL *ssl, const struct net_address *to)
+{
+    const char *host = to->local ? "localhost" : to->host;
+    X509_VERIFY_PARAM *rules = SSL_get0_param(ssl);
+    if (X509_VERIFY_PARAM_set1_ip_asc(rules, host) == 1)
+        return true;
+    X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+                                               X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    return SSL_set1_host(ssl, host) == 1 && SSL_set_tlsext_host_name(ssl, host) == 1;
+}
+
 bool verify_name(const SSL *ssl, struct text *name)
 {
     return verified(ssl) != NULL && verify_common_name(verified(ssl), name);
@@ -112,7 +123,8 @@ static void explain_alert(unsigned long error, int alert, struct text *reason)
 {
     const char *word = SSL_alert_desc_string_long(alert);
     text_add(reason, "it refused us: ");
-    text_add(reason, strcmp(word, "unknown") != 0 ? word : ERR_reason_error_string(error));
+    const char *other = ERR_reason_error_string(error); /* NULL for an alert that is made up */
+    text_add(reason, strcmp(word, "unknown") != 0 || other == NULL ? word : other);
 }
 
 void verify_explain(const SSL *ssl, struct text *reason)

@@ -72,8 +72,7 @@ static struct net_tls *tls_of(bool asks)
     (void)snprintf(certificate, sizeof certificate, "%s/cert.pem", folder);
     (void)snprintf(key, sizeof key, "%s/key.pem", folder);
     ensure(net_tls_make(certificate, key, &host, 1, 365, &error) == STATUS_OK);
-    const struct net_tls_config config = {.mem = &memory,
-                                          .accepts = true,
+    const struct net_tls_config config = {.accepts = true,
                                           .asks = asks,
                                           .certificate = certificate,
                                           .key = key,

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """What `cmake --install` installs works: every command and flag has its man page, the three shells
 complete, systemd finds the unit sound and hardened, and a member tells it what it waits to hear.
+Programs in C and Python find libsynod, and no name in it but those of its header.
 """
 import glob
 import os
@@ -65,8 +66,38 @@ def test(run):
     check.equal("systemd has no complaint", re.findall(".*synod.*", output("systemd-analyze", "verify", "--man=no", unit)), [])
     exposure = re.search(r"exposure level .*: ([\d.]+)", output("systemd-analyze", "security", "--offline=yes", unit))[1]
     check(f"the unit's exposure is {exposure} of 10", float(exposure) < 2)
+    library(run, check, prefix, output)
     notifies(run, check)
     check.finish()
+
+
+PYTHON = """import synod
+with synod.Client(timeout_ms=60000) as db, db.lock("l", value="me", ttl_s=100) as lock:
+    assert db.proclaim(lock.wait(), "you").wait().succeeded and lock.held_ms() > 0
+    db.txn(then=[{"verb": synod.lib.SYNOD_PUT, "keys": "config/a", "value": "stop"}]).wait()
+    print(next(iter(db.watch({"key": "l/", "prefix": True}, existing=True))).pairs[0].value)
+    try:
+        db.lock("l", no_wait=True).wait()
+    except synod.Error as error:
+        print(error.status)
+"""
+
+
+def library(run, check, prefix, output):
+    folder = os.path.dirname(glob.glob(f"{prefix}/**/libsynod.a", recursive=True)[0])
+    declared = sorted(output("grep", "-oP", r"^\w.*?\Ksynod_\w+(?=\()", f"{prefix}/include/synod.h").split())
+    for flag, name in ("-D", "libsynod.so"), ("-g", "libsynod.a"):
+        check.equal(f"{name} has the header's names", sorted(output("nm", flag, "--defined-only", "-j", f"{folder}/{name}").split()), declared)
+    pages = f"{prefix}/share/man/man3"
+    check.equal("each has a page", [name for name in declared if not os.path.exists(f"{pages}/{name}.3")], [])
+    check.equal("that mandoc likes", output("mandoc", "-Tlint", "-Wwarning", *glob.glob(f"{pages}/libsynod*")), "")
+    member = run.cluster(size=1, name="library").start().members[0]
+    env = ["env", f"SYNOD_ENDPOINTS={member.endpoint}", f"PKG_CONFIG_PATH={folder}/pkgconfig", f"PYTHONPATH={prefix}/lib/python3/dist-packages"]
+    check.equal("Python", output(*env, sys.executable, "-c", PYTHON), "b'you'\nSYNOD_BUSY\n")
+    build = f"cc -std=c99 -Wall -Wpedantic {prefix}/share/doc/synod/examples/c/reloader.c $(pkg-config --cflags --libs synod"
+    for rest in (f") && LD_LIBRARY_PATH={folder} ./a.out", " --static | sed s/-lsynod/-l:libsynod.a/) && ./a.out"):
+        check.equal("an example is built by pkg-config", output(*env, "sh", "-c", build + rest), "config/a = stop\n")
+    member.kill()
 
 
 def notifies(run, check):

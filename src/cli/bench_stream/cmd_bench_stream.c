@@ -145,7 +145,6 @@ static enum exit_code run(struct session *session, const struct options *options
     size_t count = options_given(options, "redis") ? 2 : 1;
     if (count == 2 && !parse_redis(options_string(options, "redis"), &redis, &targets[1].login))
         return usage_error(options, "--redis takes a URL such as redis://127.0.0.1:6379");
-    grpc_connection_close(&session->connection); /* no gRPC is spoken */
     for (size_t i = 0; i < count; i++) {
         enum exit_code code = load_run(session, &config, &targets[i], &results[i]);
         if (code != EXIT_CODE_OK)

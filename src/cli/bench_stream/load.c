@@ -1,6 +1,6 @@
 #include "cli/bench_stream/load.h"
 
-#include "cli/grpc_internal.h"
+#include "cli/host.h"
 #include "front/redis/resp.h"
 #include "service/stream/entry.h"
 
@@ -236,8 +236,8 @@ static void on_read(struct net_stream *stream, struct bytes bytes)
 
 static uv_buf_t on_room(struct net_stream *stream)
 {
-    struct grpc_client *client = container_of(stream->net, struct grpc_client, net);
-    return uv_buf_init((char *)client->read_buffer, sizeof client->read_buffer);
+    struct cli_host *client = container_of(stream->net, struct cli_host, net);
+    return uv_buf_init((char *)client->grpc->read_buffer, sizeof client->grpc->read_buffer);
 }
 
 static void on_connected(struct net_stream *stream)
@@ -262,13 +262,13 @@ static void connect_next(struct load *load)
                                              flush,   on_lost, on_closed};
     const struct load_target *target = load->target;
     const struct net_address *url = &target->endpoints[load->count % target->endpoints_count].url;
-    struct grpc_client *client = &load->session->client;
+    struct cli_host *client = &load->session->client;
     struct sockaddr_storage found[NET_ADDRESSES_MAX];
     uint32_t count;
     if (net_address_resolve(url, found, &count) != 0)
         fail(load, EXIT_CODE_UNREACHABLE, bytes_text("its name is not known"));
-    if (url->tls && client_tls(client) == NULL)
-        fail(load, EXIT_CODE_USAGE, bytes_text(client->tls_problem));
+    if (url->tls && grpc_client_tls(client->grpc) == NULL)
+        fail(load, EXIT_CODE_USAGE, bytes_text(client->grpc->tls_problem));
     if (load->code != EXIT_CODE_OK)
         return;
     struct connection *c = &load->connections[load->count++];
@@ -280,7 +280,8 @@ static void connect_next(struct load *load)
         COMMAND(c, 0, "AUTH", target->login.name, target->login.password);
     COMMAND(c, 0, "PING");
     load->open++;
-    int error = net_stream_connect(&c->stream, &client->net, url, found, client->tls, &events);
+    int error =
+        net_stream_connect(&c->stream, &client->net, url, found, client->grpc->tls, &events);
     if (error != 0)
         on_lost(&c->stream, error);
 }

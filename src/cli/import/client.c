@@ -18,8 +18,8 @@ static void fail(struct source *source, const char *why)
 
 static uv_buf_t on_room(struct net_stream *stream)
 {
-    struct grpc_client *host = source_of(stream)->host;
-    return uv_buf_init((char *)host->read_buffer, sizeof host->read_buffer);
+    struct cli_host *host = source_of(stream)->host;
+    return uv_buf_init((char *)host->grpc->read_buffer, sizeof host->grpc->read_buffer);
 }
 
 static void on_read(struct net_stream *stream, struct bytes bytes)

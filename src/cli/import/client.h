@@ -3,12 +3,12 @@
 #ifndef SYNOD_CLI_IMPORT_CLIENT_H
 #define SYNOD_CLI_IMPORT_CLIENT_H
 
-#include "cli/grpc_client.h"
+#include "cli/host.h"
 #include "service/znode/jute.h"
 
 struct source {
     /* The owner's. */
-    struct grpc_client *host; /* for its loop */
+    struct cli_host *host; /* for its loop */
     struct net_address address;
     struct net_tls *tls;
     uint64_t timeout_ms; /* without a byte */

@@ -159,16 +159,17 @@ static void copy_base(struct copier *c)
 
 /* One small request can delete more keys than any request can name: a range, or those of a lease.
  * If the cluster, which is at the revision before, shows that it was so, adds the same. */
-static bool add_sweep(struct copier *c, Mvccpb__Event *const *events, size_t count)
+static bool add_sweep(struct copier *c, const struct synod_pair *events, size_t count)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     Etcdserverpb__LeaseTimeToLiveRequest lease = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    Mvccpb__KeyValue sweep = *events[0]->kv;
+    Mvccpb__KeyValue sweep = kv_of(&events[0]);
+    Mvccpb__KeyValue last = kv_of(&events[count - 1]);
     for (size_t i = 1; i < count; i++)
-        if (bytes_compare(bytes_pb(events[i - 1]->kv->key), bytes_pb(events[i]->kv->key)) >= 0)
+        if (bytes_compare(bytes_synod(events[i - 1].key), bytes_synod(events[i].key)) >= 0)
             return false;
     range.key = sweep.key;
-    range.range_end = events[count - 1]->kv->key;
+    range.range_end = last.key;
     range.limit = 1;
     const Etcdserverpb__RangeResponse *found = ask(c, c->import->session, &rpc_range, &range.base);
     if (found == NULL || found->n_kvs == 0)
@@ -176,7 +177,7 @@ static bool add_sweep(struct copier *c, Mvccpb__Event *const *events, size_t cou
     if (found->count == (int64_t)count - 1) {
         sweep.value = range.range_end;
         add(c, &sweep);
-        add(c, events[count - 1]->kv);
+        add(c, &last);
         return true;
     }
     sweep.lease = lease.id = found->kvs[0]->lease;
@@ -185,13 +186,13 @@ static bool add_sweep(struct copier *c, Mvccpb__Event *const *events, size_t cou
         ask(c, c->import->session, &rpc_lease_time_to_live, &lease.base);
     bool same = held != NULL && held->n_keys == count;
     for (size_t i = 0; same && i < count; i++)
-        same = bytes_equal(bytes_pb(held->keys[i]), bytes_pb(events[i]->kv->key));
+        same = bytes_equal(bytes_pb(held->keys[i]), bytes_synod(events[i].key));
     if (same)
         add(c, &sweep);
     return same;
 }
 
-static bool on_events(void *owner, Mvccpb__Event *const *events, size_t count)
+static bool on_events(void *owner, const struct synod_pair *events, size_t count)
 {
     struct copier *c = owner;
     size_t bytes = 0;
@@ -202,14 +203,17 @@ static bool on_events(void *owner, Mvccpb__Event *const *events, size_t count)
         c->invited = true;
     }
     for (size_t i = 0; i < count; i++) {
-        bytes += size_of(events[i]->kv);
-        deleted += events[i]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+        Mvccpb__KeyValue kv = kv_of(&events[i]);
+        bytes += size_of(&kv);
+        deleted += events[i].deleted;
     }
     if (count == 0 || c->bytes + bytes > BATCH_BYTES)
         flush(c);
     bool swept = bytes > BATCH_BYTES && deleted == count && add_sweep(c, events, count);
-    for (size_t i = 0; !swept && i < count; i++)
-        add(c, events[i]->kv);
+    for (size_t i = 0; !swept && i < count; i++) {
+        Mvccpb__KeyValue kv = kv_of(&events[i]);
+        add(c, &kv);
+    }
     c->import->written += count - deleted;
     c->import->deleted += deleted;
     return good(c) && c->request.upto < c->until;
@@ -218,14 +222,11 @@ static bool on_events(void *owner, Mvccpb__Event *const *events, size_t count)
 /* Up to that revision, or to a signal. */
 static void follow(struct copier *c, int64_t until)
 {
-    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    create.key = c->all.key;
-    create.range_end = c->all.end;
-    create.start_revision = c->request.upto + 1;
+    struct synod_watch_options from = {.revision = c->request.upto + 1};
     c->until = until;
     if (!good(c) || c->request.upto >= until)
         return;
-    enum exit_code code = watcher_run(&c->source, &create, on_events, c);
+    enum exit_code code = watcher_run(&c->source, &c->all, &from, on_events, c);
     flush(c);
     if (good(c))
         c->import->code = code;

@@ -259,8 +259,7 @@ static void copy(struct live *l)
 void import_live(struct import *import, const char *address)
 {
     const struct options *options = import->options;
-    const struct net_tls_config tls = {.mem = cli_mem(),
-                                       .trusted = session_file(options, "source-cacert"),
+    const struct net_tls_config tls = {.trusted = session_file(options, "source-cacert"),
                                        .certificate = session_file(options, "source-cert"),
                                        .key = session_file(options, "source-key")};
     struct live l = {.import = import,

@@ -1,8 +1,7 @@
-/* A claim: a lease that is kept alive while we wait for something, and while a command runs on the
- * strength of it. It goes on over failures of members, for all that it asks may be asked twice.
+/* A claim: a lock or a lease, while we wait for something, and while a command runs on the strength
+ * of it.
  *
- * Invariant: the command is killed before the lease can have ended, by our own clock. That is why
- * it renews by itself instead of calling Hold: who is cut off hears of no loss. */
+ * Invariant: the command is killed before the lease can have ended, by our own clock. */
 #ifndef SYNOD_CLI_LOCK_CLAIM_H
 #define SYNOD_CLI_LOCK_CLAIM_H
 
@@ -15,36 +14,29 @@ extern const struct option claim_flags[];
 struct claim {
     struct session *session;
     const struct options *options;
-    struct rpc rpc; /* the call that waits */
     struct child child;
-    uv_timer_t tick;
-    int64_t lease; /* 0: none */
-    uint64_t ttl_ms;
-    uint64_t renewed_ms; /* when the last renewal that was confirmed was asked for */
-    uint64_t renew_ms;
-    uint64_t retry_ms;   /* the call is not begun again before */
-    uint64_t give_up_ms; /* 0: never */
-    bool holding;        /* within claim_hold, */
-    bool finished;       /* whose command has ended */
-    bool over;           /* nothing goes on any more, and this is the exit code: */
+    int64_t ttl_s;                  /* that is asked for */
+    struct synod_task *task;        /* the lock or the lease, */
+    const struct synod_reply *held; /* and its reply; NULL: none yet */
+    uint64_t give_up_ms;            /* 0: never */
+    bool holding;                   /* within claim_hold */
+    bool over;                      /* nothing goes on any more, and this is the exit code: */
     int code;
 };
 
-/* Runs `work` with a claim, which has a lease if that is wanted; revokes it, and returns the exit
+/* Runs `work` with a claim; gives back what it holds, and returns the exit
  * code. The claim is over with SIGINT and its like; while a command runs, they are passed on. */
-enum exit_code claim_run(struct session *session, const struct options *options, bool lease,
+enum exit_code claim_run(struct session *session, const struct options *options,
                          void (*work)(struct claim *claim));
 /* The first end counts. `why` is printed; NULL: nothing. */
 void claim_end(struct claim *claim, int code, const char *why);
-/* Asks until it is answered. The response lasts until the next call; NULL: the claim is over. */
-const void *claim_call(struct claim *claim, const struct rpc_method *method,
-                       const ProtobufCMessage *request);
-/* Waits until the key is gone, or has another create revision than `token` (0: any is the same).
- * False: the claim is over, or its command has ended. */
-bool claim_await_deletion(struct claim *claim, ProtobufCBinaryData key, int64_t token);
-/* Runs the command (argv[0] NULL: none, until a signal) for as long as the lease lives and, if
- * there is a token, that key. False: the claim is over, which it is if the command failed. */
-bool claim_hold(struct claim *claim, char *const *argv, ProtobufCBinaryData key, int64_t token);
+/* Waits until a lock or a lease is ours, and keeps its task. False: the claim is over. */
+bool claim_take(struct claim *claim, struct synod_task *task);
+/* Waits for the one reply of a task, and ends that. False: the claim is over. */
+bool claim_await(struct claim *claim, struct synod_task *task);
+/* Runs the command (argv[0] NULL: none, until a signal) for as long as we hold what we took.
+ * False: the claim is over, which it is if the command failed. */
+bool claim_hold(struct claim *claim, char *const *argv);
 
 static inline ProtobufCBinaryData data_of(struct bytes bytes)
 {

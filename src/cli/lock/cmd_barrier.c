@@ -77,6 +77,19 @@ static void print_state(const struct session *session, const struct options *opt
     printf("%s is %s\n", options->arguments[1], open ? "open" : "closed");
 }
 
+static bool take_lease(struct claim *claim)
+{
+    return claim_take(claim, synod_lease(claim->session->synod, claim->ttl_s));
+}
+
+/* Until it is answered: what it puts goes with our lease. */
+static bool ask(struct claim *claim, const struct rpc_method *method,
+                const ProtobufCMessage *request)
+{
+    return claim_await(claim, session_start(claim->session, method, request,
+                                            SYNOD_CALL_REPEATABLE | SYNOD_CALL_WAITS));
+}
+
 static bool pass(struct claim *claim, uint64_t phase)
 {
     static const struct rpc_method method = {"/synod.v1.Barrier/Arrive",
@@ -84,13 +97,13 @@ static bool pass(struct claim *claim, uint64_t phase)
     Synod__V1__ArriveRequest request = SYNOD__V1__ARRIVE_REQUEST__INIT;
     const char *party = options_string(claim->options, "as");
     char lease[24];
-    snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->lease);
+    snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->held->lease);
     request.name = name_of(claim->options);
     request.party = data_of(bytes_text(party[0] != '\0' ? party : lease));
     request.parties = (uint32_t)options_number(claim->options, "parties");
-    request.lease = claim->lease;
+    request.lease = claim->held->lease;
     request.phase = phase;
-    if (claim_call(claim, &method, &request.base) == NULL)
+    if (!ask(claim, &method, &request.base))
         return false;
     print_state(claim->session, claim->options, phase, true);
     return true;
@@ -100,22 +113,25 @@ static void arrive(struct claim *claim)
 {
     char *const *argv = claim->options->arguments + 2;
     uint64_t phase = (uint64_t)options_number(claim->options, "phase");
-    if (pass(claim, phase) && argv[0] != NULL && claim_hold(claim, argv, data_of(BYTES_EMPTY), 0))
+    if (take_lease(claim) && pass(claim, phase) && argv[0] != NULL && claim_hold(claim, argv))
         (void)pass(claim, phase + 1);
 }
 
 static void close_meanwhile(struct claim *claim)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    if (!take_lease(claim))
+        return;
     put.key = name_of(claim->options);
-    put.lease = claim->lease;
-    if (claim_call(claim, &rpc_put, &put.base) != NULL)
-        (void)claim_hold(claim, claim->options->arguments + 2, put.key, 0);
+    put.lease = claim->held->lease;
+    if (ask(claim, &rpc_put, &put.base))
+        (void)claim_hold(claim, claim->options->arguments + 2);
 }
 
 static void await_opening(struct claim *claim)
 {
-    if (claim_await_deletion(claim, name_of(claim->options), 0))
+    struct synod_bytes name = from_wire(name_of(claim->options));
+    if (claim_await(claim, synod_await_deletion(claim->session->synod, name, 0)))
         print_state(claim->session, claim->options, 0, true);
 }
 
@@ -136,19 +152,19 @@ static enum exit_code run(struct session *session, const struct options *options
     const char *verb = options->arguments[0];
     bool command = options->arguments_count > 2;
     if (strcmp(verb, "arrive") == 0)
-        return options_given(options, "parties") ? claim_run(session, options, true, arrive)
+        return options_given(options, "parties") ? claim_run(session, options, arrive)
                                                  : usage_error(options, "arrive needs --parties");
     if (options_given(options, "parties") || options_given(options, "phase"))
         return usage_error(options, "only arrive takes --parties and --phase");
     if (strcmp(verb, "close") == 0)
-        return command ? claim_run(session, options, true, close_meanwhile)
+        return command ? claim_run(session, options, close_meanwhile)
                        : set_open(session, options, false);
     if (command)
         return usage_error(options, "only arrive and close take a COMMAND");
     if (strcmp(verb, "open") == 0)
         return set_open(session, options, true);
     if (strcmp(verb, "wait") == 0)
-        return claim_run(session, options, false, await_opening);
+        return claim_run(session, options, await_opening);
     if (strcmp(verb, "show") == 0)
         return show_barrier(session, options->arguments[1]);
     return usage_error(options, "\"%s\" is none of arrive, close, open, wait, show", verb);

@@ -123,7 +123,7 @@ static bool set_leases(struct contest *c, bool live)
         for (size_t i = 0; i < count; i++) {
             grant.id = revoke.id = c->all[first + i].lease;
             rpc_init(&rpcs[i]);
-            (void)rpc_start(&rpcs[i], &c->session->connection,
+            (void)rpc_start(&rpcs[i], c->all[0].connection,
                             live ? &rpc_lease_grant : &rpc_lease_revoke,
                             live ? &grant.base : &revoke.base, c->session->timeout_ms);
         }
@@ -229,7 +229,7 @@ static enum exit_code run(struct session *session, const struct options *options
     for (size_t i = 0; i < members; i++) {
         connections[i].endpoints = &session->endpoints[i];
         connections[i].endpoints_count = 1;
-        grpc_connection_open(&connections[i], &session->client);
+        grpc_connection_open(&connections[i], session->client.grpc);
     }
     for (size_t i = 0; i < c.count; i++) {
         c.all[i] =
@@ -244,8 +244,9 @@ static enum exit_code run(struct session *session, const struct options *options
         report(&c);
     for (size_t i = 0; i < members; i++)
         grpc_connection_close(&connections[i]);
-    uv_run(&session->client.loop, UV_RUN_ONCE);
+    grpc_connection_open(&connections[0], session->client.grpc); /* without those who waited */
     good = granted && set_leases(&c, false) && good;
+    grpc_connection_close(&connections[0]);
     for (size_t i = 0; i < c.count; i++)
         rpc_release(&c.all[i].rpc);
     rpc_release(&c.rpc);

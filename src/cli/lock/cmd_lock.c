@@ -1,5 +1,4 @@
 /* synod lock and synod elect. An election is an exclusive lock whose value others read. */
-#include "base/hash.h"
 #include "cli/commands.h"
 #include "cli/json.h"
 #include "cli/lock/claim.h"
@@ -7,10 +6,7 @@
 #include "cli/print.h"
 #include "service/lock/command.h"
 
-#include <etcd_election.pb-c.h>
 #include <inttypes.h>
-#include <string.h>
-#include <synod_lock.pb-c.h>
 #include <unistd.h>
 
 #define COMMAND_HELP                                                                               \
@@ -50,26 +46,45 @@ static void print_holder(const struct session *session, struct bytes key, int64_
 
 static void acquire(struct claim *claim, uint32_t shared_by, const char *value, char *const *argv)
 {
-    static const struct rpc_method method = {"/synod.v1.Lock/Acquire",
-                                             &synod__v1__acquire_response__descriptor, NULL};
-    Synod__V1__AcquireRequest request = SYNOD__V1__ACQUIRE_REQUEST__INIT;
     const char *name = claim->options->arguments[0];
-    request.name = data_of(bytes_text(name));
-    request.value = data_of(bytes_text(value));
-    request.lease = claim->lease;
-    request.shared_by = shared_by;
-    request.wait_ms = options_bool(claim->options, "try") ? -1 : 0;
-    const Synod__V1__AcquireResponse *response = claim_call(claim, &method, &request.base);
-    if (response == NULL || !response->acquired) {
-        claim_end(claim, EXIT_CODE_BUSY, "it is taken; --line shows by whom");
+    struct synod_lock_options wanted = {synod_text(value), claim->ttl_s, shared_by,
+                                        options_bool(claim->options, "try")};
+    if (!claim_take(claim, synod_lock(claim->session->synod, synod_text(name), &wanted)))
         return;
-    }
+    const struct synod_reply *held = claim->held;
     if (claim->session->json)
-        print_holder(claim->session, bytes_pb(response->key), response->token, bytes_text(value));
+        print_holder(claim->session, bytes_synod(held->bytes), held->token, bytes_text(value));
     else if (argv[0] == NULL)
-        printf("%s is ours, with token %" PRId64 "; Ctrl-C gives it up\n", name, response->token);
+        printf("%s is ours, with token %" PRId64 "; Ctrl-C gives it up\n", name, held->token);
     fflush(stdout);
-    (void)claim_hold(claim, argv, response->key, response->token);
+    (void)claim_hold(claim, argv);
+}
+
+static bool print_leader(void *session, const struct synod_reply *reply)
+{
+    const struct synod_pair *pair = reply->pairs;
+    if (reply->count > 0)
+        print_holder(session, bytes_synod(pair->key), pair->create_revision,
+                     bytes_synod(pair->value));
+    return !ferror(stdout);
+}
+
+static enum exit_code observe(struct session *session, const struct options *options)
+{
+    struct synod_bytes name = synod_text(options->arguments[0]);
+    if (options_bool(options, "watch"))
+        return session_follow(session, synod_observe(session->synod, name), true, print_leader,
+                              session);
+    struct synod_task *task = synod_leader(session->synod, name);
+    const struct synod_reply *reply = session_wait(session, task);
+    enum exit_code code = session_report(session, reply);
+    (void)print_leader(session, reply);
+    if (code == EXIT_CODE_OK && reply->count == 0) {
+        fprintf(stderr, "synod elect: election: no leader\n");
+        code = EXIT_CODE_NOTHING;
+    }
+    synod_end(task);
+    return code;
 }
 
 /* What both commands do alike. */
@@ -82,7 +97,8 @@ static enum exit_code run(struct session *session, const struct options *options
     if (options->arguments_count == 0 || options->arguments_before_dashes == 0 ||
         options->arguments[0][0] == '\0')
         return usage_error(options, "NAME is missing");
-    return claim_run(session, options, !election || options->arguments_count > 1, work);
+    return election && options->arguments_count == 1 ? observe(session, options)
+                                                     : claim_run(session, options, work);
 }
 
 /* --- lock ------------------------------------------------------------------------------------ */
@@ -164,46 +180,6 @@ static void campaign(struct claim *claim)
     acquire(claim, 0, claim->options->arguments[1], claim->options->arguments + 2);
 }
 
-struct following {
-    const struct session *session;
-    uint64_t printed; /* hash of token and value: a failover may bring them again */
-};
-
-static void print_leader(struct following *following, const Mvccpb__KeyValue *kv)
-{
-    uint64_t hash =
-        kv != NULL ? hash_bytes(hash_u64((uint64_t)kv->create_revision), bytes_pb(kv->value)) : 0;
-    if (kv == NULL || hash == following->printed)
-        return;
-    following->printed = hash;
-    print_holder(following->session, bytes_pb(kv->key), kv->create_revision, bytes_pb(kv->value));
-}
-
-static void on_observed(void *owner, const void *message)
-{
-    const V3electionpb__LeaderResponse *response = message;
-    print_leader(owner, response->kv);
-}
-
-static void observe(struct claim *claim)
-{
-    struct rpc_method method = {"/v3electionpb.Election/Leader",
-                                &v3electionpb__leader_response__descriptor, NULL};
-    V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
-    struct following following = {.session = claim->session};
-    bool watch = options_bool(claim->options, "watch");
-    if (watch)
-        method.path = "/v3electionpb.Election/Observe";
-    request.name = data_of(bytes_text(claim->options->arguments[0]));
-    claim->rpc.on_response = on_observed;
-    claim->rpc.owner = &following;
-    (void)claim_call(claim, &method, &request.base);
-    if (strcmp(claim->rpc.status.message, "election: no leader") == 0)
-        claim->code = EXIT_CODE_NOTHING;
-    else if (watch && claim->code > 128) /* a signal is how it is meant to end */
-        claim->code = EXIT_CODE_OK;
-}
-
 static enum exit_code run_elect(struct session *session, const struct options *options)
 {
     bool candidate = options->arguments_count > 1;
@@ -211,7 +187,7 @@ static enum exit_code run_elect(struct session *session, const struct options *o
         return usage_error(options, "--watch takes only a NAME");
     if (candidate && options->arguments_before_dashes == 1)
         return usage_error(options, "VALUE is missing before --");
-    return run(session, options, true, candidate ? campaign : observe);
+    return run(session, options, true, campaign);
 }
 
 int cmd_elect(int argc, char **argv)

@@ -204,36 +204,23 @@ static enum exit_code set(struct session *session, const struct options *options
     return code == EXIT_CODE_OK ? stream_show(session, options) : code;
 }
 
-/* Without --id the repeat id is drawn at random: either way the request may be sent again. */
 static enum exit_code publish_one(struct session *session, const struct options *options,
                                   ProtobufCBinaryData body)
 {
-    Synod__V1__PublishRequest request = SYNOD__V1__PUBLISH_REQUEST__INIT;
-    Synod__V1__Entry entry = SYNOD__V1__ENTRY__INIT;
-    Synod__V1__Field field = SYNOD__V1__FIELD__INIT;
-    uint8_t drawn[16];
-    ProtobufCBinaryData repeat_id = stream_text(options_string(options, "id"));
-    if (repeat_id.len == 0) {
-        ensure(uv_random(NULL, NULL, drawn, sizeof drawn, 0, NULL) == 0);
-        repeat_id = (ProtobufCBinaryData){sizeof drawn, drawn};
-    }
-    field.name = stream_text(STREAM_BODY);
-    field.value = body;
-    entry.fields = (Synod__V1__Field *[]){&field};
-    request.stream = stream_text(options->arguments[1]);
-    request.entries = (Synod__V1__Entry *[]){&entry};
-    request.repeat_ids = &repeat_id;
-    entry.n_fields = request.n_entries = request.n_repeat_ids = 1;
-    request.delay_ms = stream_flag_ms(options, "delay");
-    enum exit_code code = stream_call(session, &rpc_publish, &request.base);
-    const Synod__V1__PublishResponse *response = session_response(session);
-    if (code != EXIT_CODE_OK || response->n_ids != 1)
-        return code;
-    const char *id = response->ids[0];
-    if (session->json)
+    struct synod_publish_options wanted = {stream_flag_ms(options, "delay"),
+                                           synod_text(options_string(options, "id"))};
+    struct synod_task *task =
+        synod_publish(session->synod, synod_text(options->arguments[1]), from_wire(body), &wanted);
+    const struct synod_reply *reply = session_wait(session, task);
+    enum exit_code code = session_note(session, reply);
+    const char *id = reply->bytes.data;
+    if (code != EXIT_CODE_OK)
+        session_explain(session, &rpc_publish, code);
+    else if (session->json)
         printf("{\"id\":\"%s\",\"delayed\":%s}\n", id, id[0] == '\0' ? "true" : "false");
     else
         puts(id[0] != '\0' ? id : "delayed");
+    synod_end(task);
     return code;
 }
 

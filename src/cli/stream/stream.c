@@ -2,7 +2,6 @@
 
 #include "service/stream/command.h"
 
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,15 +14,6 @@ int64_t stream_flag_ms(const struct options *options, const char *flag)
                      MILLISECOND);
 }
 
-bool stream_try_elsewhere(struct session *session, const struct grpc_status *status)
-{
-    if (!session_unanswered(status))
-        return false;
-    if (session->connection.state == GRPC_READY && session->endpoints_count > 1)
-        grpc_connection_rotate(&session->connection, status->message);
-    return true;
-}
-
 void stream_pause(struct session *session, uint64_t ms)
 {
     for (uint64_t end = uv_hrtime() + ms * MILLISECOND; uv_hrtime() < end;)
@@ -34,35 +24,10 @@ enum exit_code stream_call(struct session *session, const struct rpc_method *met
                            const ProtobufCMessage *request)
 {
     const struct grpc_status *status = &session->rpc.status;
-    uint64_t end = uv_hrtime() + session->timeout_ms * MILLISECOND;
-    enum exit_code code = session_try(session, method, request);
-    while (code == EXIT_CODE_IN_DOUBT && uv_hrtime() < end &&
-           stream_try_elsewhere(session, status)) {
-        stream_pause(session, STREAM_PAUSE_MS);
-        if (session_try(session, method, request) == EXIT_CODE_OK)
-            code = EXIT_CODE_OK;
-    }
+    enum exit_code code = session_finish(
+        session, method, session_start(session, method, request, SYNOD_CALL_REPEATABLE));
     session_explain(session, method, code);
     return code == EXIT_CODE_FAILED && status->code == GRPC_NOT_FOUND ? EXIT_CODE_NOTHING : code;
-}
-
-static volatile sig_atomic_t interrupts = -1;
-
-static void on_interrupt(int number)
-{
-    (void)number;
-    interrupts++;
-}
-
-int stream_interrupts(void)
-{
-    if (interrupts < 0) {
-        const struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = SA_RESTART};
-        interrupts = 0;
-        sigaction(SIGINT, &action, NULL);
-        sigaction(SIGTERM, &action, NULL);
-    }
-    return interrupts;
 }
 
 enum exit_code stream_choose_group(struct session *session, const struct options *options,
@@ -87,18 +52,12 @@ enum exit_code stream_choose_group(struct session *session, const struct options
     return code;
 }
 
-bool stream_body(const Synod__V1__Entry *entry, struct bytes *ret_body)
-{
-    *ret_body = entry->n_fields == 1 ? bytes_pb(entry->fields[0]->value) : BYTES_EMPTY;
-    return entry->n_fields == 1;
-}
-
-void json_fields(struct json *json, const char *key, const Synod__V1__Entry *entry)
+void json_fields(struct json *json, const char *key, const struct synod_entry *entry)
 {
     json_object_begin(json, key);
-    for (size_t i = 0; i < entry->n_fields; i++) {
-        char *name = escape_bytes(bytes_pb(entry->fields[i]->name));
-        json_bytes(json, name, bytes_pb(entry->fields[i]->value));
+    for (size_t i = 0; i < entry->fields_count; i++) {
+        char *name = escape_bytes(bytes_synod(entry->fields[i].name));
+        json_bytes(json, name, bytes_synod(entry->fields[i].value));
         free(name);
     }
     json_object_end(json);

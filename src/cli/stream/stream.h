@@ -10,8 +10,6 @@
 #include "synod_stream.pb-c.h"
 
 #define STREAM_PATH "/synod.v1.Stream/"
-#define STREAM_BODY "data" /* the field of an entry that has one body and no more */
-#define STREAM_PAUSE_MS 50 /* before a call that has failed is made again */
 
 extern const struct rpc_method rpc_describe, rpc_publish, rpc_configure, rpc_delete, rpc_retry;
 
@@ -22,26 +20,20 @@ static inline ProtobufCBinaryData stream_text(const char *text)
 
 /* A duration flag, rounded up. */
 int64_t stream_flag_ms(const struct options *options, const char *flag);
-/* May the same call succeed later, or at another member? Then the connection moves on. */
-bool stream_try_elsewhere(struct session *session, const struct grpc_status *status);
 /* session_call for what may safely be sent again: it is, until the timeout. A missing stream or
  * group is EXIT_CODE_NOTHING. */
 enum exit_code stream_call(struct session *session, const struct rpc_method *method,
                            const ProtobufCMessage *request);
 /* Turns the loop for so long. */
 void stream_pause(struct session *session, uint64_t ms);
-/* From now on SIGINT and SIGTERM are only counted; returns how many have come. */
-int stream_interrupts(void);
 /* --group; or the stream's only group, or else "workers". Valid until the next use. */
 enum exit_code stream_choose_group(struct session *session, const struct options *options,
                                    const char **ret_group);
 /* Makes the stream, and the group unless that is NULL, and changes what the flags name. */
 enum exit_code stream_configure(struct session *session, const struct options *options,
                                 const char *group);
-/* The value of an entry's only field; false if it has several. */
-bool stream_body(const Synod__V1__Entry *entry, struct bytes *ret_body);
 /* The fields as one object. */
-void json_fields(struct json *json, const char *key, const Synod__V1__Entry *entry);
+void json_fields(struct json *json, const char *key, const struct synod_entry *entry);
 
 enum exit_code stream_work(struct session *session, const struct options *options);
 enum exit_code stream_show(struct session *session, const struct options *options);

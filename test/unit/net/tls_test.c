@@ -65,7 +65,6 @@ static struct net_tls *tls_open(const struct net_tls_config *wanted)
     struct net_tls *tls = NULL;
     char room[400];
     struct text error = text_of(room, sizeof room);
-    config.mem = &current->mem.mem;
     if (config.key == NULL)
         config.key = config.certificate;
     if (config.trusted == NULL)
@@ -395,7 +394,6 @@ static void complain(const struct net_tls_config *wanted, const char *about)
     struct net_tls *tls;
     char room[400];
     struct text error = text_of(room, sizeof room);
-    config.mem = &current->mem.mem;
     assert_int_not_equal(net_tls_open(&config, &error, &tls), STATUS_OK);
     if (strstr(room, about) == NULL)
         fail_msg("%s", room);

@@ -56,7 +56,7 @@ static int setup(void **state)
 static int setup_tls(void **state)
 {
     struct stage *stage = calloc(1, sizeof *stage);
-    const struct net_tls_config tls = {.mem = mem_system(), .trusts_all = true};
+    const struct net_tls_config tls = {.trusts_all = true};
     char room[256];
     struct text error = text_of(room, sizeof room);
     stage->socket = stage->listener = -1;

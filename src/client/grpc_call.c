@@ -3,7 +3,7 @@
  * The fixed header fields are handed to nghttp2 without copies, and a call's buffers stay with it,
  * so a load generator allocates nothing of its own for a request. A message that came in one piece
  * is passed on from where nghttp2 holds it. */
-#include "cli/grpc_internal.h"
+#include "client/grpc_internal.h"
 
 #include "base/panic.h"
 
@@ -11,20 +11,41 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Room for `size` more bytes, counted as written; NULL: there is no memory. */
+static uint8_t *extend(struct grpc_buffer *buffer, size_t size)
+{
+    if (size > buffer->capacity - buffer->size) {
+        size_t capacity = buffer->size + buffer->size / 2 + size + 64;
+        uint8_t *data = realloc(buffer->data, capacity);
+        if (data == NULL)
+            return NULL;
+        buffer->data = data;
+        buffer->capacity = capacity;
+    }
+    buffer->size += size;
+    return buffer->data + buffer->size - size;
+}
+
+static void on_deadline(struct grpc_timer *timer)
+{
+    struct grpc_call *call = container_of(timer, struct grpc_call, deadline);
+    grpc_call_cancel(call);
+    call_end_with(call, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
+}
+
 void grpc_call_init(struct grpc_call *call)
 {
-    buffer_init(&call->out, cli_mem(), GRPC_MESSAGE_MAX);
-    buffer_init(&call->in, cli_mem(), GRPC_MESSAGE_MAX + GRPC_PREFIX_SIZE);
-    call->connection = NULL;
+    memset(call, 0, sizeof *call);
     list_init(&call->link);
-    list_init(&call->deadline_link);
+    grpc_timer_init(&call->deadline, on_deadline);
 }
 
 void grpc_call_release(struct grpc_call *call)
 {
     grpc_call_cancel(call);
-    buffer_release(&call->out);
-    buffer_release(&call->in);
+    free(call->out.data);
+    free(call->in.data);
+    call->out = call->in = (struct grpc_buffer){0};
 }
 
 bool grpc_call_active(const struct grpc_call *call)
@@ -35,20 +56,19 @@ bool grpc_call_active(const struct grpc_call *call)
 void grpc_call_begin(struct grpc_call *call)
 {
     ensure(call->connection == NULL);
-    buffer_clear(&call->out);
-    buffer_clear(&call->in);
+    call->out.size = 0;
     call->out_done = 0;
 }
 
 uint8_t *grpc_call_message(struct grpc_call *call, size_t size)
 {
     if (call->out_done == call->out.size) {
-        buffer_clear(&call->out);
+        call->out.size = 0;
         call->out_done = 0;
     }
-    uint8_t *at = buffer_extend(&call->out, size + GRPC_PREFIX_SIZE);
+    uint8_t *at = size > GRPC_MESSAGE_MAX ? NULL : extend(&call->out, size + GRPC_PREFIX_SIZE);
     if (at == NULL)
-        panic("a request is larger than any server takes");
+        return NULL;
     at[0] = 0;
     at[1] = (uint8_t)(size >> 24);
     at[2] = (uint8_t)(size >> 16);
@@ -57,10 +77,12 @@ uint8_t *grpc_call_message(struct grpc_call *call, size_t size)
     return at + GRPC_PREFIX_SIZE;
 }
 
-void grpc_call_pack(struct grpc_call *call, const ProtobufCMessage *message)
+bool grpc_call_pack(struct grpc_call *call, const ProtobufCMessage *message)
 {
-    size_t size = protobuf_c_message_get_packed_size(message);
-    protobuf_c_message_pack(message, grpc_call_message(call, size));
+    uint8_t *at = grpc_call_message(call, protobuf_c_message_get_packed_size(message));
+    if (at != NULL)
+        protobuf_c_message_pack(message, at);
+    return at != NULL;
 }
 
 static ssize_t on_source_read(nghttp2_session *session, int32_t stream, uint8_t *target,
@@ -76,7 +98,8 @@ static ssize_t on_source_read(nghttp2_session *session, int32_t stream, uint8_t 
     size_t size = left < capacity ? left : capacity;
     if (size == 0 && !call->half_closed)
         return NGHTTP2_ERR_DEFERRED;
-    memcpy(target, call->out.data + call->out_done, size);
+    if (size > 0)
+        memcpy(target, call->out.data + call->out_done, size);
     call->out_done += size;
     call->sent = true;
     if (call->half_closed && size == left)
@@ -92,16 +115,12 @@ static nghttp2_nv field_of(const char *name, const char *value)
                         FIELD_FLAGS};
 }
 
-static void deadline_set(struct grpc_call *call, struct grpc_client *client, uint64_t timeout_ms)
+/* For a value that may be gone before the frame leaves. */
+static nghttp2_nv field_copy(const char *name, const char *value)
 {
-    if (timeout_ms == 0)
-        return;
-    call->deadline_ms = uv_now(&client->loop) + timeout_ms;
-    struct list *after = client->deadlines.prev;
-    while (after != &client->deadlines &&
-           container_of(after, struct grpc_call, deadline_link)->deadline_ms > call->deadline_ms)
-        after = after->prev;
-    list_push(after->next, &call->deadline_link);
+    nghttp2_nv field = field_of(name, value);
+    field.flags = NGHTTP2_NV_FLAG_NO_COPY_NAME;
+    return field;
 }
 
 bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection, const char *path,
@@ -112,17 +131,20 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
         return false;
     const char *token = connection->client->token;
     const struct grpc_endpoint *endpoint = &connection->endpoints[connection->endpoint];
-    const nghttp2_nv fields[] = {
+    nghttp2_nv fields[9] = {
         field_of(":method", "POST"),
         field_of(":scheme", endpoint->url.tls ? "https" : "http"),
-        field_of(":path", path),
+        field_copy(":path", path),
         field_of(":authority", endpoint->authority),
         field_of("content-type", "application/grpc"),
         field_of("user-agent", "synod/" SYNOD_VERSION),
         field_of("te", "trailers"),
-        field_of("token", token != NULL ? token : ""),
     };
-    size_t fields_count = sizeof fields / sizeof fields[0] - (token == NULL);
+    size_t fields_count = 7;
+    if (token != NULL)
+        fields[fields_count++] = field_copy("token", token);
+    if (call->needs_leader)
+        fields[fields_count++] = field_of("hasleader", "true");
     nghttp2_data_provider provider = {.read_callback = on_source_read};
     call->half_closed = !stream;
     call->sent = false;
@@ -130,7 +152,8 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
     call->http_status = 0;
     call->status.code = GRPC_UNKNOWN;
     call->status.message[0] = '\0';
-    call->status.aged = false;
+    call->status.oversized = false;
+    call->out_done = call->in.size = 0;
     call->stream =
         nghttp2_submit_request(connection->session, NULL, fields, fields_count, &provider, call);
     if (call->stream < 0) {
@@ -140,7 +163,9 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
     }
     call->connection = connection;
     list_push(&connection->calls, &call->link);
-    deadline_set(call, connection->client, timeout_ms);
+    if (timeout_ms != 0)
+        grpc_timer_set(&call->deadline, connection->client,
+                       grpc_client_clock(connection->client) + timeout_ms);
     connection_touch(connection);
     return true;
 }
@@ -150,15 +175,24 @@ void grpc_call_push(struct grpc_call *call, bool last)
     if (call->connection == NULL)
         return;
     call->half_closed = last;
-    nghttp2_session_resume_data(call->connection->session, call->stream);
+    if (nghttp2_is_fatal(nghttp2_session_resume_data(call->connection->session, call->stream)))
+        connection_fail_later(call->connection, GRPC_NO_MEMORY);
     connection_touch(call->connection);
 }
 
 void call_detach(struct grpc_call *call)
 {
     list_remove(&call->link);
-    list_remove(&call->deadline_link);
+    list_remove(&call->deadline.link);
     call->connection = NULL;
+}
+
+static void reset_stream(struct grpc_call *call)
+{
+    if (nghttp2_submit_rst_stream(call->connection->session, NGHTTP2_FLAG_NONE, call->stream,
+                                  NGHTTP2_CANCEL) != 0)
+        connection_fail_later(call->connection, GRPC_NO_MEMORY);
+    connection_touch(call->connection);
 }
 
 void grpc_call_cancel(struct grpc_call *call)
@@ -167,8 +201,7 @@ void grpc_call_cancel(struct grpc_call *call)
     if (connection == NULL)
         return;
     nghttp2_session_set_stream_user_data(connection->session, call->stream, NULL);
-    nghttp2_submit_rst_stream(connection->session, NGHTTP2_FLAG_NONE, call->stream, NGHTTP2_CANCEL);
-    connection_touch(connection);
+    reset_stream(call);
     call_detach(call);
 }
 
@@ -223,13 +256,12 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     if (name_size == 7 && memcmp(name, ":status", 7) == 0) {
         call->http_status = (uint16_t)strtoul((const char *)value, NULL, 10);
     } else if (name_size == 11 && memcmp(name, "grpc-status", 11) == 0) {
-        call->status.code = (int)strtoul((const char *)value, NULL, 10);
+        struct reader digits = reader_of(bytes_of(value, value_size));
+        int code = (int)read_digits(&digits, 10, GRPC_CODES - 1);
+        call->status.code = reader_done(&digits) ? code : GRPC_INTERNAL;
         call->trailers = true;
     } else if (name_size == 12 && memcmp(name, "grpc-message", 12) == 0) {
         decode_message(&call->status, value, value_size);
-    } else if (name_size == 18 && memcmp(name, "synod-state-age-ms", 18) == 0) {
-        call->status.age_ms = strtoull((const char *)value, NULL, 10);
-        call->status.aged = true;
     }
     return 0;
 }
@@ -265,7 +297,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
     (void)flags;
     (void)user;
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
-    if (call == NULL)
+    if (call == NULL || size == 0)
         return 0;
     struct bytes bytes = bytes_of(data, size);
     if (call->in.size == 0) {
@@ -274,14 +306,23 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
         if (bytes.size == 0 || call->connection == NULL)
             return 0;
     }
-    buffer_append(&call->in, bytes);
-    if (call->in.failed) {
-        nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, stream, NGHTTP2_CANCEL);
+    call->status.oversized =
+        call->in.size >= GRPC_PREFIX_SIZE &&
+        message_size(bytes_of(call->in.data, call->in.size)) > GRPC_MESSAGE_MAX;
+    uint8_t *room = call->status.oversized ? NULL : extend(&call->in, bytes.size);
+    if (room == NULL) {
+        grpc_call_cancel(call);
+        call_end_with(call, GRPC_INTERNAL,
+                      call->status.oversized ? "the answer has more than 64 MiB: ask for less"
+                                             : GRPC_NO_MEMORY);
         return 0;
     }
-    size_t done = deliver_messages(call, buffer_bytes(&call->in));
-    if (call->connection != NULL)
-        buffer_consume(&call->in, done);
+    memcpy(room, bytes.data, bytes.size);
+    size_t done = deliver_messages(call, bytes_of(call->in.data, call->in.size));
+    if (call->connection != NULL && done > 0) {
+        call->in.size -= done;
+        memmove(call->in.data, call->in.data + done, call->in.size);
+    }
     return 0;
 }
 
@@ -310,7 +351,7 @@ void call_on_last_frame(nghttp2_session *session, int32_t stream)
 {
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
     if (call != NULL && (!call->half_closed || call->out_done < call->out.size))
-        nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, stream, NGHTTP2_CANCEL);
+        reset_stream(call);
 }
 
 void call_set_callbacks(nghttp2_session_callbacks *callbacks)

@@ -2,27 +2,36 @@
  *
  * A connection knows its calls, a call its connection; the session between them is touched by both.
  */
-#ifndef SYNOD_CLI_GRPC_INTERNAL_H
-#define SYNOD_CLI_GRPC_INTERNAL_H
+#ifndef SYNOD_CLIENT_GRPC_INTERNAL_H
+#define SYNOD_CLIENT_GRPC_INTERNAL_H
 
-#include "cli/grpc_client.h"
+#include "client/grpc_client.h"
 
 #include <nghttp2/nghttp2.h>
 
-#define GRPC_MESSAGE_MAX (64u << 20) /* of one message; more is an error of the server */
-#define GRPC_PREFIX_SIZE 5           /* before each message: compressed flag, length */
+#define GRPC_PREFIX_SIZE 5 /* before each message: compressed flag, length */
 
-/* --- grpc_client.c --------------------------------------------------------------------------- */
-/* NULL: its files are no good; client->tls_problem says why. */
-struct net_tls *client_tls(struct grpc_client *client);
+#define GRPC_OUT_CAPACITY (64 * 1024)
+#define GRPC_NO_MEMORY "out of memory"
 
-/* --- grpc_connection.c ----------------------------------------------------------------------- */
-void connection_tick(struct grpc_connection *connection, uint64_t now_ms);
+/* --- grpc_socket.c: each of these calls connection_fail when it fails ------------------------ */
+void connection_socket_open(struct grpc_connection *connection);
+void connection_socket_close(struct grpc_connection *connection);
+/* epoll has reported these. */
+void connection_socket_events(struct grpc_connection *connection, uint32_t events);
 /* Writes what the session has, as far as the socket takes it. */
 void connection_flush(struct grpc_connection *connection);
+
+/* --- grpc_connection.c ----------------------------------------------------------------------- */
+/* Gives the session what has come; false: the connection has failed. */
+bool connection_feed(struct grpc_connection *connection, struct bytes bytes);
+/* Puts the session's next frames into `out`, which is empty; false: there are none. */
+bool connection_fill(struct grpc_connection *connection);
 /* Marks a connection as having something to write. */
 void connection_touch(struct grpc_connection *connection);
 void connection_fail(struct grpc_connection *connection, const char *why);
+/* The same with the next flush, for where no callback may come. */
+void connection_fail_later(struct grpc_connection *connection, const char *why);
 
 /* --- grpc_call.c ----------------------------------------------------------------------------- */
 /* Ends an active call with its status: unlinks it, then tells its owner. */

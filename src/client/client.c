@@ -1,0 +1,432 @@
+/* A client from without: opening and closing it, and the three ways to make it work: by waiting, by
+ * an event loop, by its thread. All three come down to client_turn. */
+#include "client/task.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#define TIMEOUT_MS 5000
+#define PROBE_MS_MIN 500
+#define PATIENCE_MS 250 /* with a silent endpoint, at first, where there is another */
+
+static const struct synod_reply no_memory = {
+    .status = SYNOD_NO_MEMORY, .message = "out of memory, or no client", .bytes.data = ""};
+static const struct synod_reply pending = {
+    .status = SYNOD_PENDING, .message = "no reply yet", .bytes.data = ""};
+
+static bool report(struct synod_error *error, enum synod_status status, int code, const char *why)
+{
+    if (error != NULL) {
+        error->status = status;
+        error->grpc_code = code;
+        snprintf(error->message, sizeof error->message, "%s", why);
+    }
+    return status == SYNOD_OK;
+}
+
+/* --- Working --------------------------------------------------------------------------------- */
+
+int client_sleep_ms(struct synod *client, uint64_t until_ms)
+{
+    grpc_client_clock(&client->grpc);
+    return list_empty(&client->runnable) ? grpc_client_timeout(&client->grpc, until_ms) : 0;
+}
+
+/* Reading comes first: a write must not go to a member that is known to have hung up. */
+void client_turn(struct synod *client, uint64_t until_ms)
+{
+    grpc_client_turn(&client->grpc, client_sleep_ms(client, until_ms));
+    client->turned_ms = client->grpc.now_ms;
+    do {
+        while (!list_empty(&client->runnable))
+            task_step(container_of(client->runnable.next, struct synod_task, run));
+        grpc_client_flush(&client->grpc);
+    } while (!list_empty(&client->runnable));
+}
+
+static void ring(struct synod *client)
+{
+    if (client->asleep &&
+        (client->closing || !list_empty(&client->runnable) || !list_empty(&client->grpc.dirty))) {
+        client->asleep = false;
+        (void)eventfd_write(client->bell, 1);
+    }
+}
+
+void client_enter(struct synod *client)
+{
+    pthread_mutex_lock(&client->mutex);
+}
+
+void client_leave(struct synod *client)
+{
+    ring(client);
+    pthread_mutex_unlock(&client->mutex);
+}
+
+static void *run_thread(void *argument)
+{
+    struct synod *client = argument;
+    struct pollfd both[] = {{client->bell, POLLIN, 0}, {client->grpc.epoll, POLLIN, 0}};
+    client_enter(client);
+    while (!client->closing) {
+        eventfd_t rings;
+        client_turn(client, 0);
+        if (!list_empty(&client->ready))
+            pthread_cond_broadcast(&client->replied);
+        int timeout = client_sleep_ms(client, GRPC_NEVER);
+        client->asleep = true;
+        client_leave(client);
+        if (poll(both, 2, timeout) > 0 && both[0].revents != 0)
+            (void)eventfd_read(client->bell, &rings);
+        client_enter(client);
+        client->asleep = false;
+    }
+    client_leave(client);
+    return NULL;
+}
+
+static void await_thread(struct synod *client, uint64_t ms)
+{
+    struct timespec at;
+    clock_gettime(CLOCK_MONOTONIC, &at);
+    uint64_t ns = (uint64_t)at.tv_nsec + (ms < INT32_MAX ? ms : INT32_MAX) * 1000000;
+    at.tv_sec += (time_t)(ns / 1000000000);
+    at.tv_nsec = (long)(ns % 1000000000);
+    pthread_cond_timedwait(&client->replied, &client->mutex, &at);
+}
+
+static bool has_reply(const struct synod *client, const struct synod_task *task)
+{
+    return task != NULL ? task->over || !list_empty(&task->replies) : !list_empty(&client->ready);
+}
+
+/* Until the task has a reply; NULL: any. */
+static void await(struct synod *client, const struct synod_task *task, int timeout_ms)
+{
+    uint64_t now = grpc_client_clock(&client->grpc);
+    uint64_t until = timeout_ms < 0 ? GRPC_NEVER : now + (uint64_t)timeout_ms;
+    bool threaded = client->bell >= 0;
+    /* Leases need renewing also while the user works through replies that have piled up. A task
+     * that is alone had better leave the rest with the server. */
+    bool alone =
+        client->tasks.next == client->tasks.prev && task != NULL && task->held_until_ms == 0;
+    if (!threaded &&
+        (has_reply(client, task) ? now > client->turned_ms && !alone : timeout_ms == 0))
+        client_turn(client, 0);
+    for (; !has_reply(client, task) && now < until; now = grpc_client_clock(&client->grpc)) {
+        if (threaded)
+            await_thread(client, until - now);
+        else
+            client_turn(client, until);
+    }
+}
+
+const struct synod_reply *synod_wait(struct synod_task *task, int timeout_ms)
+{
+    if (task == NULL)
+        return &no_memory;
+    client_enter(task->client);
+    await(task->client, task, timeout_ms);
+    const struct synod_reply *reply = task_take(task);
+    client_leave(task->client);
+    return reply != NULL ? reply : &pending;
+}
+
+struct synod_task *synod_any(struct synod *client, int timeout_ms)
+{
+    if (client == NULL)
+        return NULL;
+    client_enter(client);
+    await(client, NULL, timeout_ms);
+    struct synod_task *task = list_empty(&client->ready)
+                                  ? NULL
+                                  : container_of(client->ready.next, struct synod_task, ready);
+    client_leave(client);
+    return task;
+}
+
+int synod_fd(const struct synod *client)
+{
+    return client != NULL ? client->grpc.epoll : -1;
+}
+
+int synod_timeout_ms(struct synod *client)
+{
+    if (client == NULL)
+        return -1;
+    client_enter(client);
+    int timeout = list_empty(&client->ready) ? client_sleep_ms(client, GRPC_NEVER) : 0;
+    client_leave(client);
+    return timeout;
+}
+
+int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error)
+{
+    int64_t ms = 0;
+    report(ret_error, SYNOD_OK, 0, "");
+    if (client == NULL)
+        return 0;
+    client_enter(client);
+    if (client->connection.failures > 0) {
+        ms = (int64_t)(grpc_client_clock(&client->grpc) - client->connection.failed_ms) + 1;
+        report(ret_error, SYNOD_UNAVAILABLE, GRPC_UNAVAILABLE, client->connection.error);
+    }
+    client_leave(client);
+    return ms;
+}
+
+/* --- What goes for every task ---------------------------------------------------------------- */
+
+void synod_set_context(struct synod_task *task, void *context)
+{
+    if (task != NULL)
+        task->context = context;
+}
+
+void *synod_context(const struct synod_task *task)
+{
+    return task != NULL ? task->context : NULL;
+}
+
+int64_t synod_held_ms(struct synod_task *task)
+{
+    if (task == NULL)
+        return 0;
+    client_enter(task->client);
+    int64_t left = (int64_t)task->held_until_ms - (int64_t)grpc_client_clock(&task->client->grpc);
+    client_leave(task->client);
+    return left > 0 ? left : 0;
+}
+
+static struct synod_task *nothing_to_give_back(struct synod *client)
+{
+    struct synod_task *task = task_new(client, sizeof *task);
+    if (task == NULL)
+        return NULL;
+    task_succeed(task);
+    return task_start(task);
+}
+
+struct synod_task *synod_release(struct synod_task *task)
+{
+    if (task == NULL)
+        return NULL;
+    struct synod *client = task->client;
+    client_enter(client);
+    struct synod_task *release =
+        task->give_back != NULL ? task->give_back(task) : nothing_to_give_back(client);
+    task_free(task);
+    client_leave(client);
+    return release;
+}
+
+void synod_end(struct synod_task *task)
+{
+    if (task == NULL)
+        return;
+    struct synod *client = task->client;
+    client_enter(client);
+    bool urgent = task->give_back != NULL || task->state == REQUEST_SENT;
+    if (task->give_back != NULL)
+        task_orphan(task->give_back(task));
+    task_free(task);
+    if (urgent && client->bell < 0 && !client->closing) /* the user may not wait again for long */
+        client_turn(client, 0);
+    client_leave(client);
+}
+
+enum synod_status synod_finish(struct synod_task *task, struct synod_error *ret_error)
+{
+    const struct synod_reply *reply = synod_wait(task, SYNOD_FOREVER);
+    enum synod_status status = reply->status;
+    report(ret_error, status, reply->grpc_code, reply->message);
+    synod_end(task);
+    return status;
+}
+
+/* --- Opening and closing --------------------------------------------------------------------- */
+
+static const char *variable(const char *ours, const char *etcds)
+{
+    const char *value = secure_getenv(ours);
+    return value != NULL && value[0] != '\0' ? value : secure_getenv(etcds);
+}
+
+/* "500ms" or "5s"; 0 of anything else. */
+static uint32_t milliseconds(const char *text)
+{
+    struct reader reader = reader_of(bytes_text(text != NULL ? text : ""));
+    uint32_t number = (uint32_t)read_digits(&reader, 10, UINT32_MAX / 1000);
+    struct bytes unit = read_bytes(&reader, reader_left(&reader));
+    return bytes_equal(unit, bytes_text("s"))    ? number * 1000
+           : bytes_equal(unit, bytes_text("ms")) ? number
+                                                 : 0;
+}
+
+struct synod_config synod_environment(void)
+{
+    return (struct synod_config){
+        .endpoints = variable("SYNOD_ENDPOINTS", "ETCDCTL_ENDPOINTS"),
+        .cacert = variable("SYNOD_CACERT", "ETCDCTL_CACERT"),
+        .cert = variable("SYNOD_CERT", "ETCDCTL_CERT"),
+        .key = variable("SYNOD_KEY", "ETCDCTL_KEY"),
+        .user = variable("SYNOD_USER", "ETCDCTL_USER"),
+        .password = variable("SYNOD_PASSWORD", "ETCDCTL_PASSWORD"),
+        .timeout_ms = milliseconds(variable("SYNOD_TIMEOUT", "ETCDCTL_COMMAND_TIMEOUT")),
+    };
+}
+
+/* An empty text is none. */
+static char *copy(struct synod *client, const char *text)
+{
+    ProtobufCBinaryData data = pile_join(&client->pile, synod_text(text), "");
+    return data.len > 0 ? (char *)data.data : NULL;
+}
+
+static bool read_endpoints(struct synod *client, const char *given, bool tls,
+                           struct synod_error *error)
+{
+    char problem[sizeof error->message];
+    char *list = copy(client, given != NULL ? given : "127.0.0.1");
+    size_t most = 1;
+    for (const char *at = list; at != NULL && *at != '\0'; at++)
+        most += *at == ',';
+    client->endpoints = pile_array(&client->pile, most, sizeof *client->endpoints);
+    if (client->pile.failed)
+        return report(error, SYNOD_NO_MEMORY, 0, "out of memory");
+    for (char *one; (one = strsep(&list, ",")) != NULL;) {
+        one += strspn(one, " ");
+        if (one[0] != '\0' &&
+            !grpc_endpoint_parse(one, tls, &client->endpoints[client->endpoints_count++], problem,
+                                 sizeof problem))
+            return report(error, SYNOD_INVALID, 0, problem);
+    }
+    return client->endpoints_count > 0 || report(error, SYNOD_INVALID, 0, "no endpoint given");
+}
+
+static void on_connection(struct grpc_connection *connection)
+{
+    struct synod *client = connection->owner;
+    client->only_etcd = false;
+    list_splice(&client->runnable, &client->blocked);
+}
+
+static bool configure(struct synod *client, const struct synod_config *config,
+                      struct synod_error *error)
+{
+    struct net_tls_config *tls = &client->grpc.tls_config;
+    tls->trusted = copy(client, config->cacert);
+    tls->certificate = copy(client, config->cert);
+    tls->key = copy(client, config->key);
+    tls->trusts_all = config->insecure;
+    char *rest = copy(client, config->user);
+    client->user = strsep(&rest, ":");
+    client->password = rest != NULL ? rest : copy(client, config->password);
+    client->timeout_ms = config->timeout_ms != 0 ? config->timeout_ms : TIMEOUT_MS;
+    client->fail_fast = config->fail_fast;
+    if (!read_endpoints(client, config->endpoints, tls->trusted != NULL || tls->certificate != NULL,
+                        error))
+        return false;
+    if ((tls->certificate == NULL) != (tls->key == NULL))
+        return report(error, SYNOD_INVALID, 0, "cert and key belong together");
+    uint64_t probe_ms =
+        client->timeout_ms / 5 > PROBE_MS_MIN ? client->timeout_ms / 5 : PROBE_MS_MIN;
+    client->connection = (struct grpc_connection){
+        .endpoints = client->endpoints,
+        .endpoints_count = client->endpoints_count,
+        .owner = client,
+        .on_state = on_connection,
+        .dial_timeout_ms = client->endpoints_count > 1 ? PATIENCE_MS : client->timeout_ms,
+        .probe_ms = client->endpoints_count > 1 ? probe_ms : 0,
+        .state = GRPC_CLOSED,
+    };
+    return true;
+}
+
+/* Signals are for the user's threads. */
+static bool start_thread(struct synod *client)
+{
+    sigset_t all;
+    sigset_t before;
+    client->bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (client->bell < 0)
+        return false;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    int error = pthread_create(&client->thread, NULL, run_thread, client);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (error != 0) {
+        close(client->bell);
+        client->bell = -1;
+    }
+    return error == 0;
+}
+
+struct synod *synod_open(const struct synod_config *config, struct synod_error *ret_error)
+{
+    struct synod_config chosen = config != NULL ? *config : synod_environment();
+    struct synod *client = calloc(1, sizeof *client);
+    pthread_condattr_t steady;
+    report(ret_error, SYNOD_NO_MEMORY, 0, "out of memory, descriptors or threads");
+    if (client == NULL)
+        return NULL;
+    client->bell = -1;
+    client->mutex = (pthread_mutex_t)PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
+    pthread_condattr_init(&steady);
+    pthread_condattr_setclock(&steady, CLOCK_MONOTONIC);
+    pthread_cond_init(&client->replied, &steady);
+    pthread_condattr_destroy(&steady);
+    list_init(&client->tasks);
+    list_init(&client->orphans);
+    list_init(&client->runnable);
+    list_init(&client->blocked);
+    list_init(&client->ready);
+    if (!grpc_client_init(&client->grpc) || !configure(client, &chosen, ret_error) ||
+        (chosen.thread && !start_thread(client))) {
+        synod_close(client);
+        return NULL;
+    }
+    report(ret_error, SYNOD_OK, 0, "");
+    return client;
+}
+
+/* A login alone is not worth waiting for. */
+static bool owes(const struct synod *client)
+{
+    list_each (at, &client->orphans) {
+        if (container_of(at, struct synod_task, sibling) != client->login)
+            return true;
+    }
+    return false;
+}
+
+void synod_close(struct synod *client)
+{
+    if (client == NULL)
+        return;
+    client_enter(client);
+    client->closing = true;
+    client_leave(client);
+    if (client->bell >= 0) {
+        pthread_join(client->thread, NULL);
+        close(client->bell);
+    }
+    while (!list_empty(&client->tasks))
+        synod_end(container_of(client->tasks.next, struct synod_task, sibling));
+    uint64_t until = grpc_client_clock(&client->grpc) + client->timeout_ms;
+    while (owes(client) && client->grpc.now_ms < until)
+        client_turn(client, until);
+    list_each (at, &client->orphans)
+        task_free(container_of(at, struct synod_task, sibling));
+    grpc_client_release(&client->grpc);
+    pile_release(&client->pile);
+    pthread_cond_destroy(&client->replied);
+    pthread_mutex_destroy(&client->mutex);
+    free(client);
+}

@@ -1,0 +1,156 @@
+/* gRPC client: its turn, its timers and its endpoints.
+ *
+ * Timers are a list in no order, so that setting one costs nothing and cannot fail. Few ever fire,
+ * and since they fire on ticks, the list is seldom searched. */
+#include "client/grpc_internal.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <time.h>
+#include <unistd.h>
+
+#define EVENTS_MAX 256
+
+/* What an endpoint may leave out is put in: the scheme, and etcd's port. */
+static void complete_url(const char *text, bool tls, char *ret_url, size_t capacity)
+{
+    const char *usual = tls ? "https://" : "http://";
+    const char *scheme = strstr(text, "://");
+    const char *host = scheme != NULL ? scheme + 3 : text;
+    if (strncmp(text, "unix", 4) == 0 && scheme != NULL) {
+        snprintf(ret_url, capacity, "%s", text);
+        return;
+    }
+    int size = (int)strcspn(host, "/");
+    const char *colon = memrchr(host, ':', (size_t)size);
+    const char *bracket = memrchr(host, ']', (size_t)size);
+    bool port = colon != NULL && (bracket == NULL || colon > bracket);
+    snprintf(ret_url, capacity, "%.*s%.*s%s", (int)(scheme != NULL ? host - text : 8),
+             scheme != NULL ? text : usual, size, host, port ? "" : ":2379");
+}
+
+bool grpc_endpoint_parse(const char *text, bool tls, struct grpc_endpoint *ret_endpoint,
+                         char *ret_error, size_t error_capacity)
+{
+    char url[300];
+    struct net_address address;
+    complete_url(text, tls, url, sizeof url);
+    const char *problem = net_address_parse(url, &address);
+    if (problem != NULL) {
+        snprintf(ret_error, error_capacity, "\"%s\" is not an endpoint of the form host:port: %s",
+                 text, problem);
+        return false;
+    }
+    *ret_endpoint = (struct grpc_endpoint){.url = address};
+    struct text plain = text_of(ret_endpoint->text, sizeof ret_endpoint->text);
+    net_address_text(&address, &plain);
+    snprintf(ret_endpoint->authority, sizeof ret_endpoint->authority, "%s",
+             address.local ? "localhost" : ret_endpoint->text);
+    return true;
+}
+
+void grpc_timer_init(struct grpc_timer *timer, void (*fire)(struct grpc_timer *timer))
+{
+    list_init(&timer->link);
+    timer->fire = fire;
+}
+
+void grpc_timer_set(struct grpc_timer *timer, struct grpc_client *client, uint64_t at_ms)
+{
+    list_remove(&timer->link);
+    if (at_ms == GRPC_NEVER)
+        return;
+    if (at_ms > client->now_ms)
+        at_ms = (at_ms + GRPC_TICK_MS - 1) / GRPC_TICK_MS * GRPC_TICK_MS;
+    timer->at_ms = at_ms;
+    list_push(&client->timers, &timer->link);
+    if (at_ms < client->due_ms)
+        client->due_ms = at_ms;
+}
+
+static void fire_timers(struct grpc_client *client)
+{
+    struct list all;
+    list_init(&all);
+    list_splice(&all, &client->timers);
+    client->due_ms = GRPC_NEVER;
+    while (!list_empty(&all)) { /* one that fires may stop any other */
+        struct grpc_timer *timer = container_of(all.next, struct grpc_timer, link);
+        bool due = timer->at_ms <= client->now_ms;
+        grpc_timer_set(timer, client, due ? GRPC_NEVER : timer->at_ms);
+        if (due)
+            timer->fire(timer);
+    }
+}
+
+uint64_t grpc_client_clock(struct grpc_client *client)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_BOOTTIME, &now);
+    client->now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return client->now_ms;
+}
+
+int grpc_client_timeout(const struct grpc_client *client, uint64_t until_ms)
+{
+    uint64_t at = client->due_ms < until_ms ? client->due_ms : until_ms;
+    if (!list_empty(&client->dirty) || at <= client->now_ms)
+        return 0;
+    if (at == GRPC_NEVER)
+        return -1;
+    return at - client->now_ms < INT_MAX ? (int)(at - client->now_ms) : INT_MAX;
+}
+
+void grpc_client_turn(struct grpc_client *client, int timeout_ms)
+{
+    struct epoll_event events[EVENTS_MAX];
+    int count = epoll_wait(client->epoll, events, EVENTS_MAX, timeout_ms);
+    grpc_client_clock(client);
+    for (int i = 0; i < count; i++)
+        connection_socket_events(events[i].data.ptr, events[i].events);
+    if (client->now_ms >= client->due_ms)
+        fire_timers(client);
+}
+
+void grpc_client_flush(struct grpc_client *client)
+{
+    while (!list_empty(&client->dirty)) {
+        struct list *first = client->dirty.next;
+        list_remove(first);
+        connection_flush(container_of(first, struct grpc_connection, dirty));
+    }
+}
+
+struct net_tls *grpc_client_tls(struct grpc_client *client)
+{
+    struct text problem = text_of(client->tls_problem, sizeof client->tls_problem);
+    if (client->tls == NULL &&
+        net_tls_open(&client->tls_config, &problem, &client->tls) != STATUS_OK)
+        return NULL;
+    return client->tls;
+}
+
+bool grpc_client_init(struct grpc_client *client)
+{
+    list_init(&client->connections);
+    list_init(&client->dirty);
+    list_init(&client->timers);
+    grpc_client_clock(client);
+    client->due_ms = GRPC_NEVER;
+    client->tls_config.http2 = true;
+    client->epoll = epoll_create1(EPOLL_CLOEXEC);
+    return client->epoll >= 0;
+}
+
+void grpc_client_release(struct grpc_client *client)
+{
+    list_each (at, &client->connections)
+        grpc_connection_close(container_of(at, struct grpc_connection, link));
+    if (client->epoll >= 0)
+        close(client->epoll);
+    free(client->token);
+    net_tls_close(client->tls);
+}

@@ -1,0 +1,274 @@
+/* gRPC connection: one connection at a time, its HTTP/2 session, and the way to the next.
+ *
+ *     CONNECTING --it speaks--> READY --failure--> WAITING --> CONNECTING (the next endpoint)
+ *          \------failure or dial timeout----------^
+ *
+ * The kernel of a frozen server still accepts connections. So until the server has answered the
+ * preface of HTTP/2, calls are held back: they can then go to the next endpoint, writes included.
+ *
+ * The invariant: a session exists exactly in CONNECTING and READY, and it is never deleted while
+ * nghttp2 is on the stack (in_session): a failure noticed there is carried out afterwards. */
+#include "client/grpc_internal.h"
+
+#include "base/panic.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define FRAME_MAX (16 * 1024 + 64) /* what nghttp2 hands out at once, at most */
+#define WINDOW_STREAM (4 << 20)
+#define WINDOW_CONNECTION (16 << 20)
+#define PROBE_MS 5000
+#define DIAL_TIMEOUT_MS 2000
+#define DIAL_DOUBLINGS_MAX 4
+#define BACKOFF_MIN_MS 50
+#define BACKOFF_MAX_MS 1000
+
+static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user)
+{
+    struct grpc_connection *connection = user;
+    if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
+        (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
+        call_on_last_frame(session, frame->hd.stream_id);
+    if (frame->hd.type == NGHTTP2_SETTINGS)
+        connection->greeted = true;
+    if (frame->hd.type == NGHTTP2_GOAWAY)
+        connection_fail(connection, "the server closed the connection");
+    return 0;
+}
+
+static int on_error(nghttp2_session *session, int error, const char *text, size_t size, void *user)
+{
+    (void)session;
+    (void)text;
+    (void)size;
+    if (error == NGHTTP2_ERR_SETTINGS_EXPECTED)
+        connection_fail(user, "the server does not speak HTTP/2");
+    return 0;
+}
+
+/* False: there is no memory. */
+static bool session_open(struct grpc_connection *connection)
+{
+    static const nghttp2_settings_entry settings[] = {
+        {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
+        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_STREAM},
+    };
+    nghttp2_session_callbacks *callbacks;
+    nghttp2_session *session;
+    if (nghttp2_session_callbacks_new(&callbacks) != 0)
+        return false;
+    nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame_recv);
+    nghttp2_session_callbacks_set_error_callback2(callbacks, on_error);
+    call_set_callbacks(callbacks);
+    int error = nghttp2_session_client_new(&session, callbacks, connection);
+    nghttp2_session_callbacks_del(callbacks);
+    if (error != 0)
+        return false;
+    connection->session = session;
+    connection->out = malloc(GRPC_OUT_CAPACITY);
+    return connection->out != NULL &&
+           nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings,
+                                   sizeof settings / sizeof settings[0]) == 0 &&
+           nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
+                                                 WINDOW_CONNECTION) == 0;
+}
+
+void connection_touch(struct grpc_connection *connection)
+{
+    if (list_empty(&connection->dirty))
+        list_push(&connection->client->dirty, &connection->dirty);
+}
+
+/* nghttp2 has returned this; false: the connection has failed. */
+static bool session_leave(struct grpc_connection *connection, ssize_t result)
+{
+    connection->in_session = false;
+    if (result >= 0 && !connection->failing && nghttp2_session_want_read(connection->session))
+        return true;
+    connection_fail(connection, result == NGHTTP2_ERR_NOMEM
+                                    ? GRPC_NO_MEMORY
+                                    : "the server breaks the rules of HTTP/2");
+    return false;
+}
+
+bool connection_fill(struct grpc_connection *connection)
+{
+    ssize_t size = 0;
+    connection->in_session = true;
+    while (!connection->failing && connection->out_size + FRAME_MAX <= GRPC_OUT_CAPACITY) {
+        const uint8_t *data;
+        size = nghttp2_session_mem_send(connection->session, &data);
+        if (size > FRAME_MAX)
+            size = NGHTTP2_ERR_FRAME_SIZE_ERROR;
+        if (size <= 0)
+            break;
+        memcpy(connection->out + connection->out_size, data, (size_t)size);
+        connection->out_size += (size_t)size;
+    }
+    return session_leave(connection, size) && connection->out_size > 0;
+}
+
+static void wake_in(struct grpc_connection *connection, uint64_t ms)
+{
+    grpc_timer_set(&connection->timer, connection->client, connection->client->now_ms + ms);
+}
+
+bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
+{
+    connection->read_ms = connection->client->now_ms;
+    connection->probed = false;
+    connection->in_session = true;
+    if (!session_leave(connection,
+                       nghttp2_session_mem_recv(connection->session, bytes.data, bytes.size)))
+        return false;
+    if (connection->state == GRPC_CONNECTING && connection->greeted) {
+        connection->state = GRPC_READY;
+        connection->failures = connection->refusals = 0;
+        wake_in(connection, connection->probe_ms);
+        if (connection->on_state != NULL)
+            connection->on_state(connection);
+    }
+    return connection->session != NULL;
+}
+
+static void connection_dial(struct grpc_connection *connection)
+{
+    uint64_t timeout =
+        connection->dial_timeout_ms != 0 ? connection->dial_timeout_ms : DIAL_TIMEOUT_MS;
+    uint64_t rounds = connection->failures / connection->endpoints_count;
+    connection->state = GRPC_CONNECTING;
+    connection->greeted = false;
+    connection->out_size = connection->out_done = 0;
+    if (!session_open(connection))
+        connection_fail(connection, GRPC_NO_MEMORY);
+    else if (connection_fill(connection)) /* the preface, before there is any call */
+        connection_socket_open(connection);
+    connection->dialled_ms = grpc_client_clock(connection->client); /* a name takes its time */
+    if (connection->state == GRPC_CONNECTING)
+        wake_in(connection, timeout << (rounds < DIAL_DOUBLINGS_MAX ? rounds : DIAL_DOUBLINGS_MAX));
+}
+
+static void session_close(struct grpc_connection *connection)
+{
+    nghttp2_session_del(connection->session);
+    free(connection->out);
+    connection->session = NULL;
+    connection->out = NULL;
+    connection->failing = false;
+    list_remove(&connection->dirty);
+    list_remove(&connection->timer.link);
+    connection_socket_close(connection);
+}
+
+void connection_fail_later(struct grpc_connection *connection, const char *why)
+{
+    if (connection->failing)
+        return;
+    struct text error = text_of(connection->error, sizeof connection->error);
+    text_add(&error, connection->endpoints[connection->endpoint].text);
+    text_add(&error, ": ");
+    text_add(&error, why);
+    connection->failing = true;
+    connection_touch(connection);
+}
+
+/* After each round in which all have failed; and servers that greet and hang up must not make us
+ * spin. */
+static uint64_t backoff_ms(const struct grpc_connection *connection, bool was_ready)
+{
+    uint64_t rounds = connection->failures / connection->endpoints_count;
+    if (rounds > 0 && connection->failures % connection->endpoints_count == 0)
+        return rounds < 6 ? (uint64_t)BACKOFF_MIN_MS << (rounds - 1) : BACKOFF_MAX_MS;
+    bool brief = connection->client->now_ms < connection->dialled_ms + BACKOFF_MIN_MS;
+    return was_ready && brief ? BACKOFF_MIN_MS : 0;
+}
+
+void connection_fail(struct grpc_connection *connection, const char *why)
+{
+    if (connection->state != GRPC_CONNECTING && connection->state != GRPC_READY)
+        return;
+    connection_fail_later(connection, why);
+    if (connection->in_session)
+        return;
+    bool was_ready = connection->state == GRPC_READY;
+    connection->state = GRPC_WAITING;
+    if (connection->failures++ == 0)
+        connection->failed_ms = connection->client->now_ms;
+    connection->epoch++;
+    connection->refusals += !was_ready;
+    connection->endpoint = (connection->endpoint + 1) % connection->endpoints_count;
+    session_close(connection);
+    wake_in(connection, backoff_ms(connection, was_ready));
+    /* Calls begun from on_end are refused by now, so the list only shrinks. */
+    while (!list_empty(&connection->calls)) {
+        struct grpc_call *call = container_of(connection->calls.next, struct grpc_call, link);
+        call_end_with(call, GRPC_UNAVAILABLE, connection->error);
+    }
+    if (connection->on_state != NULL)
+        connection->on_state(connection);
+}
+
+static void on_timer(struct grpc_timer *timer)
+{
+    struct grpc_connection *connection = container_of(timer, struct grpc_connection, timer);
+    uint64_t silence = connection->client->now_ms - connection->read_ms;
+    if (connection->state == GRPC_WAITING) {
+        connection_dial(connection);
+    } else if (connection->state == GRPC_CONNECTING) {
+        connection_fail(connection,
+                        connection->accepted ? "it does not answer" : "connecting timed out");
+        connection->refusals = 0;
+    } else if (connection->probed) {
+        connection_fail(connection, "the server does not answer");
+    } else if (silence < connection->probe_ms || list_empty(&connection->calls)) {
+        wake_in(connection, connection->probe_ms - silence % connection->probe_ms);
+    } else {
+        connection->probed = true;
+        /* Empty SETTINGS must be answered as a ping is, and etcd hangs up on who pings often. */
+        if (nghttp2_submit_settings(connection->session, NGHTTP2_FLAG_NONE, NULL, 0) != 0)
+            connection_fail_later(connection, GRPC_NO_MEMORY);
+        connection_touch(connection);
+        wake_in(connection, 2 * connection->probe_ms);
+    }
+}
+
+void grpc_connection_open(struct grpc_connection *connection, struct grpc_client *client)
+{
+    ensure(connection->endpoints_count > 0);
+    connection->client = client;
+    connection->socket = -1;
+    if (connection->probe_ms == 0 || connection->probe_ms > PROBE_MS)
+        connection->probe_ms = PROBE_MS;
+    grpc_timer_init(&connection->timer, on_timer);
+    list_init(&connection->calls);
+    list_init(&connection->dirty);
+    list_init(&connection->link);
+    list_push(&client->connections, &connection->link);
+    connection_dial(connection);
+}
+
+void grpc_connection_rotate(struct grpc_connection *connection, const char *why)
+{
+    connection_fail(connection, why);
+}
+
+void grpc_connection_hurry(struct grpc_connection *connection)
+{
+    if (connection->state != GRPC_WAITING)
+        return;
+    connection->failures = 0;
+    connection_dial(connection);
+}
+
+void grpc_connection_close(struct grpc_connection *connection)
+{
+    ensure(!connection->in_session);
+    if (connection->state == GRPC_CLOSED)
+        return;
+    while (!list_empty(&connection->calls))
+        call_detach(container_of(connection->calls.next, struct grpc_call, link));
+    connection->state = GRPC_CLOSED;
+    session_close(connection);
+    list_remove(&connection->link);
+}

@@ -1,0 +1,210 @@
+/* gRPC socket: the bytes of a connection, plain or in TLS.
+ *
+ * OpenSSL reads from memory and writes to memory: on a socket of its own it would raise SIGPIPE.
+ * Frames gather in `out`. In TLS they stay there until the handshake is over, and what is sent is
+ * what OpenSSL has made of them. */
+#include "client/grpc_internal.h"
+
+#include "net/secure.h"
+
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <openssl/err.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define KEEPALIVE_S 10
+#define CIPHER_MAX (1 << 20) /* unsent: a server can make OpenSSL answer, and not read that */
+#define HUNG_UP "the server closed the connection"
+
+static void fail_by_errno(struct grpc_connection *connection)
+{
+    char room[128];
+    struct text why = text_of(room, sizeof room);
+    net_errno_text(errno, &why);
+    connection_fail(connection, room);
+}
+
+/* A call of OpenSSL has not succeeded: that is the end, unless it only needs more input. */
+static void judge_tls(struct grpc_connection *connection, int result)
+{
+    char room[256];
+    struct text why = text_of(room, sizeof room);
+    int error = SSL_get_error(connection->ssl, result);
+    if (error == SSL_ERROR_WANT_READ)
+        return;
+    verify_explain(connection->ssl, &why);
+    char *alert; /* so that the server can tell why, too */
+    long size = BIO_get_mem_data(SSL_get_wbio(connection->ssl), &alert);
+    if (size > 0 && connection->out_done == 0)
+        (void)send(connection->socket, alert, (size_t)size, MSG_NOSIGNAL);
+    connection_fail(connection, error == SSL_ERROR_ZERO_RETURN ? HUNG_UP : room);
+}
+
+static void await(struct grpc_connection *connection, int operation, bool blocked)
+{
+    struct epoll_event event = {.events = EPOLLIN | (blocked ? EPOLLOUT : 0),
+                                .data.ptr = connection};
+    connection->blocked = blocked;
+    if (epoll_ctl(connection->client->epoll, operation, connection->socket, &event) != 0)
+        fail_by_errno(connection);
+}
+
+/* Returns NULL, or what is wrong. */
+static const char *begin_tls(struct grpc_connection *connection, const struct net_address *to)
+{
+    struct net_tls *tls = grpc_client_tls(connection->client);
+    if (tls == NULL)
+        return connection->client->tls_problem;
+    SSL *ssl = connection->ssl = SSL_new(tls_context(tls));
+    if (ssl == NULL)
+        return GRPC_NO_MEMORY;
+    SSL_set0_rbio(ssl, BIO_new(BIO_s_mem()));
+    SSL_set0_wbio(ssl, BIO_new(BIO_s_mem()));
+    SSL_set_connect_state(ssl);
+    bool whole = SSL_get_rbio(ssl) != NULL && SSL_get_wbio(ssl) != NULL && verify_expect(ssl, to);
+    return whole ? NULL : GRPC_NO_MEMORY;
+}
+
+void connection_socket_open(struct grpc_connection *connection)
+{
+    const struct net_address *url = &connection->endpoints[connection->endpoint].url;
+    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+    uint32_t count;
+    const char *problem = net_address_resolve(url, found, &count) != 0 ? "its name is not known"
+                          : url->tls                                   ? begin_tls(connection, url)
+                                                                       : NULL;
+    if (problem != NULL) {
+        connection_fail(connection, problem);
+        return;
+    }
+    /* A name may stand for several members: each round tries another. */
+    const struct sockaddr_storage *to =
+        &found[connection->epoch / connection->endpoints_count % count];
+    socklen_t size = url->local ? sizeof(struct sockaddr_un) : sizeof *to;
+    int fd = socket(to->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    connection->socket = fd;
+    if (fd < 0 || (connect(fd, (const struct sockaddr *)to, size) != 0 && errno != EINPROGRESS)) {
+        fail_by_errno(connection);
+        return;
+    }
+    if (!url->local) {
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+        (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){KEEPALIVE_S}, sizeof(int));
+    }
+    await(connection, EPOLL_CTL_ADD, true);
+}
+
+void connection_socket_close(struct grpc_connection *connection)
+{
+    if (connection->socket >= 0) {
+        /* Closing is not enough while the child of a fork has it too. */
+        (void)epoll_ctl(connection->client->epoll, EPOLL_CTL_DEL, connection->socket, NULL);
+        close(connection->socket);
+    }
+    SSL_free(connection->ssl);
+    connection->ssl = NULL;
+    connection->socket = -1;
+    connection->accepted = false;
+}
+
+/* Sends these bytes from `out_done` on; true: all have gone. A socket that has failed is left to
+ * the next read, since the server may have said why. */
+static bool send_rest(struct grpc_connection *connection, const uint8_t *data, size_t size)
+{
+    if (size == 0)
+        return true;
+    ssize_t sent = send(connection->socket, data + connection->out_done,
+                        size - connection->out_done, MSG_NOSIGNAL);
+    connection->out_done += sent > 0 ? (size_t)sent : 0;
+    if (connection->out_done == size) {
+        connection->out_done = 0;
+        return true;
+    }
+    if (sent < 0 && errno != EAGAIN && errno != EINTR)
+        (void)shutdown(connection->socket, SHUT_RDWR);
+    await(connection, EPOLL_CTL_MOD, true);
+    return false;
+}
+
+/* True: `out` is empty, and the socket takes more. */
+static bool send_out(struct grpc_connection *connection)
+{
+    SSL *ssl = connection->ssl;
+    if (ssl == NULL) {
+        if (!send_rest(connection, connection->out, connection->out_size))
+            return false;
+        connection->out_size = 0;
+        return true;
+    }
+    if (connection->out_size > 0) { /* the first write begins the handshake */
+        ERR_clear_error();
+        int result = SSL_write(ssl, connection->out, (int)connection->out_size);
+        if (result > 0)
+            connection->out_size = 0;
+        else
+            judge_tls(connection, result);
+        if (connection->ssl == NULL)
+            return false;
+    }
+    char *cipher;
+    long size = BIO_get_mem_data(SSL_get_wbio(ssl), &cipher);
+    if (!send_rest(connection, (const uint8_t *)cipher, (size_t)size))
+        return false;
+    for (int gone = 1; size > 0 && gone > 0; size -= gone) /* a reset would wipe all its room */
+        gone = BIO_read(SSL_get_wbio(ssl), connection->client->read_buffer,
+                        sizeof connection->client->read_buffer);
+    return connection->out_size == 0;
+}
+
+void connection_flush(struct grpc_connection *connection)
+{
+    if (connection->failing)
+        connection_fail(connection, connection->error);
+    bool more = connection->accepted && !connection->blocked;
+    while (more)
+        more =
+            send_out(connection) && connection->state == GRPC_READY && connection_fill(connection);
+}
+
+static void decipher(struct grpc_connection *connection, int size)
+{
+    uint8_t *room = connection->client->read_buffer;
+    SSL *ssl = connection->ssl;
+    ERR_clear_error();
+    if (BIO_pending(SSL_get_wbio(ssl)) > CIPHER_MAX ||
+        BIO_write(SSL_get_rbio(ssl), room, size) != size) {
+        connection_fail(connection, GRPC_NO_MEMORY);
+        return;
+    }
+    while ((size = SSL_read(ssl, room, sizeof connection->client->read_buffer)) > 0) {
+        if (!connection_feed(connection, bytes_of(room, (size_t)size)))
+            return;
+    }
+    judge_tls(connection, size);
+}
+
+void connection_socket_events(struct grpc_connection *connection, uint32_t events)
+{
+    uint8_t *room = connection->client->read_buffer;
+    if (connection->socket >= 0 && (events & EPOLLOUT) != 0)
+        await(connection, EPOLL_CTL_MOD, false);
+    if (connection->socket < 0) /* it has failed since epoll spoke */
+        return;
+    connection->accepted = true;
+    connection_touch(connection);
+    if (events == EPOLLOUT)
+        return;
+    ssize_t size = recv(connection->socket, room, sizeof connection->client->read_buffer, 0);
+    if (size > 0 && connection->ssl != NULL)
+        decipher(connection, (int)size);
+    else if (size > 0)
+        (void)connection_feed(connection, bytes_of(room, (size_t)size));
+    else if (size == 0)
+        connection_fail(connection, HUNG_UP);
+    else if (errno != EAGAIN && errno != EINTR)
+        fail_by_errno(connection);
+}

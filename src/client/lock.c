@@ -1,0 +1,329 @@
+/* Locks and elections (doc/services/locks.md).
+ *
+ * A lock is a lease, a key in a line, and then a watch of that key. Synod says when it is our turn.
+ * On etcd we look ourselves, as Go's client does: its Lock service deletes the key when a call
+ * breaks, which may be after the same call has succeeded at another member.
+ *
+ * All requests here count as reads: asking twice keeps the place in the line, and the key goes with
+ * the lease. Invariant: the holder hears of a loss before the lease can have ended. */
+#include "client/task.h"
+
+#include "base/hash.h"
+
+#include <etcd_election.pb-c.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <synod_lock.pb-c.h>
+
+#define TAKEN "it is taken"
+#define GONE "lost: its key was deleted, or its lease has ended"
+
+enum lock_phase {
+    LOCK_WAITING,
+    LOCK_GRANTED,
+    LOCK_HELD
+};
+
+struct lock {
+    struct synod_task task;
+    enum lock_phase phase;
+    Synod__V1__AcquireRequest request;
+    struct synod_task *lease;
+    struct synod_task *deletion; /* while it waits, of the key before ours; then of our own */
+    struct synod_bytes key;
+    int64_t token;
+    int64_t ttl_s;
+};
+
+/* One who never held has nothing to stop first, and leaves the line at once. */
+static void lock_fail(struct lock *lock, enum synod_status status, int code, const char *why)
+{
+    struct synod_task *task = &lock->task;
+    task_end(task, status, code, why);
+    if (lock->phase != LOCK_HELD && task->give_back != NULL)
+        task_orphan(task->give_back(task));
+}
+
+static void await_deletion(struct lock *lock, struct synod_bytes key, int64_t token)
+{
+    lock->deletion = task_adopt(&lock->task, synod_await_deletion(lock->task.client, key, token));
+    if (lock->deletion != NULL) {
+        lock->deletion->deadline_ms = GRPC_NEVER;
+        lock->deletion->patient = true;
+    }
+}
+
+static void granted(struct lock *lock, struct parcel *parcel)
+{
+    lock->phase = LOCK_GRANTED;
+    parcel->reply.bytes = lock->key;
+    parcel->reply.token = lock->token;
+    parcel->reply.lease = lock->request.lease;
+    parcel->reply.ttl_s = lock->ttl_s;
+    task_keep(&lock->task, parcel);
+    await_deletion(lock, lock->key, lock->token);
+}
+
+/* --- On etcd --------------------------------------------------------------------------------- */
+
+static struct synod_keys line_of(struct pile *pile, struct synod_bytes name)
+{
+    return (struct synod_keys){.key = from_wire(pile_join(pile, name, "/")), .prefix = true};
+}
+
+static void hear_line(struct synod_task *task, struct parcel *parcel)
+{
+    struct lock *lock = (struct lock *)task;
+    const Etcdserverpb__RangeResponse *line = parcel->response;
+    if (line->n_kvs == 0 || line->kvs[0]->create_revision != lock->token)
+        lock_fail(lock, SYNOD_LOST, 0, GONE);
+    else if (line->n_kvs == 1)
+        granted(lock, parcel);
+    else if (lock->request.wait_ms < 0)
+        lock_fail(lock, SYNOD_BUSY, 0, TAKEN);
+    else
+        await_deletion(lock, from_wire(line->kvs[1]->key), line->kvs[1]->create_revision);
+}
+
+/* Reads our key, and the one before it. */
+static void look(struct lock *lock)
+{
+    static const struct task_method method = {"/etcdserverpb.KV/Range",
+                                              &etcdserverpb__range_response__descriptor,
+                                              SYNOD_CALL_READS, .hear = hear_line};
+    struct pile pile = {0};
+    Etcdserverpb__RangeRequest request =
+        keys_to_wire(&pile, line_of(&pile, from_wire(lock->request.name)), NULL);
+    request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
+    request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND;
+    request.max_create_revision = lock->token;
+    request.limit = 2;
+    request.keys_only = true;
+    task_ask(&lock->task, &method, pile.failed ? NULL : &request.base);
+    pile_release(&pile);
+}
+
+static void hear_place(struct synod_task *task, struct parcel *parcel)
+{
+    struct lock *lock = (struct lock *)task;
+    const struct synod_reply *reply = &parcel->reply;
+    txn_from_wire(&parcel->pile, parcel->response, &parcel->reply);
+    if (parcel->pile.failed || reply->count != 1 ||
+        (!reply->succeeded && reply->results[0].count != 1)) {
+        task_malformed(task);
+        return;
+    }
+    lock->token = reply->succeeded ? reply->revision : reply->results[0].pairs[0].create_revision;
+    look(lock);
+}
+
+static bool on_refusal(struct synod_task *task, const struct grpc_status *status)
+{
+    bool lost = status->code == GRPC_ABORTED || status->code == GRPC_NOT_FOUND;
+    lock_fail((struct lock *)task, lost ? SYNOD_LOST : SYNOD_REFUSED, status->code,
+              status->message);
+    return true;
+}
+
+static void join_line(struct lock *lock)
+{
+    static const struct task_method method = {
+        "/etcdserverpb.KV/Txn", &etcdserverpb__txn_response__descriptor, SYNOD_CALL_READS,
+        .hear = hear_place, .refused = on_refusal};
+    char tail[24];
+    if (lock->request.shared_by != 0) {
+        lock_fail(lock, SYNOD_REFUSED, GRPC_UNIMPLEMENTED, "this cluster has only exclusive locks");
+        return;
+    }
+    snprintf(tail, sizeof tail, "/%" PRIx64, (uint64_t)lock->request.lease);
+    lock->key = from_wire(pile_join(&lock->task.pile, from_wire(lock->request.name), tail));
+    struct synod_compare missing = {.keys.key = lock->key, .target = SYNOD_IF_CREATE_REVISION};
+    struct synod_operation get = {.verb = SYNOD_GET, .keys = missing.keys};
+    struct synod_operation put = {SYNOD_PUT, missing.keys, from_wire(lock->request.value),
+                                  .lease = lock->request.lease};
+    Etcdserverpb__TxnRequest request =
+        txn_to_wire(&lock->task.pile, &(struct synod_transaction){&missing, 1, &put, 1, &get, 1});
+    task_ask(&lock->task, &method, &request.base);
+}
+
+/* --- On Synod, and on both ------------------------------------------------------------------- */
+
+static void hear_turn(struct synod_task *task, struct parcel *parcel)
+{
+    struct lock *lock = (struct lock *)task;
+    const Synod__V1__AcquireResponse *response = parcel->response;
+    if (!response->acquired) {
+        lock_fail(lock, SYNOD_BUSY, 0, TAKEN);
+        return;
+    }
+    lock->key = from_wire(response->key);
+    lock->token = response->token;
+    granted(lock, parcel);
+}
+
+static bool on_acquire_refusal(struct synod_task *task, const struct grpc_status *status)
+{
+    if (status->code != GRPC_UNIMPLEMENTED)
+        return on_refusal(task, status);
+    task->client->only_etcd = true;
+    join_line((struct lock *)task);
+    return true;
+}
+
+static struct synod_task *unlock(struct synod_task *task)
+{
+    struct synod_task *lease = ((struct lock *)task)->lease;
+    return lease->give_back(lease);
+}
+
+static void acquire(struct lock *lock, const struct synod_reply *lease)
+{
+    static const struct task_method method = {
+        "/synod.v1.Lock/Acquire", &synod__v1__acquire_response__descriptor,
+        SYNOD_CALL_READS | SYNOD_CALL_WAITS, .hear = hear_turn, .refused = on_acquire_refusal};
+    lock->request.lease = lease->lease;
+    lock->ttl_s = lease->ttl_s;
+    lock->task.give_back = unlock;
+    if (lock->task.client->only_etcd)
+        join_line(lock);
+    else
+        task_ask(&lock->task, &method, &lock->request.base);
+}
+
+static void hear_children(struct lock *lock)
+{
+    const struct synod_reply *reply = task_take(lock->lease);
+    if (reply != NULL && reply->status == SYNOD_OK) {
+        acquire(lock, reply);
+        return;
+    }
+    if (reply == NULL && lock->deletion != NULL)
+        reply = task_take(lock->deletion);
+    if (reply == NULL)
+        return;
+    if (reply->status != SYNOD_OK) {
+        lock_fail(lock, reply->status, reply->grpc_code, reply->message);
+    } else if (lock->phase != LOCK_WAITING) {
+        lock_fail(lock, SYNOD_LOST, 0, GONE);
+    } else {
+        task_free(lock->deletion);
+        lock->deletion = NULL;
+        look(lock);
+    }
+}
+
+static void lock_step(struct synod_task *task)
+{
+    struct lock *lock = (struct lock *)task;
+    uint64_t until = lock->lease->held_until_ms;
+    if (lock->phase == LOCK_HELD && task_now(task) >= task->held_until_ms)
+        lock_fail(lock, SYNOD_LOST, 0, "lost: the lease could not be renewed in time");
+    else
+        hear_children(lock);
+    if (task->over)
+        return;
+    /* We may have slept since the answer came: the lease must be in its first half. */
+    if (lock->phase == LOCK_GRANTED && until >= task_now(task) + (uint64_t)lock->ttl_s * 400) {
+        lock->phase = LOCK_HELD;
+        task_reply(task, task->kept);
+    }
+    if (lock->phase == LOCK_HELD)
+        task->alarm_ms = task->held_until_ms = until;
+}
+
+struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
+                              const struct synod_lock_options *options)
+{
+    struct synod_lock_options chosen = options != NULL ? *options : (struct synod_lock_options){0};
+    if (name.size == 0)
+        return task_invalid(client, "a lock needs a name");
+    struct lock *lock = task_new(client, sizeof *lock);
+    if (lock == NULL)
+        return NULL;
+    synod__v1__acquire_request__init(&lock->request);
+    lock->request.name = pile_join(&lock->task.pile, name, "");
+    lock->request.value = pile_join(&lock->task.pile, chosen.value, "");
+    lock->request.shared_by = chosen.permits;
+    lock->request.wait_ms = chosen.no_wait ? -1 : 0;
+    lock->task.step = lock_step;
+    lock->task.deadline_ms = GRPC_NEVER; /* it lasts as long as its lease */
+    lock->lease = task_adopt(&lock->task, synod_lease(client, chosen.ttl_s));
+    return task_start(&lock->task);
+}
+
+struct synod_compare synod_fence(const struct synod_reply *held)
+{
+    /* 0 would hold of a missing key. */
+    return (struct synod_compare){.keys.key = held->bytes,
+                                  .target = SYNOD_IF_CREATE_REVISION,
+                                  .number = held->token > 0 ? held->token : -1};
+}
+
+/* --- Elections ------------------------------------------------------------------------------- */
+
+struct synod_task *synod_proclaim(struct synod *client, const struct synod_reply *held,
+                                  struct synod_bytes value)
+{
+    struct synod_compare fence = synod_fence(held);
+    struct synod_operation put = {SYNOD_PUT, fence.keys, value, .lease = held->lease};
+    return synod_txn(client, &(struct synod_transaction){&fence, 1, &put, 1, NULL, 0});
+}
+
+struct synod_task *synod_leader(struct synod *client, struct synod_bytes name)
+{
+    struct pile pile = {0};
+    Etcdserverpb__RangeRequest request = keys_to_wire(&pile, line_of(&pile, name), NULL);
+    request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
+    request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
+    request.limit = 1;
+    struct synod_task *task = task_once(client, &task_range, pile.failed ? NULL : &request.base);
+    pile_release(&pile);
+    return task;
+}
+
+struct observer {
+    struct synod_task task;
+    V3electionpb__LeaderRequest request;
+    int64_t token; /* of what was told last: the next member tells it again */
+    int64_t revision;
+    uint64_t value_hash;
+};
+
+static void hear_leader(struct synod_task *task, struct parcel *parcel)
+{
+    struct observer *seen = (struct observer *)task;
+    const V3electionpb__LeaderResponse *response = parcel->response;
+    const Mvccpb__KeyValue *kv = response->kv;
+    task->expired = 0;
+    if (kv == NULL || kv->create_revision < seen->token)
+        return;
+    uint64_t hash = hash_bytes(0, bytes_of(kv->value.data, kv->value.len));
+    if (kv->create_revision == seen->token &&
+        (kv->mod_revision <= seen->revision || hash == seen->value_hash))
+        return;
+    seen->token = kv->create_revision;
+    seen->revision = kv->mod_revision;
+    seen->value_hash = hash;
+    pairs_from_wire(&parcel->pile, &response->kv, 1, &parcel->reply);
+    task_reply(task, parcel);
+}
+
+static void observe(struct synod_task *task)
+{
+    static const struct task_method method = {
+        "/v3electionpb.Election/Observe", &v3electionpb__leader_response__descriptor,
+        SYNOD_CALL_READS | SYNOD_CALL_WAITS | SYNOD_CALL_STREAMS | METHOD_UNKNOWN_REFUSES,
+        .hear = hear_leader, .resume = observe};
+    task_ask(task, &method, &((struct observer *)task)->request.base);
+}
+
+struct synod_task *synod_observe(struct synod *client, struct synod_bytes name)
+{
+    struct observer *observer = task_new(client, sizeof *observer);
+    if (observer == NULL)
+        return NULL;
+    v3electionpb__leader_request__init(&observer->request);
+    observer->request.name = pile_join(&observer->task.pile, name, "");
+    observe(&observer->task);
+    return task_start(&observer->task);
+}

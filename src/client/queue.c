@@ -1,0 +1,363 @@
+/* Queues and topics (doc/services/streams.md).
+ *
+ * Invariant: the user has a job only while it is surely held. A hold begins somewhere between
+ * request and answer, so it is counted from the request; a job that was waited for too long is
+ * extended before it is handed on. Taking counts as a read: a job that nobody got comes again. */
+#include "client/task.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <synod_stream.pb-c.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#define STREAM "/synod.v1.Stream/"
+#define WAIT_MS 10000 /* of one Take */
+#define ID_SIZE 48
+#define TAKEN_OVER "lost: somebody else has got the job"
+
+static bool on_refusal(struct synod_task *task, const struct grpc_status *status)
+{
+    if (status->code == GRPC_UNIMPLEMENTED)
+        task_end(task, SYNOD_REFUSED, status->code,
+                 "this cluster has no queues or topics: they take Synod");
+    return task->over;
+}
+
+static struct synod_entry *entries_from_wire(struct parcel *parcel, Synod__V1__Entry *const *from,
+                                             size_t count)
+{
+    struct synod_entry *entries = pile_array(&parcel->pile, count, sizeof *entries);
+    for (size_t i = 0; entries != NULL && i < count; i++) {
+        size_t size = from[i]->n_fields;
+        struct synod_field *fields = pile_array(&parcel->pile, size, sizeof *fields);
+        if (fields == NULL)
+            return NULL;
+        for (size_t f = 0; f < size; f++)
+            fields[f] = (struct synod_field){from_wire(from[i]->fields[f]->name),
+                                             from_wire(from[i]->fields[f]->value)};
+        entries[i] = (struct synod_entry){from[i]->id, size == 1 ? fields[0].value : synod_text(""),
+                                          fields, size, 0};
+    }
+    parcel->reply.entries = entries;
+    parcel->reply.count = count;
+    return entries;
+}
+
+/* --- Publishing ------------------------------------------------------------------------------ */
+
+struct synod_task *synod_make_queue(struct synod *client, struct synod_bytes name)
+{
+    static const struct task_method method = {STREAM "Configure",
+                                              &synod__v1__configure_response__descriptor,
+                                              SYNOD_CALL_REPEATABLE, .refused = on_refusal};
+    Synod__V1__ConfigureRequest request = SYNOD__V1__CONFIGURE_REQUEST__INIT;
+    Synod__V1__Settings settings = SYNOD__V1__SETTINGS__INIT;
+    settings.queue = true;
+    request.stream = to_wire(name);
+    request.settings = &settings;
+    request.partial = true;
+    return task_once(client, &method, &request.base);
+}
+
+static void hear_id(struct synod_task *task, struct parcel *parcel)
+{
+    const Synod__V1__PublishResponse *response = parcel->response;
+    parcel->reply.bytes = synod_text(response->n_ids == 1 ? response->ids[0] : "");
+    task_conclude(task, parcel);
+}
+
+struct synod_task *synod_publish(struct synod *client, struct synod_bytes name,
+                                 struct synod_bytes body,
+                                 const struct synod_publish_options *options)
+{
+    static const struct task_method method = {
+        STREAM "Publish", &synod__v1__publish_response__descriptor, SYNOD_CALL_REPEATABLE,
+        .hear = hear_id, .refused = on_refusal};
+    Synod__V1__PublishRequest request = SYNOD__V1__PUBLISH_REQUEST__INIT;
+    Synod__V1__Entry entry = SYNOD__V1__ENTRY__INIT;
+    Synod__V1__Field field = SYNOD__V1__FIELD__INIT;
+    uint8_t drawn[16];
+    ProtobufCBinaryData repeat_id = {sizeof drawn, drawn};
+    if (options != NULL && options->repeat_id.size > 0)
+        repeat_id = to_wire(options->repeat_id);
+    else if (getentropy(drawn, sizeof drawn) != 0)
+        return task_invalid(client, "this system draws no random numbers: give a repeat id");
+    field.name = to_wire(synod_text("data"));
+    field.value = to_wire(body);
+    entry.fields = (Synod__V1__Field *[]){&field};
+    request.stream = to_wire(name);
+    request.entries = (Synod__V1__Entry *[]){&entry};
+    request.repeat_ids = &repeat_id;
+    entry.n_fields = request.n_entries = request.n_repeat_ids = 1;
+    request.delay_ms = options != NULL ? options->delay_ms : 0;
+    return task_once(client, &method, &request.base);
+}
+
+/* --- Jobs ------------------------------------------------------------------------------------ */
+
+struct job {
+    struct synod_task task;
+    Synod__V1__TakeRequest request;
+    ProtobufCBinaryData stream;
+    const Synod__V1__Delivery *delivery; /* in the task's one reply */
+};
+
+static void ask_settle(struct synod_task *task, const struct task_method *method,
+                       const struct job *job, Synod__V1__Outcome outcome, int64_t ms,
+                       Etcdserverpb__TxnRequest *txn)
+{
+    Synod__V1__SettleRequest request = SYNOD__V1__SETTLE_REQUEST__INIT;
+    Synod__V1__Settlement item = SYNOD__V1__SETTLEMENT__INIT;
+    item.id = job->delivery->entry->id;
+    item.token = job->delivery->token;
+    item.outcome = outcome;
+    item.ms = ms;
+    request.stream = job->stream;
+    request.group = job->request.group;
+    request.items = (Synod__V1__Settlement *[]){&item};
+    request.n_items = 1;
+    request.txn = txn;
+    task_ask(task, method, &request.base);
+}
+
+static bool is_settled(const Synod__V1__SettleResponse *response)
+{
+    return response->n_settled == 1 && response->settled[0];
+}
+
+/* It may have been our own try before that has settled it. */
+static void not_settled(struct synod_task *task)
+{
+    task->in_doubt &= task->tries > 0;
+    task_end(task, SYNOD_LOST, GRPC_ABORTED,
+             task->in_doubt ? "settled before, or taken over" : TAKEN_OVER);
+}
+
+static void hear_settled(struct synod_task *task, struct parcel *parcel)
+{
+    const Synod__V1__SettleResponse *response = parcel->response;
+    const struct txn_task *txn = (struct txn_task *)task;
+    if (response->txn != NULL)
+        txn_from_wire(&parcel->pile, response->txn, &parcel->reply);
+    if (!is_settled(response))
+        not_settled(task);
+    else if (txn->then_count + txn->otherwise_count > 0 && !txn_answers(response->txn, txn))
+        task_malformed(task);
+    else
+        task_conclude(task, parcel);
+}
+
+static bool on_settle_refusal(struct synod_task *task, const struct grpc_status *status)
+{
+    if (status->code == GRPC_ABORTED)
+        not_settled(task);
+    return task->over;
+}
+
+static struct synod_task *settle(struct job *job, Synod__V1__Outcome outcome,
+                                 struct synod_settle_options options)
+{
+    static const struct task_method method = {
+        STREAM "Settle", &synod__v1__settle_response__descriptor, SYNOD_CALL_REPEATABLE,
+        .hear = hear_settled, .refused = on_settle_refusal};
+    struct synod *client = job->task.client;
+    struct txn_task *txn = task_new(client, sizeof *txn);
+    Etcdserverpb__TxnRequest request;
+    if (txn == NULL)
+        return NULL;
+    if (options.transaction != NULL) {
+        request = txn_to_wire(&txn->task.pile, options.transaction);
+        txn->then_count = request.n_success;
+        txn->otherwise_count = request.n_failure;
+    }
+    /* The work is done: that is worth telling for as long as the hold may last. */
+    txn->task.deadline_ms =
+        grpc_client_clock(&client->grpc) + (uint64_t)job->delivery->hold_ms + client->timeout_ms;
+    txn->task.patient = true;
+    ask_settle(&txn->task, &method, job, outcome, options.retry_ms,
+               options.transaction != NULL ? &request : NULL);
+    return task_start(&txn->task);
+}
+
+static struct synod_task *give_back(struct synod_task *task)
+{
+    return settle((struct job *)task, SYNOD__V1__OUTCOME__RETRY, (struct synod_settle_options){0});
+}
+
+struct synod_task *synod_settle(struct synod_task *job, enum synod_outcome outcome,
+                                const struct synod_settle_options *options)
+{
+    static const Synod__V1__Outcome outcomes[] = {
+        SYNOD__V1__OUTCOME__DONE, SYNOD__V1__OUTCOME__RETRY, SYNOD__V1__OUTCOME__DEAD};
+    struct synod_settle_options chosen =
+        options != NULL ? *options : (struct synod_settle_options){0};
+    if (job == NULL)
+        return NULL;
+    struct synod *client = job->client;
+    client_enter(client);
+    const char *problem = chosen.transaction != NULL ? txn_problem(chosen.transaction) : NULL;
+    if (job->give_back != give_back || job->taken == NULL || outcome > SYNOD_JOB_DEAD)
+        problem = "settling takes a job that you have got, and a SYNOD_JOB_ outcome";
+    struct synod_task *task = problem != NULL
+                                  ? task_invalid(client, problem)
+                                  : settle((struct job *)job, outcomes[outcome], chosen);
+    if (task != NULL && !task->over)
+        job->give_back = NULL;
+    synod_end(job);
+    client_leave(client);
+    return task;
+}
+
+static void hear_job(struct synod_task *task, struct parcel *parcel);
+static void hear_extended(struct synod_task *task, struct parcel *parcel);
+
+static void take(struct job *job)
+{
+    static const struct task_method waits = {STREAM "Take", &synod__v1__take_response__descriptor,
+                                             SYNOD_CALL_READS | SYNOD_CALL_WAITS, .hear = hear_job,
+                                             .refused = on_refusal};
+    static const struct task_method looks = {STREAM "Take", &synod__v1__take_response__descriptor,
+                                             SYNOD_CALL_READS, .hear = hear_job,
+                                             .refused = on_refusal};
+    task_keep(&job->task, NULL);
+    job->task.give_back = NULL;
+    job->task.attempt_ms = WAIT_MS + job->task.client->timeout_ms;
+    task_ask(&job->task, job->request.wait_ms > 0 ? &waits : &looks, &job->request.base);
+}
+
+/* The hold has begun anew, with the last request. */
+static void held(struct job *job)
+{
+    static const struct task_method method = {STREAM "Settle",
+                                              &synod__v1__settle_response__descriptor,
+                                              SYNOD_CALL_READS, .hear = hear_extended};
+    struct synod_task *task = &job->task;
+    uint64_t hold =
+        (uint64_t)(job->delivery->hold_ms != 0 ? job->delivery->hold_ms : TASK_HOLD_MS_MAX);
+    if (task->kept != NULL && task_now(task) <= task->sent_ms + hold / 2)
+        task_reply(task, task->kept);
+    if (task->kept == NULL) {
+        task->alarm_ms = task->held_until_ms = task->sent_ms + hold - hold / 10;
+        task->deadline_ms = GRPC_NEVER;
+    }
+    task->patient = true;
+    task->retry_ms = task->sent_ms + hold / 4;
+    task->attempt_ms = hold / 3 + 1;
+    ask_settle(task, &method, job, SYNOD__V1__OUTCOME__EXTEND, job->delivery->hold_ms, NULL);
+}
+
+static void hear_extended(struct synod_task *task, struct parcel *parcel)
+{
+    if (is_settled(parcel->response))
+        held((struct job *)task);
+    else if (task->kept != NULL)
+        take((struct job *)task);
+    else
+        task_end(task, SYNOD_LOST, GRPC_ABORTED, TAKEN_OVER);
+}
+
+static void hear_job(struct synod_task *task, struct parcel *parcel)
+{
+    struct job *job = (struct job *)task;
+    const Synod__V1__TakeResponse *response = parcel->response;
+    const Synod__V1__Delivery *one = response->n_deliveries > 0 ? response->deliveries[0] : NULL;
+    if (one == NULL && job->request.wait_ms > 0) {
+        take(job);
+    } else if (one == NULL) {
+        task_end(task, SYNOD_BUSY, 0, "there is no job");
+    } else if (one->entry == NULL || one->hold_ms < 0 || one->hold_ms > TASK_HOLD_MS_MAX) {
+        task_malformed(task);
+    } else {
+        struct synod_entry *entry = entries_from_wire(parcel, &one->entry, 1);
+        if (entry != NULL)
+            entry->deliveries = one->count;
+        parcel->reply.token = one->token;
+        job->delivery = one;
+        task->give_back = give_back;
+        task_keep(task, parcel);
+        held(job);
+    }
+}
+
+static void job_step(struct synod_task *task)
+{
+    if (task->held_until_ms != 0 && task_now(task) >= task->held_until_ms)
+        task_end(task, SYNOD_LOST, 0, "lost: the hold could not be extended in time");
+}
+
+struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
+                              const struct synod_take_options *options)
+{
+    struct synod_take_options chosen = options != NULL ? *options : (struct synod_take_options){0};
+    struct job *job = task_new(client, sizeof *job);
+    char host[256] = "";
+    if (job == NULL)
+        return NULL;
+    /* Tokens tell the workers of one machine apart; a name for each would be left behind. */
+    (void)gethostname(host, sizeof host - 1);
+    struct pile *pile = &job->task.pile;
+    synod__v1__take_request__init(&job->request);
+    job->stream = pile_join(pile, name, "");
+    job->request.streams = &job->stream;
+    job->request.n_streams = 1;
+    job->request.group =
+        pile_join(pile, synod_text(chosen.group != NULL ? chosen.group : "workers"), "");
+    job->request.consumer =
+        pile_join(pile, synod_text(chosen.consumer != NULL ? chosen.consumer : host), "");
+    job->request.wait_ms = chosen.no_wait ? -1 : WAIT_MS;
+    job->task.patient = !chosen.no_wait;
+    job->task.step = job_step;
+    take(job);
+    return task_start(&job->task);
+}
+
+/* --- Topics ---------------------------------------------------------------------------------- */
+
+struct follower {
+    struct synod_task task;
+    ProtobufCBinaryData stream;
+    char place[ID_SIZE]; /* every answer says from where to go on, at whichever member */
+};
+
+static void hear_entries(struct synod_task *task, struct parcel *parcel)
+{
+    struct follower *follower = (struct follower *)task;
+    const Synod__V1__ReadResponse *response = parcel->response;
+    snprintf(follower->place, sizeof follower->place, "%s", response->upto);
+    (void)entries_from_wire(parcel, response->entries, response->n_entries);
+    parcel->reply.bytes = synod_text(response->upto);
+    parcel->reply.gap = response->lost;
+    task->deadline_ms = GRPC_NEVER;
+    task->expired = 0;
+    task_reply(task, parcel);
+}
+
+static void follow(struct synod_task *task)
+{
+    static const struct task_method method = {STREAM "Read",
+                                              &synod__v1__read_response__descriptor,
+                                              SYNOD_CALL_READS | SYNOD_CALL_STREAMS,
+                                              hear_entries,
+                                              follow,
+                                              on_refusal};
+    struct follower *follower = (struct follower *)task;
+    Synod__V1__ReadRequest request = SYNOD__V1__READ_REQUEST__INIT;
+    request.stream = follower->stream;
+    request.after = follower->place;
+    request.follow = true;
+    task_ask(task, &method, &request.base);
+}
+
+struct synod_task *synod_follow(struct synod *client, struct synod_bytes name, const char *after)
+{
+    if (after != NULL && strlen(after) >= ID_SIZE)
+        return task_invalid(client, "an id is two numbers, like 1700000000000-0");
+    struct follower *follower = task_new(client, sizeof *follower);
+    if (follower == NULL)
+        return NULL;
+    follower->stream = pile_join(&follower->task.pile, name, "");
+    snprintf(follower->place, sizeof follower->place, "%s", after != NULL ? after : "$");
+    follow(&follower->task);
+    return task_start(&follower->task);
+}

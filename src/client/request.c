@@ -1,0 +1,407 @@
+/* The request of a task: it waits for a connection and a login, is sent, and is judged.
+ *
+ * The one rule: it is sent again only if that cannot apply it twice: it never left this process, it
+ * was turned away for its token, it only reads, or its method says that twice does no harm. */
+#include "client/task.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define RETRY_MS 50
+#define ELECTION_TRIES 30 /* an election takes less: a member without a leader is cut off then */
+#define LOGINS_MAX 2      /* for one request */
+
+/* --- What the transport says ----------------------------------------------------------------- */
+
+static void forget_heard(struct synod_task *task)
+{
+    list_each (at, &task->heard)
+        parcel_free(container_of(at, struct parcel, link));
+}
+
+static void on_end(struct grpc_call *call, const struct grpc_status *status)
+{
+    struct synod_task *task = call->owner;
+    (void)status; /* it stays in the call */
+    task->state = REQUEST_ENDED;
+    task_schedule(task);
+}
+
+/* Ends the try as if the transport had. */
+static void break_off(struct synod_task *task, int code, const char *why)
+{
+    struct grpc_status *status = &task->call.status;
+    grpc_call_cancel(&task->call);
+    *status = (struct grpc_status){.code = code,
+                                   .sent = task->state != REQUEST_UNSENT && task->call.sent};
+    snprintf(status->message, sizeof status->message, "%s", why);
+    on_end(&task->call, status);
+}
+
+void task_malformed(struct synod_task *task)
+{
+    forget_heard(task);
+    break_off(task, GRPC_INTERNAL, "malformed answer");
+}
+
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    struct synod_task *task = call->owner;
+    struct parcel *parcel = parcel_decode(task->method->response, message);
+    if ((task->method->flags & SYNOD_CALL_STREAMS) == 0)
+        forget_heard(task);
+    if (parcel == NULL)
+        break_off(task, GRPC_INTERNAL, "malformed answer, or no memory for it");
+    else
+        list_push(&task->heard, &parcel->link);
+    task_schedule(task);
+}
+
+void task_request_init(struct synod_task *task)
+{
+    list_init(&task->heard);
+    grpc_call_init(&task->call);
+    task->call.on_message = on_message;
+    task->call.on_end = on_end;
+    task->call.owner = task;
+    task->epoch = task->client->connection.epoch;
+}
+
+void task_hang_up(struct synod_task *task)
+{
+    grpc_call_cancel(&task->call);
+    forget_heard(task);
+    task->state = REQUEST_NONE;
+}
+
+/* Returns where the message is to be written; NULL: the task is over. */
+static uint8_t *ask(struct synod_task *task, const struct task_method *method, size_t size)
+{
+    task_hang_up(task);
+    grpc_call_begin(&task->call);
+    uint8_t *room = task->over || task->pile.failed ? NULL : grpc_call_message(&task->call, size);
+    task->method = method;
+    if (room != NULL)
+        task->state = REQUEST_UNSENT;
+    else if (size > GRPC_MESSAGE_MAX)
+        task_end(task, SYNOD_INVALID, 0, "the request has more than 64 MiB");
+    else
+        task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
+    return room;
+}
+
+void task_ask(struct synod_task *task, const struct task_method *method,
+              const ProtobufCMessage *request)
+{
+    task->pile.failed |= request == NULL;
+    uint8_t *room =
+        ask(task, method, task->pile.failed ? 0 : protobuf_c_message_get_packed_size(request));
+    if (room != NULL)
+        protobuf_c_message_pack(request, room);
+}
+
+/* --- Logging in ------------------------------------------------------------------------------ */
+
+static void hear_token(struct synod_task *task, struct parcel *parcel)
+{
+    const Etcdserverpb__AuthenticateResponse *response = parcel->response;
+    task->client->grpc.token = strdup(response->token);
+    parcel->pile.failed |= task->client->grpc.token == NULL;
+    task_conclude(task, parcel);
+}
+
+static void log_in(struct synod *client)
+{
+    static const struct task_method method = {
+        "/etcdserverpb.Auth/Authenticate", &etcdserverpb__authenticate_response__descriptor,
+        SYNOD_CALL_READS | METHOD_UNKNOWN_REFUSES, .hear = hear_token};
+    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    request.name = client->user;
+    request.password = client->password;
+    free(client->grpc.token);
+    client->grpc.token = NULL;
+    client->login = task_once(client, &method, &request.base);
+    task_orphan(client->login);
+}
+
+/* Those who have waited for a login that failed are judged as if it had been their own request. */
+static void login_ended(struct synod *client)
+{
+    const struct synod_reply *end = &client->login->end;
+    client->logged_in = end->status == SYNOD_DONE ||
+                        strcmp(end->message, "etcdserver: authentication is not enabled") == 0;
+    client->logins++;
+    client->login = NULL;
+    list_each (at, &client->blocked) {
+        struct synod_task *task = container_of(at, struct synod_task, run);
+        if (!client->logged_in && task->state == REQUEST_UNSENT)
+            break_off(task, end->grpc_code != 0 ? end->grpc_code : GRPC_INTERNAL, end->message);
+    }
+    list_splice(&client->runnable, &client->blocked);
+}
+
+static void again(struct synod_task *task)
+{
+    task_hang_up(task);
+    task->state = REQUEST_UNSENT;
+    if (task->method->resume != NULL)
+        task->method->resume(task);
+}
+
+bool task_log_in_again(struct synod_task *task)
+{
+    struct synod *client = task->client;
+    if (client->user == NULL || task == client->login || task->expired++ >= LOGINS_MAX)
+        return false;
+    if (task->login == client->logins)
+        client->logged_in = false;
+    again(task);
+    return true;
+}
+
+/* --- Judging --------------------------------------------------------------------------------- */
+
+static bool says(const struct grpc_status *status, const char *words)
+{
+    return strstr(status->message, words) != NULL;
+}
+
+static bool token_expired(const struct grpc_status *status)
+{
+    return status->code == GRPC_UNAUTHENTICATED || says(status, "etcdserver: invalid auth token") ||
+           says(status, "revision of auth store is old") ||
+           says(status, "auth: revision in header is old") ||
+           says(status, "etcdserver: user name is empty");
+}
+
+/* It has failed, but nobody has refused it. */
+static bool unanswered(const struct task_method *method, const struct grpc_status *status)
+{
+    if (status->code == GRPC_UNKNOWN)
+        return (method->flags & METHOD_UNKNOWN_REFUSES) == 0 ||
+               says(status, GRPC_OUTCOME_UNKNOWN) || says(status, "context ") ||
+               says(status, "stopped") || says(status, "timed out");
+    return status->code == GRPC_UNAVAILABLE || status->code == GRPC_DEADLINE_EXCEEDED ||
+           status->code == GRPC_CANCELED || status->code == GRPC_INTERNAL;
+}
+
+static bool impatient(const struct synod_task *task)
+{
+    return task->client->fail_fast && !task->patient && !task->in_doubt &&
+           task->deadline_ms != GRPC_NEVER;
+}
+
+static void judge_unanswered(struct synod_task *task, const struct grpc_status *status)
+{
+    struct synod *client = task->client;
+    unsigned flags = task->method->flags;
+    bool harmless = !status->sent || (flags & (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE)) != 0;
+    bool half_read =
+        (flags & SYNOD_CALL_STREAMS) != 0 && task->answered && task->method->resume == NULL;
+    /* An unhealthy cluster refuses to change its members, with a code that would leave it open. */
+    task->in_doubt |= status->sent && (flags & SYNOD_CALL_READS) == 0 &&
+                      !says(status, "etcdserver: unhealthy cluster");
+    /* A connection that has failed has moved on already; a member that is of no use has not. */
+    if (status->sent && task->epoch == client->connection.epoch && client->endpoints_count > 1)
+        grpc_connection_rotate(&client->connection, status->message);
+    bool round = ++task->tries % client->endpoints_count == 0;
+    if (!harmless || half_read || task_now(task) >= task->deadline_ms ||
+        (round && impatient(task))) {
+        task_end(task, SYNOD_UNAVAILABLE, status->code, status->message);
+        return;
+    }
+    task->retry_ms = round ? task_now(task) + RETRY_MS : 0;
+    task->expired = 0;
+    again(task);
+}
+
+/* Nothing was done, and the same member may do it soon. Leaving it would put writes in doubt. */
+static bool passes(struct synod_task *task, const struct grpc_status *status)
+{
+    if (task->call.needs_leader && says(status, "etcdserver: no leader"))
+        return ++task->leaderless % ELECTION_TRIES != 0;
+    return status->code == GRPC_RESOURCE_EXHAUSTED && !impatient(task) &&
+           (task->patient || says(status, "too many requests"));
+}
+
+static void judge(struct synod_task *task, const struct grpc_status *status)
+{
+    const struct task_method *method = task->method;
+    if (token_expired(status) && task_log_in_again(task))
+        return;
+    if (status->oversized || says(status, "grpc: trying to send")) {
+        task->in_doubt |= (method->flags & SYNOD_CALL_READS) == 0;
+        task_end(task, SYNOD_REFUSED, GRPC_RESOURCE_EXHAUSTED, status->message);
+    } else if (passes(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
+        task->retry_ms = task_now(task) + RETRY_MS;
+        again(task);
+    } else if (unanswered(method, status)) {
+        judge_unanswered(task, status);
+    } else if (method->refused == NULL || !method->refused(task, status)) {
+        bool compacted = status->code == GRPC_OUT_OF_RANGE && says(status, "compacted");
+        task_end(task, compacted ? SYNOD_COMPACTED : SYNOD_REFUSED, status->code, status->message);
+    }
+}
+
+static void hear_first(struct synod_task *task)
+{
+    struct parcel *parcel = container_of(task->heard.next, struct parcel, link);
+    struct list unclaimed;
+    list_init(&unclaimed);
+    list_remove(&parcel->link);
+    list_push(&unclaimed, &parcel->link);
+    task->answered = true;
+    task->leaderless = 0;
+    (task->method->hear != NULL ? task->method->hear : task_conclude)(task, parcel);
+    if (!list_empty(&unclaimed))
+        parcel_free(parcel);
+}
+
+static bool streams(const struct synod_task *task)
+{
+    return (task->method->flags & SYNOD_CALL_STREAMS) != 0;
+}
+
+static void receive(struct synod_task *task)
+{
+    while (!list_empty(&task->heard) && streams(task))
+        hear_first(task);
+    if (task->state == REQUEST_SENT && task->method->resume != NULL &&
+        task->unread > TASK_UNREAD_MAX)
+        again(task);
+    if (task->state != REQUEST_ENDED)
+        return;
+    if (task->call.status.code != GRPC_OK) {
+        judge(task, &task->call.status);
+    } else if (!list_empty(&task->heard)) {
+        task->state = REQUEST_NONE;
+        task->expired = 0;
+        task->in_doubt |= (task->method->flags & SYNOD_CALL_READS) == 0; /* until it is told */
+        hear_first(task);
+    } else if (streams(task) && task->method->resume == NULL) {
+        task_end(task, SYNOD_DONE, 0, "there are no more replies");
+    } else {
+        break_off(task, GRPC_INTERNAL, "the call has ended without an answer");
+    }
+}
+
+void task_receive(struct synod_task *task)
+{
+    receive(task);
+    if (task->over && task == task->client->login)
+        login_ended(task->client);
+}
+
+/* --- Sending --------------------------------------------------------------------------------- */
+
+static void send_now(struct synod_task *task)
+{
+    struct synod *client = task->client;
+    const struct task_method *method = task->method;
+    bool others = client->endpoints_count > 1;
+    uint64_t limit = others ? task->attempt_ms : 0;
+    if ((method->flags & SYNOD_CALL_WAITS) != 0)
+        task->deadline_ms = GRPC_NEVER;
+    else if (!streams(task) && (limit == 0 || limit > client->timeout_ms))
+        limit = client->timeout_ms;
+    task->sent_ms = task_now(task);
+    task->epoch = client->connection.epoch;
+    task->login = client->logins;
+    task->call.needs_leader = others && method->resume != NULL; /* who is cut off tells nothing */
+    if (method->path == NULL) {
+        task_succeed(task);
+    } else if (grpc_call_start(&task->call, &client->connection, method->path, limit,
+                               (method->flags & METHOD_STAYS_OPEN) != 0)) {
+        task->state = REQUEST_SENT;
+    } else {
+        break_off(task, GRPC_UNAVAILABLE, client->connection.error);
+    }
+}
+
+/* No member can be reached: all have refused since it began, or its time is over. */
+static bool hopeless(const struct synod_task *task)
+{
+    const struct grpc_connection *connection = &task->client->connection;
+    size_t count = connection->endpoints_count;
+    return connection->state != GRPC_READY && (task_now(task) >= task->deadline_ms ||
+                                               (impatient(task) && connection->refusals >= count &&
+                                                connection->epoch - task->epoch >= count));
+}
+
+void task_send(struct synod_task *task)
+{
+    struct synod *client = task->client;
+    struct grpc_connection *connection = &client->connection;
+    if (task->state != REQUEST_UNSENT && task->state != REQUEST_SENT)
+        return;
+    if (connection->state == GRPC_CLOSED)
+        grpc_connection_open(connection, &client->grpc);
+    if (hopeless(task)) {
+        if (connection->failures == 0)
+            grpc_connection_rotate(connection, "it does not answer");
+        task->deadline_ms = task_now(task);
+        break_off(task, GRPC_UNAVAILABLE, connection->error);
+    } else if (task_now(task) >= task->deadline_ms) {
+        if (task->state == REQUEST_UNSENT && unanswered(task->method, &task->call.status) &&
+            task->call.status.message[0] != '\0' && !token_expired(&task->call.status))
+            on_end(&task->call, NULL); /* the last failure says more than that time is over */
+        else
+            break_off(task, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
+    }
+    if (task->state != REQUEST_UNSENT || task_now(task) < task->retry_ms ||
+        task->unread > TASK_UNREAD_MAX / 2)
+        return;
+    bool known = client->user == NULL || client->logged_in || task == client->login;
+    if (connection->state == GRPC_READY && known) {
+        send_now(task);
+        return;
+    }
+    if (list_empty(&task->run))
+        list_push(&client->blocked, &task->run);
+    if (connection->state == GRPC_READY && client->login == NULL) {
+        log_in(client);
+        if (client->login == NULL)
+            break_off(task, GRPC_INTERNAL, "out of memory");
+    }
+}
+
+/* --- Requests as they are -------------------------------------------------------------------- */
+
+struct raw_call {
+    struct synod_task task;
+    struct task_method method;
+};
+
+static void hear_piece(struct synod_task *task, struct parcel *parcel)
+{
+    if (task->deadline_ms != GRPC_NEVER)
+        task->deadline_ms = task_now(task) + task->client->timeout_ms;
+    parcel->pile.failed |= task->unread > GRPC_MESSAGE_MAX;
+    task_reply(task, parcel);
+}
+
+struct synod_task *synod_call(struct synod *client, const char *path, struct synod_bytes request,
+                              unsigned flags)
+{
+    if (path == NULL || path[0] != '/' || flags >= METHOD_STAYS_OPEN)
+        return task_invalid(
+            client, "a call takes a path like /package.Service/Method, and SYNOD_CALL_ flags");
+    struct raw_call *raw = task_new(client, sizeof *raw);
+    if (raw == NULL)
+        return NULL;
+    raw->method.path = (const char *)pile_join(&raw->task.pile, synod_text(path), "").data;
+    raw->method.flags = flags | METHOD_UNKNOWN_REFUSES;
+    raw->method.hear = (flags & SYNOD_CALL_STREAMS) != 0 ? hear_piece : NULL;
+    uint8_t *room = ask(&raw->task, &raw->method, request.size);
+    if (room != NULL)
+        memcpy(room, to_wire(request).data, request.size);
+    return task_start(&raw->task);
+}
+
+struct synod_task *synod_connect(struct synod *client)
+{
+    static const struct task_method nothing = {.flags = SYNOD_CALL_READS};
+    Etcdserverpb__StatusRequest empty = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    return task_once(client, &nothing, &empty.base);
+}

@@ -1,0 +1,229 @@
+/* The life of a task: who owns it, when it is stepped, and its replies. */
+#include "client/task.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+static void move(struct list *item, struct list *to)
+{
+    list_remove(item);
+    list_push(to, item);
+}
+
+void task_schedule(struct synod_task *task)
+{
+    move(&task->run, &task->client->runnable);
+}
+
+static void on_timer(struct grpc_timer *timer)
+{
+    task_schedule(container_of(timer, struct synod_task, timer));
+}
+
+void *task_new(struct synod *client, size_t size)
+{
+    struct synod_task *task = client != NULL ? calloc(1, size) : NULL;
+    if (task == NULL)
+        return NULL;
+    client_enter(client);
+    task->client = client;
+    list_init(&task->children);
+    list_init(&task->ready);
+    list_init(&task->replies);
+    list_push(&client->tasks, &task->sibling);
+    list_push(&client->runnable, &task->run);
+    grpc_timer_init(&task->timer, on_timer);
+    task_request_init(task);
+    return task;
+}
+
+struct synod_task *task_start(struct synod_task *task)
+{
+    if (task->pile.failed)
+        task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
+    client_leave(task->client);
+    return task;
+}
+
+struct synod_task *task_once(struct synod *client, const struct task_method *method,
+                             const ProtobufCMessage *request)
+{
+    struct synod_task *task = task_new(client, sizeof *task);
+    if (task == NULL)
+        return NULL;
+    task_ask(task, method, request);
+    return task_start(task);
+}
+
+struct synod_task *task_invalid(struct synod *client, const char *why)
+{
+    struct synod_task *task = task_new(client, sizeof *task);
+    if (task == NULL)
+        return NULL;
+    task_end(task, SYNOD_INVALID, 0, why);
+    return task_start(task);
+}
+
+/* Tells its owner if it has a reply. Going to the end of the list gives the others their turn. */
+static void announce(struct synod_task *task)
+{
+    list_remove(&task->ready);
+    if (task->orphan || (list_empty(&task->replies) && (!task->over || task->told)))
+        return;
+    if (task->parent != NULL)
+        task_schedule(task->parent);
+    else
+        list_push(&task->client->ready, &task->ready);
+}
+
+struct synod_task *task_adopt(struct synod_task *parent, struct synod_task *child)
+{
+    if (child == NULL) {
+        task_end(parent, SYNOD_NO_MEMORY, 0, "out of memory");
+        return NULL;
+    }
+    child->parent = parent;
+    move(&child->sibling, &parent->children);
+    announce(child);
+    return child;
+}
+
+void task_orphan(struct synod_task *task)
+{
+    if (task == NULL)
+        return;
+    task->orphan = true;
+    move(&task->sibling, &task->client->orphans);
+    announce(task);
+}
+
+static void free_one(struct synod_task *task)
+{
+    task_hang_up(task);
+    grpc_call_release(&task->call);
+    list_each (at, &task->replies)
+        parcel_free(container_of(at, struct parcel, link));
+    parcel_free(task->taken);
+    parcel_free(task->kept);
+    list_remove(&task->sibling);
+    list_remove(&task->run);
+    list_remove(&task->ready);
+    list_remove(&task->timer.link);
+    pile_release(&task->pile);
+    free(task);
+}
+
+/* Children have none of their own. */
+void task_free(struct synod_task *task)
+{
+    if (task == NULL)
+        return;
+    list_each (at, &task->children)
+        free_one(container_of(at, struct synod_task, sibling));
+    free_one(task);
+}
+
+static void end_one(struct synod_task *task, enum synod_status status, int code, const char *why)
+{
+    if (task->over)
+        return;
+    snprintf(task->message, sizeof task->message, "%s", why[0] != '\0' ? why : "failed");
+    for (char *at = task->message; *at != '\0'; at++) { /* a server's words end up on terminals */
+        if ((unsigned char)*at < ' ' && *at != '\n')
+            *at = '?';
+    }
+    task->end = (struct synod_reply){.status = task->in_doubt ? SYNOD_UNKNOWN : status,
+                                     .grpc_code = code,
+                                     .message = task->message,
+                                     .bytes.data = ""};
+    task->over = true;
+    task->held_until_ms = 0;
+    task_hang_up(task);
+    announce(task);
+}
+
+void task_end(struct synod_task *task, enum synod_status status, int grpc_code, const char *why)
+{
+    end_one(task, status, grpc_code, why);
+    list_each (at, &task->children)
+        end_one(container_of(at, struct synod_task, sibling), status, grpc_code, task->message);
+    if (task->orphan)
+        task_schedule(task);
+}
+
+void task_keep(struct synod_task *task, struct parcel *parcel)
+{
+    parcel_free(task->kept);
+    task->kept = parcel;
+    if (parcel != NULL)
+        list_remove(&parcel->link);
+}
+
+void task_reply(struct synod_task *task, struct parcel *parcel)
+{
+    if (parcel->pile.failed)
+        task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
+    if (task->over)
+        return;
+    if (parcel == task->kept)
+        task->kept = NULL;
+    task->in_doubt = false;
+    task->unread += parcel->pile.size;
+    move(&parcel->link, &task->replies);
+    if (list_empty(&task->ready))
+        announce(task);
+}
+
+void task_conclude(struct synod_task *task, struct parcel *parcel)
+{
+    task_reply(task, parcel);
+    task->told = !task->over; /* that nothing follows is no news */
+    task_end(task, SYNOD_DONE, 0, "there are no more replies");
+}
+
+void task_succeed(struct synod_task *task)
+{
+    task_keep(task, parcel_decode(NULL, BYTES_EMPTY));
+    if (task->kept != NULL)
+        task_conclude(task, task->kept);
+    else
+        task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
+}
+
+const struct synod_reply *task_take(struct synod_task *task)
+{
+    if (list_empty(&task->replies)) {
+        task->told = task->over;
+        announce(task);
+        return task->over ? &task->end : NULL;
+    }
+    parcel_free(task->taken);
+    task->taken = container_of(task->replies.next, struct parcel, link);
+    task->unread -= task->taken->pile.size;
+    list_remove(&task->taken->link);
+    announce(task);
+    if (task->state == REQUEST_UNSENT) /* it may have paused for us */
+        task_schedule(task);
+    return &task->taken->reply;
+}
+
+void task_step(struct synod_task *task)
+{
+    uint64_t now = task_now(task);
+    list_remove(&task->run);
+    if (task->deadline_ms == 0)
+        task->deadline_ms = now + task->client->timeout_ms;
+    task_receive(task);
+    if (!task->over && task->step != NULL)
+        task->step(task);
+    if (!task->over)
+        task_send(task);
+    uint64_t next = task->state != REQUEST_NONE ? task->deadline_ms : GRPC_NEVER;
+    if (task->alarm_ms > now && task->alarm_ms < next)
+        next = task->alarm_ms;
+    if (task->retry_ms > now && task->retry_ms < next)
+        next = task->retry_ms;
+    grpc_timer_set(&task->timer, &task->client->grpc, task->over ? GRPC_NEVER : next);
+    if (task->over && task->orphan)
+        task_free(task);
+}

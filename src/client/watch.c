@@ -1,0 +1,198 @@
+/* Watches, each on a stream of its own, which is opened again wherever it broke.
+ *
+ * Invariant: all before the revision `next` has been handed on, and nothing from it on. Fragments
+ * are not asked for, so a revision is never split over two messages. */
+#include "client/task.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+struct watch {
+    struct synod_task task;
+    struct synod_watch_options options;
+    Etcdserverpb__RangeRequest range;
+    int64_t next; /* 0: not known yet */
+    bool begun;
+    bool awaits_deletion; /* of the key that was made at this revision: */
+    int64_t create_revision;
+};
+
+static void hear_existing(struct synod_task *task, struct parcel *parcel);
+static void hear_changes(struct synod_task *task, struct parcel *parcel);
+static void resume(struct synod_task *task);
+
+static const struct task_method existing = {"/etcdserverpb.KV/Range",
+                                            &etcdserverpb__range_response__descriptor,
+                                            SYNOD_CALL_READS, .hear = hear_existing};
+static const struct task_method changes = {
+    "/etcdserverpb.Watch/Watch", &etcdserverpb__watch_response__descriptor,
+    SYNOD_CALL_READS | SYNOD_CALL_STREAMS | METHOD_STAYS_OPEN, .hear = hear_changes,
+    .resume = resume};
+
+static void ask_from(struct watch *watch, int64_t revision)
+{
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchCreateRequest__FilterType filters[2];
+    if (watch->options.no_puts)
+        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+    if (watch->options.no_deletions)
+        filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
+    create.filters = filters;
+    create.key = watch->range.key;
+    create.range_end = watch->range.range_end;
+    create.start_revision = revision;
+    create.prev_kv = watch->options.before;
+    create.progress_notify = true; /* keeps it ahead of compactions on a quiet key */
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &create;
+    task_ask(&watch->task, &changes, &request.base);
+}
+
+/* One revision early: an older etcd that was compacted at just `next` has forgotten what was
+ * deleted there, and does not say so. */
+static void resume(struct synod_task *task)
+{
+    struct watch *watch = (struct watch *)task;
+    ask_from(watch, watch->next - (watch->next > 1 && watch->next > watch->options.revision));
+}
+
+static void hand_on(struct watch *watch, struct parcel *parcel)
+{
+    watch->begun = true;
+    watch->task.deadline_ms = GRPC_NEVER;
+    parcel->reply.revision = watch->next - 1;
+    if (!watch->awaits_deletion)
+        task_reply(&watch->task, parcel);
+    else if (parcel->pile.failed || parcel->reply.count > 0)
+        task_conclude(&watch->task, parcel);
+}
+
+static void hear_existing(struct synod_task *task, struct parcel *parcel)
+{
+    struct watch *watch = (struct watch *)task;
+    const Etcdserverpb__RangeResponse *response = parcel->response;
+    watch->next = parcel->reply.revision + 1;
+    if (!watch->awaits_deletion) {
+        pairs_from_wire(&parcel->pile, response->kvs, response->n_kvs, &parcel->reply);
+    } else if (response->n_kvs == 0 ||
+               (watch->create_revision != 0 &&
+                response->kvs[0]->create_revision != watch->create_revision)) {
+        task_conclude(task, parcel);
+        return;
+    }
+    hand_on(watch, parcel);
+    ask_from(watch, watch->next);
+}
+
+static void cancelled(struct watch *watch, const Etcdserverpb__WatchResponse *response)
+{
+    struct synod_task *task = &watch->task;
+    char why[sizeof task->message];
+    if (response->compact_revision != 0 && watch->awaits_deletion) {
+        task_ask(task, &existing, &watch->range.base);
+    } else if (response->compact_revision != 0) {
+        snprintf(why, sizeof why, "the history before revision %" PRId64 " is gone",
+                 response->compact_revision);
+        task_end(task, SYNOD_COMPACTED, 0, why);
+    } else if (!task_log_in_again(task)) { /* etcd says "permission denied" of an old token */
+        snprintf(why, sizeof why, "cancelled by the server: %s", response->cancel_reason);
+        task_end(task, SYNOD_REFUSED, 0, why);
+    }
+}
+
+/* Takes those that are new; false: they are not in order. */
+static bool read_events(struct watch *watch, struct parcel *parcel)
+{
+    const Etcdserverpb__WatchResponse *response = parcel->response;
+    size_t count = response->n_events;
+    struct synod_pair *pairs =
+        pile_array(&parcel->pile, watch->options.before ? 2 * count : count, sizeof *pairs);
+    int64_t last = 0;
+    for (size_t i = 0; pairs != NULL && i < count; i++) {
+        const Mvccpb__Event *event = response->events[i];
+        if (event->kv == NULL || event->kv->mod_revision < last ||
+            event->kv->mod_revision == INT64_MAX)
+            return false;
+        last = event->kv->mod_revision;
+        if (last < watch->next)
+            continue;
+        struct synod_pair *pair = &pairs[parcel->reply.count++];
+        *pair = pair_from_wire(event->kv);
+        pair->deleted = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+        if (watch->options.before && event->prev_kv != NULL) {
+            pair[count] = pair_from_wire(event->prev_kv);
+            pair->before = &pair[count];
+        }
+    }
+    parcel->reply.pairs = pairs;
+    if (parcel->reply.count > 0)
+        watch->next = last + 1;
+    return pairs != NULL;
+}
+
+static void hear_changes(struct synod_task *task, struct parcel *parcel)
+{
+    struct watch *watch = (struct watch *)task;
+    const Etcdserverpb__WatchResponse *response = parcel->response;
+    int64_t before = watch->next;
+    if (response->canceled) {
+        cancelled(watch, response);
+        return;
+    }
+    task->expired = 0;
+    if (!read_events(watch, parcel)) {
+        task_malformed(task);
+        return;
+    }
+    /* Nothing is owed up to the header's revision when a watch begins with "now", or is told of
+     * progress. */
+    bool caught_up = response->created ? watch->next == 0 : response->n_events == 0;
+    if (caught_up && parcel->reply.revision >= watch->next)
+        watch->next = parcel->reply.revision + 1;
+    if (!watch->begun || watch->next != before)
+        hand_on(watch, parcel);
+}
+
+static struct watch *watch_new(struct synod *client, struct synod_keys keys,
+                               struct synod_watch_options options)
+{
+    struct watch *watch = task_new(client, sizeof *watch);
+    if (watch == NULL)
+        return NULL;
+    struct pile *pile = &watch->task.pile;
+    keys.key = from_wire(pile_join(pile, keys.key, ""));
+    keys.end = from_wire(pile_join(pile, keys.end, ""));
+    watch->range = keys_to_wire(pile, keys, NULL);
+    watch->options = options;
+    watch->next = options.revision;
+    if (options.existing)
+        task_ask(&watch->task, &existing, &watch->range.base);
+    else
+        ask_from(watch, watch->next);
+    return watch;
+}
+
+struct synod_task *synod_watch(struct synod *client, struct synod_keys keys,
+                               const struct synod_watch_options *options)
+{
+    struct synod_watch_options chosen =
+        options != NULL ? *options : (struct synod_watch_options){0};
+    if (chosen.revision < 0 || (chosen.existing && chosen.revision != 0))
+        return task_invalid(client, "a watch takes a revision from 1 on, or `existing`");
+    struct watch *watch = watch_new(client, keys, chosen);
+    return watch != NULL ? task_start(&watch->task) : NULL;
+}
+
+struct synod_task *synod_await_deletion(struct synod *client, struct synod_bytes key,
+                                        int64_t create_revision)
+{
+    struct watch *watch =
+        watch_new(client, (struct synod_keys){.key = key},
+                  (struct synod_watch_options){.existing = true, .no_puts = true});
+    if (watch == NULL)
+        return NULL;
+    watch->awaits_deletion = true;
+    watch->create_revision = create_revision;
+    return task_start(&watch->task);
+}

@@ -1,0 +1,160 @@
+/* What synod.h promises and the examples do not show, against the cluster of the environment. */
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <synod.h>
+
+#define T synod_text
+#define MUST(condition) ((condition) ? (void)0 : broken(__LINE__, #condition))
+#define NEXT(task, status) next(task, status, __LINE__)
+#define GOOD(task) NEXT(task, SYNOD_OK)
+#define IS(bytes, text) (strcmp((bytes).data, text) == 0)
+
+static _Noreturn void broken(int line, const char *what)
+{
+    fprintf(stderr, "promises.c:%d: %s\n", line, what);
+    _Exit(1);
+}
+
+static const struct synod_reply *next(struct synod_task *task, enum synod_status status, int line)
+{
+    const struct synod_reply *reply = synod_wait(task, 60000);
+    if (reply->status != status)
+        broken(line, reply->message);
+    return reply;
+}
+
+static void keys(struct synod *db)
+{
+    int64_t first = GOOD(synod_put(db, T("p\xff\xff"), T("old"), 0))->revision;
+    GOOD(synod_put(db, T("p\xff\xff"), (struct synod_bytes){"a\0b", 3}, 0));
+    GOOD(synod_put(db, T("q"), (struct synod_bytes){0}, 0));
+    struct synod_task *get = synod_get(db, synod_prefix("p\xff"), NULL);
+    const struct synod_reply *found = GOOD(get);
+    NEXT(get, SYNOD_DONE);
+    MUST(found->count == 1 && memcmp(found->pairs->value.data, "a\0b", 4) == 0);
+    found = GOOD(synod_get(db, synod_prefix(""), &(struct synod_get_options){.limit = 1}));
+    MUST(found->count == 1 && found->total >= 2);
+    found =
+        GOOD(synod_get(db, synod_prefix("p\xff"), &(struct synod_get_options){.revision = first}));
+    MUST(IS(found->pairs->value, "old"));
+    struct synod_compare when = {synod_key("q"), SYNOD_IF_VALUE, SYNOD_GREATER, .value = T("x")};
+    struct synod_operation deletion = {SYNOD_DELETE, .keys = synod_key("q")};
+    found = GOOD(synod_txn(db, &(struct synod_transaction){&when, 1, NULL, 0, &deletion, 1}));
+    MUST(!found->succeeded && found->count == 1 && found->results->total == 1);
+    MUST(GOOD(synod_delete(db, synod_prefix("p\xff")))->total == 1);
+    MUST(NEXT(synod_put(db, T("q"), T(""), 12345), SYNOD_REFUSED)->grpc_code == 5);
+    GOOD(synod_call(db, "/etcdserverpb.KV/Compact", T("\x08\x03"), 0));
+    NEXT(synod_get(db, synod_key("q"), &(struct synod_get_options){.revision = 1}),
+         SYNOD_COMPACTED);
+    struct synod_task *late =
+        synod_watch(db, synod_key("q"), &(struct synod_watch_options){.revision = 1});
+    GOOD(late);
+    NEXT(late, SYNOD_COMPACTED);
+}
+
+static void slow_watcher(struct synod *db)
+{
+    static const char large[400000];
+    struct synod_task *watch =
+        synod_watch(db, synod_key("large"), &(struct synod_watch_options){.before = true});
+    MUST(GOOD(watch)->count == 0);
+    for (int i = 0; i < 8; i++)
+        GOOD(synod_put(db, T("large"), (struct synod_bytes){large, sizeof large}, 0));
+    for (int64_t version = 0; version < 8;) {
+        const struct synod_reply *reply = GOOD(watch);
+        for (const struct synod_pair *at = reply->pairs; at < reply->pairs + reply->count; at++)
+            MUST(at->version == ++version && (version == 1 || at->before->version == version - 1));
+    }
+}
+
+static void locks(struct synod *db)
+{
+    MUST(GOOD(synod_leader(db, T("l")))->count == 0);
+    struct synod_task *ann =
+        synod_lock(db, T("l"), &(struct synod_lock_options){T("ann"), .ttl_s = 100});
+    const struct synod_reply *held = GOOD(ann);
+    MUST(synod_held_ms(ann) > 0 && synod_held_ms(ann) <= 90000);
+    struct synod_task *observer = synod_observe(db, T("l"));
+    MUST(IS(GOOD(observer)->pairs->value, "ann"));
+    NEXT(synod_lock(db, T("l"), &(struct synod_lock_options){.ttl_s = 100, .no_wait = true}),
+         SYNOD_BUSY);
+    struct synod_task *bob =
+        synod_lock(db, T("l"), &(struct synod_lock_options){T("bob"), .ttl_s = 100});
+    MUST(GOOD(synod_proclaim(db, held, T("still ann")))->succeeded);
+    MUST(IS(GOOD(observer)->pairs->value, "still ann"));
+    MUST(synod_wait(bob, 50)->status == SYNOD_PENDING && synod_held_ms(bob) == 0);
+    GOOD(synod_delete(db, (struct synod_keys){.key = held->bytes}));
+    NEXT(ann, SYNOD_LOST);
+    MUST(synod_held_ms(ann) == 0 && !GOOD(synod_proclaim(db, held, T("ghost")))->succeeded);
+    const struct synod_reply *heir = GOOD(bob);
+    int64_t lease = heir->lease;
+    MUST(heir->token > held->token && IS(GOOD(synod_leader(db, T("l")))->pairs->value, "bob"));
+    MUST(GOOD(synod_keep_alive(db, lease))->ttl_s == 100);
+    GOOD(synod_release(bob));
+    MUST(GOOD(synod_leader(db, T("l")))->count == 0);
+    NEXT(synod_keep_alive(db, lease), SYNOD_LOST);
+}
+
+static void queues(struct synod *db)
+{
+    struct synod_take_options at_once = {.no_wait = true};
+    struct synod_publish_options same = {.repeat_id = T("1")};
+    struct synod_task *follower = synod_follow(db, T("t"), NULL);
+    GOOD(follower);
+    const char *id = GOOD(synod_publish(db, T("t"), T("x"), &same))->bytes.data;
+    MUST(IS(GOOD(synod_publish(db, T("t"), T("x"), &same))->bytes, id));
+    MUST(IS(GOOD(follower)->entries->body, "x"));
+    struct synod_task *job = synod_take(db, T("t"), &at_once);
+    MUST(GOOD(job)->entries->deliveries == 1);
+    NEXT(synod_take(db, T("t"), &at_once), SYNOD_BUSY);
+    synod_end(job);
+    job = synod_take(db, T("t"), NULL);
+    MUST(GOOD(job)->entries->deliveries == 2);
+    GOOD(synod_settle(job, SYNOD_JOB_DONE, NULL));
+    NEXT(synod_settle(follower, SYNOD_JOB_DONE, NULL), SYNOD_INVALID);
+}
+
+static void *add_under_lock(void *db)
+{
+    for (int i = 0; i < 3; i++) {
+        struct synod_task *lock =
+            synod_lock(db, T("sum-lock"), &(struct synod_lock_options){.ttl_s = 100});
+        GOOD(lock);
+        char more = (char)(GOOD(synod_get(db, synod_key("sum"), NULL))->pairs->value.data[0] + 1);
+        GOOD(synod_put(db, T("sum"), (struct synod_bytes){&more, 1}, 0));
+        synod_end(lock);
+    }
+    return NULL;
+}
+
+static void threads(struct synod *db)
+{
+    pthread_t all[4];
+    GOOD(synod_put(db, T("sum"), T(""), 0));
+    for (int i = 0; i < 4; i++)
+        MUST(pthread_create(&all[i], NULL, add_under_lock, db) == 0);
+    for (int i = 0; i < 4; i++)
+        pthread_join(all[i], NULL);
+    MUST(GOOD(synod_get(db, synod_key("sum"), NULL))->pairs->value.data[0] == 12);
+}
+
+/* An argument says that the cluster has queues. */
+int main(int argc, char **argv)
+{
+    (void)argv;
+    struct synod_config config = synod_environment();
+    struct synod *db = synod_open(&config, NULL);
+    keys(db);
+    slow_watcher(db);
+    locks(db);
+    if (argc > 1)
+        queues(db);
+    synod_close(db);
+    config.thread = true;
+    db = synod_open(&config, NULL);
+    threads(db);
+    synod_close(db);
+    return 0;
+}

@@ -1,0 +1,181 @@
+/* libsynod before a server that lies, hangs up, or falls silent. */
+#include "client/support_server.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define HEADER "\x0a\x02\x18\x05" /* revision 5 */
+#define EVENT(revision) "\x5a\x04\x12\x02\x18" revision
+#define CREATED "\x18\x01"
+
+static struct server s;
+
+static int set_up(void **state)
+{
+    server_open(&s, *state);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    server_close(&s);
+    return 0;
+}
+
+static struct synod_task *put(void)
+{
+    return synod_put(s.client, synod_text("k"), synod_text("v"), 0);
+}
+
+static void answer(struct bytes message, const char *code)
+{
+    server_message(&s, message);
+    server_status(&s, code);
+}
+
+static void only_reads_are_sent_again(void **state)
+{
+    (void)state;
+    struct synod_task *write = put();
+    struct synod_task *read = synod_get(s.client, synod_key("k"), NULL);
+    server_accept(&s);
+    shutdown(s.socket, SHUT_RDWR);
+    server_accept(&s);
+    answer(LITERAL(HEADER), "0");
+    assert_int_equal(s.stream, 1);
+    assert_int_equal(synod_wait(write, 0)->status, SYNOD_UNKNOWN);
+    assert_int_equal(synod_wait(read, 0)->revision, 5);
+}
+
+static void a_server_that_reads_no_more_raises_no_signal(void **state)
+{
+    (void)state;
+    (void)synod_connect(s.client);
+    server_accept(&s);
+    shutdown(s.socket, SHUT_RD);
+    struct synod_task *write = put();
+    assert_int_equal(synod_wait(write, 30000)->status, SYNOD_UNKNOWN);
+}
+
+static void a_silent_member_is_left(void **state)
+{
+    (void)state;
+    s.client->connection.probe_ms = 10;
+    (void)synod_watch(s.client, synod_key("k"), NULL);
+    server_accept(&s);
+    server_accept(&s);
+    assert_non_null(strstr(s.client->connection.error, "does not answer"));
+}
+
+static void nonsense_leaves_the_outcome_open(void **state)
+{
+    (void)state;
+    const char *const answers[][2] = {{HEADER, "fine"}, {HEADER, "2"}, {"\xff", "0"}, {"", "0"}};
+    for (size_t i = 0; i < 4; i++) {
+        struct synod_task *write = put();
+        server_accept(&s);
+        answer(bytes_text(answers[i][0]), answers[i][1]);
+        assert_int_equal(synod_wait(write, 0)->status, SYNOD_UNKNOWN);
+    }
+}
+
+static void an_endless_answer_is_not_waited_for(void **state)
+{
+    (void)state;
+    struct synod_task *read = synod_get(s.client, synod_key("k"), NULL);
+    server_accept(&s);
+    server_announce(&s, UINT32_MAX);
+    server_frame(&s, 0, 0, LITERAL("x"));
+    assert_int_equal(synod_wait(read, 0)->status, SYNOD_REFUSED);
+}
+
+static void transactions_in_transactions_do_not_fill_the_stack(void **state)
+{
+    (void)state;
+    static uint8_t nest[400000];
+    for (size_t at = 0; at < sizeof nest; at += 4) {
+        size_t size = sizeof nest - at - 4;
+        memcpy(nest + at,
+               (uint8_t[]){at % 8 == 0 ? 0x1a : 0x22, (uint8_t)(size | 128),
+                           (uint8_t)(size >> 7 | 128), (uint8_t)(size >> 14)},
+               4);
+    }
+    struct synod_operation one = {SYNOD_PUT, .keys = synod_key("k")};
+    const struct bytes answers[] = {bytes_of(nest, sizeof nest), LITERAL(HEADER "\x10\x01")};
+    for (size_t i = 0; i < 2; i++) { /* the second lacks its result */
+        struct synod_task *txn =
+            synod_txn(s.client, &(struct synod_transaction){.then = &one, .then_count = 1});
+        server_accept(&s);
+        answer(answers[i], "0");
+        assert_int_equal(synod_wait(txn, 0)->status, SYNOD_UNKNOWN);
+    }
+}
+
+static void a_watch_goes_on_where_it_was(void **state)
+{
+    (void)state;
+    struct synod_task *watch = synod_watch(s.client, synod_key("k"), NULL);
+    server_accept(&s);
+    server_message(&s, LITERAL(HEADER CREATED));
+    server_message(&s, LITERAL(HEADER EVENT("\x06")));
+    shutdown(s.socket, SHUT_RDWR);
+    server_accept(&s);
+    assert_non_null(memmem(watch->call.out.data, watch->call.out.size, "k\x18\x06", 3));
+    server_message(&s, LITERAL("\x0a\x02\x18\x09" CREATED));
+    server_message(&s, LITERAL(HEADER EVENT("\x06") EVENT("\x07")));
+    for (int64_t revision = 5; revision <= 7; revision++) {
+        const struct synod_reply *reply = synod_wait(watch, 0);
+        assert_int_equal(reply->revision, revision);
+        assert_int_equal(reply->count, revision > 5);
+    }
+    assert_null(synod_any(s.client, 0));
+}
+
+static void a_watch_that_nobody_reads_pauses(void **state)
+{
+    (void)state;
+    static uint8_t large[4 + 4 + (1 << 20)] = HEADER "\x7a\x80\x80\x40";
+    struct synod_task *watch = synod_watch(s.client, synod_key("k"), NULL);
+    server_accept(&s);
+    for (; grpc_call_active(&watch->call); large[3]++) {
+        assert_true(large[3] < 10);
+        server_message(&s, bytes_of(large, sizeof large));
+    }
+    while (synod_wait(watch, 0)->status == SYNOD_OK)
+        continue;
+    assert_true(grpc_call_active(&watch->call));
+}
+
+static void an_old_token_is_renewed_but_not_for_ever(void **state)
+{
+    (void)state;
+    struct synod_task *write = put();
+    server_accept(&s);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(synod_wait(write, 0)->status, SYNOD_PENDING);
+        answer(LITERAL(HEADER "\x12\x01t"), "0");
+        answer(LITERAL(HEADER), "16");
+    }
+    assert_int_equal(synod_wait(write, 0)->status, SYNOD_REFUSED);
+}
+
+#define TEST(name, user) cmocka_unit_test_prestate_setup_teardown(name, set_up, tear_down, user)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(only_reads_are_sent_again, NULL),
+        TEST(a_server_that_reads_no_more_raises_no_signal, NULL),
+        TEST(a_silent_member_is_left, NULL),
+        TEST(nonsense_leaves_the_outcome_open, NULL),
+        TEST(an_endless_answer_is_not_waited_for, NULL),
+        TEST(transactions_in_transactions_do_not_fill_the_stack, NULL),
+        TEST(a_watch_goes_on_where_it_was, NULL),
+        TEST(a_watch_that_nobody_reads_pauses, NULL),
+        TEST(an_old_token_is_renewed_but_not_for_ever, "ann:secret"),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
