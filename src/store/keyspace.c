@@ -169,11 +169,11 @@ bool keyspace_seek_before(const struct keyspace *keyspace, struct bytes key, str
 
 bool keyspace_seek_floor(const struct keyspace *keyspace, struct bytes key, struct row *ret_row)
 {
-    struct tree_path path;
+    struct tree_finger *finger = finger_for(keyspace, key);
     if (keyspace->rows.depth == 0)
         return false;
-    bool found = tree_find(&keyspace->rows, key, &path) != NULL;
-    const struct tree_step *leaf = &path.steps[keyspace->rows.depth - 1];
+    bool found = tree_find_near(&keyspace->rows, key, finger) != NULL;
+    const struct tree_step *leaf = &finger->path.steps[keyspace->rows.depth - 1];
     *ret_row = (struct row){.at = {leaf->node, leaf->index}};
     return found ? row_show(ret_row) : keyspace_prev(ret_row);
 }
