@@ -34,6 +34,7 @@ static const struct options_spec serve_spec = {
         "SIGTERM\n"
         "or SIGINT it hands over the leadership, stops, and dies by the same signal.",
     .examples = "  synod serve --data-dir /var/lib/synod\n"
+                "  synod serve --zoo-cfg /etc/zookeeper/conf/zoo.cfg\n"
                 "  synod serve --name m1 --data-dir m1 \\\n"
                 "      --listen-client-urls http://10.0.0.1:2379 --advertise-client-urls "
                 "http://10.0.0.1:2379 \\\n"
@@ -73,7 +74,8 @@ struct server {
     const char *listen_urls[LISTEN_MAX];
     struct front_protocol *listen_protocols[LISTEN_MAX];
     uint32_t listen_urls_count;
-    int stopping; /* the signal; 0: running */
+    int stopping;         /* the signal; 0: running */
+    char zoo_unused[400]; /* keys of --zoo-cfg */
     char text[1024];
     struct text error;
 };
@@ -172,6 +174,8 @@ static bool read_listen_flags(struct server *s, struct real_world_config *config
         !read_protocol_urls(s, "listen-redis-urls", s->redis, 6379) ||
         !serve_zookeeper_open(&s->options, s->mem, &s->zookeeper, &s->error) ||
         !read_protocol_urls(s, "listen-zookeeper-urls", s->zookeeper, 2181) ||
+        !read_protocol_urls(s, "listen-zookeeper-admin-urls", zookeeper_front_admin(s->zookeeper),
+                            8080) ||
         !read_urls(s, "listen-metrics-urls", s->listen_urls, &s->listen_urls_count) ||
         !read_urls(s, "advertise-client-urls", s->client_urls, &s->client_urls_count) ||
         !read_urls(s, "listen-peer-urls", peer_urls, &peers))
@@ -222,6 +226,11 @@ static void warn_unused(struct server *s)
         struct text fields = text_of(line, sizeof line);
         log_field_text(&fields, "flag", flag->name);
         server_log(s, LOG_WARN, "this flag has no effect on synod", line);
+    }
+    if (s->zoo_unused[0] != '\0') {
+        struct text fields = text_of(line, sizeof line);
+        log_field_text(&fields, "settings", s->zoo_unused);
+        server_log(s, LOG_WARN, "these settings of --zoo-cfg have no effect on synod", line);
     }
     while (options_env_unknown(&serve_spec, &cursor, name, sizeof name)) {
         struct text fields = text_of(line, sizeof line);
@@ -633,7 +642,8 @@ int cmd_serve(int argc, char **argv)
     uv_loop_init(&s->loop);
     uv_async_init(&s->loop, &s->removed, on_left);
     s->removed.data = s;
-    if (!start(s)) {
+    struct text unused = text_of(s->zoo_unused, sizeof s->zoo_unused);
+    if (!serve_zoo_cfg_read(&s->options, s->mem, &unused, &s->error) || !start(s)) {
         if (s->real != NULL) {
             char line[1400];
             struct text fields = text_of(line, sizeof line);

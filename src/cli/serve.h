@@ -76,6 +76,11 @@ const char *serve_limits_warning(const struct serve_limits *limits);
 /* As fields of a line of the log. */
 void serve_limits_describe(const struct serve_limits *limits, struct text *fields);
 
+/* With --zoo-cfg, sets the flags that are not given, and names in `unused` the settings that mean
+ * nothing here. May wait for the name service. False, and what is wrong. */
+bool serve_zoo_cfg_read(struct options *options, struct mem *mem, struct text *unused,
+                        struct text *error);
+
 struct front_protocol;
 
 /* The ZooKeeper front as the flags say; NULL if it listens nowhere. False, and what is wrong. */

@@ -23,6 +23,19 @@ const struct option serve_flags_zookeeper[] = {
      .kind = OPTION_LIST,
      .hint = "URL,...",
      .help = "addresses to take them on, as zk://127.0.0.1:2181 (zks:// for TLS)"},
+    {.name = "zoo-cfg",
+     .kind = OPTION_STRING,
+     .hint = "FILE",
+     .help = "ZooKeeper's zoo.cfg: it and myid stand for the flags that are not given"},
+    {.name = "listen-zookeeper-admin-urls",
+     .kind = OPTION_LIST,
+     .hint = "URL,...",
+     .help =
+         "addresses for the admin server's /commands, which show sessions and paths to anybody"},
+    {.name = "zookeeper-words",
+     .kind = OPTION_LIST,
+     .hint = "WORD,...",
+     .help = "four-letter words to answer beside srvr, as ruok,mntr; * for all"},
     {.name = "advertise-zookeeper-address",
      .kind = OPTION_STRING,
      .hint = "HOST:PORT",
@@ -112,7 +125,8 @@ static uint32_t milliseconds(const struct options *o, const char *flag)
 bool serve_zookeeper_open(const struct options *o, struct mem *mem,
                           struct front_protocol **ret_protocol, struct text *error)
 {
-    const struct zookeeper_config config = {
+    struct zookeeper_config config = {
+        .directory = options_string(o, "data-dir"),
         .id = (uint64_t)options_number(o, "zookeeper-id"),
         .advertised = bytes_text(options_string(o, "advertise-zookeeper-address")),
         .timeout_ms_min = milliseconds(o, "zookeeper-min-session-timeout"),
@@ -129,6 +143,9 @@ bool serve_zookeeper_open(const struct options *o, struct mem *mem,
     const char *problem = problem_of(o, &config);
     size_t listeners;
     (void)options_list(o, "listen-zookeeper-urls", &listeners);
+    config.words = options_list(o, "zookeeper-words", &config.words_count);
+    if (listeners == 0 && options_given(o, "listen-zookeeper-admin-urls"))
+        problem = "--listen-zookeeper-admin-urls needs --listen-zookeeper-urls";
     if (problem != NULL)
         text_add(error, problem);
     *ret_protocol = problem == NULL && listeners > 0 ? zookeeper_front_new(mem, &config) : NULL;

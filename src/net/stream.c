@@ -257,7 +257,7 @@ void net_stream_close(struct net_stream *stream)
     stream->events->closed(stream);
 }
 
-void net_stream_peer(const struct net_stream *stream, struct text *text)
+uint16_t net_stream_peer(const struct net_stream *stream, struct text *text)
 {
     struct sockaddr_storage address;
     int size = sizeof address;
@@ -269,7 +269,10 @@ void net_stream_peer(const struct net_stream *stream, struct text *text)
         text_add(text, "unknown");
     } else {
         text_add(text, host);
+        return ntohs(address.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&address)->sin6_port
+                                                   : ((struct sockaddr_in *)&address)->sin_port);
     }
+    return 0;
 }
 
 /* --- To another thread ------------------------------------------------------------------------*/

@@ -103,8 +103,8 @@ size_t net_stream_unsent(const struct net_stream *stream);
 void net_stream_take(struct net_stream *stream, struct buffer *into);
 void net_stream_close(struct net_stream *stream);
 
-/* Who is at the other end, for a line of a log. */
-void net_stream_peer(const struct net_stream *stream, struct text *text);
+/* Who is at the other end, for a line of a log. Returns its port, or 0. */
+uint16_t net_stream_peer(const struct net_stream *stream, struct text *text);
 
 /* A connection on its way to another thread's loop. */
 struct net_passage {

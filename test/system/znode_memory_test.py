@@ -34,7 +34,7 @@ def write_snapshot(directory):
 
 def test(run):
     check = cluster.Checks()
-    real = zookeeper_real.Server(run, java=["-XX:+UseG1GC", "-Xmx1000m"])  # as zkServer.sh
+    real = zookeeper_real.Server(run, java=zookeeper_real.AS_SHIPPED)
     write_snapshot(os.path.join(real.data, "version-2"))
     member = run.cluster(1).start().members[0]
     tool(run, run.binary, "import", "zookeeper", real.data, "--log-dir", "none", "--endpoints", member.endpoint,

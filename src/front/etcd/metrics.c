@@ -176,6 +176,16 @@ static void write_certificates(const struct etcd_front *front, struct buffer *ou
     }
 }
 
+static void write_protocols(struct etcd_front *front, struct buffer *out)
+{
+    struct front_protocol *const *all = front->config.listen_protocols;
+    for (uint32_t i = 0; all != NULL && i < front->config.listen_urls_count; i++) {
+        bool again = i > 0 && all[i] == all[i - 1]; /* the URLs of one flag stand together */
+        if (all[i] != NULL && all[i]->metrics != NULL && !again)
+            all[i]->metrics(all[i], front, out);
+    }
+}
+
 void front_metrics_write(void *owner, struct buffer *out)
 {
     struct etcd_front *front = owner;
@@ -186,6 +196,7 @@ void front_metrics_write(void *owner, struct buffer *out)
     write_reads(front, out);
     write_certificates(front, out);
     lock_metrics_write(front, out);
+    write_protocols(front, out);
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
                    "Bytes received from clients.", (double)stats->bytes_received);
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients.",

@@ -267,7 +267,7 @@ struct front_session *front_session_open_plain(struct front_socket *socket, stru
     list_init(&session->pinged);
     list_init(&session->crowded);
     struct text remote = text_of(session->remote, sizeof session->remote);
-    net_stream_peer(&socket->stream, &remote);
+    session->remote_port = net_stream_peer(&socket->stream, &remote);
     return session;
 }
 

@@ -21,7 +21,8 @@ struct front_session {
     struct bytes certified;
     struct bytes subject; /* all of that certificate's; only on a raw connection */
     char remote[64];      /* its address */
-    bool secure;          /* it speaks TLS */
+    uint16_t remote_port;
+    bool secure; /* it speaks TLS */
     struct list streams;
     struct list pinged;  /* of them, those that wait for the answer to our ping */
     struct list crowded; /* the core's: calls that wait until more of the output was taken */

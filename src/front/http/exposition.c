@@ -4,7 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-__attribute__((format(printf, 2, 3))) static void line(struct buffer *out, const char *format, ...)
+void buffer_print(struct buffer *out, const char *format, ...)
 {
     char room[512];
     va_list values;
@@ -33,15 +33,15 @@ void metric_label(struct text *labels, const char *name, struct bytes value)
 void metric_head(struct buffer *out, enum metric_type type, const char *name, const char *help)
 {
     static const char *const types[] = {"counter", "gauge", "histogram"};
-    line(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, types[type]);
+    buffer_print(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, types[type]);
 }
 
 void metric_sample(struct buffer *out, const char *name, const char *labels, double value)
 {
     if (labels == NULL)
-        line(out, "%s %.15g\n", name, value);
+        buffer_print(out, "%s %.15g\n", name, value);
     else
-        line(out, "%s{%s} %.15g\n", name, labels, value);
+        buffer_print(out, "%s{%s} %.15g\n", name, labels, value);
 }
 
 void metric_counter(struct buffer *out, const char *name, const char *help, double value)
@@ -84,11 +84,11 @@ void metric_buckets(struct buffer *out, const char *name, const char *labels,
     char part[128];
     for (unsigned i = 0; i + 1 < HISTOGRAM_BUCKETS; i++) {
         below += histogram->buckets[i];
-        line(out, "%s_bucket{%s%sle=\"%.9g\"} %llu\n", name, others, comma, bound, below);
+        buffer_print(out, "%s_bucket{%s%sle=\"%.9g\"} %llu\n", name, others, comma, bound, below);
         bound *= 2;
     }
-    line(out, "%s_bucket{%s%sle=\"+Inf\"} %llu\n", name, others, comma,
-         (unsigned long long)histogram->count);
+    buffer_print(out, "%s_bucket{%s%sle=\"+Inf\"} %llu\n", name, others, comma,
+                 (unsigned long long)histogram->count);
     (void)snprintf(part, sizeof part, "%s_sum", name);
     metric_sample(out, part, labels, (double)histogram->sum / unit);
     (void)snprintf(part, sizeof part, "%s_count", name);

@@ -11,6 +11,9 @@ enum metric_type {
     METRIC_HISTOGRAM,
 };
 
+/* Appends a line, or a part of one; nothing if it has 512 bytes or more. */
+void buffer_print(struct buffer *out, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /* Adds name="value" for a value that a client chose: other bytes than plain ASCII as %XX. */
 void metric_label(struct text *labels, const char *name, struct bytes value);
 /* The two lines that come before a metric's samples. */

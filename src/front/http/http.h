@@ -34,6 +34,14 @@ struct http_front *http_front_new(const struct http_front_config *config);
 /* After its sessions. NULL is allowed. */
 void http_front_free(struct http_front *front);
 
+struct descriptors {
+    uint64_t open;
+    uint64_t most;
+};
+
+/* Of this process. */
+struct descriptors process_descriptors(void);
+
 /* What /status.json answers to this query, in a buffer that the caller releases. */
 void http_status_write(struct http_front *front, struct bytes query, struct buffer *ret_document);
 

@@ -61,6 +61,8 @@ void zk_send(struct zk_client *client)
         turn_away(client, "it does not read its events and answers");
     }
     call_write(call, buffer_bytes(out));
+    client->traffic.sent++;
+    client->front->traffic.sent++;
     client->znode.congested |= !call_room(call);
     if (out->capacity > FRONT_OUTPUT_HIGH)
         buffer_release(out);
@@ -180,7 +182,34 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
     }
     (void)zk_hold(client, held, 0);
     client->outstanding++;
+    if (client->timed_ms == 0 && request->kind != ZNODE_REQUEST_PING) { /* those wait on purpose */
+        client->timed_tag = tag.bits;
+        client->timed_ms = uv_now(client->front->carrier->loop);
+    }
     znode_ask(&client->znode, request);
+}
+
+static void count_latency(struct zk_traffic *traffic, uint64_t ms)
+{
+    if (traffic->timed++ == 0 || ms < traffic->least_ms)
+        traffic->least_ms = ms;
+    if (ms > traffic->most_ms)
+        traffic->most_ms = ms;
+    traffic->total_ms += ms;
+    traffic->last_ms = ms;
+}
+
+static void count_answer(struct zk_client *client, union zk_tag tag, uint64_t zxid)
+{
+    client->last.opcode = (enum jute_opcode)tag.opcode;
+    client->last.xid = tag.xid >= 0 ? tag.xid : client->last.xid;
+    client->last.zxid = zxid;
+    client->last.at_ms = uv_now(client->front->carrier->loop);
+    if (client->timed_ms == 0 || tag.bits != client->timed_tag)
+        return;
+    count_latency(&client->traffic, client->last.at_ms - client->timed_ms);
+    count_latency(&client->front->traffic, client->last.at_ms - client->timed_ms);
+    client->timed_ms = 0;
 }
 
 static void on_answer(struct znode_client *znode, const struct znode_answer *answer)
@@ -188,6 +217,7 @@ static void on_answer(struct znode_client *znode, const struct znode_answer *ans
     struct zk_client *client = client_at(znode);
     const union zk_tag tag = {.bits = answer->tag};
     (void)zk_hold(client, 0, tag.held);
+    count_answer(client, tag, answer->zxid);
     if (--client->outstanding == 0)
         client->expected = 0;
     if (answer->kind == ZNODE_REQUEST_WRITE && client->audited.size > 0) {
@@ -242,6 +272,8 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
 {
     struct reader r = reader_of(*input);
     struct zk_packet packet = {.client = client, .size = (uint32_t)jute_read_int(&r)};
+    if (client->state == ZK_NEW && zk_take_word(client, *input))
+        return false;
     if (packet.size > client->front->config.packet_bytes_max) {
         turn_away(client, client->state == ZK_NEW
                               ? "it does not speak ZooKeeper's protocol"
@@ -267,6 +299,8 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
         arena_reset(&client->front->arena);
     }
     if (done) {
+        client->traffic.received++;
+        client->front->traffic.received++;
         *input = bytes_of(r.at, reader_left(&r));
         client->progress = (struct zk_progress){0};
     }
@@ -350,6 +384,7 @@ static struct zk_client *client_of(struct call *call)
     list_push(&front->clients, &client->link);
     client->front = front;
     client->call = call;
+    client->since_ms = uv_now(front->carrier->loop);
     client->linearizable = front->config.linearizable;
     client->znode.callbacks = &callbacks;
     client->znode.hard_quotas = front->config.hard_quotas;
@@ -410,6 +445,8 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
                                              .half_closed = on_half_closed,
                                              .woken = on_woken,
                                              .over = on_over};
+    front->protocol.metrics = zk_write_metrics;
+    front->started_ns = uv_hrtime();
     front->config = *config;
     front->mem = mem;
     list_init(&front->clients);

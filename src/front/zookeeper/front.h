@@ -18,8 +18,11 @@ struct zookeeper_config {
     uint32_t host_connections_max; /* from one address; 0: any number */
     struct bytes super_digest;     /* identities that no ACL keeps out */
     struct bytes super_x509;
-    bool linearizable; /* reads are, unless a connection says otherwise */
-    bool read_only;    /* clients that allow it are served without a quorum */
+    const char *const *words; /* of four letters, that are answered; "*": all */
+    size_t words_count;
+    const char *directory; /* of the member's data, to show; may be NULL */
+    bool linearizable;     /* reads are, unless a connection says otherwise */
+    bool read_only;        /* clients that allow it are served without a quorum */
     bool reconfig;
     bool hard_quotas;
 };
@@ -29,6 +32,8 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
 /* The following do nothing for NULL. When the member has joined its cluster: enters it in
  * /zookeeper/config, and keeps trying until that is done. */
 void zookeeper_front_start(struct front_protocol *protocol, struct etcd_front *carrier);
+/* The protocol of its admin server, which lives as long. */
+struct front_protocol *zookeeper_front_admin(struct front_protocol *protocol);
 /* Right before the carrier is closed. */
 void zookeeper_front_stop(struct front_protocol *protocol);
 /* After it has closed. */

@@ -6,6 +6,7 @@
  *     answers.c   from what they gave to a packet
  *     auth.c      who the client is
  *     servers.c   /zookeeper/config, and reconfig
+ *     admin/      four-letter words, the admin server, metrics
  *
  * The front keeps no requests (doc/decisions/0032). What an answer needs is in its tag; a packet
  * that has to wait stays at the head of the input, and is read again. */
@@ -15,14 +16,27 @@
 #include "base/map.h"
 #include "front/etcd/call.h"
 #include "front/zookeeper/front.h"
+#include "net/address.h"
 #include "replica/znodes.h"
 #include "service/znode/jute.h"
 
 #define ZK_LENGTH_SIZE 4u /* in front of each packet */
 #define ZK_ANSWER_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
+/* Of a connection, or of all, since an operator last reset it. */
+struct zk_traffic {
+    uint64_t received; /* packets */
+    uint64_t sent;
+    uint64_t timed; /* requests: of each connection one at a time, by the loop's clock */
+    uint64_t total_ms;
+    uint64_t least_ms;
+    uint64_t most_ms;
+    uint64_t last_ms;
+};
+
 struct zk_front {
     struct front_protocol protocol;
+    struct front_protocol admin;
     struct zookeeper_config config;
     struct mem *mem;
     struct etcd_front *carrier; /* NULL before the start and the first client */
@@ -33,6 +47,8 @@ struct zk_front {
     uint64_t warn_ms;   /* nothing is logged about clients before */
     struct request announce;
     struct timer announce_timer;
+    struct zk_traffic traffic;
+    uint64_t started_ns;
 };
 
 enum zk_state {
@@ -73,6 +89,18 @@ struct zk_client {
     size_t ids_bytes;     /* they travel with each write */
     struct buffer user;   /* call->who */
     struct password_job *password;
+
+    /* For operators. Times are the loop's. */
+    struct zk_traffic traffic;
+    uint64_t since_ms;
+    uint64_t timed_tag; /* the request that is being timed, */
+    uint64_t timed_ms;  /* since then; 0: none */
+    struct {
+        enum jute_opcode opcode;
+        int32_t xid;
+        uint64_t zxid;
+        uint64_t at_ms;
+    } last; /* answer */
 };
 
 struct zk_packet {
@@ -150,5 +178,13 @@ struct bytes zk_user_of(struct bytes id);
 /* servers.c */
 void zk_servers_init(struct zk_front *front);
 bool zk_take_reconfig(struct zk_packet *packet);
+/* Where the others reach a member. False: not by TCP, or it is no member. Uses front->arena. */
+bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address);
+
+/* admin/commands.c */
+/* Does a connection's input begin with a four-letter word? Then it is answered, and closed. */
+bool zk_take_word(struct zk_client *client, struct bytes input);
+void zk_write_metrics(struct front_protocol *protocol, struct etcd_front *carrier,
+                      struct buffer *out);
 
 #endif

@@ -16,8 +16,7 @@
 #define HOST_MAX 200u
 #define ADDRESS_MAX (NET_HOST_MAX + 32)
 
-/* Where the others reach a member. False: not by TCP, or it is no member. */
-static bool peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address)
+bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address)
 {
     uint32_t count;
     const struct command_member *members =
@@ -50,7 +49,7 @@ static void announce(struct timer *timer)
     struct net_address peer;
     char room[ADDRESS_MAX];
     struct text address = text_of(room, sizeof room);
-    if (!peer_address(front, own.member, &peer))
+    if (!zk_peer_address(front, own.member, &peer))
         return;
     net_address_text(&peer, &address);
     text_add(&address,
@@ -223,7 +222,7 @@ static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id,
     char room[ADDRESS_MAX];
     struct text address = text_of(room, sizeof room);
     bool numbered = znode_server(zk_machine(front), id, &known);
-    if (peer_address(front, id, &peer))
+    if (zk_peer_address(front, id, &peer))
         net_address_text(&peer, &address);
     for (struct line *line = wish->lines; line < wish->lines + wish->lines_count; line++) {
         bool there = bytes_equal(line->peer, bytes_text(room));
@@ -309,7 +308,7 @@ static bool change_for(struct zk_client *client, const struct line *line)
     struct net_address own;
     char room[ADDRESS_MAX];
     struct text text = text_of(room, sizeof room);
-    bool tls = peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
+    bool tls = zk_peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
     text_add(&text, tls ? "https://" : "http://");
     text_bytes(&text, line->peer);
     const struct bytes url = bytes_text(room);
