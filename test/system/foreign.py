@@ -84,10 +84,15 @@ def python_client():
     return ["/usr/bin/python3", os.path.join(SOURCES, "python/client.py")]
 
 
+def java(name):
+    """Without the class to run."""
+    folder = make(name, ["mvn", "javac"], "cmp -s pom.xml lib/pom.xml || (mvn -q -B dependency:copy-dependencies "
+                  "-DoutputDirectory=lib && cp pom.xml lib)", "javac -cp 'lib/*' *.java")
+    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{folder}:{folder}/lib/*"]
+
+
 def java_client(main="Rounds"):
-    folder = make("java", ["mvn", "javac"], "mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib",
-                  "javac -cp 'lib/*' *.java")
-    return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{folder}/lib/*", main]
+    return [*java("java"), main]
 
 
 def node_client():
