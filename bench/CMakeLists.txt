@@ -3,13 +3,9 @@
 add_executable(store_bench store_bench.c)
 target_link_libraries(store_bench PRIVATE synod_service)
 
-# ZooKeeper's client library is only needed to measure ZooKeeper, and its absence is no error.
-find_library(ZOOKEEPER_LIBRARY zookeeper_st)
-if(ZOOKEEPER_LIBRARY)
-    add_executable(zookeeper_load zookeeper_load.c 
-        ${PROJECT_SOURCE_DIR}/src/cli/histogram.c ${PROJECT_SOURCE_DIR}/src/cli/print.c)
-    target_link_libraries(zookeeper_load PRIVATE synod_base ${ZOOKEEPER_LIBRARY})
-endif()
+add_executable(zookeeper_load zookeeper_load.c
+    ${PROJECT_SOURCE_DIR}/src/cli/histogram.c ${PROJECT_SOURCE_DIR}/src/cli/print.c)
+target_link_libraries(zookeeper_load PRIVATE synod_service synod_world)
 
 # The comparison behind decision 0012.
 find_library(URING_LIBRARY uring)

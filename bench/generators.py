@@ -83,7 +83,7 @@ def synod_bench(run, system, load, seconds, *flags, whole=False):
 
 def zookeeper_load(run, system, load, seconds):
     operation, connections, streams = load
-    command = [systems.zookeeper_load(), operation, system.endpoints, str(connections), str(streams),
+    command = [systems.zookeeper_load(run), operation, system.endpoints, str(connections), str(streams),
                str(seconds), str(WARMUP_S)]
     spent = Spent(system)
     series = json.loads(run_tool(run, command))

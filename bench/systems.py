@@ -13,6 +13,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "test", "system"))
 
 import cluster
+import zookeeper_real
 
 
 class System:
@@ -84,36 +85,16 @@ class ZooKeeper(System):
     name = "zookeeper"
 
     def __init__(self, run):
-        run.systems_started += 1
-        self.folder = os.path.join(run.folder, f"zookeeper-{run.systems_started}")
-        ports = [run.take_ports(3) for _ in range(3)]
-        self.endpoints = ",".join(f"127.0.0.1:{client}" for client, _, _ in ports)
-        self.processes = [self.start_member(run, number, ports) for number in range(3)]
-        for client, _, _ in ports:
-            cluster.wait_until("zookeeper serves", lambda port=client: serves(port), 90, 0.2)
-
-    def start_member(self, run, number, ports):
-        folder = os.path.join(self.folder, f"m{number + 1}")
-        os.makedirs(folder)
-        servers = "".join(f"server.{i + 1}=127.0.0.1:{peer}:{election}\n"
-                          for i, (_, peer, election) in enumerate(ports))
-        settings = os.path.join(folder, "zoo.cfg")
-        with open(settings, "w", encoding="ascii") as file:
-            file.write(f"tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir={folder}\n"
-                       f"clientPort={ports[number][0]}\nmaxClientCnxns=0\n"
-                       f"4lw.commands.whitelist=srvr\nadmin.enableServer=false\n{servers}")
-        with open(os.path.join(folder, "myid"), "w", encoding="ascii") as file:
-            file.write(str(number + 1))
-        with open(os.path.join(folder, "log"), "ab") as log:
-            return run.spawn(["java", "-cp", "/usr/share/java/zookeeper.jar", "-Xmx1g",
-                              "org.apache.zookeeper.server.quorum.QuorumPeerMain", settings],
-                             stdout=log, stderr=log)
+        self.ensemble = zookeeper_real.Ensemble(run, java=zookeeper_real.AS_SHIPPED).start()
+        self.endpoints = self.ensemble.addresses
+        self.processes = [server.process for server in self.ensemble.servers]
+        subprocess.run([zookeeper_load(run), "create", self.endpoints, "3", "100", "600", "0"], check=True,
+                       stdout=subprocess.DEVNULL)
 
     def stop(self):
-        for process in self.processes:
-            process.kill()
-            process.wait()
-        shutil.rmtree(self.folder, ignore_errors=True)
+        self.ensemble.kill()
+        for server in self.ensemble.servers:
+            shutil.rmtree(server.data, ignore_errors=True)
 
 
 def metrics(endpoint):
@@ -122,15 +103,6 @@ def metrics(endpoint):
         lines = page.read().decode().split("\n")
     return {name: float(value) for name, value in
             (line.rsplit(" ", 1) for line in lines if line and line[0] != "#" and "{" not in line)}
-
-
-def serves(port):
-    try:
-        with socket.create_connection(("127.0.0.1", port), 1) as link:
-            link.sendall(b"srvr")
-            return b"Mode: " in link.makefile("rb").read()
-    except OSError:
-        return False
 
 
 class Nghttpd(System):
@@ -195,15 +167,15 @@ def missing(name):
     """Why a peer cannot be measured here; None if it can."""
     if name == "etcd" and shutil.which("etcd") is None:
         return "etcd is not installed"
-    if name == "zookeeper" and (shutil.which("java") is None
-                                or not glob.glob("/usr/share/java/zookeeper.jar")):
-        return "zookeeper is not installed"
-    if name == "zookeeper" and not os.access(zookeeper_load(), os.X_OK):
-        return "its load generator was not built: libzookeeper-st-dev is missing"
+    if name == "zookeeper":
+        try:
+            zookeeper_real.classpath()
+        except cluster.Unavailable as why:
+            return str(why)
     if name == "nghttpd" and (shutil.which("nghttpd") is None or shutil.which("h2load") is None):
         return "nghttpd or h2load is not installed"
     return None
 
 
-def zookeeper_load():
-    return os.path.join(cluster.ROOT, "build/release/bench/zookeeper_load")
+def zookeeper_load(run):
+    return os.path.join(os.path.dirname(run.binary), "bench/zookeeper_load")
