@@ -87,7 +87,7 @@ enum znode_closed {
     ZNODE_CLOSED_AHEAD,   /* instead of on_open: it has seen a zxid that this member has not */
     ZNODE_CLOSED_ENDED,   /* its session was closed, or has expired */
     ZNODE_CLOSED_MOVED,   /* its session has another connection */
-    ZNODE_CLOSED_WATCHES, /* they take too much memory */
+    ZNODE_CLOSED_WATCHES, /* they take too much memory or effort */
     ZNODE_CLOSED_MEMBER,  /* this member cannot serve it now; another one may */
 };
 

@@ -7,6 +7,7 @@ That each answer is ZooKeeper's is shown by night: zookeeper_differential_test.p
 import logging
 import queue
 import signal
+import socket
 import ssl
 import time
 import types
@@ -117,6 +118,8 @@ def check_users(check, made, tls):
     app, certified = connect(member), connect(member, tls=tls)
     tries = [("setData", "/m1", "", -1), ("getData", "/m1", False), ("setData", "/m2", "", -1), ("getData", "/m2", False)]
     check.equal("with the cluster's users enabled, nobody gets nothing", brief(app.pipeline(*tries)), [-102] * 4)
+    check.equal("nor room for watches", brief(app.pipeline(
+        ("addWatch", "/", 1), ("setWatches", 0, [], ["/no"], []), ("checkWatches", "/no", 3))), [-102, -102, -121])
     check.equal("a user has the rights of its roles, also as super", brief(app.pipeline(
         ("auth", 0, "synod", f"app:{secret['app']}"), SUPER, *tries, ("reconfig", None, "1", None, -1))), [0, 0, 0, 0, -102, -102, -102])
     check.equal("a certificate names one", brief(certified.pipeline(*tries)), [0, 0, -102, -102])
@@ -142,6 +145,32 @@ def check_limits(check, made):
         one.socket.sendall(junk)
         check.equal(f"{junk} ends the connection", one.next(), None)
     deaf("delete", "/large", -1)
+
+
+def check_effort(check, made):
+    """At their full size, such requests would hold every member for many seconds."""
+    def errors(kind, parts):
+        return {part[1] for part in one(kind, parts).fields[0]}
+
+    one, watcher = connect(made.members[0]), connect(made.members[0])
+    paths, stats, deep = ["/long", "/longer"], "/zookeeper/quota/zookeeper_stats", "/" + "d" * 100
+    for client in (one, watcher):
+        client.pipeline(*(("auth", 0, "digest", f"{i}:") for i in range(63)))
+    for path in paths:
+        one("create", path, "", [(1, "digest", f"{path}:{i}") for i in range(255)] + OPEN, 0)
+        watcher("addWatch", path, 0)
+    for kind, name, last, refused in [("multi", "check", -1, {0, -8, -2}), ("multiRead", "getData", False, {0, -8})]:
+        check.equal(f"a {kind} may use a long ACL often", errors(kind, [(name, "/long", last)] * 200), {0})
+        check.equal("but not search such lists over and over", errors(kind, [(name, path, last) for path in paths] * 100), refused)
+    one("multi", [("setData", path, "", -1) for path in paths] * 10)
+    check("nor may a watcher", None in [watcher.next() for _ in range(20)])
+    check.equal("many nodes are no effort", errors("multi", [("create", "/long/", "", OPEN, 3)] * 1000), {0})
+    one.pipeline(*(("create", top + deep * i, "", OPEN, 0) for top in ("", "/zookeeper/quota") for i in range(1, 31)))
+    for what, parts in [("counting them again and again", [("create", stats, "", OPEN, 0), ("delete", stats, -1)] * 50),
+                        ("multiplying identities", [("create", "/long/", "", [(i, "auth", "") for i in range(8)], 3)] * 50),
+                        ("looking for very deep quotas", [("setData", deep * 30, "", -1)] * 50)]:
+        check.equal(f"{what} is", errors("multi", parts), {0, -8, -2})
+    one("close")
 
 
 def check_killed_leader(check, made):
@@ -237,11 +266,14 @@ def test(run):
     for member in made.members:
         start(member)
     jute.wait_listed(made)
+    mute = socket.create_connection(("127.0.0.1", made.members[0].zk_port), timeout=60)
     check_order(check, made)
     check_sessions(check, made)
     check_identities(check, made, tls)
     check_users(check, made, tls)
     check_limits(check, made)
+    check_effort(check, made)
+    check.equal("who never says anything does not keep its connection", mute.recv(1), b"")
     check_killed_leader(check, made)
     check_reconfig(check, made)
     check_no_quorum(check, made)

@@ -394,7 +394,7 @@ void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct
         return;
     }
     net_stream_tune(&socket->stream, KEEPALIVE_S);
-    if (protocol == NULL || tls != NULL) /* pools connect long before they have something to say */
+    if (protocol == NULL || !protocol->pooled || tls != NULL)
         timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
 }
 

@@ -504,6 +504,7 @@ struct front_protocol *redis_front_new(struct mem *mem)
 {
     struct redis_front *front = mem_zero(mem, sizeof *front);
     front->protocol.first_byte = RESP_ARRAY;
+    front->protocol.pooled = true;
     front->protocol.method = (struct method){.name = "redis",
                                              .access = ACCESS_ASKED,
                                              .stream = true,

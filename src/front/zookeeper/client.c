@@ -125,7 +125,7 @@ static void on_closed(struct znode_client *znode, enum znode_closed why)
     else if (why == ZNODE_CLOSED_AHEAD)
         turn_away(client, "it has seen a zxid that this cluster never had: restart the client");
     else if (why == ZNODE_CLOSED_WATCHES)
-        turn_away(client, "watches take too much memory");
+        turn_away(client, "watches take too much memory, or their ACLs too much time");
     call_finish(client->call);
 }
 

@@ -202,8 +202,12 @@ bool zk_take(struct zk_packet *packet)
     case JUTE_CHECK:
         return take_write(packet);
     case JUTE_MULTI:
-    case JUTE_MULTI_READ:
         return take_multi(packet);
+    /* These two can take long, and reads that wait behind a write are all made in one step. */
+    case JUTE_MULTI_READ:
+        return zk_alone(packet->client) && take_multi(packet);
+    case JUTE_GET_ALL_CHILDREN_NUMBER:
+        return zk_alone(packet->client) && take_read(packet, ZNODE_GET_DESCENDANTS);
     case JUTE_EXISTS:
         return take_read(packet, ZNODE_EXISTS);
     case JUTE_GET_DATA:
@@ -213,8 +217,6 @@ bool zk_take(struct zk_packet *packet)
         return take_read(packet, ZNODE_GET_CHILDREN);
     case JUTE_GET_ACL:
         return take_read(packet, ZNODE_GET_ACL);
-    case JUTE_GET_ALL_CHILDREN_NUMBER:
-        return take_read(packet, ZNODE_GET_DESCENDANTS);
     case JUTE_GET_EPHEMERALS:
         return take_read(packet, ZNODE_GET_EPHEMERALS);
     case JUTE_SYNC:

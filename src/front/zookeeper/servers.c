@@ -355,7 +355,8 @@ static enum znode_error judge(struct zk_packet *packet, const struct znode *conf
     const struct authority authority = {.users = machine_users(machine)};
     if (client->progress.error != ZNODE_OK)
         return client->progress.error;
-    if (!znode_allows(machine, config->acl, client->znode.ids, ZNODE_MAY_WRITE) ||
+    if (!znode_allows(machine, config->acl, client->znode.ids, ZNODE_MAY_WRITE,
+                      &(struct znode_effort){0}) ||
         authorize_root(&authority, client->znode.who) != REFUSAL_NONE)
         return ZNODE_NO_AUTH;
     if (!read_wish(&packet->body, &client->front->arena, wish))

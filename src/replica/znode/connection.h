@@ -39,7 +39,9 @@ struct znode_connection {
     bool advancing;
 
     size_t watch_bytes;
-    uint64_t told; /* the last change of which it was told */
+    uint64_t told;              /* the last change of which it was told */
+    struct znode_effort effort; /* of judging the events */
+    uint64_t effort_zxid;       /* that have this */
 };
 
 struct znodes {

@@ -18,7 +18,7 @@ bool znode_user_may_read(const struct znode_connection *c, struct bytes path)
 }
 
 static enum znode_error read_node(struct znode_connection *c, struct znode_ids ids,
-                                  struct znode_found *found)
+                                  struct znode_effort *effort, struct znode_found *found)
 {
     const struct machine *machine = c->replica->machine;
     enum znode_read_verb verb = found->read.verb;
@@ -31,12 +31,12 @@ static enum znode_error read_node(struct znode_connection *c, struct znode_ids i
         return ZNODE_NO_NODE;
     if (!exists && path.size > 0 && memchr(path.data, 0, path.size) != NULL)
         return ZNODE_BAD_ARGUMENTS;
-    if (exists && !znode_allows(machine, found->node.acl, ids, rights))
+    if (exists && !znode_allows(machine, found->node.acl, ids, rights, effort))
         return ZNODE_NO_AUTH;
     if (verb == ZNODE_GET_CHILDREN)
         found->names = znode_children(machine, path);
     else if (verb == ZNODE_GET_ACL)
-        found->masked = !znode_allows(machine, found->node.acl, ids, ZNODE_MAY_ADMIN);
+        found->masked = !znode_allows(machine, found->node.acl, ids, ZNODE_MAY_ADMIN, effort);
     else if (verb == ZNODE_GET_DESCENDANTS)
         found->number = znode_descendants(machine, path, NULL);
     if (found->read.watch != 0 && verb <= ZNODE_GET_CHILDREN)
@@ -64,13 +64,19 @@ static void rewatch(struct znode_connection *c, const struct znode_read *read, u
 }
 
 static enum znode_error read_one(struct znode_connection *c, uint64_t since, uint32_t ids,
-                                 struct znode_found *found)
+                                 struct znode_effort *effort, struct znode_found *found)
 {
     const struct znode_read *read = &found->read;
     if (c->read_only && znode_needs_round(c, read))
         return ZNODE_NOT_READ_ONLY;
+    if (!znode_affords(effort))
+        return ZNODE_BAD_ARGUMENTS;
+    /* The room for watches is shared: who is nobody must not use it up. */
+    if ((read->verb == ZNODE_ADD_WATCH || read->verb >= ZNODE_REWATCH_DATA) &&
+        c->client->who == NULL && machine_users(c->replica->machine)->enabled)
+        return ZNODE_NO_AUTH;
     if (read->verb <= ZNODE_GET_DESCENDANTS)
-        return read_node(c, (struct znode_ids){c->client->ids.items, ids}, found);
+        return read_node(c, (struct znode_ids){c->client->ids.items, ids}, effort, found);
     if (read->verb == ZNODE_CHECK_WATCHES || read->verb == ZNODE_REMOVE_WATCHES) {
         unsigned remove = read->verb == ZNODE_REMOVE_WATCHES ? read->watch : 0;
         return znode_watch(c, read->path, 0, remove) & read->watch ? ZNODE_OK : ZNODE_NO_WATCHER;
@@ -88,9 +94,10 @@ void znode_read(struct znode_connection *c, const struct znode_request *request,
 {
     struct arena *arena = &c->replica->znodes->scratch;
     struct znode_found *found = arena_zero(arena, request->count * sizeof *found);
+    struct znode_effort effort = {0};
     for (uint32_t i = 0; i < request->count && c->client != NULL; i++) {
         found[i].read = request->reads[i];
-        found[i].error = read_one(c, request->since, ids, &found[i]);
+        found[i].error = read_one(c, request->since, ids, &effort, &found[i]);
     }
     znode_answer(c, &(struct znode_answer){.kind = ZNODE_REQUEST_READ,
                                            .tag = request->tag,

@@ -120,8 +120,14 @@ static void fire(struct replica *r, const struct znode_change *change, struct by
         c->told = z->changes;
         if (kinds & firing & ONE_SHOT)
             (void)znode_watch(c, watched, 0, firing & ONE_SHOT);
-        if (znode_allows(r->machine, change->acl, c->client->ids, ZNODE_MAY_READ) &&
-            znode_user_may_read(c, change->path))
+        if (c->effort_zxid != znode_zxid(r->machine))
+            c->effort = (struct znode_effort){0};
+        c->effort_zxid = znode_zxid(r->machine);
+        if (!znode_affords(&c->effort))
+            znode_close(c, ZNODE_CLOSED_WATCHES);
+        else if (znode_allows(r->machine, change->acl, c->client->ids, ZNODE_MAY_READ,
+                              &c->effort) &&
+                 znode_user_may_read(c, change->path))
             c->client->callbacks->on_event(c->client, change->event, change->path,
                                            znode_zxid(r->machine));
     }

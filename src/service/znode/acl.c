@@ -4,6 +4,11 @@
 
 #include <string.h>
 
+#define EFFORT_OF_REQUEST 524288 /* that is allowed, */
+#define EFFORT_OF_OPERATION 8192 /* and so much more for each */
+#define EFFORT_OF_COMPARISON 8u
+#define EFFORT_OF_BYTE_ADDED 8u
+
 /* A list that no node may have at the end of the edit. */
 struct unused_acl {
     struct unused_acl *next;
@@ -43,22 +48,36 @@ static bool matches(const struct znode_id *entry, const struct znode_id *proved)
                                    : bytes_equal(entry->id, proved->id);
 }
 
+bool znode_affords(struct znode_effort *effort)
+{
+    effort->spent -= EFFORT_OF_OPERATION;
+    return effort->spent <= EFFORT_OF_REQUEST;
+}
+
 bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids ids,
-                  uint32_t rights)
+                  uint32_t rights, struct znode_effort *effort)
 {
     if (acl == ZNODE_ACL_OPEN)
         return true;
-    bool allowed = false;
+    if (acl != effort->acl)
+        *effort = (struct znode_effort){.spent = effort->spent, .acl = acl};
+    if ((rights & ~effort->denied) == 0)
+        return false;
+    bool allowed = (rights & effort->granted) != 0;
     for (uint32_t i = 0; i < ids.count; i++)
         allowed |= has_scheme(&ids.items[i], "super");
     struct reader list = znode_acl_list(machine, acl);
     for (struct znode_acl entry; !allowed && znode_acl_next(&list, &entry);) {
+        effort->spent += (int64_t)(entry.who.id.size + EFFORT_OF_COMPARISON);
         if ((entry.rights & rights) == 0)
             continue;
+        effort->spent += (int64_t)EFFORT_OF_COMPARISON * ids.count;
         allowed = is_anyone(&entry.who);
         for (uint32_t i = 0; i < ids.count && !allowed; i++)
             allowed = matches(&entry.who, &ids.items[i]);
+        effort->granted |= allowed ? entry.rights : 0;
     }
+    effort->denied |= allowed ? 0 : rights;
     return allowed;
 }
 
@@ -141,10 +160,13 @@ bool znode_acl_number(struct edit *e, const struct znode_op *op, struct znode_id
     bool valid = op->acl_count > 0 && op->acl_count <= ZNODE_ACL_MAX;
     buffer_u8(key, ZNODE_ROW_ACL_NUMBER);
     for (uint32_t i = 0; i < op->acl_count && valid; i++) {
+        size_t before = key->size;
         if (op->verb == ZNODE_COPY) /* a scheme that is unknown here lets nobody in */
             znode_encode_acl(key, &op->acl[i]);
         else
             valid = is_repeated(op->acl, &op->acl[i]) || add_entry(key, &op->acl[i], ids);
+        if (has_scheme(&op->acl[i].who, "auth"))
+            e->effort.spent += (int64_t)(EFFORT_OF_BYTE_ADDED * (key->size - before));
         valid &= !key->failed && key->size <= ZNODE_ACL_BYTES_MAX;
     }
     *ret_acl = ZNODE_ACL_OPEN;

@@ -19,6 +19,7 @@ struct edit {
     struct undo *undo;
     struct list changes;
     struct unused_acl *unused;
+    struct znode_effort effort;
 };
 
 /* edit.c */
@@ -75,8 +76,7 @@ struct znode_usage {
 };
 
 /* False: it would exceed a hard limit. Sets `*over` if it exceeds a soft one. */
-bool znode_quota_admits(const struct edit *e, struct bytes path, struct znode_usage more,
-                        bool *over);
+bool znode_quota_admits(struct edit *e, struct bytes path, struct znode_usage more, bool *over);
 /* After a node was added, changed or removed. */
 void znode_quota_count(struct edit *e, struct bytes path, struct znode_usage more);
 

@@ -6,7 +6,8 @@
 
 #define LIMITS "/zookeeper_limits"
 #define STATS "/zookeeper_stats"
-#define TEXT_MAX 256u /* of their data, no more is looked at */
+#define TEXT_MAX 256u         /* of their data, no more is looked at */
+#define EFFORT_OF_COUNTING 64 /* a node */
 
 static struct bytes quota_path(struct znode_key *room, struct bytes limited, const char *name)
 {
@@ -17,9 +18,10 @@ static struct bytes quota_path(struct znode_key *room, struct bytes limited, con
 }
 
 /* Returns the path that has the limits; empty if none has, or its stats are missing. */
-static struct bytes find_quota(const struct machine *machine, struct bytes path,
-                               struct znode *ret_limits, struct znode *ret_stats)
+static struct bytes find_quota(struct edit *e, struct bytes path, struct znode *ret_limits,
+                               struct znode *ret_stats)
 {
+    const struct machine *machine = e->machine;
     struct znode_key room;
     struct bytes limited = BYTES_EMPTY;
     for (size_t size = 2; machine->znodes.quotas && size <= path.size; size++) {
@@ -28,6 +30,7 @@ static struct bytes find_quota(const struct machine *machine, struct bytes path,
             continue;
         if (!znode_get(machine, quota_path(&room, above, ""), ret_stats))
             break;
+        e->effort.spent += (int64_t)(2 * size); /* not earlier: members may differ in `quotas` */
         if (znode_get(machine, quota_path(&room, above, LIMITS), ret_limits))
             limited = above;
     }
@@ -57,12 +60,11 @@ static bool within(int64_t used, int64_t more, int64_t soft, int64_t hard, bool 
     return more == 0 || hard < 0 || used + more <= hard;
 }
 
-bool znode_quota_admits(const struct edit *e, struct bytes path, struct znode_usage more,
-                        bool *over)
+bool znode_quota_admits(struct edit *e, struct bytes path, struct znode_usage more, bool *over)
 {
     struct znode limits;
     struct znode stats;
-    if (find_quota(e->machine, path, &limits, &stats).size == 0)
+    if (find_quota(e, path, &limits, &stats).size == 0)
         return true;
     return within(field(&stats, "count="), more.count, field(&limits, "count="),
                   field(&limits, "countHardLimit="), over) &&
@@ -99,6 +101,7 @@ static void begin_counting(struct edit *e, struct bytes path)
     if (znode_get(e->machine, limited, &node)) {
         used.count = 1 + (int64_t)znode_descendants(e->machine, limited, &bytes);
         used.bytes = (int64_t)(node.data.size + bytes);
+        e->effort.spent += EFFORT_OF_COUNTING * used.count;
     }
     if (znode_get(e->machine, path, &node))
         store_stats(e, limited, node, used);
@@ -112,7 +115,7 @@ void znode_quota_count(struct edit *e, struct bytes path, struct znode_usage mor
         begin_counting(e, path);
     if (more.count == 0 && more.bytes == 0)
         return;
-    struct bytes limited = find_quota(e->machine, path, &limits, &stats);
+    struct bytes limited = find_quota(e, path, &limits, &stats);
     if (limited.size == 0)
         return;
     more.count += field(&stats, "count=");

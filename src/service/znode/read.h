@@ -35,6 +35,16 @@ struct znode_names {
     struct znode_pack pack;
 };
 
+/* A few bytes can ask for much: a long ACL times many identities, or a quota's whole subtree. This
+ * keeps one request from doing so thousands of times. It begins as zero, and is for one client and
+ * one zxid. Members count alike: the weights are part of a command's meaning. */
+struct znode_effort {
+    int64_t spent; /* roughly nanoseconds, less what its operations were allowed */
+    uint64_t acl;  /* the list that was searched last, */
+    uint32_t granted;
+    uint32_t denied; /* and the rights that are known of it */
+};
+
 struct znode_totals {
     uint64_t nodes; /* with the root, once */
     uint64_t ephemerals;
@@ -64,7 +74,9 @@ struct reader znode_acl_list(const struct machine *machine, uint64_t acl);
 bool znode_acl_next(struct reader *list, struct znode_acl *ret_entry);
 /* Does the list give any of `rights` to any of `ids`? */
 bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids ids,
-                  uint32_t rights);
+                  uint32_t rights, struct znode_effort *effort);
+/* Before each operation. False: those before it have taken too much. */
+bool znode_affords(struct znode_effort *effort);
 
 bool znode_session(const struct machine *machine, uint64_t id, struct znode_session *ret_session);
 /* Replaces the session by the one with the next id; begin with id 0. False: there is none. */

@@ -21,8 +21,8 @@ static enum znode_error find(const struct step *s, struct bytes path, uint32_t r
 {
     if (!znode_get(s->machine, path, ret_node))
         return ZNODE_NO_NODE;
-    return znode_allows(s->machine, ret_node->acl, s->command->ids, right) ? ZNODE_OK
-                                                                           : ZNODE_NO_AUTH;
+    bool may = znode_allows(s->machine, ret_node->acl, s->command->ids, right, &s->edit->effort);
+    return may ? ZNODE_OK : ZNODE_NO_AUTH;
 }
 
 static bool version_fits(const struct step *s, int32_t version)
@@ -240,9 +240,9 @@ void znode_apply_ops(struct edit *e, const struct znode_command *command,
         const struct znode_op *op = &command->ops[i];
         const struct step s = {e, e->machine, command, op, &outcomes[i], &result->over_quota};
         outcomes[i].label = op->label;
-        result->error = verbs[op->verb].path_first && !znode_path_valid(op->path)
-                            ? ZNODE_BAD_ARGUMENTS
-                            : verbs[op->verb].apply(&s);
+        bool bad = (verbs[op->verb].path_first && !znode_path_valid(op->path)) ||
+                   (!e->grafts && !znode_affords(&e->effort));
+        result->error = bad ? ZNODE_BAD_ARGUMENTS : verbs[op->verb].apply(&s);
         if (result->error != ZNODE_OK) {
             result->failed = i;
             edit_undo(e);
