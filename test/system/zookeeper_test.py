@@ -20,7 +20,6 @@ import jute
 import tls_test
 import users_test
 from jute import OPEN, Connection
-from redis_test import metric
 
 SUPER = ("auth", 0, "digest", "super:secret")
 CREATED, DELETED, CHANGED, CHILDREN = 1, 2, 3, 4
@@ -89,9 +88,10 @@ def check_sessions(check, made):
     other.pipeline(("sync", "/"), ("exists", "/silent", True))
     began = time.monotonic()
     silent = connect(made.members[1], of=owner, timeout=1)
+    silent.send(("addWatch", "/silent", 0))
     check.equal("a silent session expires, not before its time",
-                (silent.timeout, brief([other.next(), silent.next()]), time.monotonic() - began > 0.29),
-                (300, [(DELETED, "/silent"), None], True))
+                (silent.timeout, brief([other.next()]), time.monotonic() - began > 0.29), (300, [(DELETED, "/silent")], True))
+    check("its connection ends without another event", all(one.name != "event" for one in iter(silent.next, None)))
     check.equal("and its client is told so", connect(made.members[2], of=owner).session, 0)
 
 
@@ -133,11 +133,12 @@ def check_users(check, made, tls):
 def check_limits(check, made):
     member = made.members[0]
     deaf, other = connect(member), connect(member)
-    deaf("create", "/large", LARGE, OPEN, 0)
-    deaf.send(*[("setData", "/m1", "", -1), ("getData", "/large", False)] * 200)
-    cluster.wait_until("answers wait", lambda: metric(member, "held_bytes") > 0)
-    other("setData", "/m2", "", -1)
-    check("who does not read 100 MB costs little", metric(member, "held_bytes") < 20 << 20)
+    deaf.pipeline(("create", "/large", LARGE, OPEN, 0), ("create", "/count", "", OPEN, 0))
+    deaf.send(*[("setData", "/count", "", -1), ("getData", "/large", False)] * 200)
+    cluster.wait_until("its first write", lambda: other("exists", "/count", False).fields[0].version)
+    for _ in range(30):  # agreements enough for all the rest
+        other("setData", "/m2", "", -1)
+    check("who does not read 100 MB has to wait", other("exists", "/count", False).fields[0].version < 200)
     check("and gets it all in the end", all(deaf.next().error == 0 for _ in range(400)))
     check.equal("an answer has a limit", deaf("multiRead", [("getData", "/large", False)] * 80).error, -5)
     for junk in (jute.pack("i", 1 << 20), jute.pack("i", -1), jute.pack("s", "x")):
@@ -189,9 +190,9 @@ def check_killed_leader(check, made):
     leader.kill()
     waiter.retry(waiter.ensure_path, "/news")
     check("kazoo's watch outlives a killed leader", cluster.wait_until("the news", lambda: seen.get(timeout=60) == b""))
-    check.equal("as do its session and its lock", (holder.client_id, waiter.Lock("/lock").contenders()), (session, ["holder"]))
+    check.equal("as do its session and its lock", (holder.client_id, waiter.retry(waiter.Lock("/lock").contenders)), (session, ["holder"]))
     check("no write that was acknowledged is lost", all(
-        holder.get(write.value)[0] == b"%d" % i for i, write in enumerate(writes) if write.wait(60) and write.successful()))
+        holder.retry(holder.get, write.value)[0] == b"%d" % i for i, write in enumerate(writes) if write.wait(60) and write.successful()))
     holder.stop()
     check("the lock goes with the session", waiter.Lock("/lock").acquire(timeout=60))
     waiter.stop()

@@ -65,7 +65,6 @@ static const struct options_spec spec = {
         "the dataDir of a stopped one, it also brings what the protocol does not show: "
         "containers,\n"
         "TTLs, and sessions with their ephemeral nodes.\n"
-        "ZooKeeper's clients cannot connect to Synod yet: keep your ZooKeeper.\n"
         "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH, 4 cannot connect, 5 no answer in "
         "time.\n",
     .examples = "  synod import 10.0.0.7:2379,10.0.0.8:2379 --endpoints 10.0.0.1:2379\n"

@@ -179,10 +179,7 @@ bool zk_take_who_am_i(struct zk_packet *packet)
     for (uint32_t i = 0; i < client->znode.ids.count; i++) {
         const struct znode_id *who = &client->ids[i];
         jute_bytes(out, who->scheme);
-        if (is(who->scheme, "super"))
-            jute_int(out, -1);
-        else
-            jute_bytes(out, is(who->scheme, "digest") ? zk_user_of(who->id) : who->id);
+        jute_bytes(out, is(who->scheme, "digest") ? zk_user_of(who->id) : who->id);
     }
     zk_send(client);
     return true;

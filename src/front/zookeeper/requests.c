@@ -3,13 +3,28 @@
  */
 #include "front/zookeeper/internal.h"
 
+#include "front/etcd/audit.h"
+
 #define REWATCHES_MAX 512u /* at a time */
 #define MODE_INVALID UINT32_MAX
+
+/* Who is nobody, while the cluster's users are enabled, gets no room in the log. */
+static bool refuse_nobody(const struct zk_packet *packet, struct bytes path)
+{
+    struct call *call = packet->client->call;
+    bool taken = zk_refuse(packet, ZNODE_NO_AUTH);
+    if (taken && call_front(call)->config.audit == AUDIT_ALL)
+        audit_raw(call, "write", path, GRPC_UNAUTHENTICATED);
+    return taken;
+}
 
 static bool ask(const struct zk_packet *packet, struct znode_request request)
 {
     if (packet->body.failed)
         return zk_refuse(packet, ZNODE_MARSHALLING_ERROR);
+    if (request.ops != NULL && packet->client->znode.who == NULL &&
+        machine_users(zk_machine(packet->client->front))->enabled)
+        return refuse_nobody(packet, request.ops->path);
     zk_ask(packet, &request);
     return true;
 }
@@ -146,6 +161,26 @@ static bool read_part(struct reader *r, int32_t *ret_opcode)
     return !done && !r->failed;
 }
 
+/* In a multi ZooKeeper goes by the mode of a create, not by its opcode. */
+static struct znode_op read_multi_op(struct reader *r, struct arena *arena, int32_t opcode)
+{
+    struct znode_op op = read_op(r, arena, opcode);
+    r->failed |= opcode == JUTE_SET_ACL ||
+                 op.mode > (opcode == JUTE_CREATE_TTL ? ZNODE_TTL_SEQUENTIAL : ZNODE_CONTAINER);
+    if (op.mode == ZNODE_CONTAINER)
+        op.label = JUTE_CREATE_CONTAINER;
+    return op;
+}
+
+/* A multi that cannot be read takes a zxid, and fails as a single operation does. */
+static bool fail_multi(struct zk_packet *packet)
+{
+    const struct znode_op op = {.verb = ZNODE_FAIL, .error = ZNODE_MARSHALLING_ERROR};
+    packet->opcode = JUTE_CHECK;
+    zk_ask(packet, &(struct znode_request){.kind = ZNODE_REQUEST_WRITE, .ops = &op, .count = 1});
+    return true;
+}
+
 static bool take_multi(struct zk_packet *packet)
 {
     struct zk_front *front = packet->client->front;
@@ -156,8 +191,7 @@ static bool take_multi(struct zk_packet *packet)
     buffer_init(&parts, front->mem, INT32_MAX);
     for (int32_t opcode; read_part(r, &opcode); request.count++) {
         if (writes) {
-            struct znode_op op = read_op(r, &front->arena, opcode);
-            r->failed |= opcode == JUTE_SET_ACL;
+            struct znode_op op = read_multi_op(r, &front->arena, opcode);
             buffer_append(&parts, bytes_of(&op, sizeof op));
         } else {
             struct znode_read read =
@@ -171,7 +205,7 @@ static bool take_multi(struct zk_packet *packet)
         request.ops = (const void *)parts.data;
     else
         request.reads = (const void *)parts.data;
-    bool taken = ask(packet, request);
+    bool taken = writes && r->failed ? fail_multi(packet) : ask(packet, request);
     buffer_release(&parts);
     return taken;
 }
@@ -199,7 +233,6 @@ bool zk_take(struct zk_packet *packet)
     case JUTE_DELETE:
     case JUTE_SET_DATA:
     case JUTE_SET_ACL:
-    case JUTE_CHECK:
         return take_write(packet);
     case JUTE_MULTI:
         return take_multi(packet);

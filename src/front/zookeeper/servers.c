@@ -8,6 +8,7 @@
 #include "front/etcd/audit.h"
 #include "net/address.h"
 #include "service/authorize.h"
+#include "service/service.h"
 
 #include <string.h>
 
@@ -210,7 +211,8 @@ static bool read_wish(struct reader *body, struct arena *arena, struct wish *wis
     }
     while (next_item(&leaving, wish->numbers_count))
         wish->numbers[wish->numbers_count++] = read_digits(&leaving, 10, INT64_MAX);
-    return !body->failed && !lines.failed && !leaving.failed;
+    return !body->failed && !lines.failed && !leaving.failed &&
+           (!wish->whole || wish->lines_count > 0);
 }
 
 /* Finds what the wish means for one member. It is known by its number; before it has one, by its
@@ -368,6 +370,17 @@ static enum znode_error judge(struct zk_packet *packet, const struct znode *conf
                                              : match_members(client->front, wish);
 }
 
+static void audit_wish(struct call *call, struct reader body)
+{
+    char room[2048];
+    struct text fields = text_of(room, sizeof room);
+    describe_text(&fields, "command", bytes_text("reconfig"));
+    describe_text(&fields, "joining", jute_read_bytes(&body, NULL));
+    describe_text(&fields, "leaving", jute_read_bytes(&body, NULL));
+    describe_text(&fields, "members", jute_read_bytes(&body, NULL));
+    audit_fields(call, &fields);
+}
+
 bool zk_take_reconfig(struct zk_packet *packet)
 {
     struct zk_client *client = packet->client;
@@ -379,10 +392,7 @@ bool zk_take_reconfig(struct zk_packet *packet)
     if (!client->front->config.reconfig)
         return zk_refuse(packet, ZNODE_RECONFIG_DISABLED);
     if (client->progress.step == 0) {
-        char room[32];
-        struct text fields = text_of(room, sizeof room);
-        text_add(&fields, ",\"command\":\"reconfig\"");
-        audit_fields(client->call, &fields);
+        audit_wish(client->call, packet->body);
         client->progress.step = 1;
         client->state = ZK_WAITING;
         call_read(client->call, on_round);

@@ -131,6 +131,8 @@ uint32_t znode_session_end(struct machine *machine, uint64_t id, bool asked)
 {
     struct znode_key key;
     struct edit e;
+    if (!asked) /* first: an event would tell its client that it is still connected */
+        unseat(machine, id, true);
     edit_begin(&e, machine, 0);
     struct znode_names names = znode_ephemerals(machine, id, BYTES_EMPTY);
     struct bytes *paths = arena_alloc(&machine->scratch, names.count * sizeof *paths);
@@ -142,8 +144,6 @@ uint32_t znode_session_end(struct machine *machine, uint64_t id, bool asked)
     set_timer(machine, id, CLOCK_NEVER);
     edit_delete(&e, session_key(&key, id));
     edit_end(&e);
-    if (!asked)
-        unseat(machine, id, true);
     return count;
 }
 
