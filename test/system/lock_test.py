@@ -174,6 +174,9 @@ def barrier_command(s):
     s.check("barrier: keeps the others inside until it is back",
             early.poll() is None and s.synod("barrier arrive both --parties 2 --as bob -- true")[0] == 0)
     s.check.equal("barrier: double", early.communicate()[0], "phase 1 of both is open\ninside\nphase 2 of both is open\n")
+    s.ask("/synod/v1/barrier/arrive", name=b64("anew"), party=b64("old"), parties=2, phase=1, wait_ms=-1)
+    s.check.equal("barrier: open forgets who has arrived", [s.synod(f"barrier {words}")[0] for words in (
+        "show anew", "open anew", "show anew", "arrive anew --parties 2 --wait 200ms")], [0, 0, 3, 75])
 
 
 def bench_command(s):

@@ -6,7 +6,7 @@
  *     NAME/N/<party>             has arrived in phase N; the value is how many it expects
  *
  * A line is in the order of create revisions. A run of a barrier lasts from its first arrival until
- * NAME is deleted; arrivals that were put before NAME was do not count.
+ * NAME is deleted; arrivals older than the last put of NAME do not count.
  * Keys and ranges are made in the arena. */
 #ifndef SYNOD_SERVICE_LOCK_KEYS_H
 #define SYNOD_SERVICE_LOCK_KEYS_H
