@@ -35,6 +35,7 @@ EVENT = re.compile(r"<!-- try: (.*) -->\n")
 UNTIL = re.compile(r"<!-- until: (m\d)?\$ (.*) -->\n")
 RUN_BY = re.compile(r"<!-- run by: (.*) -->\n")
 UNTYPED = re.compile(r" {4,}(?:\$ |sudo )?((?:(?:synod|etcdctl|redis-cli|curl|openssl|cmake|apt-get|systemctl) |script/).*?)(  .*)?\n")
+JOB_ENDED = re.compile(r"bash: line \d+: +\d+ (Killed|Terminated) .*\n")  # said whenever the shell notices it
 GUIDES = ["README.md", "CONTRIBUTING.md", "doc/tutorial.md", "doc/choosing.md", "doc/tour.md", "doc/time.md",
           "doc/operations/*.md", "doc/services/*.md"]
 LOOKS = re.compile(r"(build/quick/)?synod (status|member list)\b")
@@ -131,6 +132,8 @@ class Machine:
         """Returns all that it prints."""
         if command.startswith("synod serve"):  # in a terminal of its own, as soon as that is free
             command = f"wait; {command} >>/var/lib/synod.log 2>&1 &"
+        if command == 'pkill -f "synod serve"':  # nobody types on before it has stopped
+            command += "; wait"
         watchdog = threading.Timer(seconds, self.shell.kill)
         watchdog.start()
         self.shell.stdin.write(f"{{ {command}\n}} </dev/null\necho; echo '{END}'\n")
@@ -140,7 +143,7 @@ class Machine:
             if line == f"{END}\n":
                 watchdog.cancel()
                 return "".join(printed)
-            printed.append(line)
+            printed.append(JOB_ENDED.sub("", line))
         raise cluster.Failure(f"it does not end: {command}\n{''.join(printed)}")
 
     def succeeds(self, command):
@@ -164,7 +167,8 @@ class Site:
         os.makedirs(programs, exist_ok=True)
         if not os.path.exists(f"{programs}/synod"):
             os.symlink(os.path.abspath(run.binary), f"{programs}/synod")
-        self.environment = {**run.environment(), "PATH": f"{programs}:{os.environ['PATH']}"}
+        self.environment = {**run.environment(), "PATH": f"{programs}:{os.environ['PATH']}",
+                            "ETCD_BCRYPT_COST": "4"}  # or a busy machine hashes for longer than a command waits
 
     def on(self, name):
         if name not in self.machines:
