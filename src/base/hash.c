@@ -35,3 +35,20 @@ uint64_t hash_bytes(uint64_t hash, struct bytes bytes)
         tail |= (uint64_t)at[i] << (8 * i);
     return hash_fold(hash_fold(hash, tail), bytes.size);
 }
+
+/* Each step of a hash waits for the one before; those of four lanes overlap. */
+uint64_t hash_wide(uint64_t hash, struct bytes bytes)
+{
+    if (bytes.size < 128)
+        return hash_bytes(hash, bytes);
+    uint64_t lanes[] = {1, 2, 3};
+    size_t at = 0;
+    for (; at + 32 <= bytes.size; at += 32) {
+        hash = hash_fold(hash, load_u64(bytes.data + at));
+        lanes[0] = hash_fold(lanes[0], load_u64(bytes.data + at + 8));
+        lanes[1] = hash_fold(lanes[1], load_u64(bytes.data + at + 16));
+        lanes[2] = hash_fold(lanes[2], load_u64(bytes.data + at + 24));
+    }
+    hash = hash_fold(hash_fold(hash_fold(hash, lanes[0]), lanes[1]), lanes[2]);
+    return hash_bytes(hash, bytes_from(bytes, at));
+}

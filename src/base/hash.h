@@ -11,5 +11,7 @@ uint64_t hash_u64(uint64_t value);
 uint64_t hash_fold(uint64_t hash, uint64_t value);
 /* Folds bytes, and their length, into a running hash. */
 uint64_t hash_bytes(uint64_t hash, struct bytes bytes);
+/* Another function of the same kind, which is faster for hundreds of bytes. */
+uint64_t hash_wide(uint64_t hash, struct bytes bytes);
 
 #endif

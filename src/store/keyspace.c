@@ -46,7 +46,7 @@ static struct bytes row_value(const struct key *row)
 
 static uint64_t row_digest(const struct key *row)
 {
-    return hash_bytes(row->size, bytes_of(row->bytes, (size_t)row->size + row->value_size));
+    return hash_wide(row->size, bytes_of(row->bytes, (size_t)row->size + row->value_size));
 }
 
 static void row_write(const struct keyspace *keyspace, struct key *row, struct bytes value)

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define PACK_MAX 960u /* every change copies and hashes a whole pack */
+#define CACHE_LINE 64u
 
 /* Where the name begins in a node's key. */
 static size_t name_offset(struct bytes key)
@@ -69,6 +70,9 @@ static struct place find(const struct machine *machine, struct bytes key)
     struct row row;
     if (!keyspace_seek_floor(keys, key, &row) || !bytes_begin(row.key, wanted.stem))
         return (struct place){.key = key};
+    /* Only a node says where the next begins: without this, each would be a wait for memory. */
+    for (size_t at = 0; at < row.value.size && at < PACK_MAX; at += CACHE_LINE)
+        __builtin_prefetch(row.value.data + at);
     struct znode_pack pack = znode_pack_of(row.key, row.value);
     struct place place = {.key = row.key, .before = bytes_of(row.value.data, 0)};
     size_t passed = 0;
