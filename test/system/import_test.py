@@ -22,7 +22,8 @@ SECRET = [make_digest_acl("ann", "secret", all=True), ACL(1, ANYONE_ID_UNSAFE)]
 
 
 def connect(address):
-    client = KazooClient(address, timeout=30, auth_data=[("digest", "ann:secret")])
+    client = KazooClient(address, timeout=30, auth_data=[("digest", "ann:secret")], command_retry={"max_tries": 10},
+                         connection_retry={"max_tries": -1, "max_delay": 0.2})
     client.start(120)
     return client
 
@@ -89,7 +90,7 @@ def live(run, check, source, theirs):
     writer = threading.Thread(target=churn, args=(run.random, theirs, lambda: not stop.wait(0.002)))
     writer.start()
     importer = run.spawn([*command, "--replace", "--json"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-    next(line for line in importer.stdout if json.loads(line)["state"] == "following")
+    cluster.wait_until("it follows", lambda: json.loads(cluster.in_time(importer.stdout.readline))["state"] == "following")
     for name in ("first", "second", "after-a-restart", "last"):
         if name == "after-a-restart":
             source.kill()
@@ -97,10 +98,10 @@ def live(run, check, source, theirs):
         theirs.retry(theirs.ensure_path, f"/top/app/{name}")
         cluster.wait_until(f"{name} arrives", lambda: ours.exists(f"/top/app/{name}"))
     stop.set()
-    writer.join()
+    cluster.in_time(writer.join)
     theirs.set_acls("/top/app/first", SECRET)  # which no watch tells
     importer.send_signal(signal.SIGINT)
-    check.equal("the switch", (json.loads(importer.stdout.readlines()[-1])["state"], importer.wait()), ("done", 0))
+    check.equal("the switch", (json.loads(cluster.in_time(importer.stdout.readlines)[-1])["state"], importer.wait(60)), ("done", 0))
     same(check, "followed", dump(ours, "/top/app"), dump(theirs, "/top/app"))
     check.equal("sequence numbers go on", *(side.create("/top/app/n", sequence=True) for side in (ours, theirs)))
     check("zxids go on", ours.last_zxid > theirs.last_zxid)

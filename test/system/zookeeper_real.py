@@ -20,7 +20,7 @@ def classpath():
 def word(port, letters):
     """The answer to a four-letter word; empty if there is none."""
     try:
-        with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
+        with socket.create_connection(("127.0.0.1", port), timeout=30) as connection:
             connection.sendall(letters.encode())
             return connection.makefile().read()
     except OSError:
