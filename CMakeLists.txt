@@ -41,6 +41,7 @@ pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 pkg_check_modules(CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 pkg_check_modules(SSL REQUIRED IMPORTED_TARGET libssl)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
+pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 
 # Limits resets by itself since a security release of 2023; where it does not, there is nothing to set.
 include(CheckSymbolExists)
@@ -133,6 +134,7 @@ list(REMOVE_ITEM cli_sources ${cli_common})
 add_executable(synod ${cli_sources})
 target_link_libraries(synod PRIVATE synod_cli synod_front_zookeeper synod_front_redis synod_front_etcd synod_front_http synod_replica synod_world synod_proto
     PkgConfig::NGHTTP2 PkgConfig::UV m)
+target_link_libraries(synod PRIVATE PkgConfig::YAML resolv) # for --config-file and --discovery-srv
 
 add_compile_options(-fno-lto) # what follows is not part of the program
 synod_module(transcript lab/transcript synod_consensus synod_base)

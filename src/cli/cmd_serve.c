@@ -45,7 +45,7 @@ static const struct options_spec serve_spec = {
     .arguments_max = -1, /* complained about as etcd does */
     .env_prefix = "ETCD_",
     .env_is_exclusive = true,
-    .tables = {serve_flags, serve_flags_zookeeper, serve_flags_unused, serve_flags_refused},
+    .tables = {serve_flags, serve_flags_zookeeper, serve_flags_unused},
 };
 
 struct server {
@@ -74,8 +74,8 @@ struct server {
     const char *listen_urls[LISTEN_MAX];
     struct front_protocol *listen_protocols[LISTEN_MAX];
     uint32_t listen_urls_count;
-    int stopping;         /* the signal; 0: running */
-    char zoo_unused[400]; /* keys of --zoo-cfg */
+    int stopping;       /* the signal; 0: running */
+    char ignored[1024]; /* keys of --config-file and --zoo-cfg, and flags beside the former */
     char text[1024];
     struct text error;
 };
@@ -96,13 +96,14 @@ static bool complain(struct server *s, const char *message)
 
 static bool read_log_flags(struct server *s, struct real_world_config *config)
 {
-    static const char *const levels[] = {"debug", "info", "warn", "error"};
+    static const char *const levels[] = {"debug",  "info",  "warn", "error",
+                                         "dpanic", "panic", "fatal"};
     const char *level = options_string(&s->options, "log-level");
     const char *format = options_string(&s->options, "log-format");
     bool found = false;
-    for (int i = 0; i < 4; i++) {
+    for (size_t i = 0; i < sizeof levels / sizeof levels[0]; i++) {
         if (strcmp(level, levels[i]) == 0) {
-            config->log_level = (enum log_level)i;
+            config->log_level = i < LOG_ERROR ? (enum log_level)i : LOG_ERROR;
             found = true;
         }
     }
@@ -167,6 +168,7 @@ static bool read_listen_flags(struct server *s, struct real_world_config *config
     uint32_t peers = 0;
     s->redis = redis_front_new(s->mem);
     if (options_given(&s->options, "listen-client-urls") &&
+        options_source(&s->options, "listen-client-urls") != OPTION_FROM_CALLER &&
         !options_given(&s->options, "advertise-client-urls"))
         return complain(s, "--advertise-client-urls is required when --listen-client-urls is set "
                            "explicitly");
@@ -176,6 +178,7 @@ static bool read_listen_flags(struct server *s, struct real_world_config *config
         !read_protocol_urls(s, "listen-zookeeper-urls", s->zookeeper, 2181) ||
         !read_protocol_urls(s, "listen-zookeeper-admin-urls", zookeeper_front_admin(s->zookeeper),
                             8080) ||
+        !read_urls(s, "listen-client-http-urls", s->listen_urls, &s->listen_urls_count) ||
         !read_urls(s, "listen-metrics-urls", s->listen_urls, &s->listen_urls_count) ||
         !read_urls(s, "advertise-client-urls", s->client_urls, &s->client_urls_count) ||
         !read_urls(s, "listen-peer-urls", peer_urls, &peers))
@@ -204,14 +207,6 @@ static bool check_flags(struct server *s)
         return complain(s, "--read-lease must be at most --election-timeout");
     if (staleness > 0 && staleness < STALENESS_NS_MIN)
         return complain(s, "--max-staleness must be at least 10ms, or 0 for any age");
-    for (const struct option *flag = serve_flags_refused; flag->name != NULL; flag++) {
-        if (serve_flag_departs(&s->options, flag)) {
-            text_add(&s->error, "--");
-            text_add(&s->error, flag->name);
-            return complain(s, ": this feature is not there yet; starting without it would not be "
-                               "what you asked for");
-        }
-    }
     return true;
 }
 
@@ -219,18 +214,20 @@ static void warn_unused(struct server *s)
 {
     size_t cursor = 0;
     char name[256];
-    char line[512];
+    char line[2048];
+    if (s->ignored[0] != '\0') {
+        struct text fields = text_of(line, sizeof line);
+        log_field_text(&fields, "settings", s->ignored);
+        server_log(s, LOG_WARN,
+                   "these settings have no effect on synod (beside --config-file no flag has)",
+                   line);
+    }
     for (const struct option *flag = serve_flags_unused; flag->name != NULL; flag++) {
         if (!serve_flag_departs(&s->options, flag))
             continue;
         struct text fields = text_of(line, sizeof line);
         log_field_text(&fields, "flag", flag->name);
         server_log(s, LOG_WARN, "this flag has no effect on synod", line);
-    }
-    if (s->zoo_unused[0] != '\0') {
-        struct text fields = text_of(line, sizeof line);
-        log_field_text(&fields, "settings", s->zoo_unused);
-        server_log(s, LOG_WARN, "these settings of --zoo-cfg have no effect on synod", line);
     }
     while (options_env_unknown(&serve_spec, &cursor, name, sizeof name)) {
         struct text fields = text_of(line, sizeof line);
@@ -309,9 +306,12 @@ static bool find_identity(struct server *s, const char *root)
     static struct identity wanted;
     char line[1024];
     struct text flags = text_of(line, sizeof line);
+    bool fresh = is_new(world, &s->identity);
+    if (fresh && !serve_discover(&s->options, &s->error))
+        return false;
     if (!bootstrap_identity(&s->options, world->ops->random(world) | 1, &wanted, &flags))
         wanted.members_count = 0;
-    if (wanted.members_count > 1 && is_new(world, &s->identity) &&
+    if (wanted.members_count > 1 && fresh &&
         !join_cluster(&s->options, &wanted, s->mem, s->tls.members_out, &s->error))
         return false;
     enum status status = identity_open(world, s->mem, &wanted, 0, &s->error, &s->identity);
@@ -466,7 +466,11 @@ static bool open_front(struct server *s)
     const struct options *o = &s->options;
     uint32_t threads = (uint32_t)options_number(o, "front-threads");
     size_t pages_urls;
+    size_t http_urls;
     (void)options_list(o, "listen-metrics-urls", &pages_urls);
+    (void)options_list(o, "listen-client-http-urls", &http_urls);
+    if (!options_bool(o, "enable-grpc-gateway"))
+        pages_urls += http_urls; /* then etcd gives nobody a key there */
     if (!serve_token_open(o, &s->jwt, &s->error))
         return false;
     struct etcd_front_config config = {
@@ -636,14 +640,22 @@ int cmd_serve(int argc, char **argv)
         fprintf(stderr, "synod serve: \"%s\" is not a valid flag\n", s->options.arguments[0]);
         return 1;
     }
+    if (options_bool(&s->options, "version")) {
+        printf("etcd Version: %s\nsynod %s\n", ETCD_API_VERSION, SYNOD_VERSION);
+        return 0;
+    }
+    struct text ignored = text_of(s->ignored, sizeof s->ignored);
+    if (!serve_config_read(&s->options, &ignored, &s->error)) {
+        fprintf(stderr, "synod serve: %s\n", s->text);
+        return 1;
+    }
     umask(077);
     s->mem = mem_system();
     s->limits = serve_limits_find(&s->options);
     uv_loop_init(&s->loop);
     uv_async_init(&s->loop, &s->removed, on_left);
     s->removed.data = s;
-    struct text unused = text_of(s->zoo_unused, sizeof s->zoo_unused);
-    if (!serve_zoo_cfg_read(&s->options, s->mem, &unused, &s->error) || !start(s)) {
+    if (!serve_zoo_cfg_read(&s->options, s->mem, &ignored, &s->error) || !start(s)) {
         if (s->real != NULL) {
             char line[1400];
             struct text fields = text_of(line, sizeof line);

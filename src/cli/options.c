@@ -256,6 +256,12 @@ static const struct option_value *value_of(const struct options *options, const 
     return value;
 }
 
+const struct option *options_flag(const struct options *options, const char *name)
+{
+    const struct option_value *value = value_find(options, name, strlen(name));
+    return value != NULL ? value->option : NULL;
+}
+
 const char *options_string(const struct options *options, const char *name)
 {
     const struct option_value *value = value_of(options, name);

@@ -109,6 +109,8 @@ void options_print_help(const struct options_spec *spec, FILE *out);
 /* The same for programs (--help=json): man pages and completions are made of it. */
 void options_print_json(const struct options_spec *spec, FILE *out);
 
+/* The flag with this name or alias; NULL if there is none. */
+const struct option *options_flag(const struct options *options, const char *name);
 /* Readers by name. Asking for a flag that is in no table, or as a wrong kind, is a panic. */
 const char *options_string(const struct options *options, const char *name); /* never NULL */
 bool options_bool(const struct options *options, const char *name);

@@ -1,7 +1,8 @@
-/* The parts of `synod serve`: flags (serve_flags.c), the identity that they describe
- * (serve_bootstrap.c) or that others know (serve_join.c), what the member may take of its machine
- * (serve_limits.c), automatic compaction (serve_compactor.c), how clients' tokens are signed
- * (serve_token.c), what systemd is told (serve_notify.c), and the process itself (cmd_serve.c).
+/* The parts of `synod serve`: flags (serve_flags.c), also from a file (serve_config.c) or from DNS
+ * (serve_discovery.c), the identity that they describe (serve_bootstrap.c) or that others know
+ * (serve_join.c), what the member may take of its machine (serve_limits.c), automatic compaction
+ * (serve_compactor.c), how clients' tokens are signed (serve_token.c), what systemd is told
+ * (serve_notify.c), and the process itself (cmd_serve.c).
  */
 #ifndef SYNOD_CLI_SERVE_H
 #define SYNOD_CLI_SERVE_H
@@ -16,8 +17,15 @@
 extern const struct option serve_flags[];
 extern const struct option serve_flags_zookeeper[];
 extern const struct option serve_flags_unused[];
-extern const struct option serve_flags_refused[];
 bool serve_flag_departs(const struct options *options, const struct option *flag);
+
+/* With --config-file, replaces all flags by what the file says. Flags that were given, and keys
+ * that mean nothing here, are named in `ignored`. False, and what is wrong. */
+bool serve_config_read(struct options *options, struct text *ignored, struct text *error);
+
+/* For a new member: with --discovery-srv, sets --initial-cluster and its own part of it. Waits for
+ * the name service. False, and what is wrong. */
+bool serve_discover(struct options *options, struct text *error);
 
 /* As net_address_parse; false, and what is wrong with it. */
 bool address_parse(const char *url, struct net_address *ret_address, struct text *error);

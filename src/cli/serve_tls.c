@@ -14,7 +14,7 @@
 #define HOSTS_MAX 16
 #define SOON_DAYS 30 /* a certificate that ends within these is worth a word each day */
 
-/* What the flags of one kind are called; NULL: there is none for that. */
+/* What the flags of one kind are called. */
 struct flags {
     const char *whom;
     const char *listen;
@@ -30,6 +30,7 @@ struct flags {
 
 static const struct flags client_flags = {.whom = "client",
                                           .listen = "listen-client-urls",
+                                          .names = "client-cert-allowed-cn",
                                           .certificate = "cert-file",
                                           .key = "key-file",
                                           .trusted = "trusted-ca-file",
@@ -224,8 +225,7 @@ static bool read_flags(const struct serve_tls *tls, const struct flags *flags,
     ret_config->asks = options_bool(options, flags->asks) || ret_config->trusted != NULL;
     ret_config->suites = options_list(options, "cipher-suites", &ret_config->suites_count);
     ret_config->hosts = options_list(options, flags->hosts, &ret_config->hosts_count);
-    if (flags->names != NULL)
-        ret_config->names = options_list(options, flags->names, &ret_config->names_count);
+    ret_config->names = options_list(options, flags->names, &ret_config->names_count);
     if (ret_config->certificate == NULL && options_bool(options, flags->automatic)) {
         if (!make_own(tls, flags, own, error))
             return false;
@@ -236,6 +236,7 @@ static bool read_flags(const struct serve_tls *tls, const struct flags *flags,
     if (ret_config->asks)
         warn_of_plain(tls, flags->listen, "http");
     if (ret_config->asks && flags == &client_flags) {
+        warn_of_plain(tls, "listen-client-http-urls", "http");
         warn_of_plain(tls, "listen-redis-urls", "redis");
         warn_of_plain(tls, "listen-zookeeper-urls", "zk");
     }

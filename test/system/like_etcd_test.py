@@ -4,9 +4,17 @@
 Every scene demands what a real 3.6 answers. With --current one is built and has to pass them too, so
 the demands are etcd's and not ours.
 """
+import json
+import os
 import queue
 import random
+import re
+import socket
+import struct
+import subprocess
 import sys
+import threading
+import urllib.request
 import zlib
 
 import grpc
@@ -26,6 +34,11 @@ def ask(member, method, **fields):
         return getattr(member.api, method)(request, timeout=60, wait_for_ready=True)
     except grpc.RpcError as error:
         return error.details()
+
+
+def post(url, body):
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, json.dumps(body).encode(), 60) as reply:
+        return json.load(reply)
 
 
 def put_op(key, value=b""):
@@ -113,6 +126,10 @@ def nesting(begin, check):
         return int(ask(member, "Range", key=b"deep").kvs[0].value)
     check.equal("transactions nest as deep as they may have operations", [nested(depth) for depth in (9, 128, 129)],
                 [9, 128, "etcdserver: too many operations in txn request"])
+    txn = {"success": [{"request_put": {"key": "YQ=="}}]}
+    for _ in range(15):
+        txn = {"success": [{"request_txn": txn}]}
+    check("16 deep in JSON", post(member.client_url + "/v3/kv/txn", txn)["succeeded"])
 
 
 def small_requests(begin, check):
@@ -131,8 +148,8 @@ def large_requests(begin, check):
     away.kill()
     cluster.wait_until("the write is taken", lambda: not isinstance(ask(through, "Put", key=b"k", value=value), str))
     check.equal("more is refused", ask(through, "Put", key=b"k", value=bytes(size)), TOO_LARGE)
-    leader.kill()
     for member, how in ((away, "was away"), (leader, "starts again")):
+        member.kill()
         member.start()
         cluster.wait_until(f"{member.name} is back", member.healthy)
         member.status(60, patient=True)
@@ -142,7 +159,116 @@ def large_requests(begin, check):
     check("and a transaction", reply.responses[0].response_range.kvs[0].value == value)
 
 
-SCENES = [hashes, leases, catching_up, nesting, small_requests, large_requests]
+def attempt(made, *flags):
+    """A server that ends by itself: its status, and what it said."""
+    done = subprocess.run([*(made.server or made.run.server), *flags], cwd=made.folder, env=made.run.environment(),
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60, check=False)
+    return done.returncode, done.stdout
+
+
+def write(made, name, text):
+    path = os.path.join(made.folder, name)
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(text)
+    return path
+
+
+def all_flags(begin, check):
+    made = begin("--distributed-tracing-service-name=x", "--experimental-stop-grpc-service-on-defrag", "--discovery-user=x")
+    check("--version", attempt(made, "--version")[1].startswith("etcd Version: 3.6."))
+    if made.server is None:
+        check.equal("flags without effect are told", made.members[0].log_tail(100).count("this flag has no effect"), 3)
+        check("no cluster of one instead of a discovery service", "--initial-cluster" in attempt(made, "--discovery=http://x")[1])
+        return
+    names = set(re.findall(r"(?m)^\s+--([a-z0-9-]+)", attempt(made, "--help")[1]))
+    theirs = [name for name in names if "not defined" not in attempt(made, "--version", f"--{name}")[1]]
+    made.server = None
+    check.equal(f"synod knows all {len(theirs)} flags of etcd's help", len(theirs) > 100 and
+                [name for name in theirs if "unknown flag" in attempt(made, "--version", f"--{name}")[1]], [])
+
+
+def config_file(begin, check):
+    made = begin(start=False)
+    member = made.members[0]
+    http, peer = f"http://127.0.0.1:{made.run.take_ports(1)[0]}", member.peer_url.replace("http", "https")
+    member.start("--max-txn-ops=1", "--config-file", write(made, "etcd.yml", f"""
+        name: 'from-file'  # not as the flag says
+        data-dir: {member.data}
+        wal-dir:
+        initial-cluster: null
+        listen-client-urls: {member.client_url}
+        advertise-client-urls: {member.client_url}
+        listen-client-http-urls: {http}
+        listen-peer-urls: &peer {peer}
+        initial-advertise-peer-urls: *peer
+        enable-grpc-gateway: yes
+        Max-Request-Bytes: 1000
+        watch-progress-notify-interval: 5000000000
+        self-signed-cert-validity: 0
+        log-outputs: [stderr]
+        tls: &tls {{auto-tls: true}}
+        peer-transport-security:
+          <<: *tls
+        cipher-suites:
+          - TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+          - TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384
+        """))
+    member.client_url = http
+    made.wait_ready()
+    check.equal("the file says who it is", [(m.name, *m.peerURLs) for m in ask(member, "MemberList").members], [("from-file", peer)])
+    check.equal("and its limits", ask(member, "Put", key=b"k", value=bytes(1000)), TOO_LARGE)
+    check("flags beside it do not count", ask(member, "Txn", success=[put_op(b"a"), put_op(b"b")]).succeeded)
+    check.equal("JSON at the address for HTTP", post(http + "/v3/kv/range", {"key": "YQ=="})["count"], "1")
+    if made.server is None:
+        check("what was ignored is told", "--max-txn-ops tls.auto-tls" in member.log_tail(100))
+    for text in ("name: [", "- name", "heartbeat-interval: often", "name: {a: b}", "a: &a {b: *a}"):
+        status, said = attempt(made, "--config-file", write(made, "bad.yml", text))
+        check(f"refused: {text}", status == 1 and (made.server or re.search(r"bad.yml:\d: ", said)), said)
+
+
+def serve_names(listener, records):
+    """A name server that knows `records`: {(name, type): [data]}."""
+    while True:
+        query, sender = listener.recvfrom(512)
+        end = query.index(0, 12) + 1
+        kind = int.from_bytes(query[end:end + 2], "big")
+        found = records.get((query[12:end], kind), [])
+        listener.sendto(query[:2] + struct.pack(">5H", 0x8580, 1, len(found), 0, 0) + query[12:end + 4] + b"".join(
+            struct.pack(">3HIH", 0xc00c, kind, 1, 0, len(data)) + data for data in found), sender)
+
+
+def discovery(begin, check):
+    made = begin("--discovery-srv=synod.test", "--discovery-srv-name=a", size=3, start=False)
+    listener = socket.socket(type=socket.SOCK_DGRAM)
+    address = socket.inet_ntoa(struct.pack(">BBH", 127, 53, made.members[0].peer_port))
+    try:
+        subprocess.run(["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"], check=True)
+        listener.bind((address, 53))
+    except (OSError, subprocess.CalledProcessError):
+        cluster.say("  skipped: it needs root, and port 53 for a name server")
+        return
+
+    def encoded(name):
+        return b"".join(bytes([len(label)]) + label.encode() for label in f"{name}.synod.test.".split("."))
+    records = {(encoded(m.name), 1): [socket.inet_aton("127.0.0.1")] for m in made.members}
+    records[encoded("_etcd-server-a._tcp"), 33] = [struct.pack(">3H", 0, 0, m.peer_port) + encoded(m.name) for m in made.members]
+    threading.Thread(target=serve_names, args=(listener, records), daemon=True).start()
+    made.server = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"',
+                   write(made, "resolv.conf", f"nameserver {address}\n"), *(made.server or made.run.server)]
+    made.founders = []
+    check.equal("who is in no record does not start", attempt(
+        made, *made.members[0].flags(), *made.extra, "--discovery-srv-name=b")[0], 1)
+    made.start()
+    wanted = [(m.name, f"http://{m.name}.synod.test:{m.peer_port}") for m in made.members]
+    check("members find each other in DNS", cluster.wait_until("all have told their names", lambda: wanted == sorted(
+        (m.name, *m.peerURLs) for m in getattr(ask(made.members[0], "MemberList"), "members", []))))
+    del records[encoded("_etcd-server-a._tcp"), 33]
+    made.members[0].kill()
+    made.members[0].start()
+    check("and need no records later", made.wait_ready())
+
+
+SCENES = [hashes, leases, catching_up, nesting, small_requests, large_requests, all_flags, config_file, discovery]
 
 
 def test(run):

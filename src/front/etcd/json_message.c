@@ -285,7 +285,7 @@ static bool add_object(struct buffer *out, struct bytes message,
     struct reader r = reader_of(message);
     struct field_seen seen;
     const ProtobufCFieldDescriptor *list = NULL;
-    bool good = depth <= DEPTH_MAX;
+    bool good = depth <= DEPTH_MAX + 1; /* the answer to the deepest request has a header */
     bool first = true;
     buffer_u8(out, '{');
     while (good && field_next(&r, &seen)) {

@@ -16,7 +16,7 @@ const char redis_too_much[] =
 const char redis_busy[] = "TRYAGAIN too many requests; nothing was changed";
 static const char no_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 static const char too_large[] = "ERR too large: a name may have 1024 bytes, a request or a "
-                                "transaction as many as --max-request-bytes says";
+                                "transaction as many as --max-request-bytes says, 3.5 MiB at most";
 
 /* --- Errors -----------------------------------------------------------------------------------*/
 
