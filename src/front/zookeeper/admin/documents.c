@@ -11,7 +11,7 @@
 /* Tools go by the release whose protocol is spoken, and some insist on its date, in this form. */
 #define VERSION "3.9.4-synod-" SYNOD_VERSION ", built on 08/19/2025 19:53 UTC"
 #define CONNECTIONS_MAX 1000u
-#define LISTED_BYTES_MAX ((size_t)512 * 1024)
+#define LISTED_BYTES_MAX ((size_t)384 * 1024)
 #define LISTED_COST 64u        /* of an item, beside its path */
 #define SILENT_NS (3 * SECOND) /* members report every second */
 
