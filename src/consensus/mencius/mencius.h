@@ -52,6 +52,7 @@ struct mencius {
     uint64_t index;        /* the paper's I: it has done its part in all slots below; 0: has none */
     uint64_t durable_upto; /* and that is on its disk up to here */
     member_set lost;       /* leader: they have lost their disks while they had a turn */
+    bool laboured;         /* leader: its phase 1 took longer than to elect somebody else */
     bool followed;         /* it has heard the leader */
     bool claimed;          /* it has asked for its turn since the last heartbeat */
     struct mencius_member members[MEMBERS_MAX]; /* by place, this one included */

@@ -29,6 +29,7 @@ void mencius_pump_barrier(struct mencius *m)
     p->barrier = mencius_slot_of(m, p->my.place, last + 1) - 1;
     mencius_take_turn(m, p->barrier + 1);
     m->index = p->takeover_next;
+    m->laboured = local_passed(&p->my, m->entered_ns, 2 * p->my.config.election_ns);
 }
 
 /* --- Getting a turn -------------------------------------------------------------------------- */
@@ -130,7 +131,7 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
     bool gone = ((connected & ~m->lost) >> owner & 1) == 0 ||
                 m->members[owner].unfit_ticks >= patience(&p->my);
     bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my);
-    if ((gone || overdue) && local_suffice(&p->my, connected)) {
+    if ((gone || (overdue && !m->laboured)) && local_suffice(&p->my, connected)) {
         /* If the owner has delivered the slot, it is this member that lags. */
         bool waited = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my) / 2;
         if (waited && p->my.peers[owner].delivered_upto < slot)
@@ -139,7 +140,7 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
         multipaxos_prepare(p, fx);
         mencius_enter_ballot(m);
     } else if (overdue) {
-        multipaxos_give_way(p); /* to somebody who reaches a phase 1 quorum */
+        multipaxos_give_way(p); /* to somebody who reaches a phase 1 quorum, over better links */
     }
 }
 
