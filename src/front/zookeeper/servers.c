@@ -363,6 +363,9 @@ static enum znode_error judge(struct zk_packet *packet, const struct znode *conf
         return ZNODE_NO_AUTH;
     if (!read_wish(&packet->body, &client->front->arena, wish))
         return ZNODE_BAD_ARGUMENTS;
+    /* If only the newcomer had an address for clients, Curator would leave all others for it. */
+    for (uint32_t i = 0; client->front->config.advertised.size == 0 && i < wish->lines_count; i++)
+        wish->lines[i].server.client_address = BYTES_EMPTY;
     if (client->progress.step == 1 && wish->version != UINT64_MAX &&
         wish->version != config->stat.mzxid)
         return ZNODE_BAD_VERSION;
