@@ -323,8 +323,10 @@ static bool socket_done(const struct front_socket *socket)
 
 void front_socket_flush(struct front_socket *socket)
 {
-    if (socket->raw != NULL && socket->raw->code != GRPC_OK)
-        front_socket_close(socket);
+    if (socket->raw != NULL && socket->raw->code != GRPC_OK) {
+        front_socket_close(socket); /* which frees one without a descriptor at once */
+        return;
+    }
     if (socket->stream.writing || socket->closing)
         return;
     bool alive = socket_produce(socket);
