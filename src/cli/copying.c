@@ -3,8 +3,11 @@
 
 #include "cli/json.h"
 
-#define PAGE_KEYS 1024     /* etcd counts all that remains for each page, so they should be few; */
-#define PAGE_KEYS_LARGE 16 /* but an answer has a limit */
+/* etcd counts all that remains for each page, so they should be few; but an answer has a limit.
+ * Pages begin small, also after a failure, and grow while they are below PAGE_BYTES. */
+#define PAGE_KEYS_MIN 16
+#define PAGE_KEYS_MAX 16384
+#define PAGE_BYTES ((size_t)4 * 1024 * 1024)
 
 enum exit_code copying_open(struct session *session, const struct options *options,
                             const char *side, const char *name)
@@ -60,7 +63,7 @@ struct pages pages_of(struct session *session, const struct range *range, int64_
     pages.request.key = range->key;
     pages.request.range_end = range->end;
     pages.request.revision = revision;
-    pages.request.limit = PAGE_KEYS;
+    pages.request.limit = PAGE_KEYS_MIN;
     return pages;
 }
 
@@ -81,10 +84,13 @@ static void pages_turn(struct pages *pages)
         buffer_append(&next, bytes_pb(pages->page->kvs[pages->taken - 1]->key));
         buffer_u8(&next, 0);
         request->key = (ProtobufCBinaryData){next.size, next.data};
+        bool small = etcdserverpb__range_response__get_packed_size(pages->page) < PAGE_BYTES;
+        if (request->limit != (small ? PAGE_KEYS_MAX : PAGE_KEYS_MIN))
+            request->limit = small ? request->limit * 2 : request->limit / 2;
     }
     pages_release(pages);
     if (session_try(pages->session, &rpc_range, &request->base) != EXIT_CODE_OK) {
-        request->limit = PAGE_KEYS_LARGE;
+        request->limit = PAGE_KEYS_MIN;
         *pages->code = session_call(pages->session, &rpc_range, &request->base);
     }
     buffer_release(&next);
