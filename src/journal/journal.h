@@ -73,7 +73,7 @@ uint64_t journal_pending_bytes(const struct journal *journal);
  * then waits. */
 bool journal_full(const struct journal *journal);
 /* Full, and more than half of that is used: the rest is for records that matter more than entries.
- */
+ * Or a batch waits that is larger than the rest. */
 bool journal_starves(const struct journal *journal);
 /* If it is full: looks whether there is room now. */
 void journal_try_again(struct journal *journal);

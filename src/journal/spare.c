@@ -174,7 +174,8 @@ void journal_try_again(struct journal *journal)
 bool journal_starves(const struct journal *journal)
 {
     const struct segment *active = journal_active(journal);
-    return journal->stats.full && active->size - active->used < journal->config.segment_size / 2;
+    return journal->stats.full &&
+           (journal->waiting || active->size - active->used < journal->config.segment_size / 2);
 }
 
 struct segment spare_take(struct journal *journal)

@@ -739,6 +739,35 @@ static void a_record_that_no_segment_holds_gets_a_larger_one(void **state)
     host_release(&host);
 }
 
+/* However much is left of its segment: the member must say that it takes no entries. */
+static void a_log_that_waits_for_a_full_disk_starves(void **state)
+{
+    (void)state;
+    host_init(&host, 12);
+    host.config.record_size_max = host.config.segment_size;
+    assert_int_equal(host_open(&host), STATUS_OK);
+    fake_drain(&host.disk);
+    host.disk.fail_status = STATUS_NO_SPACE;
+    host.disk.fail_create = 1;
+    host.disk.sticky = true;
+    static const uint8_t large[32768];
+    struct journal_record record = {.entry =
+                                        blob_copy(host.config.mem, bytes_of(large, sizeof large))};
+    journal_append(host.journal, &record);
+    blob_drop(record.entry);
+    journal_flush(host.journal);
+    fake_drain(&host.disk);
+    assert_true(journal_full(host.journal));
+    assert_true(journal_starves(host.journal));
+    host.disk.fail_create = 0;
+    journal_try_again(host.journal);
+    fake_drain(&host.disk);
+    assert_int_equal(host.durable, 1);
+    assert_false(journal_starves(host.journal));
+    host_close(&host);
+    host_release(&host);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -767,6 +796,7 @@ int main(void)
         cmocka_unit_test(a_spare_that_cannot_be_made_ends_the_log_when_it_is_needed),
         cmocka_unit_test(a_creation_that_failed_once_is_tried_again),
         cmocka_unit_test(a_record_that_no_segment_holds_gets_a_larger_one),
+        cmocka_unit_test(a_log_that_waits_for_a_full_disk_starves),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
