@@ -214,6 +214,7 @@ static enum exit_code make_mirror(struct session *source, const struct options *
         code = copying_open(&mirror.destination, options, "dest", "make-mirror: the destination");
     if (code != EXIT_CODE_OK)
         return code;
+    copying_any_size(source);
     arena_init(&mirror.arena, cli_mem());
     code = mirror_run(&mirror, options);
     arena_release(&mirror.arena);

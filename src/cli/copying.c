@@ -2,6 +2,7 @@
 #include "cli/copying.h"
 
 #include "cli/json.h"
+#include "client/task.h"
 
 /* etcd counts all that remains for each page, so they should be few; but an answer has a limit.
  * Pages begin small, also after a failure, and grow while they are below PAGE_BYTES. */
@@ -47,6 +48,11 @@ enum exit_code copying_same_cluster(struct session *a, struct session *b, bool *
     }
     *ret_same = ids[0] == ids[1];
     return EXIT_CODE_OK;
+}
+
+void copying_any_size(struct session *session)
+{
+    session->synod->grpc.any_size = true;
 }
 
 ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes)

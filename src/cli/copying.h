@@ -12,6 +12,9 @@ enum exit_code copying_open(struct session *session, const struct options *optio
                             const char *side, const char *name);
 /* Asks both for their cluster's id. A failure is printed, and leaves false. */
 enum exit_code copying_same_cluster(struct session *a, struct session *b, bool *ret_same);
+/* Its answers may take 1 GiB, not 64 MiB. A copy cannot ask for less: to a watch that is behind,
+ * etcd sends a thousand revisions at once, whatever their size. */
+void copying_any_size(struct session *session);
 /* A copy in the arena, as a field of a message. */
 ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes);
 

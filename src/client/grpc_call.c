@@ -307,7 +307,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
             return 0;
     }
     call->status.oversized =
-        call->in.size >= GRPC_PREFIX_SIZE &&
+        !call->connection->client->any_size && call->in.size >= GRPC_PREFIX_SIZE &&
         message_size(bytes_of(call->in.data, call->in.size)) > GRPC_MESSAGE_MAX;
     uint8_t *room = call->status.oversized ? NULL : extend(&call->in, bytes.size);
     if (room == NULL) {

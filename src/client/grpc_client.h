@@ -53,7 +53,8 @@ struct grpc_client {
     struct list connections;
     struct list dirty; /* connections with something to write */
     struct list timers;
-    char *token; /* shown with each call, owned; NULL: none */
+    bool any_size; /* answers may exceed GRPC_MESSAGE_MAX */
+    char *token;   /* shown with each call, owned; NULL: none */
     uint8_t read_buffer[64 * 1024];
 };
 

@@ -112,12 +112,24 @@ def refuses(run, check, source, made):
     refused("one value that differs is found", Import(run, source, made, "--once").end(), 1, "the two sides differ")
 
 
+def far_behind(run, check):
+    """etcd sends a thousand revisions in one message, whatever their size."""
+    source = run.cluster(1, name="ahead", server=[shutil.which("etcd")]).start().members[0]
+    made = run.cluster(1, name="behind").start()
+    put(source, [b"k"])
+    check.equal("a first import", Import(run, source, made, "--once").end(), (0, ""))
+    for _ in range(46):
+        put(source, [b"k"], bytes(1500000))
+    check.equal("the next catches up with more than 64 MiB", Import(run, source, made, "--once").end(), (0, ""))
+
+
 def test(run):
     check = cluster.Checks()
     source = run.cluster(1, name="etcd", server=[shutil.which("etcd")]).start().members[0]
     made = run.cluster(extra=["--max-request-bytes=450000"]).start()
     moves(run, check, source, made)
     refuses(run, check, source, made)
+    far_behind(run, check)
     check.finish()
 
 

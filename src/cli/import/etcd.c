@@ -345,6 +345,8 @@ void import_etcd(struct import *import)
     import->code = copying_open(&c.source, import->options, "source", "import: the source");
     if (!good(&c))
         return;
+    copying_any_size(&c.source);
+    copying_any_size(import->session);
     buffer_init(&c.changes, cli_mem(), SIZE_MAX / 2);
     import->code = copying_same_cluster(&c.source, import->session, &same);
     if (same)
