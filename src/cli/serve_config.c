@@ -7,6 +7,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <yaml.h>
@@ -96,6 +97,25 @@ static const char *boolean_of(const char *text)
     return text;
 }
 
+/* YAML's numbers may be 1_000_000, or 1e+06 as Helm writes them. Whole ones become digits. */
+static void number_in_digits(struct text *value, char *room)
+{
+    char bare[64];
+    char *end;
+    size_t size = 0;
+    if (value->size >= sizeof bare || strpbrk(room, "_.eE") == NULL)
+        return;
+    for (size_t i = 0; i <= value->size; i++)
+        if (room[i] != '_')
+            bare[size++] = room[i];
+    double number = strtod(bare, &end);
+    if (end == bare || *end != '\0' || !(number >= 0 && number < 0x1p53) ||
+        number > (double)(uint64_t)number)
+        return;
+    *value = text_of(room, VALUE_MAX);
+    text_u64(value, (uint64_t)number);
+}
+
 static bool read_setting(struct reading *r, const char *key, const struct option *flag,
                          const yaml_node_t *node)
 {
@@ -113,6 +133,8 @@ static bool read_setting(struct reading *r, const char *key, const struct option
         ignore(r, "", key);
         return true;
     }
+    if (flag->kind == OPTION_NUMBER || flag->kind == OPTION_DURATION)
+        number_in_digits(&value, room);
     if (flag->kind == OPTION_DURATION && number_parse(room, &number))
         text_add(&value, "ns");
     const char *text = flag->kind == OPTION_BOOL ? boolean_of(room) : room;
@@ -163,6 +185,17 @@ static void forget_flags(struct reading *r)
     options_reset(r->options);
 }
 
+/* etcd reads only the first. */
+static bool has_another_document(yaml_parser_t *parser)
+{
+    yaml_document_t next;
+    if (!yaml_parser_load(parser, &next))
+        return true;
+    bool found = yaml_document_get_root_node(&next) != NULL;
+    yaml_document_delete(&next);
+    return found;
+}
+
 bool serve_config_read(struct options *options, struct text *ignored, struct text *error)
 {
     struct reading r = {.options = options,
@@ -189,6 +222,8 @@ bool serve_config_read(struct options *options, struct text *ignored, struct tex
         forget_flags(&r);
         good = root == NULL || read_section(&r, "", root, 0);
         yaml_document_delete(&r.document);
+        if (has_another_document(&parser))
+            ignore(&r, "", "(all after ---)");
     } else {
         complain(&r, parser.problem_mark,
                  "this is no YAML:", parser.problem != NULL ? parser.problem : "out of memory");
