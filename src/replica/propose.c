@@ -9,6 +9,7 @@
 #include "replica/internal.h"
 
 #include "base/panic.h"
+#include "service/operation.h"
 #include "service/service.h"
 
 #include <string.h>
@@ -26,6 +27,7 @@ static void open_batch(struct replica *r, size_t size_last)
     buffer_extend(&p->open, BATCH_HEADER_SIZE);
     list_init(&p->open_requests);
     p->open_count = 0;
+    p->open_copies = 0;
 }
 
 void proposals_init(struct replica *r)
@@ -58,10 +60,10 @@ static void batch_free(struct replica *r, struct batch *batch)
 {
     ensure(list_empty(&batch->requests)); /* everybody has an answer */
     ensure(r->proposals.batches_count > 0);
-    ensure(r->proposals.backlog_bytes >= batch->entry->size);
+    ensure(r->proposals.backlog_bytes >= batch->weight);
     list_remove(&batch->link);
     r->proposals.batches_count--;
-    r->proposals.backlog_bytes -= batch->entry->size;
+    r->proposals.backlog_bytes -= batch->weight;
     blob_drop(batch->entry);
     mem_free(r->mem, batch, sizeof *batch);
 }
@@ -114,6 +116,7 @@ static void close_batch(struct replica *r)
     *batch = (struct batch){
         .sequence = header.sequence, .opened_ns = p->open_ns, .count = p->open_count};
     batch->entry = blob_end(&p->open);
+    batch->weight = batch->entry->size + p->open_copies;
     batch_header_store(batch->entry->data, &header);
     list_init(&batch->requests);
     list_splice(&batch->requests, &p->open_requests);
@@ -172,6 +175,9 @@ static enum status open_add(struct replica *r, struct request *const *requests,
         requests[i]->index = p->open_count + i;
         list_push(&p->open_requests, &requests[i]->link);
     }
+    uint64_t copies = operation_copies(machine_store(r->machine), commands, count);
+    p->open_copies += copies;
+    p->backlog_bytes += copies;
     p->open_count += count;
     return STATUS_OK;
 }
@@ -198,8 +204,7 @@ bool propose_crowded(const struct replica *r)
     return p->backlog_bytes + blob_begun(&p->open) > space_backlog(r) / 2;
 }
 
-/* Only a write of keys: the other services
- * count on the usual size when they answer. */
+/* Only a write of keys: the other services count on the usual size when they answer. */
 static bool may_be_large(const struct proposals *p, const struct command *commands, uint32_t count)
 {
     return count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT) &&

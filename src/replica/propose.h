@@ -22,6 +22,7 @@ struct batch {
     struct list link;
     struct list requests; /* those still waiting, in index order */
     struct blob *entry;
+    uint64_t weight; /* in backlog_bytes: the entry, and the values that it will copy */
     uint64_t sequence;
     uint64_t opened_ns; /* when its first command came */
     uint64_t sent_ns;   /* last time */
@@ -34,6 +35,7 @@ struct proposals {
     struct buffer open;     /* the open batch: a blob that is begun */
     struct list open_requests;
     uint32_t open_count;
+    uint64_t open_copies; /* operation_copies() of it; in backlog_bytes already */
     uint64_t open_ns;
     uint64_t timed;      /* sequence of the last batch that has a TICK; 0: none */
     uint64_t timed_ns;   /* when that was opened */

@@ -7,6 +7,7 @@
  * seen how the others made room would take it away from them again. */
 #include "replica/internal.h"
 
+#include "service/operation.h"
 #include "service/service.h"
 
 #include <string.h>
@@ -179,7 +180,7 @@ bool space_for(struct replica *r, uint64_t cost)
 
 bool space_admits(struct replica *r, const struct command *command)
 {
-    uint64_t cost = command_cost(command);
+    uint64_t cost = command_cost(command) + operation_copies(machine_store(r->machine), command, 1);
     uint64_t quota = r->config.quota_bytes;
     const struct command_type *type = command_type(command->kind);
     if (type != NULL && type->overdraws && quota != 0 &&

@@ -1,12 +1,14 @@
-/* What can be said about an operation without the store: whether it is refused whatever the state,
- * and what it costs. The order of the checks is etcd's, because clients see the first one that
- * fails.
+/* What can be said about an operation before it is applied: whether it is refused whatever the
+ * state, and what it costs. The order of the checks is etcd's, because clients see the first one
+ * that fails.
  */
 #include "service/operation.h"
 
 /* Operations of one transaction, nested ones included, among which duplicates are searched. More
  * are refused: the search is quadratic. */
 #define TXN_OPERATIONS_MAX 2048u
+/* The same for their number times the bytes of their keys: 128 fit in the largest request. */
+#define TXN_SEARCH_MAX (UINT64_C(129) * 32 * 1024 * 1024)
 
 #define PUT_OVERHEAD 256u
 
@@ -85,15 +87,18 @@ static enum refusal check_txn(const struct txn *txn, uint32_t ops_max, uint32_t 
  * one is taken. So every pair of operations of one branch is compared, each with all that it holds.
  */
 
-static uint64_t count_operations(const struct command *commands, uint32_t count)
+static uint64_t count_operations(const struct command *commands, uint32_t count,
+                                 uint64_t *key_bytes)
 {
     uint64_t sum = count;
     for (uint32_t i = 0; i < count && sum <= TXN_OPERATIONS_MAX; i++) {
+        if (commands[i].kind == COMMAND_PUT) /* each comparison has one */
+            *key_bytes += commands[i].put.key.size;
         if (commands[i].kind != COMMAND_TXN)
             continue;
         const struct txn *txn = &commands[i].txn;
-        sum += count_operations(txn->success, txn->success_count);
-        sum += count_operations(txn->failure, txn->failure_count);
+        sum += count_operations(txn->success, txn->success_count, key_bytes);
+        sum += count_operations(txn->failure, txn->failure_count, key_bytes);
     }
     return sum;
 }
@@ -155,7 +160,9 @@ enum refusal operation_check(const struct command *command, uint32_t txn_ops_max
 enum refusal operation_admit(const struct command *command)
 {
     const struct txn *txn = &command->txn;
-    if (count_operations(command, 1) > TXN_OPERATIONS_MAX)
+    uint64_t key_bytes = 0;
+    uint64_t count = count_operations(command, 1, &key_bytes);
+    if (count > TXN_OPERATIONS_MAX || count * key_bytes > TXN_SEARCH_MAX)
         return REFUSAL_TOO_MANY_OPS;
     if (branch_has_duplicates(txn->success, txn->success_count) ||
         branch_has_duplicates(txn->failure, txn->failure_count))
@@ -180,6 +187,24 @@ uint64_t operation_cost(const struct command *command)
     uint64_t success = branch_cost(command->txn.success, command->txn.success_count);
     uint64_t failure = branch_cost(command->txn.failure, command->txn.failure_count);
     return success > failure ? success : failure;
+}
+
+uint64_t operation_copies(const struct store *store, const struct command *commands, uint32_t count)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct command *c = &commands[i];
+        struct kv kv;
+        if (c->kind == COMMAND_TXN)
+            sum += operation_copies(store, c->txn.success, c->txn.success_count) +
+                   operation_copies(store, c->txn.failure, c->txn.failure_count);
+        else if (c->kind == COMMAND_STREAM_SETTLE && c->stream.settle.txn != NULL)
+            sum += operation_copies(
+                store, &(struct command){.kind = COMMAND_TXN, .txn = *c->stream.settle.txn}, 1);
+        else if (c->kind == COMMAND_PUT && c->put.ignore_value && store_get(store, c->put.key, &kv))
+            sum += kv.value.size;
+    }
+    return sum;
 }
 
 static uint32_t branch_depth(const struct command *commands, uint32_t count, uint32_t deepest)

@@ -13,5 +13,9 @@ enum refusal operation_check(const struct command *command, uint32_t txn_ops_max
 /* Of a TXN that was checked: too many operations in all, or a key that is written twice. */
 enum refusal operation_admit(const struct command *command);
 uint64_t operation_cost(const struct command *command);
+/* Bytes that their cost does not show: the values that puts keep (ignore_value), as the store has
+ * them now. Each is copied into a new version. Takes commands of any kind. */
+uint64_t operation_copies(const struct store *store, const struct command *commands,
+                          uint32_t count);
 
 #endif

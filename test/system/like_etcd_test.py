@@ -9,6 +9,7 @@ import os
 import queue
 import random
 import re
+import signal
 import socket
 import struct
 import subprocess
@@ -159,6 +160,21 @@ def large_requests(begin, check):
     check("and a transaction", reply.responses[0].response_range.kvs[0].value == value)
 
 
+def kept_values(begin, check):
+    """A request of a few bytes makes a version as large as the value that it keeps."""
+    made = begin(f"--quota-backend-bytes={16 * MIB}")
+    if made.server is not None:
+        return  # etcd overruns its quota too, but on a disk
+    member, keep = made.members[0], api.PutRequest(key=b"k", ignore_value=True)
+    nested = api.TxnRequest(success=[api.RequestOp(request_txn=api.TxnRequest(success=[api.RequestOp(request_put=keep)]))])
+    ask(member, "Put", key=b"k", value=bytes(MIB))
+    member.send(signal.SIGSTOP)
+    calls = [member.api.Put.future(keep, timeout=60) for _ in range(80)] + [member.api.Txn.future(nested, timeout=60) for _ in range(80)]
+    member.send(signal.SIGCONT)
+    taken = sum(call.exception() is None for call in calls)
+    check("puts that keep a value stay within quota and backlog", 0 < taken <= 16 + 8, str(taken))
+
+
 def attempt(made, *flags):
     """A server that ends by itself: its status, and what it said."""
     done = subprocess.run([*(made.server or made.run.server), *flags], cwd=made.folder, env=made.run.environment(),
@@ -202,7 +218,8 @@ def config_file(begin, check):
         listen-peer-urls: &peer {peer}
         initial-advertise-peer-urls: *peer
         enable-grpc-gateway: yes
-        Max-Request-Bytes: 1000
+        Max-Request-Bytes: 1_000
+        quota-backend-bytes: 8.589934592e+09
         watch-progress-notify-interval: 5000000000
         self-signed-cert-validity: 0
         log-outputs: [stderr]
@@ -212,7 +229,7 @@ def config_file(begin, check):
         cipher-suites:
           - TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
           - TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384
-        """))
+        \n---\nname: too-late"""))
     member.client_url = http
     made.wait_ready()
     check.equal("the file says who it is", [(m.name, *m.peerURLs) for m in ask(member, "MemberList").members], [("from-file", peer)])
@@ -220,8 +237,8 @@ def config_file(begin, check):
     check("flags beside it do not count", ask(member, "Txn", success=[put_op(b"a"), put_op(b"b")]).succeeded)
     check.equal("JSON at the address for HTTP", post(http + "/v3/kv/range", {"key": "YQ=="})["count"], "1")
     if made.server is None:
-        check("what was ignored is told", "--max-txn-ops tls.auto-tls" in member.log_tail(100))
-    for text in ("name: [", "- name", "heartbeat-interval: often", "name: {a: b}", "a: &a {b: *a}"):
+        check("what was ignored is told", "--max-txn-ops tls.auto-tls (all after ---)" in member.log_tail(100))
+    for text in ("name: [", "- name", "heartbeat-interval: often", "max-txn-ops: 1.5", "name: {a: b}", "a: &a {b: *a}"):
         status, said = attempt(made, "--config-file", write(made, "bad.yml", text))
         check(f"refused: {text}", status == 1 and (made.server or re.search(r"bad.yml:\d: ", said)), said)
 
@@ -268,7 +285,7 @@ def discovery(begin, check):
     check("and need no records later", made.wait_ready())
 
 
-SCENES = [hashes, leases, catching_up, nesting, small_requests, large_requests, all_flags, config_file, discovery]
+SCENES = [hashes, leases, catching_up, nesting, small_requests, large_requests, kept_values, all_flags, config_file, discovery]
 
 
 def test(run):

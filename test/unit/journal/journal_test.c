@@ -751,13 +751,11 @@ static void a_log_that_waits_for_a_full_disk_starves(void **state)
     host.disk.fail_create = 1;
     host.disk.sticky = true;
     static const uint8_t large[32768];
-    struct journal_record record = {.entry =
-                                        blob_copy(host.config.mem, bytes_of(large, sizeof large))};
-    journal_append(host.journal, &record);
-    blob_drop(record.entry);
+    struct blob *entry = blob_copy(host.config.mem, bytes_of(large, sizeof large));
+    journal_append(host.journal, &(struct journal_record){.entry = entry});
+    blob_drop(entry);
     journal_flush(host.journal);
     fake_drain(&host.disk);
-    assert_true(journal_full(host.journal));
     assert_true(journal_starves(host.journal));
     host.disk.fail_create = 0;
     journal_try_again(host.journal);

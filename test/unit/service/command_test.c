@@ -217,6 +217,22 @@ static void operations_are_counted_as_etcd_counts_them(void **state)
     assert_int_equal(command_check(&outer, 8), REFUSAL_NONE);
 }
 
+static void many_long_keys_are_not_searched_for_duplicates(void **state)
+{
+    (void)state;
+    static const uint8_t key[16384];
+    static struct command writes[2000];
+    for (size_t i = 0; i < 2000; i++)
+        writes[i] = (struct command){.kind = COMMAND_PUT, .put.key = bytes_of(key, sizeof key - i)};
+    struct command flat = txn_of(writes, 128, NULL, 0);
+    assert_int_equal(command_check(&flat, 128), REFUSAL_NONE);
+    struct command parts[20];
+    for (size_t i = 0; i < 20; i++)
+        parts[i] = txn_of(writes + 100 * i, 100, NULL, 0);
+    struct command nested = txn_of(parts, 20, NULL, 0);
+    assert_int_equal(command_check(&nested, 128), REFUSAL_TOO_MANY_OPS);
+}
+
 static void what_is_malformed_is_refused_with_the_reason(void **state)
 {
     (void)state;
@@ -274,6 +290,7 @@ int main(void)
         cmocka_unit_test(unknown_kinds_are_unsupported_and_deep_nesting_is_invalid),
         cmocka_unit_test(no_transaction_touches_a_key_twice),
         cmocka_unit_test(operations_are_counted_as_etcd_counts_them),
+        cmocka_unit_test(many_long_keys_are_not_searched_for_duplicates),
         cmocka_unit_test(what_is_malformed_is_refused_with_the_reason),
         cmocka_unit_test(the_cost_of_a_transaction_is_that_of_its_dearer_branch),
     };
