@@ -19,7 +19,8 @@
  * or give it a thread (struct synod_config).
  *
  * When a member fails, tasks go on at the next. A request is sent again only if that cannot apply
- * it twice; otherwise you get SYNOD_UNKNOWN.
+ * it twice; otherwise you get SYNOD_UNKNOWN. Tasks keep no order among themselves: wait for a write
+ * before you start what must follow it, or end the lock that guards it.
  *
  * Arguments are copied. Options may be NULL, and zero is the default of each. A task that there was
  * no memory for is NULL, as are all tasks of a NULL client; every function takes that, and its
@@ -129,7 +130,8 @@ struct synod_task;
 
 /* `endpoints` are members, with commas between them: host, host:port, or URLs with http, https,
  * unix or unixs. One without a scheme speaks TLS if `cacert` or `cert` is given. A name is looked
- * up whenever it is dialled, which blocks; numbers never do.
+ * up whenever it is dialled, which blocks unless there is a `thread`, and so can delay the news of
+ * a loss; numbers never do.
  *
  * Without `thread`, one thread at a time may use a client and its tasks. With it any may, but each
  * task belongs to one at a time, and synod_any to who owns them all. */
@@ -147,11 +149,12 @@ struct synod_config {
 };
 
 /* What SYNOD_ENDPOINTS, SYNOD_CACERT, SYNOD_CERT, SYNOD_KEY, SYNOD_USER, SYNOD_PASSWORD and
- * SYNOD_TIMEOUT (as 5s or 500ms) say, or else etcdctl's variables. */
+ * SYNOD_TIMEOUT (as 500ms or 1m) say, or else etcdctl's variables. */
 struct synod_config synod_environment(void);
 
 /* Makes a client; a NULL config is synod_environment(). It connects with its first task. Returns
- * NULL if the config is wrong, or memory or descriptors are used up. */
+ * NULL if the config is wrong, or memory or descriptors are used up. Files, names and passwords
+ * are not looked at yet: synod_connect tells of those. */
 struct synod *synod_open(const struct synod_config *config, struct synod_error *ret_error);
 
 /* Ends all tasks, waits at most the timeout until what they held is given back, and frees it. */
@@ -194,7 +197,8 @@ void *synod_context(const struct synod_task *task);
 
 /* For an event loop, and a client without a thread. Sleep until the descriptor, which never
  * changes, is readable (level-triggered), but at most for the timeout (-1: no limit), which you ask
- * for before each sleep. Then take what has come:
+ * for before each sleep. Then take what has come. A busy watch can keep this loop going; you may
+ * leave it at any time, and the next timeout is 0.
  *
  *     while ((task = synod_any(db, 0)) != NULL)
  *         handle(task, synod_wait(task, 0));
@@ -211,7 +215,7 @@ struct synod_keys {
     bool prefix;
 };
 
-/* The same of strings, which are borrowed. */
+/* The same of strings, which are borrowed. The prefix "" is all keys; NULL is none. */
 struct synod_keys synod_key(const char *key);
 struct synod_keys synod_prefix(const char *prefix);
 
@@ -309,7 +313,8 @@ struct synod_task *synod_await_deletion(struct synod *client, struct synod_bytes
 
 /* Makes a lease (0: of 10 seconds), replies with `lease` and `ttl_s`, and keeps it alive until the
  * task is ended, which revokes it. A second reply is a failure: SYNOD_LOST if the lease is gone,
- * SYNOD_UNAVAILABLE if nobody has answered for its time and the timeout. */
+ * SYNOD_UNAVAILABLE if nobody has answered for its time and the timeout. Unlike a lock's, that
+ * comes after its keys may have gone: synod_held_ms tells before. */
 struct synod_task *synod_lease(struct synod *client, int64_t ttl_s);
 
 /* Keeps a lease alive that exists, and never revokes it. Replies as synod_lease does, but after
@@ -335,7 +340,9 @@ struct synod_lock_options {
 /* Stands in line, with etcdctl lock and Go's clients, under a lease of its own. Replies when the
  * lock is yours, with a `token` that grows from holder to holder, its key as `bytes`, `lease` and
  * `ttl_s`. You hold it until you end the task, or until a second reply, which is a failure: stop at
- * once then. If we are cut off, that is SYNOD_LOST, and comes before the lease can have run out. */
+ * once then. If we are cut off, that is SYNOD_LOST, and comes before the lease can have run out.
+ * If it is lost before you have taken the first reply, you get only the failure. All keys that
+ * begin with the name and a slash are its line: keep nothing else there. */
 struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
                               const struct synod_lock_options *options);
 

@@ -5,16 +5,16 @@ set(messages ${proto_sources})
 list(FILTER messages INCLUDE REGEX "/(etcd_[a-z]+|synod_lock|synod_stream)\\.pb-c\\.c$")
 set_source_files_properties(${messages} PROPERTIES COMPILE_OPTIONS -w)
 add_library(library_objects OBJECT ${sources} ${messages} ${src}/net/address.c ${src}/net/tls.c ${src}/net/verify.c
-    ${src}/base/bytes.c ${src}/base/hash.c ${src}/base/panic.c ${src}/base/text.c)
+    ${src}/base/bytes.c ${src}/base/duration.c ${src}/base/hash.c ${src}/base/panic.c ${src}/base/text.c)
 add_dependencies(library_objects synod_proto)
 target_include_directories(library_objects PRIVATE ${PROJECT_SOURCE_DIR}/include ${generated})
 target_compile_options(library_objects PRIVATE -fPIC -fvisibility=hidden -ffunction-sections -fdata-sections)
 
-# Before 1.0, every minor version may change the structures.
+# Before 1.0, every minor version may change the structures. nodelete: the lookup of a name may outlive its client.
 add_library(library_shared SHARED $<TARGET_OBJECTS:library_objects>)
 target_link_libraries(library_shared PRIVATE PkgConfig::NGHTTP2 PkgConfig::PROTOBUFC PkgConfig::SSL PkgConfig::CRYPTO)
 set_target_properties(library_shared PROPERTIES OUTPUT_NAME synod VERSION ${PROJECT_VERSION}
-    SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR} LINK_OPTIONS "-Wl,--gc-sections,-z,defs,-z,relro,-z,now")
+    SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR} LINK_OPTIONS "-Wl,--gc-sections,-z,defs,-z,relro,-z,now,-z,nodelete")
 
 # An archive has no hidden names, but a single object has local ones.
 add_custom_command(OUTPUT synod.o

@@ -140,8 +140,6 @@ bool options_env_unknown(const struct options_spec *spec, size_t *cursor, char *
 enum options_result options_complain(const struct options_spec *spec, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Go's durations: sign, then decimal numbers each with ns, us, ms, s, m or h. */
-bool duration_parse(const char *text, int64_t *ret_ns);
 bool number_parse(const char *text, int64_t *ret_number);
 bool bool_parse(const char *text, bool *ret_bool);
 /* 1 << i, if the text is choice(i); 0 if it is none of them. There are 32 at most. */

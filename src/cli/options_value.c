@@ -3,6 +3,7 @@
  * The notations are Go's, because the flags of etcd are written in them. Nothing here prints. */
 #include "cli/options_internal.h"
 
+#include "base/duration.h"
 #include "base/panic.h"
 #include "base/text.h"
 
@@ -35,53 +36,6 @@ bool bool_parse(const char *text, bool *ret_bool)
         }
     }
     return false;
-}
-
-struct duration_unit {
-    const char *name;
-    double ns;
-};
-
-/* Longer names first, so that "ms" is not read as "m". */
-static const struct duration_unit units[] = {
-    {"ns", 1},   {"us", 1e3}, {"\xc2\xb5s", 1e3}, {"\xce\xbcs", 1e3},
-    {"ms", 1e6}, {"s", 1e9},  {"m", 60e9},        {"h", 3600e9},
-};
-
-static const struct duration_unit *unit_at(const char *text)
-{
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
-        if (strncmp(text, units[i].name, strlen(units[i].name)) == 0)
-            return &units[i];
-    return NULL;
-}
-
-bool duration_parse(const char *text, int64_t *ret_ns)
-{
-    double total = 0;
-    const char *at = text + (text[0] == '-' || text[0] == '+' ? 1 : 0);
-    if (strcmp(at, "0") == 0) {
-        *ret_ns = 0;
-        return true;
-    }
-    if (*at == '\0')
-        return false;
-    while (*at != '\0') {
-        size_t digits = strspn(at, "0123456789.");
-        char *end = NULL;
-        double number = strtod(at, &end);
-        if (digits == 0 || end != at + digits)
-            return false;
-        const struct duration_unit *unit = unit_at(end);
-        if (unit == NULL)
-            return false;
-        total += number * unit->ns;
-        at = end + strlen(unit->name);
-    }
-    if (total >= 9.2e18)
-        return false;
-    *ret_ns = text[0] == '-' ? -(int64_t)(total + 0.5) : (int64_t)(total + 0.5);
-    return true;
 }
 
 static bool check_bounds(const struct option_value *value, int64_t number, char *ret_error,

@@ -4,6 +4,8 @@
  * anew with a new leader, so that history may live up to twice as long, and never shorter. */
 #include "cli/serve.h"
 
+#include "base/duration.h"
+
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,6 +2,7 @@
  * behind commas. */
 #include "cli/serve.h"
 
+#include "base/duration.h"
 #include "front/etcd/jwt.h"
 
 #include <stdlib.h>

@@ -2,8 +2,9 @@
  * an event loop, by its thread. All three come down to client_turn. */
 #include "client/task.h"
 
+#include "base/duration.h"
+
 #include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -133,6 +134,9 @@ const struct synod_reply *synod_wait(struct synod_task *task, int timeout_ms)
         return &no_memory;
     client_enter(task->client);
     await(task->client, task, timeout_ms);
+    /* After a freeze or a slow lookup, the timer that tells of a loss may not have fired yet. */
+    if (task->step != NULL && task->held_until_ms != 0 && task_now(task) >= task->held_until_ms)
+        task->step(task);
     const struct synod_reply *reply = task_take(task);
     client_leave(task->client);
     return reply != NULL ? reply : &pending;
@@ -258,15 +262,12 @@ static const char *variable(const char *ours, const char *etcds)
     return value != NULL && value[0] != '\0' ? value : secure_getenv(etcds);
 }
 
-/* "500ms" or "5s"; 0 of anything else. */
+/* 0 of what is no timeout. */
 static uint32_t milliseconds(const char *text)
 {
-    struct reader reader = reader_of(bytes_text(text != NULL ? text : ""));
-    uint32_t number = (uint32_t)read_digits(&reader, 10, UINT32_MAX / 1000);
-    struct bytes unit = read_bytes(&reader, reader_left(&reader));
-    return bytes_equal(unit, bytes_text("s"))    ? number * 1000
-           : bytes_equal(unit, bytes_text("ms")) ? number
-                                                 : 0;
+    int64_t ns;
+    uint64_t ms = text != NULL && duration_parse(text, &ns) ? (uint64_t)ns / MILLISECOND : 0;
+    return ms <= UINT32_MAX ? (uint32_t)ms : 0;
 }
 
 struct synod_config synod_environment(void)
@@ -330,6 +331,7 @@ static bool configure(struct synod *client, const struct synod_config *config,
     client->password = rest != NULL ? rest : copy(client, config->password);
     client->timeout_ms = config->timeout_ms != 0 ? config->timeout_ms : TIMEOUT_MS;
     client->fail_fast = config->fail_fast;
+    client->grpc.looks_up_aside = config->thread;
     if (!read_endpoints(client, config->endpoints, tls->trusted != NULL || tls->certificate != NULL,
                         error))
         return false;
@@ -349,23 +351,14 @@ static bool configure(struct synod *client, const struct synod_config *config,
     return true;
 }
 
-/* Signals are for the user's threads. */
 static bool start_thread(struct synod *client)
 {
-    sigset_t all;
-    sigset_t before;
     client->bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (client->bell < 0)
-        return false;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = pthread_create(&client->thread, NULL, run_thread, client);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (error != 0) {
+    if (client->bell >= 0 && !grpc_thread_start(&client->thread, run_thread, client)) {
         close(client->bell);
         client->bell = -1;
     }
-    return error == 0;
+    return client->bell >= 0;
 }
 
 struct synod *synod_open(const struct synod_config *config, struct synod_error *ret_error)

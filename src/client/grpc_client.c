@@ -5,6 +5,7 @@
 #include "client/grpc_internal.h"
 
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -131,6 +132,17 @@ struct net_tls *grpc_client_tls(struct grpc_client *client)
         net_tls_open(&client->tls_config, &problem, &client->tls) != STATUS_OK)
         return NULL;
     return client->tls;
+}
+
+bool grpc_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument)
+{
+    sigset_t all;
+    sigset_t before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    int error = pthread_create(ret_thread, NULL, run, argument);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return error == 0;
 }
 
 bool grpc_client_init(struct grpc_client *client)

@@ -15,6 +15,7 @@
 #include "net/tls.h"
 
 #include <protobuf-c/protobuf-c.h>
+#include <pthread.h>
 
 #define GRPC_MESSAGE_MAX ((size_t)64 << 20)
 
@@ -53,8 +54,9 @@ struct grpc_client {
     struct list connections;
     struct list dirty; /* connections with something to write */
     struct list timers;
-    bool any_size; /* answers may exceed GRPC_MESSAGE_MAX */
-    char *token;   /* shown with each call, owned; NULL: none */
+    bool any_size;       /* answers may exceed GRPC_MESSAGE_MAX */
+    char *token;         /* shown with each call, owned; NULL: none */
+    bool looks_up_aside; /* names, in a thread; otherwise they block */
     uint8_t read_buffer[64 * 1024];
 };
 
@@ -75,6 +77,9 @@ void grpc_client_turn(struct grpc_client *client, int timeout_ms);
 void grpc_client_flush(struct grpc_client *client);
 /* NULL: its files are no good; client->tls_problem says why. */
 struct net_tls *grpc_client_tls(struct grpc_client *client);
+
+/* One that leaves signals to the user's threads. False: the system has none left. */
+bool grpc_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument);
 
 void grpc_timer_init(struct grpc_timer *timer, void (*fire)(struct grpc_timer *timer));
 /* It fires once; GRPC_NEVER stops it. */
@@ -112,11 +117,13 @@ struct grpc_connection {
     uint64_t failed_ms; /* when the first of them was */
     uint64_t epoch;     /* failures ever */
     uint64_t refusals;  /* of these, the last ones that more patience would not have helped */
+    uint32_t addresses; /* the most that the name of an endpoint has stood for */
 
     /* Private. */
     struct nghttp2_session *session;
     int socket;         /* -1: none */
     struct ssl_st *ssl; /* NULL: plain */
+    bool looking_up;    /* `socket` leads to the thread that does */
     bool accepted;      /* by the kernel of the other side */
     bool greeted;       /* its SETTINGS have come */
     bool blocked;       /* it waits until the socket can be written to */

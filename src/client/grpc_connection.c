@@ -132,11 +132,18 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
     return connection->session != NULL;
 }
 
-static void connection_dial(struct grpc_connection *connection)
+void connection_dialled(struct grpc_connection *connection)
 {
     uint64_t timeout =
         connection->dial_timeout_ms != 0 ? connection->dial_timeout_ms : DIAL_TIMEOUT_MS;
     uint64_t rounds = connection->failures / connection->endpoints_count;
+    connection->dialled_ms = connection->client->now_ms;
+    wake_in(connection, timeout << (rounds < DIAL_DOUBLINGS_MAX ? rounds : DIAL_DOUBLINGS_MAX));
+}
+
+static void connection_dial(struct grpc_connection *connection)
+{
+    list_remove(&connection->timer.link);
     connection->state = GRPC_CONNECTING;
     connection->greeted = false;
     connection->out_size = connection->out_done = 0;
@@ -144,9 +151,6 @@ static void connection_dial(struct grpc_connection *connection)
         connection_fail(connection, GRPC_NO_MEMORY);
     else if (connection_fill(connection)) /* the preface, before there is any call */
         connection_socket_open(connection);
-    connection->dialled_ms = grpc_client_clock(connection->client); /* a name takes its time */
-    if (connection->state == GRPC_CONNECTING)
-        wake_in(connection, timeout << (rounds < DIAL_DOUBLINGS_MAX ? rounds : DIAL_DOUBLINGS_MAX));
 }
 
 static void session_close(struct grpc_connection *connection)
@@ -215,6 +219,9 @@ static void on_timer(struct grpc_timer *timer)
     uint64_t silence = connection->client->now_ms - connection->read_ms;
     if (connection->state == GRPC_WAITING) {
         connection_dial(connection);
+    } else if (connection->state == GRPC_CONNECTING && connection->accepted &&
+               !list_empty(&connection->dirty)) {
+        connection_dialled(connection); /* it is our turn to speak: we were away */
     } else if (connection->state == GRPC_CONNECTING) {
         connection_fail(connection,
                         connection->accepted ? "it does not answer" : "connecting timed out");

@@ -23,6 +23,8 @@ void connection_socket_events(struct grpc_connection *connection, uint32_t event
 void connection_flush(struct grpc_connection *connection);
 
 /* --- grpc_connection.c ----------------------------------------------------------------------- */
+/* The endpoint's time to speak begins now. */
+void connection_dialled(struct grpc_connection *connection);
 /* Gives the session what has come; false: the connection has failed. */
 bool connection_feed(struct grpc_connection *connection, struct bytes bytes);
 /* Puts the session's next frames into `out`, which is empty; false: there are none. */

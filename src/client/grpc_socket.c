@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
+#include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -68,21 +69,30 @@ static const char *begin_tls(struct grpc_connection *connection, const struct ne
     return whole ? NULL : GRPC_NO_MEMORY;
 }
 
-void connection_socket_open(struct grpc_connection *connection)
-{
-    const struct net_address *url = &connection->endpoints[connection->endpoint].url;
-    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+struct lookup {
+    struct net_address url;
+    int socket; /* on which a thread sends all this back */
     uint32_t count;
-    const char *problem = net_address_resolve(url, found, &count) != 0 ? "its name is not known"
-                          : url->tls                                   ? begin_tls(connection, url)
-                                                                       : NULL;
+    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+};
+
+static void connect_to(struct grpc_connection *connection, const struct lookup *lookup)
+{
+    const struct net_address *url = &lookup->url;
+    const char *problem = lookup->count == 0 ? "its name is not known"
+                          : url->tls         ? begin_tls(connection, url)
+                                             : NULL;
+    grpc_client_clock(connection->client); /* names and certificates take their time */
+    connection_dialled(connection);
     if (problem != NULL) {
         connection_fail(connection, problem);
         return;
     }
     /* A name may stand for several members: each round tries another. */
     const struct sockaddr_storage *to =
-        &found[connection->epoch / connection->endpoints_count % count];
+        &lookup->found[connection->epoch / connection->endpoints_count % lookup->count];
+    if (lookup->count > connection->addresses)
+        connection->addresses = lookup->count;
     socklen_t size = url->local ? sizeof(struct sockaddr_un) : sizeof *to;
     int fd = socket(to->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     connection->socket = fd;
@@ -98,6 +108,51 @@ void connection_socket_open(struct grpc_connection *connection)
     await(connection, EPOLL_CTL_ADD, true);
 }
 
+/* It shares nothing with the client, which therefore never has to wait for it. */
+static void *look_up(void *owned)
+{
+    struct lookup lookup = *(struct lookup *)owned;
+    free(owned);
+    (void)net_address_resolve(&lookup.url, lookup.found, &lookup.count);
+    (void)send(lookup.socket, &lookup, sizeof lookup, MSG_NOSIGNAL);
+    close(lookup.socket);
+    return NULL;
+}
+
+static void look_up_aside(struct grpc_connection *connection, const struct net_address *url)
+{
+    int ends[2];
+    pthread_t thread;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) != 0) {
+        fail_by_errno(connection);
+        return;
+    }
+    connection->socket = ends[0];
+    connection->looking_up = true;
+    struct lookup *lookup = malloc(sizeof *lookup);
+    if (lookup != NULL)
+        *lookup = (struct lookup){.url = *url, .socket = ends[1]};
+    if (lookup != NULL && grpc_thread_start(&thread, look_up, lookup)) {
+        pthread_detach(thread);
+        await(connection, EPOLL_CTL_ADD, false);
+    } else {
+        free(lookup);
+        close(ends[1]);
+        connection_fail(connection, GRPC_NO_MEMORY);
+    }
+}
+
+void connection_socket_open(struct grpc_connection *connection)
+{
+    struct lookup lookup = {.url = connection->endpoints[connection->endpoint].url};
+    if (connection->client->looks_up_aside && !net_address_numeric(&lookup.url, lookup.found)) {
+        look_up_aside(connection, &lookup.url);
+    } else {
+        (void)net_address_resolve(&lookup.url, lookup.found, &lookup.count);
+        connect_to(connection, &lookup);
+    }
+}
+
 void connection_socket_close(struct grpc_connection *connection)
 {
     if (connection->socket >= 0) {
@@ -108,7 +163,7 @@ void connection_socket_close(struct grpc_connection *connection)
     SSL_free(connection->ssl);
     connection->ssl = NULL;
     connection->socket = -1;
-    connection->accepted = false;
+    connection->accepted = connection->looking_up = false;
 }
 
 /* Sends these bytes from `out_done` on; true: all have gone. A socket that has failed is left to
@@ -190,6 +245,13 @@ static void decipher(struct grpc_connection *connection, int size)
 void connection_socket_events(struct grpc_connection *connection, uint32_t events)
 {
     uint8_t *room = connection->client->read_buffer;
+    if (connection->looking_up) {
+        struct lookup lookup = {0};
+        (void)recv(connection->socket, &lookup, sizeof lookup, 0);
+        connection_socket_close(connection);
+        connect_to(connection, &lookup);
+        return;
+    }
     if (connection->socket >= 0 && (events & EPOLLOUT) != 0)
         await(connection, EPOLL_CTL_MOD, false);
     if (connection->socket < 0) /* it has failed since epoll spoke */

@@ -17,7 +17,7 @@ struct synod_keys synod_key(const char *key)
 
 struct synod_keys synod_prefix(const char *prefix)
 {
-    return (struct synod_keys){.key = synod_text(prefix), .prefix = true};
+    return (struct synod_keys){.key = synod_text(prefix), .prefix = prefix != NULL};
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */

@@ -186,6 +186,24 @@ static bool unanswered(const struct task_method *method, const struct grpc_statu
            status->code == GRPC_CANCELED || status->code == GRPC_INTERNAL;
 }
 
+static bool streams(const struct synod_task *task)
+{
+    return (task->method->flags & SYNOD_CALL_STREAMS) != 0;
+}
+
+/* Asking again would tell its beginning twice. */
+static bool half_read(const struct synod_task *task)
+{
+    return streams(task) && task->answered && task->method->resume == NULL;
+}
+
+/* How many there are to try, at least: one name may stand for several. */
+static size_t members(const struct synod *client)
+{
+    size_t addresses = client->connection.addresses;
+    return addresses > client->endpoints_count ? addresses : client->endpoints_count;
+}
+
 static bool impatient(const struct synod_task *task)
 {
     return task->client->fail_fast && !task->patient && !task->in_doubt &&
@@ -197,16 +215,14 @@ static void judge_unanswered(struct synod_task *task, const struct grpc_status *
     struct synod *client = task->client;
     unsigned flags = task->method->flags;
     bool harmless = !status->sent || (flags & (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE)) != 0;
-    bool half_read =
-        (flags & SYNOD_CALL_STREAMS) != 0 && task->answered && task->method->resume == NULL;
     /* An unhealthy cluster refuses to change its members, with a code that would leave it open. */
     task->in_doubt |= status->sent && (flags & SYNOD_CALL_READS) == 0 &&
                       !says(status, "etcdserver: unhealthy cluster");
     /* A connection that has failed has moved on already; a member that is of no use has not. */
-    if (status->sent && task->epoch == client->connection.epoch && client->endpoints_count > 1)
+    if (status->sent && task->epoch == client->connection.epoch && members(client) > 1)
         grpc_connection_rotate(&client->connection, status->message);
-    bool round = ++task->tries % client->endpoints_count == 0;
-    if (!harmless || half_read || task_now(task) >= task->deadline_ms ||
+    bool round = ++task->tries % members(client) == 0;
+    if (!harmless || half_read(task) || task_now(task) >= task->deadline_ms ||
         (round && impatient(task))) {
         task_end(task, SYNOD_UNAVAILABLE, status->code, status->message);
         return;
@@ -221,14 +237,14 @@ static bool passes(struct synod_task *task, const struct grpc_status *status)
 {
     if (task->call.needs_leader && says(status, "etcdserver: no leader"))
         return ++task->leaderless % ELECTION_TRIES != 0;
-    return status->code == GRPC_RESOURCE_EXHAUSTED && !impatient(task) &&
+    return status->code == GRPC_RESOURCE_EXHAUSTED && !impatient(task) && !half_read(task) &&
            (task->patient || says(status, "too many requests"));
 }
 
 static void judge(struct synod_task *task, const struct grpc_status *status)
 {
     const struct task_method *method = task->method;
-    if (token_expired(status) && task_log_in_again(task))
+    if (token_expired(status) && !half_read(task) && task_log_in_again(task))
         return;
     if (status->oversized || says(status, "grpc: trying to send")) {
         task->in_doubt |= (method->flags & SYNOD_CALL_READS) == 0;
@@ -256,11 +272,6 @@ static void hear_first(struct synod_task *task)
     (task->method->hear != NULL ? task->method->hear : task_conclude)(task, parcel);
     if (!list_empty(&unclaimed))
         parcel_free(parcel);
-}
-
-static bool streams(const struct synod_task *task)
-{
-    return (task->method->flags & SYNOD_CALL_STREAMS) != 0;
 }
 
 static void receive(struct synod_task *task)
@@ -299,7 +310,7 @@ static void send_now(struct synod_task *task)
 {
     struct synod *client = task->client;
     const struct task_method *method = task->method;
-    bool others = client->endpoints_count > 1;
+    bool others = members(client) > 1;
     uint64_t limit = others ? task->attempt_ms : 0;
     if ((method->flags & SYNOD_CALL_WAITS) != 0)
         task->deadline_ms = GRPC_NEVER;
@@ -323,7 +334,7 @@ static void send_now(struct synod_task *task)
 static bool hopeless(const struct synod_task *task)
 {
     const struct grpc_connection *connection = &task->client->connection;
-    size_t count = connection->endpoints_count;
+    size_t count = members(task->client);
     return connection->state != GRPC_READY && (task_now(task) >= task->deadline_ms ||
                                                (impatient(task) && connection->refusals >= count &&
                                                 connection->epoch - task->epoch >= count));
@@ -350,7 +361,7 @@ void task_send(struct synod_task *task)
             break_off(task, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     }
     if (task->state != REQUEST_UNSENT || task_now(task) < task->retry_ms ||
-        task->unread > TASK_UNREAD_MAX / 2)
+        (task->method->resume != NULL && task->unread > TASK_UNREAD_MAX / 2))
         return;
     bool known = client->user == NULL || client->logged_in || task == client->login;
     if (connection->state == GRPC_READY && known) {

@@ -136,6 +136,8 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
                                      .grpc_code = code,
                                      .message = task->message,
                                      .bytes.data = ""};
+    if (task->give_back != NULL && !list_empty(&task->replies)) /* "it is yours" would be a lie */
+        task_keep(task, container_of(task->replies.next, struct parcel, link));
     task->over = true;
     task->held_until_ms = 0;
     task_hang_up(task);

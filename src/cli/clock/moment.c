@@ -1,6 +1,7 @@
 /* synod moment, and the flags of other commands that ask the same service. */
 #include "cli/clock/moment.h"
 
+#include "base/duration.h"
 #include "cli/commands.h"
 #include "cli/json.h"
 

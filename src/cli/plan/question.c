@@ -1,6 +1,7 @@
 /* Lines may come in any order: a site exists from the first time that it is named. */
 #include "cli/plan/question.h"
 
+#include "base/duration.h"
 #include "cli/engine_choice.h"
 #include "cli/options.h"
 #include "cli/print.h"

@@ -43,6 +43,7 @@ static void keys(struct synod *db)
     struct synod_operation deletion = {SYNOD_DELETE, .keys = synod_key("q")};
     found = GOOD(synod_txn(db, &(struct synod_transaction){&when, 1, NULL, 0, &deletion, 1}));
     MUST(!found->succeeded && found->count == 1 && found->results->total == 1);
+    NEXT(synod_delete(db, synod_prefix(NULL)), SYNOD_REFUSED);
     MUST(GOOD(synod_delete(db, synod_prefix("p\xff")))->total == 1);
     MUST(NEXT(synod_put(db, T("q"), T(""), 12345), SYNOD_REFUSED)->grpc_code == 5);
     GOOD(synod_call(db, "/etcdserverpb.KV/Compact", T("\x08\x03"), 0));

@@ -5,6 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/duration.h"
+
 #include <cmocka.h>
 
 #include "cli/options.h"

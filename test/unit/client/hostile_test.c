@@ -1,8 +1,11 @@
 /* libsynod before a server that lies, hangs up, or falls silent. */
 #include "client/support_server.h"
 
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <synod_lock.pb-c.h>
+#include <synod_stream.pb-c.h>
 
 #include <cmocka.h>
 
@@ -162,6 +165,86 @@ static void an_old_token_is_renewed_but_not_for_ever(void **state)
     assert_int_equal(synod_wait(write, 0)->status, SYNOD_REFUSED);
 }
 
+static void half_a_stream_is_not_told_twice(void **state)
+{
+    (void)state;
+    struct synod_task *call =
+        synod_call(s.client, "/s/m", synod_text(""), SYNOD_CALL_READS | SYNOD_CALL_STREAMS);
+    server_accept(&s);
+    answer(LITERAL(HEADER "\x12\x01t"), "0");
+    answer(LITERAL("piece"), "16");
+    assert_int_equal(synod_wait(call, 0)->status, SYNOD_OK);
+    assert_int_equal(synod_wait(call, 0)->status, SYNOD_REFUSED);
+}
+
+static void answer_with(const ProtobufCMessage *headless)
+{
+    static uint8_t packed[4 << 20] = HEADER;
+    answer(bytes_of(packed, 4 + protobuf_c_message_pack(headless, packed + 4)), "0");
+}
+
+static struct synod_task *granted_lock(void)
+{
+    Synod__V1__AcquireResponse turn = SYNOD__V1__ACQUIRE_RESPONSE__INIT;
+    struct synod_task *lock = synod_lock(s.client, synod_text("l"), NULL);
+    server_accept(&s);
+    answer(LITERAL(HEADER "\x10\x01\x18\xff\x7f"), "0"); /* lease 1, for hours */
+    turn.acquired = true;
+    answer_with(&turn.base);
+    assert_true(synod_held_ms(lock) > 0);
+    return lock;
+}
+
+static void a_lock_that_was_lost_unread_is_not_yours(void **state)
+{
+    (void)state;
+    struct synod_task *lock = granted_lock();
+    answer(LITERAL(HEADER), "0"); /* its key is missing */
+    assert_int_equal(synod_wait(lock, 0)->status, SYNOD_LOST);
+}
+
+/* As after a freeze, when the user is awake before the client's thread. */
+static void a_loss_does_not_wait_for_its_timer(void **state)
+{
+    (void)state;
+    struct synod_task *lock = granted_lock();
+    assert_int_equal(synod_wait(lock, 0)->status, SYNOD_OK);
+    lock->held_until_ms = task_now(lock);
+    assert_int_equal(synod_wait(lock, 0)->status, SYNOD_LOST);
+}
+
+static void an_unread_job_is_extended_and_may_be_lost(void **state)
+{
+    (void)state;
+    static char large[TASK_UNREAD_MAX / 2];
+    Synod__V1__TakeResponse taken = SYNOD__V1__TAKE_RESPONSE__INIT;
+    Synod__V1__Delivery delivery = SYNOD__V1__DELIVERY__INIT;
+    Synod__V1__Entry entry = SYNOD__V1__ENTRY__INIT;
+    entry.id = memset(large, '1', sizeof large - 1);
+    delivery.entry = &entry;
+    taken.deliveries = (Synod__V1__Delivery *[]){&delivery};
+    taken.n_deliveries = 1;
+    struct synod_task *job = synod_take(s.client, synod_text("q"), NULL);
+    server_accept(&s);
+    answer_with(&taken.base);
+    job->retry_ms = 0;
+    task_schedule(job);
+    client_turn(s.client, 0);
+    assert_true(grpc_call_active(&job->call));
+    answer(LITERAL(HEADER), "0");
+    assert_int_equal(synod_wait(job, 0)->status, SYNOD_LOST);
+}
+
+static void a_member_is_not_blamed_for_a_user_who_looks_seldom(void **state)
+{
+    (void)state;
+    s.client->connection.dial_timeout_ms = 1;
+    (void)synod_wait(put(), 0);
+    (void)poll(NULL, 0, 2 * GRPC_TICK_MS);
+    client_turn(s.client, 0); /* only now can it greet */
+    assert_int_equal(s.client->connection.failures, 0);
+}
+
 #define TEST(name, user) cmocka_unit_test_prestate_setup_teardown(name, set_up, tear_down, user)
 
 int main(void)
@@ -176,6 +259,11 @@ int main(void)
         TEST(a_watch_goes_on_where_it_was, NULL),
         TEST(a_watch_that_nobody_reads_pauses, NULL),
         TEST(an_old_token_is_renewed_but_not_for_ever, "ann:secret"),
+        TEST(half_a_stream_is_not_told_twice, "ann:secret"),
+        TEST(a_lock_that_was_lost_unread_is_not_yours, NULL),
+        TEST(a_loss_does_not_wait_for_its_timer, NULL),
+        TEST(an_unread_job_is_extended_and_may_be_lost, NULL),
+        TEST(a_member_is_not_blamed_for_a_user_who_looks_seldom, NULL),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

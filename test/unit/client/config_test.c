@@ -1,0 +1,110 @@
+/* What libsynod makes of its environment, and of endpoints that are names. */
+#include "synod.h"
+
+#include <netdb.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#define PATIENCE_MS 20000
+
+static atomic_int asked;
+static atomic_int answered;
+static atomic_int allowed;
+
+static bool reaches(const atomic_int *count, int wanted)
+{
+    for (int ms = 0; *count < wanted && ms < PATIENCE_MS; ms++)
+        (void)poll(NULL, 0, 1);
+    return *count >= wanted;
+}
+
+/* The name service: every name is two addresses of this machine. */
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *req,
+                struct addrinfo **pai)
+{
+    static _Thread_local struct sockaddr_in addresses[2];
+    static _Thread_local struct addrinfo found[2];
+    (void)name;
+    (void)service;
+    (void)req;
+    (void)reaches(&allowed, ++asked);
+    for (uint32_t i = 0; i < 2; i++) {
+        addresses[i] = (struct sockaddr_in){AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + i)}};
+        found[i] = (struct addrinfo){.ai_addr = (struct sockaddr *)&addresses[i],
+                                     .ai_addrlen = sizeof *addresses,
+                                     .ai_next = i == 0 ? &found[1] : NULL};
+    }
+    *pai = found;
+    answered++;
+    return 0;
+}
+
+void freeaddrinfo(struct addrinfo *ai)
+{
+    (void)ai;
+}
+
+static struct synod *open_by_name(bool thread, int answers)
+{
+    asked = answered = 0;
+    allowed = answers;
+    return synod_open(&(struct synod_config){"members:1", .timeout_ms = PATIENCE_MS,
+                                             .fail_fast = true, .thread = thread},
+                      NULL);
+}
+
+static void every_address_of_a_name_is_tried(void **state)
+{
+    (void)state;
+    for (int thread = 0; thread < 2; thread++) {
+        struct synod_error error;
+        struct synod *client = open_by_name(thread, INT32_MAX);
+        assert_int_equal(synod_finish(synod_connect(client), &error), SYNOD_UNAVAILABLE);
+        synod_close(client);
+        assert_string_equal(error.message, "members:1: connection refused");
+        assert_true(answered >= 2);
+    }
+}
+
+/* Who is cut off from the cluster is from the name service too, and must hear of a lost lock. */
+static void a_client_with_a_thread_does_not_wait_for_a_name(void **state)
+{
+    (void)state;
+    struct synod *client = open_by_name(true, 0);
+    struct synod_task *task = synod_connect(client);
+    assert_true(reaches(&asked, 1));
+    assert_int_equal(synod_wait(task, 0)->status, SYNOD_PENDING);
+    synod_close(client);
+    assert_int_equal(answered, 0);
+    allowed = 1;
+    assert_true(reaches(&answered, 1));
+}
+
+static void the_timeout_is_written_as_for_the_command_line(void **state)
+{
+    (void)state;
+    const struct {
+        const char *text;
+        uint32_t ms;
+    } cases[] = {{"5s", 5000},   {"500ms", 500}, {"1m30s", 90000}, {"1h", 3600000},
+                 {"1.5s", 1500}, {"5", 0},       {"5sx", 0},       {"9999h", 0}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        setenv("SYNOD_TIMEOUT", cases[i].text, 1);
+        assert_int_equal(synod_environment().timeout_ms, cases[i].ms);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_timeout_is_written_as_for_the_command_line),
+        cmocka_unit_test(a_client_with_a_thread_does_not_wait_for_a_name),
+        cmocka_unit_test(every_address_of_a_name_is_tried),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
