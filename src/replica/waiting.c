@@ -14,6 +14,8 @@
 #include "base/panic.h"
 #include "service/authorize.h"
 
+#define PAUSE_MS_MAX 1024u
+
 /* Names with the same hash share one: that costs a look, no more. */
 struct name_watch {
     struct id_node node;
@@ -43,6 +45,9 @@ struct line {
     struct list taking; /* the takers of `take`, in order */
     struct request read;
     struct request take;
+    uint64_t stood_ms; /* the log's clock at the last TAKE */
+    uint64_t pause_ms; /* doubles with each that finds nothing, and that clock where it was */
+    uint64_t rest_ns;  /* until then the clock is not taken to run */
     struct interest interests[]; /* in each stream, and last in the signature */
 };
 
@@ -245,11 +250,30 @@ static struct result result_of(const struct replica *r, enum refusal refusal)
                            .stream = {0}};
 }
 
+/* The log's clock stands while a new leader has not applied its own first stamp, and with direct
+ * acknowledgements others go on without it. A hold that seems over by then is asked for in vain. */
+static void line_pace(struct line *line, bool in_vain)
+{
+    uint64_t clock_ms = machine_clock(line->replica->machine)->now;
+    if (!in_vain || clock_ms != line->stood_ms)
+        line->pause_ms = 0;
+    else if (line->pause_ms < PAUSE_MS_MAX)
+        line->pause_ms = line->pause_ms == 0 ? 1 : 2 * line->pause_ms;
+    line->stood_ms = clock_ms;
+    line->rest_ns = after_ms(line->replica, line->pause_ms);
+}
+
+static bool line_rests(const struct line *line)
+{
+    return replica_clock(line->replica) < line->rest_ns;
+}
+
 static struct outlook line_look(const struct line *line, struct list *waiters)
 {
     const struct replica *r = line->replica;
     const struct stream_command *command = &line->command.stream;
     const struct authority authority = authority_of(r);
+    uint64_t now_ms = line_rests(line) ? machine_clock(r->machine)->now : replica_log_time(r);
     struct outlook o = {.result = result_of(r, authorize_command(&authority, &line->command)),
                         .due_ms = STREAM_NEVER};
     for (uint32_t i = 0; i < command->take.sources_count && o.result.refusal == REFUSAL_NONE; i++) {
@@ -263,8 +287,8 @@ static struct outlook line_look(const struct line *line, struct list *waiters)
             o.creates = command->take.make_group && list_empty(&line->blocked);
             o.result.refusal = o.creates ? REFUSAL_NONE : REFUSAL_NO_GROUP;
         } else {
-            o.ready += streams_takeable(keys_of(r), &stream, &group, &command->take,
-                                        replica_log_time(r), &o.due_ms);
+            o.ready +=
+                streams_takeable(keys_of(r), &stream, &group, &command->take, now_ms, &o.due_ms);
             for (struct list *at = waiters->next; at != waiters && o.ready == 0 && !o.creates;
                  at = at->next)
                 o.creates = !streams_consumer(keys_of(r), &group,
@@ -314,6 +338,7 @@ static void on_taken(struct request *request, enum status status, const struct r
     const struct stream_result *all = &result->stream;
     struct list blocked; /* who got nothing keeps his place */
     struct list newcomers;
+    line_pace(line, all->deliveries_count == 0 && !all->more);
     list_init(&blocked);
     list_init(&newcomers);
     for (uint32_t taker = 0, at = 0; !list_empty(&line->taking); taker++) {
@@ -385,6 +410,7 @@ static void consumers_serve(struct line *line)
     if (!list_empty(&line->taking))
         return;
     uint64_t now_ms = replica_log_time(r);
+    bool rests = line_rests(line);
     struct outlook o = line_look(line, &line->newcomers);
     if (o.result.refusal != REFUSAL_NONE) {
         waiters_end(&line->blocked, STATUS_OK, &o.result);
@@ -392,7 +418,8 @@ static void consumers_serve(struct line *line)
         line_take(line, o.ready);
         return;
     } else {
-        heap_set(&r->waiting.returns, &line->returns, after_ms(r, o.due_ms - now_ms), 0);
+        uint64_t again_ns = rests ? line->rest_ns : after_ms(r, o.due_ms - now_ms);
+        heap_set(&r->waiting.returns, &line->returns, again_ns, 0);
     }
     if (list_empty(&line->confirming) && !list_empty(&line->newcomers)) {
         replica_cancel(&line->read); /* a round from before they came says nothing */
