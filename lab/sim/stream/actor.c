@@ -218,6 +218,7 @@ static void judge(void *part)
     for (uint64_t job = 1; job <= c->jobs && o->states[JOBS]->delayed == 0; job++)
         demand(o,
                !c->acknowledged[job] || fact_get(o->model, FACT(FACT_ENTERED, job)) ||
+                   fact_get(o->model, FACT(FACT_LETTER, job)) || /* came and died within a slot */
                    o->slot != o->model->slot,
                "job", "job %" PRIu64 " was acknowledged and never came", job);
     for (uint32_t place = 0; place < sim_members(o->sim); place++) {
