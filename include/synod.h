@@ -1,8 +1,8 @@
 /* libsynod: keys, watches, leases, locks, elections and queues, from Synod or from etcd.
  *
- * Whatever you ask for is a task. Starting one does not wait, nor send anything; synod_wait gives
- * you its replies, and synod_end frees it. A read has one reply; a watch has one for each change; a
- * lock has one when it is yours, and another if it is lost. There are no callbacks.
+ * Whatever you ask for is a task. Starting one does not wait; synod_wait gives you its replies, and
+ * synod_end frees it. A read has one reply; a watch has one for each change; a lock has one when it
+ * is yours, and another if it is lost. There are no callbacks.
  *
  *     struct synod *db = synod_open(NULL, NULL);
  *     struct synod_task *get = synod_get(db, synod_key("greeting"), NULL);

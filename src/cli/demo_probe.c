@@ -24,7 +24,6 @@ static void call_start(struct demo_member *member, const struct rpc_method *meth
 bool probe_call(struct demo *demo, struct demo_member *member, const struct rpc_method *method,
                 const ProtobufCMessage *request, uint64_t timeout_ms)
 {
-    uv_update_time(&demo->client.loop);
     call_start(member, method, request, timeout_ms);
     while (!member->rpc.done)
         uv_run(&demo->client.loop, UV_RUN_ONCE);
@@ -46,7 +45,6 @@ static void wait_for_all(struct demo *demo)
 void probe_members(struct demo *demo)
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    uv_update_time(&demo->client.loop);
     for (size_t i = 0; i < demo->members_count; i++)
         call_start(&demo->members[i], &rpc_status, &request.base, PROBE_TIMEOUT_MS);
     wait_for_all(demo);

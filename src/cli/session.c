@@ -146,6 +146,8 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
     rpc->method = method;
     rpc->done = false;
     rpc->started_ns = uv_hrtime();
+    if (connection->state != GRPC_CLOSED) /* the loop may not have turned for a while */
+        grpc_client_clock(connection->client);
     grpc_call_begin(&rpc->call);
     if (grpc_call_pack(&rpc->call, request) &&
         grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false))

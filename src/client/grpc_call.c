@@ -134,7 +134,7 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
     nghttp2_nv fields[9] = {
         field_of(":method", "POST"),
         field_of(":scheme", endpoint->url.tls ? "https" : "http"),
-        field_copy(":path", path),
+        call->copies_path ? field_copy(":path", path) : field_of(":path", path),
         field_of(":authority", endpoint->authority),
         field_of("content-type", "application/grpc"),
         field_of("user-agent", "synod/" SYNOD_VERSION),
@@ -165,7 +165,7 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
     list_push(&connection->calls, &call->link);
     if (timeout_ms != 0)
         grpc_timer_set(&call->deadline, connection->client,
-                       grpc_client_clock(connection->client) + timeout_ms);
+                       connection->client->now_ms + timeout_ms);
     connection_touch(connection);
     return true;
 }

@@ -163,6 +163,7 @@ struct grpc_call {
     void (*on_message)(struct grpc_call *call, struct bytes message);
     void (*on_end)(struct grpc_call *call, const struct grpc_status *status);
     void *owner;
+    bool copies_path;  /* otherwise that must outlive the connection */
     bool needs_leader; /* a member that has none is to end the call */
 
     /* Private. */

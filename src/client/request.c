@@ -402,6 +402,7 @@ struct synod_task *synod_call(struct synod *client, const char *path, struct syn
     if (raw == NULL)
         return NULL;
     raw->method.path = (const char *)pile_join(&raw->task.pile, synod_text(path), "").data;
+    raw->task.call.copies_path = true;
     raw->method.flags = flags | METHOD_UNKNOWN_REFUSES;
     raw->method.hear = (flags & SYNOD_CALL_STREAMS) != 0 ? hear_piece : NULL;
     uint8_t *room = ask(&raw->task, &raw->method, request.size);
