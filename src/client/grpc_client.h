@@ -191,8 +191,8 @@ void grpc_call_begin(struct grpc_call *call);
 uint8_t *grpc_call_message(struct grpc_call *call, size_t size);
 bool grpc_call_pack(struct grpc_call *call, const ProtobufCMessage *message);
 /* Sends what was added, also for a second time. With `stream` the request stays open for more. A
- * timeout of 0 is none. Returns false, and does nothing, if the connection is down (neither
- * CONNECTING nor READY). */
+ * timeout counts from now_ms; 0 is none. Returns false, and does nothing, if the connection is down
+ * (neither CONNECTING nor READY). */
 bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection, const char *path,
                      uint64_t timeout_ms, bool stream);
 /* Sends what was added to an active stream since; `last` ends the request. */

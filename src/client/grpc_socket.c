@@ -53,20 +53,19 @@ static void await(struct grpc_connection *connection, int operation, bool blocke
         fail_by_errno(connection);
 }
 
-/* Returns NULL, or what is wrong. */
-static const char *begin_tls(struct grpc_connection *connection, const struct net_address *to)
+static void begin_tls(struct grpc_connection *connection, const struct net_address *to)
 {
     struct net_tls *tls = grpc_client_tls(connection->client);
-    if (tls == NULL)
-        return connection->client->tls_problem;
-    SSL *ssl = connection->ssl = SSL_new(tls_context(tls));
-    if (ssl == NULL)
-        return GRPC_NO_MEMORY;
+    SSL *ssl = connection->ssl = tls != NULL ? SSL_new(tls_context(tls)) : NULL;
+    if (ssl == NULL) {
+        connection_fail(connection, tls != NULL ? GRPC_NO_MEMORY : connection->client->tls_problem);
+        return;
+    }
     SSL_set0_rbio(ssl, BIO_new(BIO_s_mem()));
     SSL_set0_wbio(ssl, BIO_new(BIO_s_mem()));
     SSL_set_connect_state(ssl);
-    bool whole = SSL_get_rbio(ssl) != NULL && SSL_get_wbio(ssl) != NULL && verify_expect(ssl, to);
-    return whole ? NULL : GRPC_NO_MEMORY;
+    if (SSL_get_rbio(ssl) == NULL || SSL_get_wbio(ssl) == NULL || !verify_expect(ssl, to))
+        connection_fail(connection, GRPC_NO_MEMORY);
 }
 
 struct lookup {
@@ -79,15 +78,16 @@ struct lookup {
 static void connect_to(struct grpc_connection *connection, const struct lookup *lookup)
 {
     const struct net_address *url = &lookup->url;
-    const char *problem = lookup->count == 0 ? "its name is not known"
-                          : url->tls         ? begin_tls(connection, url)
-                                             : NULL;
+    if (lookup->count > 0 && url->tls)
+        begin_tls(connection, url);
     grpc_client_clock(connection->client); /* names and certificates take their time */
-    connection_dialled(connection);
-    if (problem != NULL) {
-        connection_fail(connection, problem);
+    if (lookup->count == 0) {
+        connection_fail(connection, "its name is not known");
         return;
     }
+    if (connection->state != GRPC_CONNECTING)
+        return;
+    connection_dialled(connection);
     /* A name may stand for several members: each round tries another. */
     const struct sockaddr_storage *to =
         &lookup->found[connection->epoch / connection->endpoints_count % lookup->count];
