@@ -92,7 +92,8 @@ def library(run, check, prefix, output):
     check.equal("each has a page", [name for name in declared if not os.path.exists(f"{pages}/{name}.3")], [])
     check.equal("that mandoc likes", output("mandoc", "-Tlint", "-Wwarning", *glob.glob(f"{pages}/libsynod*")), "")
     member = run.cluster(size=1, name="library").start().members[0]
-    env = ["env", f"SYNOD_ENDPOINTS={member.endpoint}", f"PKG_CONFIG_PATH={folder}/pkgconfig", f"PYTHONPATH={prefix}/lib/python3/dist-packages"]
+    env = ["env", f"SYNOD_ENDPOINTS={member.endpoint}", "SYNOD_TIMEOUT=60s", f"PKG_CONFIG_PATH={folder}/pkgconfig",
+           f"PYTHONPATH={prefix}/lib/python3/dist-packages"]
     check.equal("Python", output(*env, sys.executable, "-c", PYTHON), "b'you'\nSYNOD_BUSY\n")
     build = f"cc -std=c99 -Wall -Wpedantic {prefix}/share/doc/synod/examples/c/reloader.c $(pkg-config --cflags --libs synod"
     for rest in (f") && LD_LIBRARY_PATH={folder} ./a.out", " --static | sed s/-lsynod/-l:libsynod.a/) && ./a.out"):

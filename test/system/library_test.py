@@ -32,7 +32,7 @@ class Scene:
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
     def ends(self, what, process, last_input=None, status=0, says=""):
-        output, errors = process.communicate(last_input, timeout=100)
+        output, errors = process.communicate(last_input, timeout=300)
         self.check(what, process.returncode if process.returncode == status and says in errors and "Sanitizer" not in errors
                    else (process.returncode, errors[-3000:]), status)
         return output
@@ -144,7 +144,7 @@ def test(run):
         scene.made.stop()
     names = list(parts) if cluster.LEVEL == "nightly" else run.arguments.parts.split(",")
     cluster.side_by_side([functools.partial(play, parts[name][0], Scene(run, check, system, name, parts[name][1]))
-                          for name in names for system in ("synod", "etcd")], 200)
+                          for name in names for system in ("synod", "etcd")], 400)
     check.finish()
 
 

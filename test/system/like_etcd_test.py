@@ -142,7 +142,8 @@ def small_requests(begin, check):
 def large_requests(begin, check):
     """Larger than a segment of the log, and than what may wait for a link."""
     size = cluster.by_level(17, 17, 32) * MIB
-    made = begin(f"--max-request-bytes={size}", size=3)
+    # Heartbeats wait behind such a write. If that deposes the leader, each new try adds to what the next must send.
+    made = begin(f"--max-request-bytes={size}", "--election-timeout=10000", size=3)
     leader = made.leader()
     through, away = (member for member in made.members if member is not leader)
     value = random.Random(1).randbytes(size - 100)
@@ -270,8 +271,10 @@ def discovery(begin, check):
     records = {(encoded(m.name), 1): [socket.inet_aton("127.0.0.1")] for m in made.members}
     records[encoded("_etcd-server-a._tcp"), 33] = [struct.pack(">3H", 0, 0, m.peer_port) + encoded(m.name) for m in made.members]
     threading.Thread(target=serve_names, args=(listener, records), daemon=True).start()
-    made.server = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"',
-                   write(made, "resolv.conf", f"nameserver {address}\n"), *(made.server or made.run.server)]
+    write(made, "resolv.conf", f"nameserver {address}\n")
+    write(made, "nsswitch.conf", "hosts: dns\n")  # not systemd-resolved, which has its own servers
+    made.server = ["unshare", "--mount", "sh", "-ec", 'for f in resolv nsswitch; do mount --bind "$0/$f.conf" /etc/$f.conf; done; exec "$@"',
+                   made.folder, *(made.server or made.run.server)]
     made.founders = []
     check.equal("who is in no record does not start", attempt(
         made, *made.members[0].flags(), *made.extra, "--discovery-srv-name=b")[0], 1)

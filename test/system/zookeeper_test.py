@@ -208,8 +208,15 @@ def check_reconfig(check, made):
         return admin("reconfig", joining, leaving, members, version)
 
     def done(**how):
-        """Members have to be heard of, and to catch up, first."""
-        return cluster.wait_until(f"reconfig {how}", lambda: reconfig(**how).fields, pause=0.1)[0].decode()
+        """Members have to be heard of, and to catch up, first. A leader that leaves may cost the connection."""
+        def answered():
+            nonlocal admin
+            answer = reconfig(**how)
+            if answer is None:
+                admin = connect(made.members[0], of=admin)
+                admin(*SUPER)
+            return answer and answer.fields
+        return cluster.wait_until(f"reconfig {how}", answered, pause=0.1)[0].decode()
 
     check.equal("reconfig needs its flag, and the right", brief(
         [connect(made.members[1])("reconfig", line, None, None, -1), reconfig(line), admin(*SUPER)]), [-123, -102, 0])
