@@ -121,6 +121,7 @@ static void what_is_not_grpc_in_tls_is_for_the_older_http(void **state)
 {
     (void)state;
     struct rig *rig = rig_open();
+    rig_turn(rig); /* opens the session, which would look for a certificate */
     static const uint8_t message[5] = {0};
     struct exchange *exchange = rig_begin(rig, PUT, "content-type", "application/json");
     rig_send_raw(exchange, bytes_of(message, sizeof message));
