@@ -86,21 +86,23 @@ def admin(check, ensemble, server, client):
 
 
 def observer(run, check, ensemble):
-    """Also TLS, a file of members, and how else Java lets properties be written."""
+    """Also TLS, the number 0, a file of members, and how else Java lets properties be written."""
     peer, election, secure = run.take_ports(3)
     authority = Authority(run.folder, "authority")
     _, certificate, _, key = authority.issue("server")
     Path(run.folder, "both.pem").write_text(Path(key).read_text() + Path(certificate).read_text())
     Path(run.folder, "dynamic").write_text("\r\n".join([*(line for line in ensemble.servers[0].settings if line.startswith("server.")),
-                                                        rf"server.7 = 127.0.0.1\:{peer}:{election}:observer"]))
+                                                        rf"server.0 = 127.0.0.1\:{peer}:{election}:observer"]))
     server = Server(run, "observer", ["# skipACL=yes", "dynamicConfigFile: dynamic", f"  secureClientPort \\\n   {secure} ",
                                       "ssl.keyStore.location=both.pem", f"ssl.trustStore.location={authority.path}"], synod=True)
-    Path(server.data, "myid").write_text("7")
-    tool(run, run.binary, "member", "add", "server.7", "--peer-urls", f"http://127.0.0.1:{peer}", "--learner",
+    Path(server.data, "myid").write_text("0")
+    tool(run, run.binary, "member", "add", "server.0", "--peer-urls", f"http://127.0.0.1:{peer}", "--learner",
          "--endpoints", ensemble.servers[0].endpoint, "--timeout", "60s")
     server.start()
     client = connect(f"127.0.0.1:{secure}", use_ssl=True, ca=authority.path, certfile=certificate, keyfile=key)
     check("an observer, in TLS", client.exists("/held") and monitor(server)["server_state"] == "observer")
+    listed = cluster.wait_until("it is listed", lambda: re.findall(r"server\.(\d+)=.*:observer", word(server.port, "conf")))
+    check.equal("its number", listed, ["0"])
     check("what has no effect is logged", '"extendedTypesEnabled"' in Path(f"{server.data}.log").read_text())
 
 

@@ -29,7 +29,7 @@ LARGE = bytes(500000)
 def start(member):
     number = int(member.name[1:])
     jute.start(member, "--listen-zookeeper-urls=zks://127.0.0.1:PORT", "--advertise-zookeeper-address=127.0.0.1:PORT",
-               f"--zookeeper-id={number * (number < 4)}", f"--front-threads={int(number == 2)}",
+               f"--zookeeper-id={number if number < 4 else -1}", f"--front-threads={int(number == 2)}",
                f"--audit-log={'all' if number == 3 else 'none'}", f"--zookeeper-reconfig={number != 2}",
                f"--zookeeper-max-client-connections={2 * (number == 4)}")
 

@@ -10,7 +10,7 @@
 
 /* Its texts are borrowed for the front's life; an empty one says that there is none. */
 struct zookeeper_config {
-    uint64_t id;             /* this member's number in /zookeeper/config; 0: the one it has */
+    uint64_t id;             /* its number in /zookeeper/config; UINT64_MAX: the one it has */
     struct bytes advertised; /* host:port, for clients that read that node */
     uint32_t timeout_ms_min; /* of sessions */
     uint32_t timeout_ms_max;

@@ -56,7 +56,7 @@ static void announce(struct timer *timer)
     text_add(&address,
              ":0"); /* there is no port for elections, and clients reject the same twice */
     own.address = bytes_text(room);
-    if (own.number == 0 && znode_server(zk_machine(front), own.member, &known))
+    if (own.number == ZNODE_SERVER_ANY && znode_server(zk_machine(front), own.member, &known))
         own.number = known.number;
     arena_reset(&front->arena);
     replica_submit(front->carrier->replica, &front->announce,
@@ -180,7 +180,6 @@ static struct line read_line(struct reader *r, struct arena *arena)
         }
         line.server.client_address = read_port(r, arena, host, 1);
     }
-    r->failed |= line.server.number == 0;
     return line;
 }
 

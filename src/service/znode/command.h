@@ -146,11 +146,13 @@ struct znode_session {
     uint8_t password[ZNODE_PASSWORD_SIZE];
 };
 
+#define ZNODE_SERVER_ANY UINT64_MAX /* the first number from its node number on that is free */
+
 /* A line of /zookeeper/config: server.NUMBER=ADDRESS:ROLE;CLIENT_ADDRESS. The era gives the role.
  */
 struct znode_server {
     uint64_t member;
-    uint64_t number;             /* its myid; 0: its node number */
+    uint64_t number;             /* its myid, or ZNODE_SERVER_ANY */
     struct bytes address;        /* host:port:port */
     struct bytes client_address; /* host:port, or empty */
 };

@@ -79,6 +79,19 @@ void znode_configure(struct machine *machine, bool forget)
     edit_end(&e);
 }
 
+/* A reconfig that removes a number would remove all who have it. */
+static bool number_taken(const struct machine *machine, const struct znode_server *server)
+{
+    const struct configuration *configuration = &machine->era.configuration;
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        struct znode_server other;
+        if (znode_server(machine, configuration->members[i].id, &other) &&
+            other.member != server->member && other.number == server->number)
+            return true;
+    }
+    return false;
+}
+
 void znode_announce(struct machine *machine, const struct znode_server *server)
 {
     const struct member *member = configuration_member(&machine->era.configuration, server->member);
@@ -87,8 +100,11 @@ void znode_announce(struct machine *machine, const struct znode_server *server)
     struct znode_key key;
     if (member == NULL)
         return;
-    if (numbered.number == 0)
+    if (numbered.number == ZNODE_SERVER_ANY) {
         numbered.number = member->node;
+        while (number_taken(machine, &numbered))
+            numbered.number++;
+    }
     struct buffer *value = edit_buffer(&e);
     znode_encode_server(value, &numbered);
     edit_put(&e, znode_key_numbered(&key, ZNODE_ROW_SERVER, member->id, BYTES_EMPTY),

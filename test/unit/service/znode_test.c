@@ -172,18 +172,30 @@ static void the_config_node_follows_the_era(void **state)
     struct era next = *machine_era(feed.machine);
     (void)state;
     for (uint32_t i = 0; i < 4; i++)
-        submit(
-            COMMAND_ZNODE_ANNOUNCE,
-            (struct znode_command){.server = {next.configuration.members[i % 2].id, i % 2 ? 7 : 0,
-                                              T("h:1:2"), T(i % 2 ? "" : "h:3")}});
+        submit(COMMAND_ZNODE_ANNOUNCE,
+               (struct znode_command){.server = {next.configuration.members[i % 2].id,
+                                                 i % 2 ? 0 : ZNODE_SERVER_ANY, T("h:1:2"),
+                                                 T(i % 2 ? "" : "h:3")}});
     assert_data(ZNODE_CONFIG_PATH,
-                "server.1=h:1:2:participant;h:3\nserver.7=h:1:2:participant\nversion=100000003");
+                "server.1=h:1:2:participant;h:3\nserver.0=h:1:2:participant\nversion=100000003");
     next.number++;
     next.configuration = era_of(1).configuration;
     feed_apply(&feed, &(struct command){.kind = COMMAND_ERA, .era.next = &next});
     assert_data(ZNODE_CONFIG_PATH, "server.1=h:1:2:participant;h:3\nversion=100000004");
     assert_int_equal(get(ZNODE_CONFIG_PATH).stat.version, -1);
     assert_int_equal(WRITE({ZNODE_SET_DATA, NODE(ZNODE_CONFIG_PATH)}), ZNODE_NO_AUTH);
+}
+
+static void a_chosen_server_number_is_free(void **state)
+{
+    const struct member *members = machine_era(feed.machine)->configuration.members;
+    (void)state;
+    submit(COMMAND_ZNODE_ANNOUNCE,
+           (struct znode_command){.server = {members[0].id, 2, T("a"), T("")}});
+    submit(COMMAND_ZNODE_ANNOUNCE,
+           (struct znode_command){.server = {members[1].id, ZNODE_SERVER_ANY, T("b"), T("")}});
+    assert_data(ZNODE_CONFIG_PATH,
+                "server.2=a:participant\nserver.3=b:participant\nversion=100000003");
 }
 
 static void a_graft_keeps_the_stat_and_the_sequence(void **state)
@@ -305,6 +317,7 @@ int main(void)
         TEST(a_list_is_kept_once_and_goes_with_its_last_node),
         TEST(quotas_count_and_hard_ones_refuse),
         TEST(the_config_node_follows_the_era),
+        TEST(a_chosen_server_number_is_free),
         TEST(a_graft_keeps_the_stat_and_the_sequence),
         TEST(a_client_of_another_history_is_turned_away),
         TEST(a_seat_ends_with_the_incarnation_of_its_member),

@@ -62,7 +62,7 @@ const char *zk_mode(struct zk_front *front)
 static json_int_t number_of(const struct zk_front *front, uint64_t member)
 {
     struct znode_server server;
-    if (member == front_status(front->carrier)->member && front->config.id != 0)
+    if (member == front_status(front->carrier)->member && front->config.id != ZNODE_SERVER_ANY)
         return LONG(front->config.id);
     return znode_server(zk_machine(front), member, &server) ? LONG(server.number) : -1;
 }
