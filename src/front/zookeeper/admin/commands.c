@@ -253,6 +253,7 @@ bool zk_take_word(struct zk_client *client, struct bytes input)
     call_write(client->call, buffer_bytes(out));
     call_finish(client->call);
     buffer_release(out);
+    arena_reset(&client->front->arena);
     return true;
 }
 
