@@ -57,8 +57,7 @@ void copying_any_size(struct session *session)
 
 ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes)
 {
-    bytes = arena_copy(arena, bytes);
-    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
+    return pb_bytes(arena_copy(arena, bytes));
 }
 
 struct pages pages_of(struct session *session, const struct range *range, int64_t revision,

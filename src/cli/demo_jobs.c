@@ -12,9 +12,9 @@ bool step_push_jobs(struct demo *demo, struct demo_member *leader)
     Synod__V1__PublishRequest push = SYNOD__V1__PUBLISH_REQUEST__INIT;
     Synod__V1__Entry job = SYNOD__V1__ENTRY__INIT;
     Synod__V1__Field body = SYNOD__V1__FIELD__INIT;
-    old.stream = push.stream = stream_text(QUEUE);
-    body.name = stream_text("data");
-    body.value = stream_text("a job");
+    old.stream = push.stream = pb_text(QUEUE);
+    body.name = pb_text("data");
+    body.value = pb_text("a job");
     job.fields = (Synod__V1__Field *[]){&body};
     push.entries = (Synod__V1__Entry *[]){&job};
     push.n_entries = job.n_fields = 1;
@@ -32,7 +32,7 @@ bool step_push_jobs(struct demo *demo, struct demo_member *leader)
 bool step_count_jobs(struct demo *demo, struct demo_member *member)
 {
     Synod__V1__DescribeRequest ask = SYNOD__V1__DESCRIBE_REQUEST__INIT;
-    ask.stream = stream_text(QUEUE);
+    ask.stream = pb_text(QUEUE);
     if (!probe_call(demo, member, &rpc_describe, &ask.base, CALL_LIMIT_MS))
         return show_failed(demo, "%s at %s: %s", QUEUE, member->name, member->rpc.status.message);
     const Synod__V1__DescribeResponse *found = (const void *)member->rpc.response;

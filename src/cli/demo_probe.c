@@ -127,8 +127,8 @@ uint64_t probe_count_writes(struct demo *demo, struct demo_member *member, uint6
     for (;;) {
         static const char end[] = "demo/write0"; /* '0' follows '/' */
         Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-        request.key = (ProtobufCBinaryData){strlen(from), (uint8_t *)from};
-        request.range_end = (ProtobufCBinaryData){strlen(end), (uint8_t *)(uintptr_t)end};
+        request.key = pb_text(from);
+        request.range_end = pb_text(end);
         request.limit = PAGE_KEYS;
         request.serializable = true;
         if (!probe_call(demo, member, &rpc_range, &request.base, 5000))

@@ -98,11 +98,6 @@ struct demo_member *step_start(struct demo *demo)
     return leader;
 }
 
-static ProtobufCBinaryData data_of(const char *text)
-{
-    return (ProtobufCBinaryData){strlen(text), (uint8_t *)(uintptr_t)text};
-}
-
 bool step_write_and_read(struct demo *demo, struct demo_member *leader)
 {
     static const char key[] = "demo/greeting";
@@ -112,18 +107,18 @@ bool step_write_and_read(struct demo *demo, struct demo_member *leader)
     Etcdserverpb__DeleteRangeRequest clear = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    clear.key = data_of("demo/");
-    clear.range_end = data_of("demo0"); /* what an earlier demo left in --data-dir */
+    clear.key = pb_text("demo/");
+    clear.range_end = pb_text("demo0"); /* what an earlier demo left in --data-dir */
     if (!probe_call(demo, leader, &rpc_delete_range, &clear.base, 5000))
         return show_failed(demo, "delete through %s: %s", leader->name, leader->rpc.status.message);
-    put.key = data_of(key);
-    put.value = data_of(value);
+    put.key = pb_text(key);
+    put.value = pb_text(value);
     if (!probe_call(demo, leader, &rpc_put, &put.base, 5000))
         return show_failed(demo, "put through %s: %s", leader->name, leader->rpc.status.message);
     const Etcdserverpb__PutResponse *done = (const void *)leader->rpc.response;
     show_done(demo, "put %s = %s through the leader %s: revision %lld", key, value, leader->name,
               done->header != NULL ? (long long)done->header->revision : 0);
-    get.key = data_of(key);
+    get.key = pb_text(key);
     if (!probe_call(demo, follower, &rpc_range, &get.base, 5000))
         return show_failed(demo, "get through %s: %s", follower->name,
                            follower->rpc.status.message);

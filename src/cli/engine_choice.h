@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+#define ENGINE_DEFAULT "multipaxos"
+
 /* For --engine: the name of the i-th consensus engine, NULL behind the last. */
 const char *engine_choice(size_t i);
 

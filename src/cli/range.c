@@ -15,18 +15,13 @@ const struct option range_flags[] = {
     {.name = NULL},
 };
 
-static ProtobufCBinaryData data_of(const char *text, size_t size)
-{
-    return (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)text};
-}
-
 enum exit_code range_of_prefix(const struct options *options, const char *prefix,
                                struct range *ret_range)
 {
     size_t size = strlen(prefix);
     if (size >= sizeof ret_range->space)
         return usage_error(options, "KEY is too long");
-    ret_range->key = data_of(prefix, size == 0 ? 1 : size);
+    ret_range->key = pb_bytes(bytes_of(prefix, size == 0 ? 1 : size));
     ret_range->end = (ProtobufCBinaryData){
         prefix_end((const uint8_t *)prefix, size, ret_range->space), ret_range->space};
     return EXIT_CODE_OK;
@@ -42,11 +37,11 @@ enum exit_code range_read(const struct options *options, struct range *ret_range
         return usage_error(options, "use one of RANGE_END, --prefix and --from-key, not several");
     enum exit_code code = range_of_prefix(options, key, ret_range);
     if (from_key) {
-        ret_range->end = data_of("", 1);
+        ret_range->end = pb_bytes(bytes_of("", 1));
     } else if (!prefix) {
         const char *end = has_end ? options->arguments[1] : "";
-        ret_range->key = data_of(key, strlen(key));
-        ret_range->end = data_of(end, strlen(end));
+        ret_range->key = pb_text(key);
+        ret_range->end = pb_text(end);
     }
     return code;
 }

@@ -1,6 +1,5 @@
 /* Range: which keys the arguments of a command name: KEY alone, KEY RANGE_END, or KEY with --prefix
- * or
- * --from-key. */
+ * or --from-key. */
 #ifndef SYNOD_CLI_RANGE_H
 #define SYNOD_CLI_RANGE_H
 

@@ -138,7 +138,7 @@ const struct option serve_flags[] = {
              "witness, which leads only if nobody else can. Later: synod member rank"},
     {.name = "engine",
      .kind = OPTION_STRING,
-     .preset = "multipaxos",
+     .preset = ENGINE_DEFAULT,
      .env = "SYNOD_ENGINE",
      .hint = "NAME",
      .choice = engine_choice,

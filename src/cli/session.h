@@ -112,6 +112,17 @@ static inline struct bytes bytes_synod(struct synod_bytes bytes)
     return bytes_of(bytes.data, bytes.size);
 }
 
+/* As a field of a message, which borrows it. */
+static inline ProtobufCBinaryData pb_bytes(struct bytes bytes)
+{
+    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
+}
+
+static inline ProtobufCBinaryData pb_text(const char *text)
+{
+    return pb_bytes(bytes_text(text));
+}
+
 /* The whole of most commands: parses, opens, runs, releases; returns the exit code. */
 int session_command(const struct options_spec *spec, int argc, char **argv,
                     enum exit_code (*run)(struct session *session, const struct options *options));

@@ -38,9 +38,4 @@ bool claim_await(struct claim *claim, struct synod_task *task);
  * False: the claim is over, which it is if the command failed. */
 bool claim_hold(struct claim *claim, char *const *argv);
 
-static inline ProtobufCBinaryData data_of(struct bytes bytes)
-{
-    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
-}
-
 #endif

@@ -54,7 +54,7 @@ static const struct options_spec spec = {
 
 static ProtobufCBinaryData name_of(const struct options *options)
 {
-    return data_of(bytes_text(options->arguments[1]));
+    return pb_text(options->arguments[1]);
 }
 
 /* `phase` 0: of a single barrier. */
@@ -99,7 +99,7 @@ static bool pass(struct claim *claim, uint64_t phase)
     char lease[24];
     snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->held->lease);
     request.name = name_of(claim->options);
-    request.party = data_of(bytes_text(party[0] != '\0' ? party : lease));
+    request.party = pb_text(party[0] != '\0' ? party : lease);
     request.parties = (uint32_t)options_number(claim->options, "parties");
     request.lease = claim->held->lease;
     request.phase = phase;

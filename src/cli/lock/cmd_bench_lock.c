@@ -96,7 +96,7 @@ static bool await_holder(struct contest *c)
 static bool put(struct contest *c, const struct contender *one)
 {
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
-    request.key = data_of(bytes_text(c->name));
+    request.key = pb_text(c->name);
     request.lease = c->all[0].lease;
     (void)rpc_start(&c->rpc, one->connection, &rpc_put, &request.base, c->session->timeout_ms);
     return await(c, &c->rpc);
@@ -105,7 +105,7 @@ static bool put(struct contest *c, const struct contender *one)
 static void join_line(struct contest *c, struct contender *one)
 {
     V3lockpb__LockRequest request = V3LOCKPB__LOCK_REQUEST__INIT;
-    request.name = data_of(bytes_text(c->name));
+    request.name = pb_text(c->name);
     request.lease = one->lease;
     (void)rpc_start(&one->rpc, one->connection, &rpc_lock, &request.base, 0);
 }

@@ -23,8 +23,8 @@ static enum exit_code read_line(struct session *session, struct bytes name, int6
     struct arena arena;
     arena_init(&arena, cli_mem());
     struct key_range line = lock_line(&arena, name);
-    request.key = data_of(line.key);
-    request.range_end = data_of(line.end);
+    request.key = pb_bytes(line.key);
+    request.range_end = pb_bytes(line.end);
     request.revision = revision;
     request.min_mod_revision = since;
     request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
@@ -204,7 +204,7 @@ enum exit_code show_barrier(struct session *session, const char *name)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     struct arena arena;
-    request.key = data_of(bytes_text(name));
+    request.key = pb_text(name);
     enum exit_code code = session_call(session, &rpc_range, &request.base);
     const Etcdserverpb__RangeResponse *read = session_response(session);
     if (code != EXIT_CODE_OK)

@@ -170,7 +170,7 @@ enum exit_code stream_configure(struct session *session, const struct options *o
         if (options_given(options, settings[i][0]))
             changes[request.n_changes++] = settings[i][1];
     }
-    request.stream = stream_text(options->arguments[1]);
+    request.stream = pb_text(options->arguments[1]);
     request.partial = true;
     request.changes = changes;
     request.settings = &of_stream;
@@ -182,12 +182,12 @@ enum exit_code stream_configure(struct session *session, const struct options *o
     of_stream.max_age_ms = stream_flag_ms(options, "max-age");
     of_stream.repeat_window_ms = stream_flag_ms(options, "repeat-window");
     if (group != NULL) {
-        request.group = stream_text(group);
+        request.group = pb_text(group);
         request.group_settings = &of_group;
         of_group.hold_ms = stream_flag_ms(options, "hold");
         of_group.max_deliveries = (uint32_t)options_number(options, "max-deliveries");
         of_group.max_pending = (uint32_t)options_number(options, "max-pending");
-        of_group.dead = stream_text(options_string(options, "dead"));
+        of_group.dead = pb_text(options_string(options, "dead"));
     }
     return stream_call(session, &rpc_configure, &request.base);
 }
@@ -235,7 +235,7 @@ static enum exit_code publish(struct session *session, const struct options *opt
         const char *text = options->arguments[i];
         if (strcmp(text, "-") == 0 && !read_all(text, session->command, &input.data, &input.len))
             return EXIT_CODE_FAILED;
-        code = publish_one(session, options, input.data != NULL ? input : stream_text(text));
+        code = publish_one(session, options, input.data != NULL ? input : pb_text(text));
         free(input.data);
     }
     return code;
@@ -248,8 +248,8 @@ static enum exit_code retry(struct session *session, const struct options *optio
     const char *group;
     uint64_t count = 0;
     enum exit_code code = stream_choose_group(session, options, &group);
-    request.stream = stream_text(options->arguments[1]);
-    request.group = stream_text(group);
+    request.stream = pb_text(options->arguments[1]);
+    request.group = pb_text(group);
     request.ids = options->arguments + 2;
     request.n_ids = (size_t)options->arguments_count - 2;
     request.after = after;
@@ -273,9 +273,9 @@ static enum exit_code retry(struct session *session, const struct options *optio
 static enum exit_code remove_stream(struct session *session, const struct options *options)
 {
     Synod__V1__DescribeRequest request = SYNOD__V1__DESCRIBE_REQUEST__INIT;
-    request.stream = stream_text(options->arguments[1]);
+    request.stream = pb_text(options->arguments[1]);
     if (options->spec == &queue_spec)
-        request.group = stream_text(options_string(options, "group"));
+        request.group = pb_text(options_string(options, "group"));
     enum exit_code code = session_call(session, &rpc_delete, &request.base);
     if (code == EXIT_CODE_OK)
         puts(session->json ? "{\"deleted\":true}" : "deleted");

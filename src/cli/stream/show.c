@@ -96,7 +96,7 @@ static void add_rows(struct view *v, const Synod__V1__StreamInfo *stream)
 {
     Synod__V1__GroupInfo none = SYNOD__V1__GROUP_INFO__INIT;
     bool grouped = stream->n_groups > 0;
-    none.name = stream_text("-");
+    none.name = pb_text("-");
     none.waiting = stream->length;
     for (size_t i = 0; i == 0 || i < stream->n_groups; i++) {
         const Synod__V1__GroupInfo *group = grouped ? stream->groups[i] : &none;
@@ -222,7 +222,7 @@ static enum exit_code look(struct view *v, Synod__V1__DescribeRequest request)
         if (more) {
             struct bytes last =
                 arena_copy(&v->arena, bytes_pb(page->streams[page->n_streams - 1]->name));
-            request.after = (ProtobufCBinaryData){last.size, (uint8_t *)(uintptr_t)last.data};
+            request.after = pb_bytes(last);
         }
     }
     return EXIT_CODE_OK;
@@ -238,7 +238,7 @@ static enum exit_code show_once(struct view *v)
     Synod__V1__DescribeRequest request = SYNOD__V1__DESCRIBE_REQUEST__INIT;
     if (v->options->arguments_count > 1)
         *(options_bool(v->options, "prefix") ? &request.prefix : &request.stream) =
-            stream_text(v->options->arguments[1]);
+            pb_text(v->options->arguments[1]);
     table_init(&v->table, v->live ? live_titles : titles);
     enum exit_code code = look(v, request);
     const Synod__V1__DescribeResponse *page = session_response(v->session);

@@ -35,7 +35,7 @@ enum exit_code stream_choose_group(struct session *session, const struct options
 {
     static char only[STREAM_NAME_MAX + 1];
     Synod__V1__DescribeRequest request = SYNOD__V1__DESCRIBE_REQUEST__INIT;
-    request.stream = stream_text(options->arguments[1]);
+    request.stream = pb_text(options->arguments[1]);
     *ret_group = options_given(options, "group") ? options_string(options, "group") : "workers";
     if (options_given(options, "group"))
         return EXIT_CODE_OK;

@@ -13,11 +13,6 @@
 
 extern const struct rpc_method rpc_describe, rpc_publish, rpc_configure, rpc_delete, rpc_retry;
 
-static inline ProtobufCBinaryData stream_text(const char *text)
-{
-    return (ProtobufCBinaryData){bytes_text(text).size, (uint8_t *)(uintptr_t)text};
-}
-
 /* A duration flag, rounded up. */
 int64_t stream_flag_ms(const struct options *options, const char *flag);
 /* session_call for what may safely be sent again: it is, until the timeout. A missing stream or

@@ -199,8 +199,8 @@ static void on_child(uv_signal_t *handle, int number)
 static bool queue_empty(struct worker *w)
 {
     Synod__V1__DescribeRequest request = SYNOD__V1__DESCRIBE_REQUEST__INIT;
-    request.stream = stream_text(w->options->arguments[1]);
-    request.group = stream_text(w->group);
+    request.stream = pb_text(w->options->arguments[1]);
+    request.group = pb_text(w->group);
     if (session_try(w->session, &rpc_describe, &request.base) != EXIT_CODE_OK)
         return false;
     const Synod__V1__DescribeResponse *response = session_response(w->session);
