@@ -28,12 +28,10 @@ static void set_range(struct pile *pile, struct synod_keys keys, ProtobufCBinary
     const ProtobufCBinaryData zero = to_wire((struct synod_bytes){"", 1});
     *key = keys.key.size == 0 && (keys.prefix || keys.end.size > 0) ? zero : to_wire(keys.key);
     *end = keys.prefix ? pile_join(pile, keys.key, "") : to_wire(keys.end);
-    if (!keys.prefix)
-        return;
-    while (end->len > 0 && ++end->data[end->len - 1] == 0)
-        end->len--;
-    if (end->len == 0)
+    if (keys.prefix && end->len == 0)
         *end = zero;
+    else if (keys.prefix)
+        end->len = prefix_end(key->data, key->len, end->data);
 }
 
 Etcdserverpb__RangeRequest keys_to_wire(struct pile *pile, struct synod_keys keys,

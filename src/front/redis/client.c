@@ -227,17 +227,12 @@ static void on_fresh(struct request *read, enum status status, const struct resu
     redis_on_waited(read, status, result);
 }
 
-bool redis_leaderless(struct redis_front *front)
-{
-    return front_leaderless(front->carrier);
-}
-
 bool redis_fresh(struct redis_request *request)
 {
     struct redis_client *client = request->client;
     if (client->confirmed >= request->arrival)
         return redis_allowed(request, call_standing(client->call));
-    if (redis_leaderless(client->front))
+    if (front_leaderless(client->front->carrier))
         return redis_succeeded(request, STATUS_NO_LEADER, false);
     replica_read(client->front->carrier->replica, redis_begin(request, on_fresh));
     return false;
@@ -311,7 +306,7 @@ static void submit(struct redis_request *request)
     struct command command;
     if (!redis_plan(request, &command))
         return;
-    if (redis_leaderless(front)) {
+    if (front_leaderless(front->carrier)) {
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
         return;
     }

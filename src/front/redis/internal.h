@@ -202,8 +202,6 @@ void redis_send(struct redis_request *request);
 void redis_finish(struct redis_request *request);
 /* Sends what was written as a push. A client that is too far behind is closed. */
 void redis_push(struct redis_client *client);
-/* Has this member been without a leader for so long that clients should try another? */
-bool redis_leaderless(struct redis_front *front);
 
 /* --- words.c: arguments and errors. Parsing goes on harmlessly after an error. ---------------- */
 

@@ -152,7 +152,7 @@ void redis_exec(struct redis_request *request, struct resp *out)
         redis_fail(request, "ERR EXEC without MULTI");
     if (multi->spoiled)
         redis_fail(request, "EXECABORT Transaction discarded because of previous errors.");
-    if (redis_leaderless(client->front))
+    if (front_leaderless(client->front->carrier))
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
     /* Rights are judged here, so they have to be those of now. */
     if (request->error != NULL || (access_who(client->call) != NULL && !redis_fresh(request)))

@@ -93,7 +93,7 @@ static void on_leader_check(struct timer *timer)
     struct channel *sentinels = channel_find(front, false, bytes_text(SENTINEL_CHANNEL));
     uint64_t leader = front_status(front->carrier)->leader;
     timer_set(front_timers(front->carrier), timer, FRONT_LEADER_CHECK_MS);
-    if (redis_leaderless(front)) {
+    if (front_leaderless(front->carrier)) {
         list_each (channel, &front->channels) {
             list_each (at, &container_of(channel, struct channel, link)->subscribers)
                 call_fail(client_at(at)->call, failure_no_leader);

@@ -71,7 +71,7 @@ static const struct net_address *find_master(const struct redis_client *client, 
 {
     const struct replica_status *status = front_status(client->front->carrier);
     nodes_collect(client, nodes);
-    if (redis_leaderless(client->front))
+    if (front_leaderless(client->front->carrier))
         return NULL;
     const struct net_address *leader = nodes_find(nodes, status->leader);
     return leader != NULL && is_up(status, status->leader) ? leader
