@@ -144,10 +144,10 @@ static void fetch_on_end(struct replica *r, const struct message *m)
     uint64_t next = machine_slot(r->machine) + 1;
     if (f->first < f->slot && f->slot <= next && next < m->slot) {
         /* It helped, up to an entry that got lost. At one such answer for each of the engine's
-         * timeouts, a member would fall behind faster than it catches up. */
-        f->id = r->catchup.id_next++;
-        f->slot = next;
-        fetch_ask(r);
+         * timeouts a member falls behind for ever; and another peer may have a better link. */
+        r->catchup.in_vain = f->from;
+        fetch_end(r);
+        catchup_start(r, next);
     } else if (m->more && m->slot == f->slot && f->slot == next) {
         fetch_ask(r);
     } else {
