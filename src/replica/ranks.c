@@ -54,9 +54,11 @@ uint16_t ranks_heir(const struct replica *r)
 
 /* It got the leadership, and did not keep it: its disk may hang, or others may not hear it. Writes
  * wait for each such try. */
-static bool in_vain(const struct replica *r, uint16_t node, uint64_t now)
+static bool in_vain(const struct replica *r, uint32_t place, uint64_t now)
 {
-    return r->ranks.heir == node && now - r->ranks.heir_ns < AGAIN * r->config.election_ns;
+    const struct heir *heir = &r->ranks.heirs[place];
+    return heir->node == r->era.configuration.members[place].node &&
+           now - heir->since_ns < AGAIN * r->config.election_ns;
 }
 
 static member_set who_kept_up(struct replica *r, uint64_t now)
@@ -73,7 +75,7 @@ static member_set who_kept_up(struct replica *r, uint64_t now)
         else if (k->since_ns[i] == 0)
             k->since_ns[i] = now;
         if (k->since_ns[i] != 0 && member->rank > own && now - k->since_ns[i] >= patience &&
-            !in_vain(r, member->node, now))
+            !in_vain(r, i, now))
             kept |= (member_set)1 << i;
     }
     return kept;
@@ -86,10 +88,10 @@ static void lead_by_rank(struct replica *r, uint64_t now)
     if (kept == 0 || now < k->next_ns || !list_empty(&r->transfers))
         return;
     k->next_ns = now + 2 * r->config.election_ns; /* until then the engine may be at it */
-    k->heir = ranks_highest(&r->era.configuration, kept);
-    k->heir_ns = now;
+    uint16_t node = ranks_highest(&r->era.configuration, kept);
+    k->heirs[configuration_place(&r->era.configuration, node)] = (struct heir){node, now};
     replica_log(r, LOG_INFO, "a member of higher rank has kept up: it is to lead", "");
-    replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = k->heir});
+    replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = node});
 }
 
 /* --- The first start ------------------------------------------------------------------------- */
@@ -133,6 +135,7 @@ void ranks_tick(struct replica *r, uint64_t now)
         return;
     }
     ranks_on_era(r); /* it looks anew when it leads */
-    if (r->leader == k->heir && now - k->heir_ns >= KEPT_UP * r->config.election_ns)
-        k->heir = NODE_NONE; /* it can */
+    int place = configuration_place(&r->era.configuration, r->leader);
+    if (place >= 0 && now - k->heirs[place].since_ns >= KEPT_UP * r->config.election_ns)
+        k->heirs[place].node = NODE_NONE; /* it can */
 }

@@ -6,11 +6,16 @@
 
 struct replica;
 
+/* This member has handed over to that one, which has not led for long since. */
+struct heir {
+    uint16_t node; /* NONE: nobody */
+    uint64_t since_ns;
+};
+
 struct ranks {
     uint64_t since_ns[MEMBERS_MAX]; /* a peer, by place, has kept up since then; 0: it does not */
     uint64_t next_ns;               /* nothing is handed over before */
-    uint16_t heir;                  /* to whom this member has handed over last, and he has not */
-    uint64_t heir_ns;               /* led for long since then; NONE: nobody */
+    struct heir heirs[MEMBERS_MAX]; /* by place */
     bool wishes;                    /* it was started first, with a rank of its own */
 };
 

@@ -103,6 +103,26 @@ static void who_cannot_lead_is_left_alone_for_a_while(void **state)
     end(c);
 }
 
+/* Only the witness reaches a quorum. It tries each of the others once, not two in turn for ever. */
+static void a_witness_remembers_all_who_could_not_lead(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(35, 5);
+    rank(c, 0, 0);
+    cluster_run(c, 3 * SEC);
+    for (uint32_t a = 1; a < 5; a++) {
+        for (uint32_t b = 1; b < 5; b++)
+            cluster_cut(c, a, b, a != b);
+    }
+    cluster_run(c, 25 * SEC);
+    for (uint64_t i = 1; i <= 50; i++) {
+        cluster_put(c, 0);
+        cluster_run(c, SEC / 2);
+        assert_int_equal(cluster_acknowledged(c), i);
+    }
+    end(c);
+}
+
 /* It says once that it has its vote back, and the leader does not hear that. */
 static void who_got_its_vote_back_unheard_leads_again(void **state)
 {
@@ -134,6 +154,7 @@ int main(void)
         cmocka_unit_test(who_has_the_highest_rank_leads_when_it_has_kept_up),
         cmocka_unit_test(a_witness_hands_over_at_once),
         cmocka_unit_test(who_cannot_lead_is_left_alone_for_a_while),
+        cmocka_unit_test(a_witness_remembers_all_who_could_not_lead),
         cmocka_unit_test(who_got_its_vote_back_unheard_leads_again),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
