@@ -302,6 +302,8 @@ void network_clog(struct sim *sim, uint32_t from, uint32_t to, uint64_t until);
 
 /* nemesis.c */
 void nemesis_start(struct sim *sim);
+/* An operator sees to one more member, and to its links. */
+void nemesis_heal(struct sim *sim, struct sim_member *m);
 
 /* trace.c */
 /* What happened, of the kinds that happen all the time. */

@@ -446,6 +446,12 @@ static void heal_for_era(struct sim *sim)
     heal_links(sim, NO_HUB);
 }
 
+void nemesis_heal(struct sim *sim, struct sim_member *m)
+{
+    heal(sim, m);
+    heal_links(sim, NO_HUB);
+}
+
 static void heal_all(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++) {
