@@ -286,11 +286,6 @@ bool sim_paused(const struct sim *sim, uint32_t place)
     return sim->members[place].paused;
 }
 
-bool sim_gone(const struct sim *sim, uint32_t place)
-{
-    return member_gone(&sim->members[place]);
-}
-
 uint64_t sim_life(const struct sim *sim, uint32_t place)
 {
     return sim->members[place].life;

@@ -68,8 +68,6 @@ bool sim_belongs(const struct sim *sim, uint32_t place);
 /* NULL while it is down. It may be paused: then it does nothing, and requests to it wait. */
 struct replica *sim_replica(struct sim *sim, uint32_t place);
 bool sim_paused(const struct sim *sim, uint32_t place);
-/* Its disk was wiped or damaged: nothing is expected of it any more, but that it does not lie. */
-bool sim_gone(const struct sim *sim, uint32_t place);
 /* Grows with each start: a request of an earlier life died with it, its outcome is unknown. */
 uint64_t sim_life(const struct sim *sim, uint32_t place);
 

@@ -88,8 +88,7 @@ static void give_up(struct actor *a)
 
 static bool serves(struct workload *w, uint32_t place)
 {
-    return !sim_paused(w->sim, place) &&
-           (!w->stopped || (sim_belongs(w->sim, place) && !sim_gone(w->sim, place))) &&
+    return !sim_paused(w->sim, place) && (!w->stopped || sim_belongs(w->sim, place)) &&
            workload_up(w, place);
 }
 

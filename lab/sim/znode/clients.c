@@ -166,7 +166,7 @@ static void move(struct tree_client *c)
     struct tree_clients *all = c->all;
     struct workload *w = all->w;
     uint32_t place = below(all, sim_members(w->sim));
-    if (!runs(w, place) || (w->stopped && (!sim_belongs(w->sim, place) || sim_gone(w->sim, place))))
+    if (!runs(w, place) || (w->stopped && !sim_belongs(w->sim, place)))
         return;
     hang_up(w, c->old);
     c->old = c->link;
