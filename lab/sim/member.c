@@ -397,7 +397,8 @@ void member_boot(struct sim_member *m)
     struct sim *sim = m->sim;
     char why[512];
     struct text error = text_of(why, sizeof why);
-    if (m->state != MEMBER_DOWN || m->halted || m->spare || m->left)
+    if (m->state != MEMBER_DOWN || m->halted || m->spare || m->left ||
+        sim->nemesis.phase == PHASE_OVER)
         return;
     m->life++;
     if (sim->options.old > 0 && m->life > 1 && draw_percent(prng_of(m), 40))
