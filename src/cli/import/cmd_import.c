@@ -33,7 +33,7 @@ static const struct option flags[] = {
      .kind = OPTION_LIST,
      .env = "SYNOD_DIGEST",
      .hint = "USER:PASSWORD",
-     .help = "who we are at the source; it takes READ and ADMIN to copy a node"},
+     .help = "who we are at a running one; it takes READ and ADMIN to copy a node"},
     {.group = "From its files",
      .name = "log-dir",
      .kind = OPTION_STRING,
@@ -75,6 +75,28 @@ static const struct options_spec spec = {
     .tables = {flags, session_flags},
 };
 
+/* A flag that means nothing for this kind of source, or NULL. Variables may be meant for others. */
+static const char *misplaced_flag(const struct options *options, bool etcd, bool files)
+{
+    const struct {
+        const char *name;
+        bool fits;
+    } uses[] = {{"once", !files},
+                {"source-cacert", !files},
+                {"source-cert", !files},
+                {"source-key", !files},
+                {"source-user", etcd},
+                {"source-password", etcd},
+                {"digest", !etcd && !files},
+                {"log-dir", files},
+                {"grace", files}};
+    for (size_t i = 0; i < sizeof uses / sizeof uses[0]; i++) {
+        if (!uses[i].fits && options_source(options, uses[i].name) == OPTION_FROM_FLAG)
+            return uses[i].name;
+    }
+    return NULL;
+}
+
 static enum exit_code run(struct session *session, const struct options *options)
 {
     const char *source = options->arguments[options->arguments_count > 1];
@@ -91,6 +113,14 @@ static enum exit_code run(struct session *session, const struct options *options
     if (import.etcd && options_given(options, "replace"))
         return usage_error(
             options, "--replace is for ZooKeeper: revisions cannot go back, so take a new cluster");
+    bool files = !import.etcd && (strchr(source, ':') == NULL || access(source, F_OK) == 0);
+    const char *misplaced = misplaced_flag(options, import.etcd, files);
+    if (misplaced != NULL)
+        return usage_error(
+            options, "--%s does not apply to %s: leave it out, or name another source", misplaced,
+            import.etcd ? "an etcd"
+            : files     ? "ZooKeeper's files"
+                        : "a running ZooKeeper");
     if (!znode_path_valid(import.path))
         return usage_error(options, "PATH is like /kafka, without a slash at its end");
     if (options_given(options, "source-cert") != options_given(options, "source-key"))
@@ -98,7 +128,7 @@ static enum exit_code run(struct session *session, const struct options *options
     arena_init(&import.arena, cli_mem());
     if (import.etcd)
         import_etcd(&import);
-    else if (strchr(source, ':') == NULL || access(source, F_OK) == 0)
+    else if (files)
         import_files(&import, source);
     else
         import_live(&import, source);
