@@ -14,11 +14,15 @@
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <uv.h>
+
+#define LIMIT_STEP_MS 2 /* less may come from rounding */
 
 struct launch {
     char *const *argv;
     const char *const *variables;
     const struct bytes *input;
+    int alarm_ms;
     pid_t parent;
     int report; /* a pipe: closed when the command runs, or it carries an errno */
 };
@@ -72,16 +76,28 @@ static void signal_session(pid_t session, int number)
     kill(-session, number);
 }
 
+static int64_t now_ms(void)
+{
+    return (int64_t)(uv_hrtime() / 1000000);
+}
+
+static int alarm_of(int64_t ms)
+{
+    return ms > INT32_MAX ? 0 : ms < 1 ? 1 : (int)ms; /* 0: none */
+}
+
+static void alarm_set(long ms)
+{
+    setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {ms / 1000, ms % 1000 * 1000}}, NULL);
+}
+
 /* Waits for a signal; false if it says that the time of child_limit is over. */
 static bool guard_wait(const struct launch *launch, const sigset_t *all)
 {
     siginfo_t info;
     int number = sigwaitinfo(all, &info);
-    if (number == SIGRTMIN && info.si_pid == launch->parent) {
-        long ms = info.si_value.sival_int;
-        setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {ms / 1000, ms % 1000 * 1000}},
-                  NULL);
-    }
+    if (number == SIGRTMIN && info.si_pid == launch->parent)
+        alarm_set(info.si_value.sival_int);
     return number != SIGALRM || info.si_code != SI_KERNEL;
 }
 
@@ -89,6 +105,7 @@ static bool guard_wait(const struct launch *launch, const sigset_t *all)
 static _Noreturn void become_guard(const struct launch *launch, const sigset_t *all)
 {
     int status;
+    alarm_set(launch->alarm_ms); /* which the command does not inherit */
     (void)signal(SIGCHLD, SIG_DFL);
     pid_t command = setsid() < 0 || prctl(PR_SET_PDEATHSIG, SIGHUP) != 0 ? -1 : fork();
     if (command < 0)
@@ -132,11 +149,12 @@ static int spawn(struct child *child, struct launch *launch)
 }
 
 bool child_start(struct child *child, char *const *argv, const char *const *variables,
-                 const struct bytes *input)
+                 const struct bytes *input, int64_t ms)
 {
-    *child = (struct child){0};
+    *child = (struct child){.limit_ms = now_ms() + ms};
     (void)fflush(NULL); /* what we have said comes before what it says */
-    int error = spawn(child, &(struct launch){argv, variables, input, getpid(), -1});
+    int error = spawn(child, &(struct launch){argv, variables, input,
+                                              alarm_of(child->limit_ms - now_ms()), getpid(), -1});
     if (error == 0)
         return true;
     fprintf(stderr, "synod: cannot run %s: %s\n", argv[0], strerror(error));
@@ -166,9 +184,11 @@ void child_signal(const struct child *child, int number)
         signal_session(child->group, number);
 }
 
-void child_limit(const struct child *child, int64_t ms)
+void child_limit(struct child *child, int64_t ms)
 {
-    int most = ms > INT32_MAX ? 0 : ms < 1 ? 1 : (int)ms; /* 0: none */
-    if (child->group != 0)
-        (void)sigqueue(child->group, SIGRTMIN, (union sigval){.sival_int = most});
+    int64_t limit_ms = now_ms() + ms;
+    if (child->group == 0 || limit_ms <= child->limit_ms + LIMIT_STEP_MS)
+        return;
+    child->limit_ms = limit_ms;
+    (void)sigqueue(child->group, SIGRTMIN, (union sigval){.sival_int = alarm_of(ms)});
 }

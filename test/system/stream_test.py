@@ -167,6 +167,18 @@ def quota(one):
         code(one.Take, taking(*pages, consumer=b"%01000d" % i)) == "RESOURCE_EXHAUSTED" for i in range(200)))
     for call in [one.Delete.future(api.DeleteRequest(stream=name)) for name in pages]:
         call.result()
+    # Their rows are swept later, and until then whoever publishes is refused.
+    cluster.wait_until("there is room again", lambda: one.Status(api.StatusRequest()).dbSize < QUOTA // 4)
+
+
+def many_groups(run):
+    member = run.cluster(1, name="groups").start().members[0]
+    redis = resp.Client(member.client_port)
+    for i in range(32):
+        redis.pipeline("MULTI", *[f"XGROUP CREATE wide {i}.{j} $ MKSTREAM" for j in range(512)], "EXEC")
+    said = member.api.Configure.future(api.ConfigureRequest(stream=b"wide", group=GROUP), timeout=60).details()
+    check("a group too many is called that", "16384 groups" in said, said)
+    member.kill()
 
 
 def copies(member):
@@ -188,9 +200,18 @@ def copies(member):
     cluster.wait_until("their rows are gone", lambda: one.Status(api.StatusRequest()).dbSize < QUOTA // 32)
 
 
+def frozen_worker(members):
+    synod(members, "queue push frozen x")
+    worker = start(members, *"synod queue work frozen --hold 1s -- sh -c".split(), "echo $$; exec sleep 600")
+    pid = int(cluster.in_time(worker.stdout.readline))
+    worker.send_signal(signal.SIGSTOP)
+    cluster.wait_until("the command of a stopped worker ends with its hold", lambda: cluster.has_ended(pid), 30)
+    worker.kill()
+
+
 def failures(members):
     follower = start(members, *"synod topic follow moves --all --count 3".split())
-    synod(members, "topic publish moves a")
+    check.equal("there is something to follow", synod(members, "topic publish moves a")[::2], (0, ""))
     first = cluster.in_time(follower.stdout.readline)
     members.members[0].kill()
     synod(members, "topic publish moves b c")
@@ -268,6 +289,7 @@ def test(run):
     bad_requests(one)
     gateway(members.members[2])
     command_line(members)
+    frozen_worker(members)
     for example, last in zip(examples, ("12 of 12 photos are resized", "all three have printed the same 15 lines")):
         status, out, errors = ended(example)
         check(f"example: {last}", status == 0 and out.endswith(last + "\n"), out + errors)
@@ -279,6 +301,7 @@ def test(run):
     quota(one)
     failures(members)
     rights(members)
+    many_groups(run)
     check.finish()
 
 

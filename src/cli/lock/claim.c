@@ -122,17 +122,15 @@ bool claim_hold(struct claim *claim, char *const *argv)
     claim->give_up_ms = 0;
     while (!claim->over && synod_held_ms(claim->task) < ttl_ms / 3)
         turn(claim); /* we may have slept since the answer came */
-    if (!claim->over && argv[0] != NULL && !child_start(&claim->child, argv, variables, NULL))
+    /* Should this process be stopped: later than it would kill the command itself, before the
+     * lease ends. */
+    int64_t grace_ms = ttl_ms / 20;
+    if (!claim->over && argv[0] != NULL &&
+        !child_start(&claim->child, argv, variables, NULL, synod_held_ms(claim->task) + grace_ms))
         claim_end(claim, claim->child.code, NULL);
     claim->holding = true;
-    for (int64_t limited = 0; argv[0] != NULL ? child_running(&claim->child) : !claim->over;) {
-        /* Should this process be stopped: later than it would kill the command itself, before the
-         * lease ends. */
-        int64_t left = synod_held_ms(claim->task);
-        if ((int64_t)now_ms() + left > limited + GRPC_TICK_MS) {
-            limited = (int64_t)now_ms() + left;
-            child_limit(&claim->child, left + ttl_ms / 20);
-        }
+    while (argv[0] != NULL ? child_running(&claim->child) : !claim->over) {
+        child_limit(&claim->child, synod_held_ms(claim->task) + grace_ms);
         turn(claim);
     }
     if (claim->child.code != 0)

@@ -93,6 +93,14 @@ static void job_end(const struct worker *w, struct slot *slot, const char *outco
     slot_clear(slot);
 }
 
+/* Should this process be stopped: later than it would kill the command itself, and within the tenth
+ * of the hold that synod_held_ms keeps back. */
+static int64_t job_limit_ms(const struct slot *slot)
+{
+    int64_t left = synod_held_ms(slot->task);
+    return left + left / 20;
+}
+
 static void job_start(struct worker *w, struct slot *slot, const struct synod_reply *job)
 {
     char token[24];
@@ -112,7 +120,7 @@ static void job_start(struct worker *w, struct slot *slot, const struct synod_re
         fclose(json.out);
         body.data = (const uint8_t *)object;
     }
-    if (!child_start(&slot->child, w->command, variables, &body))
+    if (!child_start(&slot->child, w->command, variables, &body, job_limit_ms(slot)))
         w->code = EXIT_CODE_FAILED; /* or it would use up the deliveries of every job */
     slot->phase = PHASE_RUNNING;
     free(object);
@@ -187,6 +195,8 @@ static void on_guard(uv_timer_t *timer)
         slot->lost |= !held || stream_interrupts() > 1;
         if (slot->lost)
             child_signal(&slot->child, SIGKILL);
+        else
+            child_limit(&slot->child, job_limit_ms(slot));
     }
 }
 

@@ -502,6 +502,10 @@ void call_fail_text(struct call *call, enum grpc_code code, const char *text)
 void call_refuse(struct call *call, enum refusal refusal)
 {
     struct failure failure = failure_of_refusal(refusal);
+    if (refusal == REFUSAL_TOO_MANY_OPS && method_of_streams(call_method(call)))
+        failure.text =
+            "synod: a stream may have 16384 groups: delete some; a request may name 4096 entries "
+            "or ids, 256 streams, and --max-txn-ops operations: send fewer at a time";
     if (call_method(call)->uncoded)
         failure.code = GRPC_UNKNOWN;
     call_fail(call, failure);

@@ -163,3 +163,8 @@ const struct method *method_find(struct bytes path, struct text *refusal)
     text_bytes(refusal, service);
     return NULL;
 }
+
+bool method_of_streams(const struct method *method)
+{
+    return !method->raw && bytes_equal(bytes_text(method->service), bytes_text(STREAM));
+}

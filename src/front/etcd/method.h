@@ -44,6 +44,9 @@ struct method {
     void (*alive)(struct call *call);
 };
 
+/* It belongs to synod.v1.Stream, whose limits are not those of etcd. */
+bool method_of_streams(const struct method *method);
+
 /* May a call go on for ever? Then it is not timed, and does not hold up a member that stops. */
 static inline bool method_lasts(const struct method *method)
 {
