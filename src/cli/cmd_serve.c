@@ -12,6 +12,7 @@
 #include "front/zookeeper/front.h"
 #include "journal/journal.h"
 #include "monitor/monitor.h"
+#include "service/users.h"
 #include "world/mem_system.h"
 #include "world/panic_hook.h"
 #include "world/real.h"
@@ -378,10 +379,27 @@ static void on_removed(void *owner)
         uv_async_send(&s->removed);
 }
 
+/* Whether there are users is known only once the member has joined. */
+static void warn_acls_bypassed(struct server *s)
+{
+    const char *url = serve_exposed_url(&s->options);
+    char line[512];
+    struct text fields = text_of(line, sizeof line);
+    if (s->zookeeper == NULL || url == NULL || machine_users(replica_machine(s->replica))->enabled)
+        return;
+    log_field_text(&fields, "address", url);
+    server_log(s, LOG_WARN,
+               "whoever reaches Synod's own API gets past the ACLs of all znodes: keep clients "
+               "from this port, set --listen-client-urls to 127.0.0.1 or to https with "
+               "--client-cert-auth, or enable users (synod user --help)",
+               line);
+}
+
 static void on_ready(void *owner)
 {
     struct server *s = owner;
     serve_notify("READY=1\nSTATUS=has joined its cluster");
+    warn_acls_bypassed(s);
     if (s->stopping == 0)
         zookeeper_front_start(s->zookeeper, s->front);
     for (uint32_t i = 0; i < s->listen_urls_count; i++) {

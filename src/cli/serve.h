@@ -95,6 +95,9 @@ struct front_protocol;
 bool serve_zookeeper_open(const struct options *options, struct mem *mem,
                           struct front_protocol **ret_protocol, struct text *error);
 
+/* A URL of Synod's own API that other machines may reach without a certificate, or NULL. */
+const char *serve_exposed_url(const struct options *options);
+
 struct jwt;
 
 /* What --auth-token says; NULL for simple tokens. False, and what is wrong. */

@@ -152,3 +152,27 @@ bool serve_zookeeper_open(const struct options *o, struct mem *mem,
     *ret_protocol = problem == NULL && listeners > 0 ? zookeeper_front_new(mem, &config) : NULL;
     return problem == NULL;
 }
+
+static bool is_loopback(const struct net_address *address)
+{
+    struct sockaddr_storage found;
+    char host[NET_HOST_MAX];
+    return net_address_numeric(address, &found) &&
+           uv_ip_name((struct sockaddr *)&found, host, sizeof host) == 0 &&
+           (strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0);
+}
+
+const char *serve_exposed_url(const struct options *o)
+{
+    size_t count;
+    const char *const *urls = options_list(o, "listen-client-urls", &count);
+    bool asks =
+        options_bool(o, "client-cert-auth") || *options_string(o, "trusted-ca-file") != '\0';
+    for (size_t i = 0; i < count; i++) {
+        struct net_address address;
+        if (net_address_parse(urls[i], &address) == NULL && !address.local &&
+            !is_loopback(&address) && !(address.tls && asks))
+            return urls[i];
+    }
+    return NULL;
+}

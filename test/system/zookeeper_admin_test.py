@@ -94,7 +94,8 @@ def observer(run, check, ensemble):
     Path(run.folder, "dynamic").write_text("\r\n".join([*(line for line in ensemble.servers[0].settings if line.startswith("server.")),
                                                         rf"server.0 = 127.0.0.1\:{peer}:{election}:observer"]))
     server = Server(run, "observer", ["# skipACL=yes", "dynamicConfigFile: dynamic", f"  secureClientPort \\\n   {secure} ",
-                                      "ssl.keyStore.location=both.pem", f"ssl.trustStore.location={authority.path}"], synod=True)
+                                      "ssl.keyStore.location=both.pem", f"ssl.trustStore.location={authority.path}",
+                                      "quorumListenOnAllIPs=true"], synod=True)
     Path(server.data, "myid").write_text("0")
     tool(run, run.binary, "member", "add", "server.0", "--peer-urls", f"http://127.0.0.1:{peer}", "--learner",
          "--endpoints", ensemble.servers[0].endpoint, "--timeout", "60s")
@@ -104,6 +105,23 @@ def observer(run, check, ensemble):
     listed = cluster.wait_until("it is listed", lambda: re.findall(r"server\.(\d+)=.*:observer", word(server.port, "conf")))
     check.equal("its number", listed, ["0"])
     check("what has no effect is logged", '"extendedTypesEnabled"' in Path(f"{server.data}.log").read_text())
+    cluster.wait_until("a warning of its open API", lambda: re.search(
+        rf"past the ACLs.*0\.0\.0\.0:{election}", Path(f"{server.data}.log").read_text()))
+    check("but none on 127.0.0.1", "past the ACLs" not in Path(f"{ensemble.servers[0].data}.log").read_text())
+
+
+def mute_connections(run, check):
+    server = Server(run, "mute", ["maxClientCnxns=1", "server.1=127.0.0.1:%d:%d" % tuple(run.take_ports(2))], synod=True)
+    Path(server.data, "myid").write_text("1")
+    server.start(wait=False)
+    log, mute = Path(f"{server.data}.log"), []
+    cluster.wait_until("it is ready", lambda: "ready to serve" in log.read_text())
+
+    def one_too_many():
+        mute.append(socket.create_connection(("127.0.0.1", server.port), 60))
+        return "max-client-connections already" in log.read_text()
+    check("connections that say nothing count for their address", cluster.wait_until("a refusal", one_too_many, 30, 0.1))
+    server.kill()
 
 
 def refusals(run, check):
@@ -145,6 +163,7 @@ def test(run):
             tool(run, "etcdctl", *arguments.split(), "--endpoints", server.endpoint, "--command-timeout=60s", "--dial-timeout=60s")
         check("with users, paths are kept back", "users" in word(server.port, "dump") and "users" in command(server, "wchc")["error"])
         refusals(run, check)
+        mute_connections(run, check)
     check.finish()
 
 

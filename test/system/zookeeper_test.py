@@ -26,8 +26,8 @@ CREATED, DELETED, CHANGED, CHILDREN = 1, 2, 3, 4
 LARGE = bytes(500000)
 
 
-def start(member):
-    number = int(member.name[1:])
+def start(member, number=None):
+    number = number or int(member.name[1:])
     jute.start(member, "--listen-zookeeper-urls=zks://127.0.0.1:PORT", "--advertise-zookeeper-address=127.0.0.1:PORT",
                f"--zookeeper-id={number if number < 4 else -1}", f"--front-threads={int(number == 2)}",
                f"--audit-log={'all' if number == 3 else 'none'}", f"--zookeeper-reconfig={number != 2}",
@@ -118,6 +118,7 @@ def check_users(check, made, tls):
     app, certified = connect(member), connect(member, tls=tls)
     tries = [("setData", "/m1", "", -1), ("getData", "/m1", False), ("setData", "/m2", "", -1), ("getData", "/m2", False)]
     check.equal("with the cluster's users enabled, nobody gets nothing", brief(app.pipeline(*tries)), [-102] * 4)
+    check.equal("nor room in the log, by an empty or a broken multi", brief(app.pipeline(("multi", []), ("multi",))), [-102] * 2)
     check.equal("nor room for watches", brief(app.pipeline(
         ("addWatch", "/", 1), ("setWatches", 0, [], ["/no"], []), ("checkWatches", "/no", 3))), [-102, -102, -121])
     check.equal("a user has the rights of its roles, also as super", brief(app.pipeline(
@@ -238,6 +239,12 @@ def check_reconfig(check, made):
     check.equal("and takes another one's place", sorted(after.split())[:-1], [*lines[:2], f"{line}:participant"])
     made.members = [*made.members[:2], spare]
     check.equal("which ends", made.machines[2].process.wait(60), 0)
+    spare.kill()
+    start(spare, 2)
+    cluster.wait_until("two members have one number", lambda: done().count("server.2=") == 2)
+    refused = cluster.wait_until("an answer", lambda: done() and reconfig(leaving="2"))
+    check.equal("a number that two have removes neither", (refused.error, done().count("server.2=")), (-8, 2))
+    cluster.wait_until("the log says why", lambda: "several members have this number" in made.members[0].log_tail(100))
 
 
 def check_no_quorum(check, made):

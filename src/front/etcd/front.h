@@ -35,6 +35,7 @@ struct front_protocol {
     struct method method; /* its name is the scheme of the protocol's URLs; with an "s", in TLS */
     uint8_t first_byte;   /* by which its clients are known on a port that is shared */
     bool pooled;          /* they connect long before they have something to say */
+    bool counts; /* its connections: without TLS a call begins at once, with an empty message */
     /* Appends its metrics, if it has a listener. May be NULL. */
     void (*metrics)(struct front_protocol *protocol, struct etcd_front *front, struct buffer *out);
 };

@@ -398,6 +398,10 @@ void front_socket_accept(struct etcd_front *front, uv_stream_t *listener, struct
     net_stream_tune(&socket->stream, KEEPALIVE_S);
     if (protocol == NULL || !protocol->pooled || tls != NULL)
         timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
+    if (protocol != NULL && protocol->counts && tls == NULL && !socket_move(socket, BYTES_EMPTY)) {
+        socket_open_session(socket);
+        raw_receive(socket->raw, BYTES_EMPTY);
+    }
 }
 
 void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
@@ -412,6 +416,8 @@ void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
     timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
     socket->protocol = protocol;
     socket_open_session(socket);
+    if (socket->raw != NULL && bytes.size == 0)
+        raw_receive(socket->raw, bytes);
     receive_known(socket, bytes); /* counted where they were read */
     if (!io->waiting && net_stream_read(&socket->stream, true) != 0)
         front_socket_close(socket);

@@ -12,7 +12,7 @@
 #include <openssl/rand.h>
 #include <string.h>
 
-#define CONNECT_MS 10000
+#define CONNECT_MS 5000
 #define WARN_PAUSE_MS 1000
 #define SLICE_NS 1000000u /* for one client, before the others have their turn */
 #define REQUEST_COST 256u /* in the replica's line, beside its bytes */
@@ -445,6 +445,7 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
                                              .half_closed = on_half_closed,
                                              .woken = on_woken,
                                              .over = on_over};
+    front->protocol.counts = true;
     front->protocol.metrics = zk_write_metrics;
     front->started_ns = uv_hrtime();
     front->config = *config;

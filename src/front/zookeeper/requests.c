@@ -22,9 +22,9 @@ static bool ask(const struct zk_packet *packet, struct znode_request request)
 {
     if (packet->body.failed)
         return zk_refuse(packet, ZNODE_MARSHALLING_ERROR);
-    if (request.ops != NULL && packet->client->znode.who == NULL &&
+    if (request.kind == ZNODE_REQUEST_WRITE && packet->client->znode.who == NULL &&
         machine_users(zk_machine(packet->client->front))->enabled)
-        return refuse_nobody(packet, request.ops->path);
+        return refuse_nobody(packet, request.count > 0 ? request.ops->path : BYTES_EMPTY);
     zk_ask(packet, &request);
     return true;
 }
@@ -177,8 +177,8 @@ static bool fail_multi(struct zk_packet *packet)
 {
     const struct znode_op op = {.verb = ZNODE_FAIL, .error = ZNODE_MARSHALLING_ERROR};
     packet->opcode = JUTE_CHECK;
-    zk_ask(packet, &(struct znode_request){.kind = ZNODE_REQUEST_WRITE, .ops = &op, .count = 1});
-    return true;
+    packet->body.failed = false;
+    return ask(packet, (struct znode_request){.kind = ZNODE_REQUEST_WRITE, .ops = &op, .count = 1});
 }
 
 static bool take_multi(struct zk_packet *packet)

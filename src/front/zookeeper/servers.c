@@ -243,10 +243,41 @@ static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id,
     return true;
 }
 
+/* Nothing keeps two members from being started with one number. The protocol has no way to tell
+ * the client so; the log does. */
+static bool ambiguous(struct zk_front *front, uint64_t number)
+{
+    const struct configuration *configuration = &machine_era(zk_machine(front))->configuration;
+    struct znode_server known;
+    uint32_t bearers = 0;
+    for (uint32_t i = 0; i < configuration->count; i++)
+        bearers += znode_server(zk_machine(front), configuration->members[i].id, &known) &&
+                   known.number == number;
+    if (bearers < 2)
+        return false;
+    char room[64];
+    struct text fields = text_of(room, sizeof room);
+    text_add(&fields, ",\"number\":");
+    text_u64(&fields, number);
+    front_log(front->carrier, LOG_WARN,
+              "refused a reconfig: several members have this number; restart one with another "
+              "--zookeeper-id or myid, or use synod member remove",
+              room);
+    return true;
+}
+
 static enum znode_error match_members(struct zk_front *front, struct wish *wish)
 {
     const struct configuration *configuration = &machine_era(zk_machine(front))->configuration;
     uint32_t coming = 0;
+    for (uint32_t i = 0; i < wish->numbers_count; i++) {
+        if (ambiguous(front, wish->numbers[i]))
+            return ZNODE_BAD_ARGUMENTS;
+    }
+    for (uint32_t i = 0; i < wish->lines_count; i++) {
+        if (ambiguous(front, wish->lines[i].server.number))
+            return ZNODE_BAD_ARGUMENTS;
+    }
     for (uint32_t i = 0; i < configuration->count; i++) {
         if (!match_member(front, wish, configuration->members[i].id,
                           configuration_voters(configuration) >> i & 1))
