@@ -325,7 +325,7 @@ static bool give(const struct group *g, struct item *item, uint64_t owner)
     struct hand *hand = &item->hands[g->index];
     uint64_t due = g->settings->hold_ms == 0 ? STREAM_NEVER : g->now + g->settings->hold_ms;
     if (item->content.job == 0 || exceeds(hand->deliveries + 1, g->settings->max_deliveries)) {
-        fact_set(g->m, FACT(FACT_SPENT, g->m->slot, g->index, item->content.job),
+        fact_set(g->m, FACT(FACT_SPENT, g->m->slot, g->index, item->id.ms, item->id.seq),
                  hand->owner == owner);
         bury(g, item);
         return false;

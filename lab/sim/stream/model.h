@@ -107,7 +107,7 @@ enum fact {
     FACT_ANSWER,    /* slot, hashes of command and answer */
     FACT_DELIVERY,  /* its hash, consumer */
     FACT_RELEASED,  /* token: the log has a SETTLE that lets go of it */
-    FACT_SPENT,     /* slot, group, job: its own holder asks for a delivery too many */
+    FACT_SPENT,     /* slot, group, id: its own holder asks for a delivery too many */
     FACT_BROADCAST, /* hash of the payload -> which one it was */
     FACT_DESTROYED, /* slot, group */
     FACT_PROPOSED,  /* hash of a stamped batch -> when; */

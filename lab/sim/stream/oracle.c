@@ -186,7 +186,7 @@ static uint64_t check_present(struct stream_oracle *o, uint32_t stream)
                 continue;
             /* Within one slot a group may go and be made again, or a job die and be revived. */
             bool anew = was == NULL || fact_get(o->model, FACT(FACT_DESTROYED, o->slot, g)) ||
-                        fact_get(o->model, FACT(FACT_SPENT, o->slot, g, item->content.job));
+                        fact_get(o->model, FACT(FACT_SPENT, o->slot, g, item->id.ms, item->id.seq));
             check_hand(o, &o->model->group_settings[stream][g], anew ? &none : &was->hands[g],
                        &item->hands[g]);
         }
