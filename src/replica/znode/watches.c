@@ -44,9 +44,9 @@ static struct znode_connection *next_watcher(const struct znodes *z, struct byte
 {
     uint8_t room[KEY_SIZE_MAX];
     struct row row;
-    struct bytes prefix = bytes_of(room, PATH_AT + path.size);
-    if (!keyspace_seek(z->watches, by_path(room, path, behind + 1), &row) ||
-        !bytes_begin(row.key, prefix))
+    struct bytes from = by_path(room, path, behind + 1);
+    struct bytes prefix = bytes_of(from.data, PATH_AT + path.size);
+    if (!keyspace_seek(z->watches, from, &row) || !bytes_begin(row.key, prefix))
         return NULL;
     *ret_kinds = row.value.data[0];
     return map_get(&z->numbered, load_be64(row.key.data + prefix.size));
