@@ -1,5 +1,5 @@
 /* synod check: is a recorded history linearizable? Two checkers look at it, for reasons of their
- * own (doc/check.md); what they find is said in words, and with --json for programs.
+ * own (lab/check/README.md); what they find is said in words, and with --json for programs.
  *
  * Invariant: 0 means that somebody looked and that there was something to see. A history in
  * which nothing succeeded proves nothing, and a search that ended for want of time neither. */

@@ -7,8 +7,8 @@
  * through engine_ops, under a host that does what the contract says and nothing else.
  *
  * Invariant: a state is only ever reached by steps that real members could take, so every
- * violation is real, and the path to the first one is the shortest. doc/explore.md says what is
- * left out. */
+ * violation is real, and the path to the first one is the shortest. lab/explore/README.md says what
+ * is left out. */
 #ifndef SYNOD_EXPLORE_H
 #define SYNOD_EXPLORE_H
 

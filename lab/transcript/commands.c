@@ -1,4 +1,4 @@
-/* The commands of transcripts, taken apart and done; see doc/transcripts.md.
+/* The commands of transcripts, taken apart and done; see lab/transcript/README.md.
  *
  * Invariant: a command that cannot be done as it stands is an error, never a no-op, so a
  * transcript cannot claim something by accident. */

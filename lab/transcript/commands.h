@@ -1,4 +1,4 @@
-/* The commands of transcripts: doc/transcripts.md lists them. */
+/* The commands of transcripts: lab/transcript/README.md lists them. */
 #ifndef SYNOD_TRANSCRIPT_COMMANDS_H
 #define SYNOD_TRANSCRIPT_COMMANDS_H
 

@@ -1,5 +1,5 @@
 /* The one player of transcripts, for the tests of test/engine and for `synod learn` alike.
- * doc/transcripts.md has the format. */
+ * lab/transcript/README.md has the format. */
 #ifndef SYNOD_TRANSCRIPT_PLAYER_H
 #define SYNOD_TRANSCRIPT_PLAYER_H
 

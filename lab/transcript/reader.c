@@ -118,7 +118,7 @@ static const char *read_key(struct reading *r, const char *key, char *value)
             return NULL;
         }
     }
-    return "no such key: doc/transcripts.md lists them";
+    return "no such key: lab/transcript/README.md lists them";
 }
 
 static const char *read_line(struct reading *r)
@@ -140,7 +140,7 @@ static const char *read_end(struct reading *r)
 {
     struct story *s = r->story;
     if (s->count == 0)
-        return "a transcript has commands: see doc/transcripts.md";
+        return "a transcript has commands: see lab/transcript/README.md";
     const char *wrong = r->step.text[0] != '\0' ? end_step(r) : NULL;
     if (s->rule == NULL && s->breach == NULL)
         s->fork = s->broken = s->count;

@@ -85,7 +85,7 @@ static inline bool dispatch(struct command *c, const struct verb *verbs)
     for (; verbs->name != NULL; verbs++)
         if (strcmp(c->words[0], verbs->name) == 0)
             return verbs->run(c);
-    return wrong(c, "no such command: doc/transcripts.md lists them");
+    return wrong(c, "no such command: lab/transcript/README.md lists them");
 }
 
 /* clients.c */

@@ -1,6 +1,6 @@
 /* Bolt: the file in which etcd keeps its data, and which its backups are. A file is pages of 4 KiB;
  * a bucket is a B+ tree of them, from keys to values, and the root bucket names all others. The
- * format is that of bbolt (go.etcd.io/bbolt), version 2; doc/formats/bolt.md describes it.
+ * format is that of bbolt (go.etcd.io/bbolt), version 2; src/bolt/README.md describes it.
  *
  * Written from front to back, in one go, for whoever cannot seek: a stream to a client. So who
  * writes a large bucket counts its pairs first. Read from memory (a mapped file), whatever the

@@ -1,4 +1,4 @@
-/* Tasks from within: what the files of libsynod share (doc/client.md).
+/* Tasks from within: what the files of libsynod share (src/client/README.md).
  *
  * A task has one request at a time, which request.c sees through logins and failures of members,
  * and a queue of replies. It may have children, whose replies it takes as a user would.

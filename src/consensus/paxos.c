@@ -1,5 +1,5 @@
 /* Single-decree Paxos: some members choose one value, once and for good. The whole algorithm, to be
- * read beside Lamport, "Paxos Made Simple" (2001); doc/engines/paxos.md draws it.
+ * read beside Lamport, "Paxos Made Simple" (2001); src/consensus/paxos.md draws it.
  *
  *     phase 1   PREPARE b      will you accept nothing below ballot b any more?
  *               PROMISE b      I will not; and in `vbal` I accepted this value, if any

@@ -1,5 +1,6 @@
 /* The monitor: watches one member, reports to the others, keeps ten minutes of history, and says
- * how the cluster is (doc/monitor.md). It runs on the core thread, and only reads the replica. */
+ * how the cluster is (src/monitor/README.md). It runs on the core thread, and only reads the
+ * replica. */
 #ifndef SYNOD_MONITOR_MONITOR_H
 #define SYNOD_MONITOR_MONITOR_H
 

@@ -1,4 +1,5 @@
-/* Report: what a member tells all others about itself, every second. Format: doc/monitor.md. */
+/* Report: what a member tells all others about itself, every second. Format: src/monitor/README.md.
+ */
 #ifndef SYNOD_MONITOR_REPORT_H
 #define SYNOD_MONITOR_REPORT_H
 

@@ -1,5 +1,6 @@
 /* The planner: what clients will wait, and how often the cluster will stand still, for a given
- * layout of members; and which layout is best. Arithmetic alone; doc/plan.md has the formulas.
+ * layout of members; and which layout is best. Arithmetic alone; src/plan/README.md has the
+ * formulas.
  *
  * Times are milliseconds, rates are by the second. A *site* is a place where members or clients
  * stand, and that can fail as a whole: a region. */

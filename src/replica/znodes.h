@@ -1,6 +1,7 @@
 /* The clients of ZooKeeper's tree at one member: their sessions, the order of their requests, and
- * their watches (doc/znodes.md). The front turns bytes into these calls and the callbacks into
- * bytes, in the order in which they come; the simulator's clients use the same calls.
+ * their watches (src/service/znode/README.md). The front turns bytes into these calls and the
+ * callbacks into bytes, in the order in which they come; the simulator's clients use the same
+ * calls.
  *
  * Arguments are copied if they have to wait. What a callback is shown is borrowed for the call. Any
  * callback may come before the call that causes it returns. Inside one, the tree may be read and

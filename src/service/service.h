@@ -1,6 +1,6 @@
 /* The table of services. A service is a row: its commands, and the state that it has outside the
  * keyspaces. The codec, the machine, the judge of rights, the audit log and the simulator know a
- * command only by what its row says (doc/service.md#adding-a-service). */
+ * command only by what its row says (src/service/README.md#adding-a-service). */
 #ifndef SYNOD_SERVICE_SERVICE_H
 #define SYNOD_SERVICE_SERVICE_H
 

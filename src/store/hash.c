@@ -1,5 +1,5 @@
 /* Hashing in slices, along the history. A version goes in as etcd keeps it in its database
- * (doc/formats/bolt.md): its place, then its pair as a protocol buffer. */
+ * (src/bolt/README.md): its place, then its pair as a protocol buffer. */
 #include "store/hash.h"
 
 #include "base/big_endian.h"

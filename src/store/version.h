@@ -41,7 +41,8 @@ struct version {
     uint64_t words[];   /* as the flags say; the value follows */
 };
 
-_Static_assert(sizeof(struct version) == 32, "the price of a version is counted in doc/store.md");
+_Static_assert(sizeof(struct version) == 32,
+               "the price of a version is counted in src/store/README.md");
 
 #define VERSION_VALUE_MAX ((size_t)1 << 28)
 

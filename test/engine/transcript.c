@@ -1,5 +1,5 @@
 /* Runs transcripts: files of commands, each followed by what the engines are expected to do. See
- * doc/transcripts.md.
+ * lab/transcript/README.md.
  *
  *     engine_transcript [--rewrite] FILE|DIRECTORY...
  *

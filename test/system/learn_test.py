@@ -56,7 +56,7 @@ def read(path):
 
 
 def check_lessons(run, course):
-    documented = re.findall(r"^\| `([a-z-]+)` \|.*\|.*\| (\w+)", read("doc/learn.md"), re.M)
+    documented = re.findall(r"^\| `([a-z-]+)` \|.*\|.*\| (\w+)", read("lab/learn/README.md"), re.M)
     assert [name for name, _ in documented] == [story["name"] for story in course["stories"]]
     for story, (name, violated) in zip(course["stories"], documented):
         assert all(kinds == ["verdict"] for kinds in verdicts(story["steps"][-1])), name

@@ -1,5 +1,5 @@
-/* Survey: what the members say of their cluster, each in its /status.json (doc/monitor.md). Nothing
- * is judged here: the verdict that is shown is that of the member that knows most. */
+/* Survey: what the members say of their cluster, each in its /status.json (src/monitor/README.md).
+ * Nothing is judged here: the verdict that is shown is that of the member that knows most. */
 #ifndef SYNOD_CLI_STATUS_SURVEY_H
 #define SYNOD_CLI_STATUS_SURVEY_H
 

@@ -1,5 +1,5 @@
 /* Mencius (Mao, Junqueira and Marzullo 2008): the voters own the slots of the log in turn, and each
- * proposes in its own. doc/engines/mencius.md tells the story.
+ * proposes in its own. src/consensus/mencius/README.md tells the story.
  *
  *     mencius.c     the interface: messages, inputs, what ends every step, invariants
  *     owner.c       rules 1 and 2: suggesting, skipping, and telling what is chosen

@@ -1,5 +1,6 @@
 /* Zab (Junqueira, Reed and Serafini 2011), inside: its messages, its state, and what its files
- * offer each other. doc/engines/zab.md tells the story; steps such as f.1.2 are those of the paper.
+ * offer each other. src/consensus/zab/README.md tells the story; steps such as f.1.2 are those of
+ * the paper.
  *
  * A zxid is the pair (epoch in which a transaction was proposed, slot), ordered in that way.
  *

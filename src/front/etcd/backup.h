@@ -1,6 +1,6 @@
 /* Backup: the whole state as the database file of an etcd, so that its tools can read it and make a
  * member of it. The file is made in order and never seeks: the history is walked twice, once to
- * count its pages and once to write them. doc/formats/bolt.md says what is in it. */
+ * count its pages and once to write them. src/bolt/README.md says what is in it. */
 #ifndef SYNOD_FRONT_ETCD_BACKUP_H
 #define SYNOD_FRONT_ETCD_BACKUP_H
 

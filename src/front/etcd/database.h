@@ -1,5 +1,5 @@
 /* Database: the file of an etcd, read: one that it made, or a backup of Synod (backup.h), with its
- * checksum at the end or without. doc/formats/bolt.md says what is in it. */
+ * checksum at the end or without. src/bolt/README.md says what is in it. */
 #ifndef SYNOD_FRONT_ETCD_DATABASE_H
 #define SYNOD_FRONT_ETCD_DATABASE_H
 

@@ -1,5 +1,6 @@
-/* The commands of streams and their results (doc/streams.md): `stream` in struct command and in
- * struct result. Times are milliseconds of the log's clock. A refused command has changed nothing.
+/* The commands of streams and their results (src/service/stream/README.md): `stream` in struct
+ * command and in struct result. Times are milliseconds of the log's clock. A refused command has
+ * changed nothing.
  *
  * Each needs the right to write the name of its stream, as if that were a key; TAKE and CLAIM also
  * the right to read it. Without settings, streams and groups behave as those of Redis. */

@@ -1,6 +1,6 @@
-/* The commands of ZooKeeper's tree and their results (doc/znodes.md). The log holds requests, not
- * their effects: every member decides them alike, errors included. The numbers of errors, modes,
- * rights and events are those of ZooKeeper's protocol. */
+/* The commands of ZooKeeper's tree and their results (src/service/znode/README.md). The log holds
+ * requests, not their effects: every member decides them alike, errors included. The numbers of
+ * errors, modes, rights and events are those of ZooKeeper's protocol. */
 #ifndef SYNOD_SERVICE_ZNODE_COMMAND_H
 #define SYNOD_SERVICE_ZNODE_COMMAND_H
 
