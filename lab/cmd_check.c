@@ -11,8 +11,6 @@
 #include "world/mem_system.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <string.h>
 #include <time.h>
 
 static const struct option flags[] = {

@@ -10,9 +10,7 @@
 #include "explore/explore.h"
 #include "lab.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 #include <unistd.h>
 

@@ -6,7 +6,6 @@
 #include "transcript/player.h"
 
 #include <errno.h>
-#include <string.h>
 
 static const struct option flags[] = {
     {.name = "json", .kind = OPTION_BOOL, .help = "print all of it as JSON"},

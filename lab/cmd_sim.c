@@ -9,9 +9,7 @@
 #include "learn/learn.h"
 #include "sim_jobs.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #define ENGINES_MAX 16

@@ -10,7 +10,6 @@
 #ifndef SYNOD_CHECK_CHECK_H
 #define SYNOD_CHECK_CHECK_H
 
-#include "base/text.h"
 #include "check/history.h"
 
 enum check_outcome {

@@ -6,8 +6,6 @@
 #include "check/check_internal.h"
 #include "check/general_internal.h"
 
-#include "base/panic.h"
-
 #define STEPS_DEFAULT 3000000u
 
 void gen_say_slot(const struct general *g, struct text *text, uint32_t key, uint32_t slot)

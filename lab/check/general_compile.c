@@ -2,11 +2,6 @@
  * search compares nothing but numbers. */
 #include "check/general_internal.h"
 
-#include "base/hash.h"
-#include "base/sort.h"
-
-#include <string.h>
-
 #define SEED_HIGH 0x5eed0001u
 #define SEED_LOW 0x5eed0002u
 

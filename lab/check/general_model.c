@@ -2,8 +2,6 @@
  * and the hash of the whole state follows along. */
 #include "check/general_internal.h"
 
-#include "base/hash.h"
-
 void gen_model_init(struct gen_model *m, struct general *g)
 {
     *m = (struct gen_model){.g = g};

@@ -2,9 +2,6 @@
  * ends press, who waits for which value, and where the state is certain. And its memory. */
 #include "check/general_search.h"
 
-#include "base/hash.h"
-#include "base/sort.h"
-
 /* --- memory -------------------------------------------------------------------------------- */
 
 static void memory_grow(struct gen_memory *m)

@@ -13,8 +13,6 @@
  */
 #include "check/general_search.h"
 
-#include <string.h>
-
 enum step_result {
     STEP_OPEN, /* operations can be tried from here */
     STEP_DONE, /* everything is placed */

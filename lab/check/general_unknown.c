@@ -5,8 +5,6 @@
  * history with it explains it without. What remains may have happened, or not. */
 #include "check/general_internal.h"
 
-#include "base/hash.h"
-
 /* What others could notice of a key besides the values that they found. */
 struct key_notice {
     bool blind;   /* compared, counted, deleted with an answer, or revoked with a lease */

@@ -1,10 +1,5 @@
 #include "check/history.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
-#include <string.h>
-
 #define HISTORY_SEED 0x68697374
 
 struct history *history_new(struct mem *mem)

@@ -22,8 +22,7 @@
 #ifndef SYNOD_CHECK_HISTORY_H
 #define SYNOD_CHECK_HISTORY_H
 
-#include "base/arena.h"
-#include "base/bytes.h"
+#include "base/base.h"
 
 enum history_outcome {
     HISTORY_UNKNOWN, /* may take effect at any time after the call, or never */

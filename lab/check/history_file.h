@@ -6,9 +6,6 @@
 #ifndef SYNOD_CHECK_HISTORY_FILE_H
 #define SYNOD_CHECK_HISTORY_FILE_H
 
-#include "base/buffer.h"
-#include "base/status.h"
-#include "base/text.h"
 #include "check/history.h"
 
 /* Appends the whole file. The buffer's limit is the caller's; ask it whether all fitted. */

@@ -5,8 +5,6 @@
 
 #include "check/json_in.h"
 
-#include <string.h>
-
 /* What one line holds, before it is recorded. Ops name their pairs by place, for the array moves
  * while it grows. */
 struct parsed_op {

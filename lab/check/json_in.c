@@ -2,8 +2,6 @@
 
 #include "check/utf8.h"
 
-#include <string.h>
-
 void json_in_fail(struct json_in *in, const char *why)
 {
     if (!in->failed)

@@ -6,8 +6,7 @@
 #ifndef SYNOD_CHECK_JSON_IN_H
 #define SYNOD_CHECK_JSON_IN_H
 
-#include "base/buffer.h"
-#include "base/text.h"
+#include "base/base.h"
 
 struct json_in {
     const uint8_t *at;

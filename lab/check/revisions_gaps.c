@@ -8,9 +8,6 @@
  * one was tried in its place. */
 #include "check/revisions_internal.h"
 
-#include "base/hash.h"
-#include "base/sort.h"
-
 struct candidate {
     uint32_t op;
     uint32_t twin; /* 1 + an earlier candidate that does the same; 0: none */

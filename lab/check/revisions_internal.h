@@ -12,9 +12,6 @@
 #ifndef SYNOD_CHECK_REVISIONS_INTERNAL_H
 #define SYNOD_CHECK_REVISIONS_INTERNAL_H
 
-#include "base/arena.h"
-#include "base/buffer.h"
-#include "base/map.h"
 #include "check/check.h"
 
 enum rev_kind {

@@ -2,10 +2,6 @@
  * that order is possible in real time. */
 #include "check/revisions_internal.h"
 
-#include "base/sort.h"
-
-#include <string.h>
-
 bool rev_wrote(const struct history_operation *operation)
 {
     uint32_t count;

@@ -3,7 +3,7 @@
 #ifndef SYNOD_CHECK_UTF8_H
 #define SYNOD_CHECK_UTF8_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 /* Bytes of the character that the span begins with; 0: it begins with none. */
 size_t utf8_length(struct bytes bytes);

@@ -6,11 +6,6 @@
  * ledger in the order in which it happened, and the ledger never forgets. */
 #include "explore/internal.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
-#include <string.h>
-
 #define PROMPT_MAX 64
 #define SETTLE_ROUNDS 20
 

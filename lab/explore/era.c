@@ -7,8 +7,6 @@
  * Invariant: an engine sees records and messages of its own era alone. */
 #include "explore/internal.h"
 
-#include "base/panic.h"
-
 #define RECORD_END (RECORD_HOST + 1) /* its era began behind this slot */
 
 void explore_eras_init(struct explore *x)

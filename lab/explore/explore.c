@@ -5,10 +5,7 @@
  * and of nothing else, so the same options find the same states and the same path. */
 #include "explore/internal.h"
 
-#include "base/panic.h"
-
 #include <stdlib.h>
-#include <string.h>
 
 #define ACTIONS_MAX 1024
 #define PROGRESS_EVERY 16384

@@ -8,12 +8,8 @@
  * Invariant: a step is a function of the member's image and the action, of nothing else. */
 #include "explore/internal.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
 #include <stdarg.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define HEARTBEAT_NS UINT64_C(100000000)
 #define ELECTION_NS UINT64_C(1000000000)

@@ -10,11 +10,6 @@
  */
 #include "explore/internal.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
-#include <string.h>
-
 /* --- Words ------------------------------------------------------------------------------------ */
 
 /* What a member says of itself fits into the argument of a step. From the lowest bit: the place of

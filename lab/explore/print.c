@@ -5,8 +5,6 @@
  * wrote, in the state in which it was possible. */
 #include "explore/internal.h"
 
-#include <string.h>
-
 #define ACTIONS_MAX 1024
 
 const char *const explore_limit_names[LIMITS] = {

@@ -7,11 +7,7 @@
  * n * n / 2^65. */
 #include "explore/internal.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
 #include <stdlib.h>
-#include <string.h>
 
 #define NAMES_FIRST 1024
 #define VISITED_FIRST ((uint64_t)1 << 16)

@@ -6,9 +6,6 @@
  * Several clusters stand beside each other in narrow columns, with fewer words. */
 #include "learn/ladder.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #define LANES_WIDTH 12u
 #define LADDER_WIDTH 54u
 

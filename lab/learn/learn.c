@@ -4,7 +4,6 @@
 #include "learn/ladder.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 const struct option learn_flags[] = {

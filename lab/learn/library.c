@@ -1,12 +1,10 @@
 /* The embedded files: see library.h. */
 #include "learn/library.h"
 
-#include "base/panic.h"
 #include "transcript/player.h"
 
 #include <ctype.h>
 #include <stdio.h>
-#include <string.h>
 
 extern const struct bytes learn_files; /* paths and texts, each ended by a zero byte */
 

@@ -1,12 +1,8 @@
 /* The end of a simulated run as a story. The seed runs twice, and does the same both times: once to
  * count its events, and once to record the last of them. */
-#include "base/hash.h"
 #include "learn/learn.h"
 #include "sim/run.h"
 #include "sim/witness.h"
-
-#include <inttypes.h>
-#include <string.h>
 
 #define STEP_EVENTS 12u
 #define STEPS 12u

@@ -1,11 +1,8 @@
 /* Sheets: see sheet.h. */
 #include "learn/sheet.h"
 
-#include "base/panic.h"
-
 #include <stdarg.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define TEXT_MAX 8192
 

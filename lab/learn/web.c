@@ -1,14 +1,11 @@
 /* Serves the page and the course to browsers on this machine: four fixed files, one request on each
  * connection. All has been played before; no request makes anything run. */
-#include "base/list.h"
-#include "base/panic.h"
 #include "front/http/parser.h"
 #include "learn/learn.h"
 #include "learn/library.h"
 #include "net/stream.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define VISITORS_MAX 64 /* the next one displaces the oldest */
 

@@ -5,11 +5,8 @@
  * the middle of it comes back here by one jump, with nothing else on the stack. */
 #include "sim/internal.h"
 
-#include "base/panic.h"
-
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
 /* More than any honest run needs: a member that wakes itself for ever at one moment is stuck. */
 #define EVENTS_A_MOMENT_MAX 200000u

@@ -1,13 +1,11 @@
 /* Jobs of a simulated disk; see disk.h. */
 #include "sim/disk.h"
 
-#include "base/panic.h"
 #include "sim/disk_file.h"
 #include "sim/draw.h"
 
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 void disk_init(struct sim_disk *disk, struct mem *mem, struct prng *prng)
 {

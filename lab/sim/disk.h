@@ -11,7 +11,6 @@
 #ifndef SYNOD_SIM_DISK_H
 #define SYNOD_SIM_DISK_H
 
-#include "base/prng.h"
 #include "world/world.h"
 
 #define DISK_SECTOR 512u

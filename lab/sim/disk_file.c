@@ -1,10 +1,7 @@
 /* Files of a simulated disk; see disk_file.h. */
 #include "sim/disk_file.h"
 
-#include "base/panic.h"
 #include "sim/draw.h"
-
-#include <string.h>
 
 static const uint8_t zeros[DISK_SECTOR];
 

@@ -4,8 +4,6 @@
  * Invariant: no floating point. */
 #include "sim/draw.h"
 
-#include "base/hash.h"
-
 #define POINT 16
 #define TABLE_LOG2 8
 #define TABLE_SIZE (1u << TABLE_LOG2)

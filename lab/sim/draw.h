@@ -3,9 +3,7 @@
 #ifndef SYNOD_SIM_DRAW_H
 #define SYNOD_SIM_DRAW_H
 
-#include "base/prng.h"
-
-#include <stdbool.h>
+#include "base/base.h"
 
 /* The randomness of one concern of one seed. */
 struct prng draw_stream(uint64_t seed, uint32_t stream);

@@ -272,7 +272,7 @@ bool member_works(const struct sim_member *m);
 /* It is not to be missed: it has lost what was on its disk, and perhaps does not know it yet. */
 bool member_gone(const struct sim_member *m);
 /* Ends the process of the member whose code is running, now. */
-void member_vanish(struct sim_member *m, enum death how) __attribute__((noreturn));
+void member_vanish(struct sim_member *m, enum death how) __attribute__((__noreturn__));
 /* A point at which it may crash. */
 void member_crash_point(struct sim_member *m);
 /* How many may be lost for good besides those that are. */

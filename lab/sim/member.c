@@ -4,11 +4,9 @@
  * its disk remains. A start that fails must say why; and it may fail only where its disk did. */
 #include "sim/internal.h"
 
-#include "base/panic.h"
 #include "replica/internal.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define CHECK_EVERY 500 /* turns: the engine looks at its own invariants */
 

@@ -8,7 +8,6 @@
 #include "sim/internal.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define TICK_NS (50 * MS)
 #define QUIET_NS (1 * SECONDS)

@@ -5,10 +5,6 @@
  * Invariant: a message is delivered whole or not at all, with the bytes that were sent. */
 #include "sim/internal.h"
 
-#include "base/hash.h"
-
-#include <string.h>
-
 #define PACKETS_FLYING_MAX 20000u
 #define SILENCE_NS (5 * SECONDS) /* after which a system gives a connection up */
 #define DIAL_NS (50 * MS)

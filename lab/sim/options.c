@@ -8,8 +8,6 @@
 #include "consensus/engine.h"
 #include "sim/draw.h"
 
-#include <string.h>
-
 #define US UINT64_C(1000)
 #define MS UINT64_C(1000000)
 #define SECONDS (1000 * MS)

@@ -6,7 +6,7 @@
 #ifndef SYNOD_SIM_OPTIONS_H
 #define SYNOD_SIM_OPTIONS_H
 
-#include "base/text.h"
+#include "base/base.h"
 
 #define SIM_MEMBERS_MAX 7
 #define SIM_MILLION UINT32_C(1000000)

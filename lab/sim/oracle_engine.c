@@ -5,8 +5,6 @@
  * durable was never given. */
 #include "sim/oracle_internal.h"
 
-#include "base/hash.h"
-
 /* Where a round has one leader, the node in a ballot only says who that is, as far as it is known.
  * Elsewhere two members may lead in the same round, one after the other, each with a ballot of
  * its own. */

@@ -1,15 +1,11 @@
 /* The truth's state, its log of events, and the commands but for transactions. */
 #include "sim/oracle_truth.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
 #include "service/service.h"
 #include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 #include "sim/stream/model.h"
 #include "sim/znode/model.h"
-
-#include <string.h>
 
 struct truth *truth_new(struct mem *mem)
 {

@@ -7,8 +7,6 @@
 #ifndef SYNOD_SIM_ORACLE_TRUTH_H
 #define SYNOD_SIM_ORACLE_TRUTH_H
 
-#include "base/arena.h"
-#include "base/map.h"
 #include "service/machine.h"
 
 /* One change of a key. Also the event that watchers of it see. */

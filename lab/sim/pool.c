@@ -5,7 +5,6 @@
 #include "sim/pool.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #if defined(__SANITIZE_ADDRESS__)
 #define POOL_PLAIN 1

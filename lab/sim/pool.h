@@ -8,10 +8,7 @@
 #ifndef SYNOD_SIM_POOL_H
 #define SYNOD_SIM_POOL_H
 
-#include "base/list.h"
-#include "base/mem.h"
-
-#include <stdint.h>
+#include "base/base.h"
 
 #define POOL_CLASSES 11 /* 16 bytes to 16 KiB */
 

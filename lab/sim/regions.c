@@ -1,7 +1,6 @@
 /* Members far apart: round trips between cloud regions. */
 #include "sim/internal.h"
 
-#include "base/hash.h"
 #include "quorum/regions.h"
 
 /* Where a member stands: members of one run take turns in as many regions as it has. */

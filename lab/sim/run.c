@@ -4,10 +4,7 @@
  * result, and nothing of it stays. */
 #include "sim/internal.h"
 
-#include "base/panic.h"
-
 #include <stdio.h>
-#include <string.h>
 
 static struct sim *current; /* for the hook, which is given nothing */
 

@@ -5,7 +5,6 @@
 #include "sim/run.h"
 
 #include <stdio.h>
-#include <string.h>
 
 struct shrink {
     struct sim_options *options;

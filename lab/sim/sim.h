@@ -25,7 +25,6 @@
 #ifndef SYNOD_SIM_SIM_H
 #define SYNOD_SIM_SIM_H
 
-#include "base/prng.h"
 #include "replica/replica.h"
 #include "sim/options.h"
 

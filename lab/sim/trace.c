@@ -5,14 +5,11 @@
  * Invariant: what is folded does not depend on whether it is printed. */
 #include "sim/internal.h"
 
-#include "base/hash.h"
 #include "replica/internal.h"
 #include "sim/witness.h"
 #include "wire/message.h"
 
-#include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #define WORDS_MAX 256
 

@@ -3,15 +3,11 @@
  *
  * Invariant: a client has at most one request under way, and a request that was cancelled
  * is never answered: its outcome stays unknown. */
-#include "base/duration.h"
-#include "base/panic.h"
 #include "replica/level.h"
 #include "sim/draw.h"
 #include "sim/lock/lock.h"
 #include "sim/run.h"
 #include "sim/workload_internal.h"
-
-#include <string.h>
 
 #define CLIENT_BITS 16
 #define CALM_THINK_NS (30 * WORKLOAD_MS)

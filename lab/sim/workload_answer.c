@@ -6,8 +6,6 @@
 
 #include "replica/internal.h"
 
-#include <string.h>
-
 /* --- Writes that were acknowledged ----------------------------------------------------------- */
 
 static const struct truth_version *event_of(const struct truth *t, int64_t revision,

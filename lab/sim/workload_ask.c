@@ -5,7 +5,6 @@
 #include "sim/workload_internal.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define KEYS_HOT 3u
 

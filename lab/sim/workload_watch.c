@@ -12,8 +12,6 @@
 #include "sim/draw.h"
 #include "sim/workload_internal.h"
 
-#include <string.h>
-
 #define WATCH_NUMBER_BITS 32
 
 static void watch_wake(void *owner, uint64_t argument);

@@ -3,12 +3,7 @@
  *
  * Invariant: a disk job that is under way has not happened yet. It happens whole when it is
  * reported, or in part when the process dies first. */
-#include "base/hash.h"
 #include "sim/internal.h"
-
-#include "base/panic.h"
-
-#include <string.h>
 
 static struct sim_member *member_of(struct world *world)
 {

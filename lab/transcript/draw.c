@@ -2,7 +2,6 @@
 #include "transcript/host.h"
 
 #include <stdarg.h>
-#include <string.h>
 
 /* A word is omitted by its name: all of it, or what stands before "=". */
 static bool omitted(const struct stage *stage, const char *word)

@@ -1,10 +1,7 @@
 /* See engine_host.h. */
 #include "transcript/engine_host.h"
 
-#include "base/panic.h"
-
 #include <stdlib.h>
-#include <string.h>
 
 struct host_mark host_mark_of(uint64_t slot, struct bytes bytes)
 {

@@ -2,11 +2,8 @@
  * engine_host.c; here they are put into words, and judged. */
 #include "transcript/host.h"
 
-#include "base/panic.h"
-
 #include <stdarg.h>
 #include <stdlib.h>
-#include <string.h>
 
 void host_say(struct host *h, const char *format, ...)
 {

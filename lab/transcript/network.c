@@ -3,10 +3,6 @@
  * Invariant: a message leaves the list only by a command. */
 #include "transcript/host.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 void host_words(const struct host *h, const struct host_message *message, char *into, size_t size)
 {
     struct text text = text_of(into, size);

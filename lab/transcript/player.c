@@ -4,12 +4,10 @@
  * the same commands. */
 #include "transcript/player.h"
 
-#include "base/panic.h"
 #include "transcript/commands.h"
 
 #include <setjmp.h>
 #include <stdlib.h>
-#include <string.h>
 
 struct player {
     struct story *story;

@@ -1,8 +1,6 @@
 /* The text of a transcript, taken apart into steps. Nothing runs here. */
 #include "transcript/player.h"
 
-#include <string.h>
-
 #define NARRATION_MAX 4096
 
 struct reading {

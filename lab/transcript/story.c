@@ -1,12 +1,9 @@
 /* Stories: see story.h. */
 #include "transcript/story.h"
 
-#include "base/panic.h"
-
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 static void *resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
 {

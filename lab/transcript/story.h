@@ -10,7 +10,6 @@
 #ifndef SYNOD_TRANSCRIPT_STORY_H
 #define SYNOD_TRANSCRIPT_STORY_H
 
-#include "base/arena.h"
 #include "consensus/engine.h"
 
 #define STORY_STEPS_MAX 256

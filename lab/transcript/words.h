@@ -3,11 +3,9 @@
 #ifndef SYNOD_TRANSCRIPT_WORDS_H
 #define SYNOD_TRANSCRIPT_WORDS_H
 
-#include "base/panic.h"
 #include "transcript/host.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define WORDS_MAX 24
 

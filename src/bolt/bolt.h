@@ -8,8 +8,7 @@
 #ifndef SYNOD_BOLT_BOLT_H
 #define SYNOD_BOLT_BOLT_H
 
-#include "base/buffer.h"
-#include "base/status.h"
+#include "base/base.h"
 
 #define BOLT_PAGE ((size_t)4096)
 /* The pages before those of the buckets: two of them say where the rest is. */

@@ -2,10 +2,7 @@
  * advance what that comes to, so both go by page_fits.
  *
  * Invariant: pages leave in the order of their numbers, without a gap. */
-#include "base/panic.h"
 #include "bolt/format.h"
-
-#include <string.h>
 
 static bool page_fits(const struct bolt_page *page, size_t size)
 {

@@ -1,8 +1,6 @@
 /* Each target has a connection and a call of its own, on the session's loop. */
 #include "cli/ask_status.h"
 
-#include "base/panic.h"
-
 #include <stdlib.h>
 
 const struct option targets_flags[] = {

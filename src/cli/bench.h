@@ -13,9 +13,6 @@
 #include "cli/options.h"
 #include "cli/session.h"
 
-#include "base/arena.h"
-#include "base/prng.h"
-
 enum bench_kind {
     BENCH_PUT,
     BENCH_GET,

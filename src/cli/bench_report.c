@@ -7,8 +7,6 @@
 #include "cli/json.h"
 #include "cli/print.h"
 
-#include <inttypes.h>
-#include <string.h>
 #include <unistd.h>
 
 const char *const bench_series_names[SERIES_COUNT] = {"read", "write", "event", "lease"};

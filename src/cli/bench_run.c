@@ -5,12 +5,8 @@
  * in its lane's list for the pace timer. */
 #include "cli/bench.h"
 
-#include "base/panic.h"
-
-#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 
 #define CONNECT_LIMIT_MS 5000

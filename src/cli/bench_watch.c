@@ -5,11 +5,9 @@
  * one process, so their clocks agree. */
 #include "cli/bench.h"
 
-#include "base/panic.h"
 #include "world/mem_system.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define CREATE_LIMIT_MS 30000 /* without a new one */
 

@@ -5,8 +5,6 @@
  * of the watch load begins its value with the time, from which the event's latency is told. */
 #include "cli/bench.h"
 
-#include <string.h>
-
 size_t work_key(const struct bench *bench, uint64_t index, uint8_t *ret_key)
 {
     size_t prefix = strlen(bench->config.prefix);

@@ -7,7 +7,7 @@
 #ifndef SYNOD_CLI_CHILD_H
 #define SYNOD_CLI_CHILD_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 #include <sys/types.h>
 

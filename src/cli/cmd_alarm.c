@@ -5,9 +5,6 @@
 #include "cli/json.h"
 #include "cli/session.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 static const struct options_spec spec = {
     .command = "alarm",
     .summary = "show the alarms of the cluster, or disarm them",

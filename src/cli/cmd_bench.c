@@ -6,7 +6,6 @@
 #include "cli/commands.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define MILLION INT64_C(1000000)
 

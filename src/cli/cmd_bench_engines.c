@@ -11,7 +11,6 @@
 #include "cli/print.h"
 #include "cli/scrape.h"
 
-#include "base/panic.h"
 #include "plan/plan.h"
 #include "quorum/regions.h"
 
@@ -19,7 +18,6 @@
 
 #include <math.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define MILLION INT64_C(1000000)
 #define RESULTS_MAX 32

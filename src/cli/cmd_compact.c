@@ -5,8 +5,6 @@
 #include "cli/json.h"
 #include "cli/session.h"
 
-#include <inttypes.h>
-
 static const struct option flags[] = {
     {.group = "Flags",
      .name = "physical",

@@ -7,8 +7,6 @@
 #include "cli/print.h"
 #include "cli/range.h"
 
-#include <inttypes.h>
-
 static const struct option flags[] = {
     {.group = "Output", .name = "prev", .kind = OPTION_BOOL, .help = "also print what was deleted"},
     {.name = NULL},

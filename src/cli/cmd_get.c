@@ -8,9 +8,6 @@
 #include "cli/print.h"
 #include "cli/range.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 static const struct option flags[] = {
     {.name = "limit", .kind = OPTION_NUMBER, .maximum = INT64_MAX, .help = "at most this many"},
     {.name = "rev",

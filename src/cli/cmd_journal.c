@@ -13,9 +13,7 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 static const struct option flags[] = {
     {.group = "Flags", .name = "json", .kind = OPTION_BOOL, .help = "JSON: one value a line"},

@@ -8,9 +8,6 @@
 #include "cli/read_all.h"
 #include "cli/session.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 static const struct option flags[] = {
     {.group = "Flags",
      .name = "id",

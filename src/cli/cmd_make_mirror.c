@@ -4,15 +4,11 @@
  * Invariant: one transaction is under way at a time, and one whose outcome is unknown ends the
  * mirror. If it were sent again, the first one might still be applied later, on top of newer
  * changes. */
-#include "base/arena.h"
 #include "cli/commands.h"
 #include "cli/copying.h"
 #include "cli/json.h"
 #include "cli/range.h"
 #include "cli/watcher.h"
-
-#include <inttypes.h>
-#include <string.h>
 
 #define TXN_OPS_MAX 128                     /* what members take unless told otherwise, */
 #define TXN_BYTES_MAX ((size_t)1024 * 1024) /* and well within it */

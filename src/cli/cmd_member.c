@@ -12,9 +12,6 @@
 
 #include "synod.pb-c.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 static const struct option flags[] = {
     {.group = "Engine and quorums",
      .name = "era",

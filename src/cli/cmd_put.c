@@ -8,9 +8,7 @@
 #include "cli/read_all.h"
 #include "cli/session.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 static const struct option flags[] = {
     {.group = "Flags",

@@ -7,8 +7,6 @@
 #include "quorum/members.h"
 #include "quorum/quorum_text.h"
 
-#include <string.h>
-
 static const struct option flags[] = {
     {.group = "Flags",
      .name = "members",

@@ -4,7 +4,6 @@
 #include "cli/options.h"
 #include "cli/recover.h"
 
-#include <string.h>
 #include <unistd.h>
 
 static const struct option flags[] = {

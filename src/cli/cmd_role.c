@@ -5,8 +5,6 @@
 #include "cli/range.h"
 #include "cli/users.h"
 
-#include <string.h>
-
 static const struct options_spec spec = {
     .command = "role",
     .summary = "add and change roles, and which keys they may read and write",

@@ -11,8 +11,6 @@
 #include "cli/snapshot_save.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <string.h>
 
 static const struct option flags[] = {
     {.group = "Restoring",

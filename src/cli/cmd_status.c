@@ -2,7 +2,6 @@
 #include "cli/commands.h"
 #include "cli/status/survey.h"
 
-#include <string.h>
 #include <unistd.h>
 
 static const struct option flags[] = {

@@ -9,7 +9,6 @@
 #include "cli/session.h"
 #include "cli/txn_text.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 static const struct option flags[] = {

@@ -3,9 +3,6 @@
 #include "cli/json.h"
 #include "cli/users.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 static const struct option flags[] = {
     {.group = "Users",
      .name = "no-password",

@@ -5,8 +5,6 @@
 #include "cli/range.h"
 #include "cli/watcher.h"
 
-#include <inttypes.h>
-
 static const struct option flags[] = {
     {.group = "Watching",
      .name = "rev",

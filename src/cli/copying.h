@@ -2,7 +2,6 @@
 #ifndef SYNOD_CLI_COPYING_H
 #define SYNOD_CLI_COPYING_H
 
-#include "base/arena.h"
 #include "cli/range.h"
 
 /* As session_open, for the cluster that the first argument names, by the flags SIDE-cacert, -cert,

@@ -5,7 +5,6 @@
 #include "cli/demo.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define PROBE_TIMEOUT_MS 500
 #define PAGE_KEYS 5000

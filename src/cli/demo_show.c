@@ -6,9 +6,7 @@
 #include "cli/print.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdarg.h>
-#include <string.h>
 #include <unistd.h>
 
 static void clear_waiting(const struct demo *demo)

@@ -6,7 +6,6 @@
 
 #include <signal.h>
 #include <stdio.h>
-#include <string.h>
 
 #define LEADER_LIMIT_MS 30000
 #define WRITES_LIMIT_MS 30000

@@ -5,7 +5,6 @@
 #include "cli/demo.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define RETRY_MS 2
 

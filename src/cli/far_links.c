@@ -4,13 +4,11 @@
  * Invariant: bytes leave a way in the order in which they came, and none before it is due. */
 #include "cli/far_links.h"
 
-#include "base/panic.h"
 #include "world/frame.h"
 
 #include <arpa/inet.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>

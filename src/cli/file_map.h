@@ -2,7 +2,7 @@
 #ifndef SYNOD_CLI_FILE_MAP_H
 #define SYNOD_CLI_FILE_MAP_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 /* False, and errno says why. An empty file has no bytes. */
 bool file_map(const char *path, struct bytes *ret_bytes);

@@ -5,8 +5,6 @@
 
 #include "cli/print.h"
 
-#include <string.h>
-
 #define ROWS 16
 #define BAR_WIDTH 50
 

@@ -1,6 +1,5 @@
 #include "cli/host.h"
 
-#include "base/panic.h"
 #include "client/task.h"
 
 #include <signal.h>

@@ -6,7 +6,6 @@
 
 #include "cli/print.h"
 
-#include <inttypes.h>
 #include <math.h>
 
 struct json json_of(FILE *out)

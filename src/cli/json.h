@@ -7,7 +7,7 @@
 #ifndef SYNOD_CLI_JSON_H
 #define SYNOD_CLI_JSON_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 #include <stdio.h>
 

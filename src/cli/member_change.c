@@ -7,13 +7,9 @@
 #include "cli/membership.h"
 #include "cli/serve.h"
 
-#include "base/panic.h"
-
 #include "synod.pb-c.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 const struct option member_change_flags[] = {
     {.group = "Changes of members",

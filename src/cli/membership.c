@@ -2,13 +2,10 @@
  * before it is offered to a shell. */
 #include "cli/membership.h"
 
-#include "base/panic.h"
 #include "cli/read_all.h"
 #include "quorum/members.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 const Etcdserverpb__Member *membership_find(const struct membership *list, const char *text)
 {

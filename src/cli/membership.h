@@ -3,7 +3,6 @@
 #ifndef SYNOD_CLI_MEMBERSHIP_H
 #define SYNOD_CLI_MEMBERSHIP_H
 
-#include "base/text.h"
 #include "cli/json.h"
 
 struct membership {

@@ -4,12 +4,11 @@
  * variable, default, caller), goes through value_set: there is no second way in. */
 #include "cli/options_internal.h"
 
-#include "base/panic.h"
+#include "base/base.h"
 
 #include <ctype.h>
 #include <stdarg.h>
 #include <stdlib.h>
-#include <string.h>
 
 extern char **environ;
 

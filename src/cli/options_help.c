@@ -3,11 +3,9 @@
  * Help goes to stdout when it was asked for; nothing else of the parser writes there. */
 #include "cli/options_internal.h"
 
-#include "base/panic.h"
 #include "cli/json.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 

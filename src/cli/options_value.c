@@ -3,14 +3,10 @@
  * The notations are Go's, because the flags of etcd are written in them. Nothing here prints. */
 #include "cli/options_internal.h"
 
-#include "base/duration.h"
-#include "base/panic.h"
-#include "base/text.h"
+#include "base/base.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 bool number_parse(const char *text, int64_t *ret_number)
 {

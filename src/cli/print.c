@@ -4,11 +4,8 @@
  * cell. */
 #include "cli/print.h"
 
-#include "base/panic.h"
-
 #include <stdarg.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 /* The size of the well-formed UTF-8 character at the start of `bytes`; 0 if there is none. Overlong

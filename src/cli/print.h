@@ -5,7 +5,7 @@
 #ifndef SYNOD_CLI_PRINT_H
 #define SYNOD_CLI_PRINT_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 #include <stdio.h>
 

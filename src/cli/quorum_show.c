@@ -8,9 +8,6 @@
 
 #include "quorum/quorum_text.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 struct voters {
     uint32_t count;
     const char *const *names;

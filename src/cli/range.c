@@ -4,8 +4,6 @@
  * single zero byte. */
 #include "cli/range.h"
 
-#include <string.h>
-
 const struct option range_flags[] = {
     {.group = "Keys",
      .name = "prefix",

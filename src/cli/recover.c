@@ -13,9 +13,7 @@
 #include "world/mem_system.h"
 #include "world/real.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 #include <unistd.h>
 

@@ -3,7 +3,7 @@
 #ifndef SYNOD_CLI_RECOVER_H
 #define SYNOD_CLI_RECOVER_H
 
-#include "base/text.h"
+#include "base/base.h"
 
 #include <stdio.h>
 

@@ -5,7 +5,6 @@
  * Invariant: the directory gets its name when all of it is on the disk. */
 #include "cli/restore.h"
 
-#include "base/hash.h"
 #include "front/etcd/database_users.h"
 #include "journal/snapshot.h"
 #include "service/machine.h"
@@ -17,7 +16,6 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #define FIRST_SLOT 1u

@@ -5,7 +5,6 @@
 
 #include <openssl/sha.h>
 #include <stdlib.h>
-#include <string.h>
 
 bool address_parse(const char *url, struct net_address *ret_address, struct text *error)
 {

@@ -4,10 +4,7 @@
  * anew with a new leader, so that history may live up to twice as long, and never shorter. */
 #include "cli/serve.h"
 
-#include "base/duration.h"
-
 #include <stdlib.h>
-#include <string.h>
 
 #define SLOTS 10
 #define REVISION_INTERVAL_MS (5 * 60 * 1000)

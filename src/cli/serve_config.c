@@ -3,12 +3,9 @@
  */
 #include "cli/serve.h"
 
-#include "base/panic.h"
-
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <strings.h>
 #include <yaml.h>
 

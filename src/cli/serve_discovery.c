@@ -6,7 +6,6 @@
 #include "cli/serve.h"
 
 #include <resolv.h>
-#include <string.h>
 #include <strings.h>
 
 #define SRV_PORT_AT 4 /* behind priority and weight */

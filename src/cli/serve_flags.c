@@ -7,8 +7,6 @@
 
 #include "plan/plan.h"
 
-#include <string.h>
-
 static const char *audit_choice(size_t i)
 {
     static const char *const modes[] = {"none", "admin", "all"};

@@ -4,8 +4,6 @@
 
 #include "world/ask.h"
 
-#include <string.h>
-
 #define ANSWER_MAX ((size_t)64 * 1024)
 #define TRY_MS 500
 #define TRIES_EXISTING 20 /* of a cluster that must be there */

@@ -5,7 +5,6 @@
 
 #include "world/real.h"
 
-#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 

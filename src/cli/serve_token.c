@@ -2,11 +2,9 @@
  * behind commas. */
 #include "cli/serve.h"
 
-#include "base/duration.h"
 #include "front/etcd/jwt.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define TTL_DEFAULT_S 300
 

@@ -1,11 +1,8 @@
 /* What the flags of `synod serve` say about ZooKeeper's clients. */
 #include "cli/serve.h"
 
-#include "base/duration.h"
 #include "front/zookeeper/front.h"
 #include "net/address.h"
-
-#include <string.h>
 
 #define TIMEOUT_NS_MIN (100 * MILLISECOND)
 #define TIMEOUT_NS_MAX (INT32_MAX * MILLISECOND)

@@ -7,7 +7,6 @@
 
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 
 const struct option session_flags[] = {
     {.group = "Connection",

@@ -8,12 +8,9 @@
 #include "cli/range.h"
 #include "cli/read_all.h"
 
-#include "base/panic.h"
-
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define WORDS_MAX 8
 

@@ -2,12 +2,9 @@
  * an event loop, by its thread. All three come down to client_turn. */
 #include "client/task.h"
 
-#include "base/duration.h"
-
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 

@@ -5,11 +5,8 @@
  * is passed on from where nghttp2 holds it. */
 #include "client/grpc_internal.h"
 
-#include "base/panic.h"
-
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* Room for `size` more bytes, counted as written; NULL: there is no memory. */
 static uint8_t *extend(struct grpc_buffer *buffer, size_t size)

@@ -9,7 +9,6 @@
 #ifndef SYNOD_CLIENT_GRPC_CLIENT_H
 #define SYNOD_CLIENT_GRPC_CLIENT_H
 
-#include "base/list.h"
 #include "front/etcd/grpc_code.h"
 #include "net/address.h"
 #include "net/tls.h"

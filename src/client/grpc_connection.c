@@ -10,10 +10,7 @@
  * nghttp2 is on the stack (in_session): a failure noticed there is carried out afterwards. */
 #include "client/grpc_internal.h"
 
-#include "base/panic.h"
-
 #include <stdlib.h>
-#include <string.h>
 
 #define FRAME_MAX (16 * 1024 + 64) /* what nghttp2 hands out at once, at most */
 #define WINDOW_STREAM (4 << 20)

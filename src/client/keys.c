@@ -1,8 +1,6 @@
 /* Keys and transactions: from the header's structures to etcd's messages, and back. */
 #include "client/task.h"
 
-#include <string.h>
-
 #define KV "/etcdserverpb.KV/"
 
 struct synod_bytes synod_text(const char *text)

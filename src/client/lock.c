@@ -8,10 +8,7 @@
  * the lease. Invariant: the holder hears of a loss before the lease can have ended. */
 #include "client/task.h"
 
-#include "base/hash.h"
-
 #include <etcd_election.pb-c.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <synod_lock.pb-c.h>
 

@@ -2,7 +2,6 @@
 
 #include <stdalign.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define BLOCK_MIN 512
 #define PILE_MAX ((size_t)1 << 30) /* two bytes on the wire can be a hundred here */

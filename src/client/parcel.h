@@ -5,8 +5,7 @@
 #ifndef SYNOD_CLIENT_PARCEL_H
 #define SYNOD_CLIENT_PARCEL_H
 
-#include "base/bytes.h"
-#include "base/list.h"
+#include "base/base.h"
 
 #include <etcd_rpc.pb-c.h>
 #include <synod.h>

@@ -6,7 +6,6 @@
 #include "client/task.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <synod_stream.pb-c.h>
 #include <sys/random.h>
 #include <unistd.h>

@@ -6,7 +6,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define RETRY_MS 50
 #define ELECTION_TRIES 30 /* an election takes less: a member without a leader is cut off then */

@@ -4,7 +4,6 @@
  * are not asked for, so a revision is never split over two messages. */
 #include "client/task.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 struct watch {

@@ -3,10 +3,7 @@
 #ifndef SYNOD_CONSENSUS_BALLOT_H
 #define SYNOD_CONSENSUS_BALLOT_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "base/bytes.h"
+#include "base/base.h"
 
 /* This member's own durable record number, from 1. Names durability; means nothing elsewhere. */
 struct lsn {

@@ -5,10 +5,6 @@
  * host is nothing but that order: a SEND waits for the records that stand before it. */
 #include "consensus/engine.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 void effects_init(struct effects *fx, struct lsn lsn_last)
 {
     fx->count = 0;

@@ -1,9 +1,6 @@
 /* Timing of elections and of handing over. */
 #include "consensus/election.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
 #define BACKOFF_MAX 5
 
 void election_init(struct election *e, const struct engine_config *config)

@@ -14,7 +14,6 @@
 #ifndef SYNOD_CONSENSUS_ELECTION_H
 #define SYNOD_CONSENSUS_ELECTION_H
 
-#include "base/prng.h"
 #include "consensus/local.h"
 #include "consensus/read_lease.h"
 

@@ -28,8 +28,6 @@
 #ifndef SYNOD_CONSENSUS_ENGINE_H
 #define SYNOD_CONSENSUS_ENGINE_H
 
-#include "base/blob.h"
-#include "base/bytes.h"
 #include "consensus/head.h"
 #include "quorum/members.h"
 

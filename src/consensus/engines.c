@@ -2,8 +2,6 @@
  * add one. */
 #include "consensus/local.h"
 
-#include <stddef.h>
-
 const struct engine_ops *const engines_all[] = {
     &engine_multipaxos, &engine_raft, &engine_zab, &engine_mencius, &engine_fastpaxos, NULL,
 };

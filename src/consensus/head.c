@@ -1,9 +1,5 @@
 #include "consensus/head.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 /* What every structure begins with. */
 struct begin {
     uint8_t kind;

@@ -9,7 +9,6 @@
 #ifndef SYNOD_CONSENSUS_HEAD_H
 #define SYNOD_CONSENSUS_HEAD_H
 
-#include "base/text.h"
 #include "consensus/ballot.h"
 
 #define HEAD_SIZE_MAX 96

@@ -1,11 +1,6 @@
 /* The member under an engine, and its peers. */
 #include "consensus/local.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
-#include <string.h>
-
 /* The bulk work of a step stops while so many effects are still free for all else. */
 #define EFFECTS_RESERVE 256
 

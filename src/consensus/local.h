@@ -6,7 +6,6 @@
 #ifndef SYNOD_CONSENSUS_LOCAL_H
 #define SYNOD_CONSENSUS_LOCAL_H
 
-#include "base/panic.h"
 #include "consensus/engine.h"
 #include "consensus/head.h"
 

@@ -1,8 +1,6 @@
 /* Timing of requests for missing slots. */
 #include "consensus/missing.h"
 
-#include "base/hash.h"
-
 static bool anybody_has(const struct local *my, uint64_t slot)
 {
     peers_each (peer, my)

@@ -12,11 +12,7 @@
  *
  * Invariant: once a value was accepted in one ballot by a quorum of phase 2, every higher ballot
  * proposes that value, for a quorum of phase 1 has told its proposer. */
-#include "base/hash.h"
-#include "base/prng.h"
 #include "consensus/local.h"
-
-#include <string.h>
 
 enum paxos_kind {
     PREPARE = 1,

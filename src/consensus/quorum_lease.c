@@ -2,8 +2,6 @@
  * the grantors promised the leader. */
 #include "consensus/quorum_lease.h"
 
-#include "base/panic.h"
-
 /* --- The holder ------------------------------------------------------------------------------ */
 
 /* It counts from the question: nobody knows how long the answer was under way. */

@@ -1,12 +1,6 @@
 /* Read rounds, and reads forwarded to the leader. */
 #include "consensus/read_index.h"
 
-#include "base/duration.h"
-#include "base/hash.h"
-#include "base/panic.h"
-
-#include <string.h>
-
 void read_index_init(struct read_index *reads, const struct engine_config *config)
 {
     memset(reads, 0, sizeof *reads);

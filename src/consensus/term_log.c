@@ -11,8 +11,6 @@
  * the host is told (engine_status.forgot), which remembers it and tells the others. */
 #include "consensus/term_log.h"
 
-#include "base/hash.h"
-
 void term_log_init(struct term_log *t, struct local *my, struct window *log)
 {
     *t = (struct term_log){.my = my, .log = log, .commit = log->delivered_upto};

@@ -1,9 +1,5 @@
 #include "consensus/window.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 static uint32_t capacity_of(const struct engine_config *config, uint32_t spare)
 {
     if (spare < config->window_slots)

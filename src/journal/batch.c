@@ -3,11 +3,7 @@
  * Invariant: the parts of a sealed batch, one after the other, are exactly the bytes that
  * scan.c takes for one batch; its size is a multiple of a sector, so that no later write touches a
  * sector that holds an acknowledged record. */
-#include "base/crc32c.h"
-#include "base/panic.h"
 #include "journal/journal_internal.h"
-
-#include <string.h>
 
 /* Entries up to this size are copied: that costs less than one more part of the write, and a batch
  * of many small entries stays one batch. */

@@ -2,12 +2,9 @@
  * not to change while it is listed. */
 #include "journal/damaged.h"
 
-#include "base/buffer.h"
 #include "journal/journal_internal.h"
 #include "journal/names.h"
 #include "journal/snapshot_internal.h"
-
-#include <string.h>
 
 #define DAMAGED_DIRECTORY "damaged"
 

@@ -6,7 +6,6 @@
 #ifndef SYNOD_JOURNAL_DAMAGED_H
 #define SYNOD_JOURNAL_DAMAGED_H
 
-#include "base/text.h"
 #include "world/world.h"
 
 /* Moves all files of the log and the snapshots away; `number` tells them from those of another

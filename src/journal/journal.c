@@ -5,10 +5,7 @@
  * `failed` is set it never moves again. */
 #include "journal/journal.h"
 
-#include "base/panic.h"
 #include "journal/journal_internal.h"
-
-#include <string.h>
 
 /* A batch stays small enough that its sync does not hold up the next one for long. */
 #define BATCH_SIZE_MAX (2u << 20)

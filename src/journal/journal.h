@@ -8,8 +8,6 @@
 #ifndef SYNOD_JOURNAL_JOURNAL_H
 #define SYNOD_JOURNAL_JOURNAL_H
 
-#include "base/blob.h"
-#include "base/text.h"
 #include "world/world.h"
 
 struct journal;

@@ -6,7 +6,6 @@
 #ifndef SYNOD_JOURNAL_JOURNAL_INTERNAL_H
 #define SYNOD_JOURNAL_JOURNAL_INTERNAL_H
 
-#include "base/buffer.h"
 #include "journal/journal.h"
 #include "journal/names.h"
 #include "journal/positions.h"

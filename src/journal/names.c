@@ -4,10 +4,6 @@
  * caller can forget it. */
 #include "journal/names.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 #define NAME_DIGITS 16u
 
 void name_copy(char name[DISK_NAME_MAX], const char *from)

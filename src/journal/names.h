@@ -5,7 +5,6 @@
 #ifndef SYNOD_JOURNAL_NAMES_H
 #define SYNOD_JOURNAL_NAMES_H
 
-#include "base/text.h"
 #include "world/world.h"
 
 /* "log/00000000000000a1.log" */

@@ -4,10 +4,6 @@
  * POSITIONS_JUMP_MAX words of what was put. */
 #include "journal/positions.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 /* A slot that far away from all others starts the array anew: a member that installed a snapshot
  * has no use for the slots before it, and the hole between must not cost memory. */
 #define POSITIONS_JUMP_MAX (1u << 20)

@@ -6,10 +6,7 @@
 #ifndef SYNOD_JOURNAL_POSITIONS_H
 #define SYNOD_JOURNAL_POSITIONS_H
 
-#include "base/mem.h"
-
-#include <stdbool.h>
-#include <stdint.h>
+#include "base/base.h"
 
 struct position {
     uint64_t segment; /* 0: none */

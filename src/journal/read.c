@@ -4,11 +4,7 @@
  * Invariant: what is handed out was at its slot's position when it was verified: durable,
  * and whole by its own checksums. A segment may be trimmed while it is being read; then its slots
  * have no position any more, and the read ends before them. */
-#include "base/crc32c.h"
-#include "base/panic.h"
 #include "journal/journal_internal.h"
-
-#include <string.h>
 
 #define STRETCH_MIN (64u << 10)
 #define STRETCH_MAX (1u << 20)

@@ -3,10 +3,6 @@
  * Invariant: decode accepts only what encode can have written; there is one encoding. */
 #include "journal/record.h"
 
-#include "base/crc32c.h"
-
-#include <string.h>
-
 static const uint8_t segment_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'L', 'O', 'G'};
 
 #define SEGMENT_CHECK_AT (SEGMENT_HEADER_SIZE - 4)

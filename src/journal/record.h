@@ -7,8 +7,7 @@
 #ifndef SYNOD_JOURNAL_RECORD_H
 #define SYNOD_JOURNAL_RECORD_H
 
-#include "base/bytes.h"
-#include "base/status.h"
+#include "base/base.h"
 
 #define SECTOR_SIZE 512u         /* what a disk writes as a whole or not at all */
 #define SEGMENT_RECORDS_AT 4096u /* the header has the first page for itself */

@@ -10,8 +10,6 @@
 
 #include "journal/scan.h"
 
-#include <string.h>
-
 /* The first segment of a new log is small, so that a new member answers at once; the next one has
  * the configured size and is made in the background. */
 #define FIRST_SEGMENT_SIZE (1u << 20)

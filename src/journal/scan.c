@@ -4,10 +4,7 @@
  * chain of everything handed out before. */
 #include "journal/scan.h"
 
-#include "base/crc32c.h"
 #include "journal/names.h"
-
-#include <string.h>
 
 const char scan_remedy[] =
     " What this member promised there can no longer be read. Where others of its cluster know it, "

@@ -8,7 +8,6 @@
 #ifndef SYNOD_JOURNAL_SCAN_H
 #define SYNOD_JOURNAL_SCAN_H
 
-#include "base/text.h"
 #include "journal/record.h"
 
 struct scan_record {

@@ -7,8 +7,6 @@
 #ifndef SYNOD_JOURNAL_SNAPSHOT_H
 #define SYNOD_JOURNAL_SNAPSHOT_H
 
-#include "base/buffer.h"
-#include "base/text.h"
 #include "journal/snapshot_format.h"
 #include "world/world.h"
 

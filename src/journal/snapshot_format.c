@@ -3,10 +3,6 @@
  * Invariant: nothing is handed out of a block whose check does not hold. */
 #include "journal/snapshot_format.h"
 
-#include "base/crc32c.h"
-
-#include <string.h>
-
 static const uint8_t header_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'S', 'N', 'P'};
 static const uint8_t footer_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'E', 'N', 'D'};
 

@@ -6,8 +6,7 @@
 #ifndef SYNOD_JOURNAL_SNAPSHOT_FORMAT_H
 #define SYNOD_JOURNAL_SNAPSHOT_FORMAT_H
 
-#include "base/bytes.h"
-#include "base/status.h"
+#include "base/base.h"
 
 #define SNAPSHOT_VERSION 2u /* 1 had no mark */
 #define SNAPSHOT_MARK_MAX 16u

@@ -2,11 +2,8 @@
  *
  * Invariant: nothing here changes a published snapshot; it is read whole and checked, or
  * removed. */
-#include "base/panic.h"
 #include "journal/scan.h"
 #include "journal/snapshot_internal.h"
-
-#include <string.h>
 
 struct found {
     const struct snapshot_config *config;

@@ -3,7 +3,6 @@
  *
  * Invariant: one job at a time; what the peer sends is believed for nothing but its place
  * in the file. */
-#include "base/panic.h"
 #include "journal/snapshot_internal.h"
 
 #define SYNC_EVERY (8u << 20) /* bounds the flush at the end, which the log has to share */

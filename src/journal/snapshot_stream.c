@@ -4,10 +4,6 @@
  * reported only when the footer agrees and nothing follows it. */
 #include "journal/snapshot_internal.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 #define STREAM_PLACE (SNAPSHOT_STREAM_LEAD + SNAPSHOT_STREAM_PIECE)
 #define STREAM_SIZE (2 * STREAM_PLACE)
 

@@ -3,10 +3,7 @@
  *
  * Invariant: one job at a time, in the order remove, create, write..., sync, close, rename.
  */
-#include "base/panic.h"
 #include "journal/snapshot_internal.h"
-
-#include <string.h>
 
 #define SLICE_MAX (64u << 20)
 /* The disk is asked to finish what it has now and then: one flush of everything at the end would

@@ -3,10 +3,7 @@
  *
  * Invariant: a file named *.log is whole: zeros of its full size, its header, and its entry
  * in the directory are durable before the first record is written to it. */
-#include "base/panic.h"
 #include "journal/journal_internal.h"
-
-#include <string.h>
 
 void spare_header_fill(const struct journal *journal, uint64_t number, uint64_t size,
                        struct segment *segment, uint8_t *at)

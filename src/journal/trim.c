@@ -5,10 +5,7 @@
  * Invariant: the files that are there have consecutive numbers, whenever the power goes,
  * and the highest floor is not below any slot that went. So a removal starts when the one before
  * and its floor are durable, and the first that fails is the last, or is tried again. */
-#include "base/panic.h"
 #include "journal/journal_internal.h"
-
-#include <string.h>
 
 static void removal_start(struct journal *journal);
 

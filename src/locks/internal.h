@@ -7,9 +7,6 @@
 #ifndef SYNOD_LOCKS_INTERNAL_H
 #define SYNOD_LOCKS_INTERNAL_H
 
-#include "base/duration.h"
-#include "base/heap.h"
-#include "base/id_tree.h"
 #include "locks/locks.h"
 #include "service/lock/keys.h"
 #include "store/watch.h"

@@ -1,12 +1,7 @@
 /* Lines: for all who wait here for one lock in one mode, the tokens of its keys in order, kept up
  * to date by one watcher. Within a mode turns come in the order of tokens, so a change looks at the
  * first wait only, however many there are. */
-#include "base/hash.h"
-#include "base/panic.h"
-#include "base/sort.h"
 #include "locks/internal.h"
-
-#include <string.h>
 
 /* A line that is further behind than this is read anew. */
 #define PULLS_MAX 8u

@@ -3,7 +3,6 @@
  * A member that slept, or lags, sees a turn come that is long over. A read round before each grant
  * would show that, but add a round trip to each handover. So the rounds are made beforehand, for as
  * long as anybody stands in a line here, and a grant waits for one only if the last is too old. */
-#include "base/panic.h"
 #include "locks/internal.h"
 
 #define ROUND_INTERVAL_NS (50 * MILLISECOND)

@@ -1,6 +1,5 @@
 /* /status.json: view and verdict as one document. Anybody may read it, as the metrics: it holds
  * nothing of what clients have stored. src/monitor/README.md describes its fields. */
-#include "base/duration.h"
 #include "monitor/internal.h"
 
 #include <jansson.h>

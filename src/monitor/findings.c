@@ -2,11 +2,9 @@
  * sentence of advice that an operator reads is in this file. */
 #include "monitor/verdict.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
 #define FROZEN_MS 7000 /* by then TCP has given up a host that is gone (world/peer.c) */

@@ -1,11 +1,8 @@
 /* From the replica's counters to this member's report, and from all reports to a view. */
-#include "base/duration.h"
-#include "base/panic.h"
 #include "monitor/internal.h"
 
 #include <errno.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #define TICK_MS 100

@@ -1,8 +1,6 @@
 /* One table lists the figures, for the wire and for /status.json. New ones go at its end. */
 #include "monitor/report.h"
 
-#include <stddef.h>
-
 #define FIGURE_MAX (UINT64_C(1) << 53) /* JSON's readers count no further */
 #define FIGURE(name) #name, offsetof(struct report, name)
 #define FIGURES (sizeof figures / sizeof *figures)

@@ -3,7 +3,7 @@
 #ifndef SYNOD_MONITOR_REPORT_H
 #define SYNOD_MONITOR_REPORT_H
 
-#include "base/text.h"
+#include "base/base.h"
 #include "quorum/members.h"
 
 #define SILENT_EVER (UINT64_C(1) << 40) /* as a silence in ms: it was never heard */

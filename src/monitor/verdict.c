@@ -1,10 +1,6 @@
 /* From reports to who hears whom; from that to quorums; from those to one sentence. */
 #include "monitor/verdict.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 #define HEARSAY_MS 1500 /* more than lies between two reports */
 #define TRIALS_MAX 8192 /* sets of members that one question may try: all there are of 13 */
 

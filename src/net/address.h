@@ -6,7 +6,7 @@
 #ifndef SYNOD_NET_ADDRESS_H
 #define SYNOD_NET_ADDRESS_H
 
-#include "base/text.h"
+#include "base/base.h"
 
 #include <uv.h>
 

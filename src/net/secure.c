@@ -1,10 +1,7 @@
 #include "net/secure.h"
 
-#include "base/panic.h"
-
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
-#include <string.h>
 
 /* So much is read at once; with what OpenSSL kept of a record it fits into an owner's room. */
 #define CIPHER_SIZE ((size_t)48 * 1024)

@@ -1,10 +1,8 @@
 #include "net/stream.h"
 
-#include "base/panic.h"
 #include "net/secure.h"
 
 #include <fcntl.h>
-#include <string.h>
 #include <sys/un.h>
 #include <unistd.h>
 

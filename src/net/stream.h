@@ -6,7 +6,6 @@
 #ifndef SYNOD_NET_STREAM_H
 #define SYNOD_NET_STREAM_H
 
-#include "base/buffer.h"
 #include "net/address.h"
 
 /* What the streams of one loop share. */

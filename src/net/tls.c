@@ -1,11 +1,8 @@
 #include "net/secure.h"
 
-#include "base/panic.h"
-
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 

@@ -6,10 +6,7 @@
 #ifndef SYNOD_NET_TLS_H
 #define SYNOD_NET_TLS_H
 
-#include "base/status.h"
-#include "base/text.h"
-
-#include <stdint.h>
+#include "base/base.h"
 
 struct net_tls_config {
     bool accepts; /* connections that come in; otherwise those that we make */

@@ -2,8 +2,6 @@
  * others a skip. So rotations are played through, always with the same random arrivals. */
 #include "plan/model.h"
 
-#include "base/prng.h"
-
 #include <math.h>
 
 #define LONG_AFTER 1e7 /* milliseconds after which nothing of a rotation is left */

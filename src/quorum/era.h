@@ -8,7 +8,7 @@
 #ifndef SYNOD_QUORUM_ERA_H
 #define SYNOD_QUORUM_ERA_H
 
-#include "base/buffer.h"
+#include "base/base.h"
 #include "quorum/members.h"
 
 /* Members of different versions work together, so what is new may only be said when all know it. A

@@ -4,9 +4,7 @@
  * systems may come from a log record or from a peer. */
 #include "quorum/quorum.h"
 
-#include "base/panic.h"
-
-#include <string.h>
+#include "base/base.h"
 
 static uint64_t quorum_first_places(uint32_t members)
 {

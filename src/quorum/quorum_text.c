@@ -1,10 +1,6 @@
 /* The text of quorum systems: one function for each kind in each direction. */
 #include "quorum/quorum_text.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 #define ALLOWED                                                                                    \
     "write majority, q1=N q2=N, weights NAME=N NAME=N ..., or groups NAME+NAME NAME+NAME ..."
 

@@ -11,7 +11,7 @@
 #ifndef SYNOD_QUORUM_QUORUM_TEXT_H
 #define SYNOD_QUORUM_QUORUM_TEXT_H
 
-#include "base/text.h"
+#include "base/base.h"
 #include "quorum/quorum.h"
 
 /* For up to 32 members. False, and a sentence in `error` that names the wrong word and says what is

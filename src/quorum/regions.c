@@ -1,9 +1,7 @@
 /* Regions: Azure's published medians over the 30 days to 2 July 2026, mean of both directions. */
 #include "quorum/regions.h"
 
-#include "base/panic.h"
-
-#include <string.h>
+#include "base/base.h"
 
 const char *const region_names[REGIONS] = {
     "virginia",  "iowa",      "washington", "toronto",   "saopaulo", "dublin", "london",

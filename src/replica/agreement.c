@@ -6,8 +6,6 @@
 
 #include "quorum/quorum_text.h"
 
-#include <string.h>
-
 struct voters {
     uint32_t count;
     const char *names[MEMBERS_MAX];

@@ -9,10 +9,7 @@
  * older one of its slot may still be what is found there. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
 #include "store/watch.h"
-
-#include <string.h>
 
 #define FETCH_TIMEOUT_NS SECOND
 #define SERVE_ENTRIES_MAX 256

@@ -6,10 +6,6 @@
  * Invariant: no decision of the replica depends on anything here. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 #define ROUND_TRIP_FIRST_NS 100000
 #define WALL_MS_MAX (UINT64_C(1) << 52)
 

@@ -15,8 +15,6 @@
  * Invariant: the engine is that of r->era, and at the end of every step the machine is in it. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
 #define RECORD_ERA (RECORD_HOST + 2)
 
 /* A member that is not in its era, not yet or no more, learns all the same: it gets a place behind

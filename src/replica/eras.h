@@ -2,7 +2,6 @@
 #ifndef SYNOD_REPLICA_ERAS_H
 #define SYNOD_REPLICA_ERAS_H
 
-#include "base/text.h"
 #include "journal/journal.h"
 #include "quorum/era.h"
 #include "wire/message.h"

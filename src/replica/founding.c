@@ -10,8 +10,6 @@
  * Invariant: only a new member takes part, and what it says waits in the gate for its disk. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
 #define RECORD_FOUNDING (RECORD_HOST + 3)
 
 static void paxos_make(struct replica *r)

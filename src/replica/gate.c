@@ -4,10 +4,6 @@
  * in the order in which they came, and none leaves before its record. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 struct held_message {
     struct list link;
     uint64_t lsn;

@@ -2,8 +2,6 @@
 #ifndef SYNOD_REPLICA_GATE_H
 #define SYNOD_REPLICA_GATE_H
 
-#include "base/blob.h"
-#include "base/list.h"
 #include "wire/message.h"
 
 struct replica;

@@ -3,12 +3,7 @@
  * or an error. */
 #include "replica/identity.h"
 
-#include "base/crc32c.h"
-#include "base/hash.h"
-#include "base/panic.h"
 #include "journal/journal.h"
-
-#include <string.h>
 
 #define IDENTITY_MAGIC UINT64_C(0x314449444f4e5953) /* "SYNODID1" */
 #define IDENTITY_VERSION 4 /* 1 had no `log`, 2 no `founders`, 3 no `generation` */

@@ -9,7 +9,6 @@
 #ifndef SYNOD_REPLICA_IDENTITY_H
 #define SYNOD_REPLICA_IDENTITY_H
 
-#include "base/text.h"
 #include "quorum/era.h"
 #include "world/world.h"
 

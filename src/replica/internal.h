@@ -31,7 +31,6 @@
 #ifndef SYNOD_REPLICA_INTERNAL_H
 #define SYNOD_REPLICA_INTERNAL_H
 
-#include "base/duration.h"
 #include "replica/catchup.h"
 #include "replica/contact.h"
 #include "replica/eras.h"

@@ -10,9 +10,6 @@
  * that slept may find clocks run out that others have wound since. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-#include "base/sort.h"
-
 #define EXPIRE_BATCH_MAX 1000
 #define EXPIRE_LATER_NS (100 * MILLISECOND) /* when too much waits to be proposed */
 #define ASK_AGAIN_NS SECOND

@@ -2,8 +2,6 @@
 #ifndef SYNOD_REPLICA_LESSOR_H
 #define SYNOD_REPLICA_LESSOR_H
 
-#include "base/heap.h"
-#include "base/id_tree.h"
 #include "replica/replica.h"
 #include "wire/message.h"
 

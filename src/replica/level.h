@@ -2,7 +2,6 @@
 #ifndef SYNOD_REPLICA_LEVEL_H
 #define SYNOD_REPLICA_LEVEL_H
 
-#include "base/text.h"
 #include "service/command.h"
 
 struct replica;

@@ -7,10 +7,6 @@
  * others has voted; and who votes there has all the rest. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 #define STRANGER_NS (5 * SECOND)
 #define CALLED_NS SECOND    /* until then it may just have started, and not be there yet */
 #define PROMOTE_BEHIND 1000 /* slots that a member may lack to get its vote: a window */

@@ -8,11 +8,8 @@
  * machine, which takes them only in that order, can always go on. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
 #include "service/operation.h"
 #include "service/service.h"
-
-#include <string.h>
 
 struct forwarded_batch {
     struct list link;

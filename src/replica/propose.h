@@ -2,9 +2,6 @@
 #ifndef SYNOD_REPLICA_PROPOSE_H
 #define SYNOD_REPLICA_PROPOSE_H
 
-#include "base/blob.h"
-#include "base/duration.h"
-#include "base/list.h"
 #include "replica/replica.h"
 #include "wire/message.h"
 

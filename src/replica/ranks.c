@@ -6,8 +6,6 @@
  * rank decides how fast the cluster is, and never what it decides. */
 #include "replica/internal.h"
 
-#include <string.h>
-
 /* In election timeouts, which are a second by default. */
 #define KEPT_UP 10 /* so long a member has to have kept up to get the leadership */
 #define AGAIN 60   /* so long it is not given to one who could not keep it for as long */

@@ -13,8 +13,6 @@
  * served, in the era in which they were asked for. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
 #define ROUND_SLOW_NS (500 * MILLISECOND)
 
 void reads_init(struct replica *r)

@@ -6,10 +6,6 @@
  * turn sends it off. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 #define STORE_WORK_BUDGET 2000
 #define STEPS_A_TURN_MAX 64
 

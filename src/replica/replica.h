@@ -9,7 +9,6 @@
 #ifndef SYNOD_REPLICA_REPLICA_H
 #define SYNOD_REPLICA_REPLICA_H
 
-#include "base/text.h"
 #include "consensus/engine.h"
 #include "replica/identity.h"
 #include "replica/request.h"

@@ -2,10 +2,7 @@
  * cancelling it, answering it and letting it run out are the same few lines everywhere. The one
  * invariant: it has left its list before its callback runs, so that the callback may submit it
  * again or free it. */
-#include "base/panic.h"
 #include "replica/internal.h"
-
-#include <string.h>
 
 void request_init(struct request *request, request_done_fn done)
 {

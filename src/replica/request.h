@@ -5,8 +5,6 @@
 #ifndef SYNOD_REPLICA_REQUEST_H
 #define SYNOD_REPLICA_REQUEST_H
 
-#include "base/list.h"
-#include "base/status.h"
 #include "journal/journal.h"
 #include "quorum/era.h"
 #include "service/machine.h"

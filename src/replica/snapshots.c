@@ -3,8 +3,6 @@
  * published and the engine's restated hard state behind it is durable. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
-
 #define SNAPSHOT_BYTES_DEFAULT (UINT64_C(64) * 1024 * 1024)
 #define PACE_BYTES_PER_MS (UINT64_C(16) * 1024)
 #define SNAPSHOT_SLOTS_DEFAULT UINT64_C(100000)

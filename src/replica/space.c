@@ -10,8 +10,6 @@
 #include "service/operation.h"
 #include "service/service.h"
 
-#include <string.h>
-
 #define FULL_NS (3 * SECOND)            /* a peer whose disk is full says so every second */
 #define CEILING_MIN (UINT64_C(1) << 20) /* even if keys have taken everything */
 

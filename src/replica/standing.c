@@ -24,10 +24,7 @@
  * memory. */
 #include "replica/internal.h"
 
-#include "base/panic.h"
 #include "journal/damaged.h"
-
-#include <string.h>
 
 /* How long a start waits for members that may know better, in heartbeats. */
 #define PATIENCE 2

@@ -2,8 +2,6 @@
  * changes nothing. */
 #include "replica/internal.h"
 
-#include <string.h>
-
 void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value)
 {
     uint32_t bucket = 0;

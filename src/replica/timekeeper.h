@@ -2,7 +2,6 @@
 #ifndef SYNOD_REPLICA_TIMEKEEPER_H
 #define SYNOD_REPLICA_TIMEKEEPER_H
 
-#include "base/blob.h"
 #include "replica/replica.h"
 
 struct timekeeper {

@@ -10,8 +10,6 @@
  * a callback may cancel or submit whatever it likes. */
 #include "replica/internal.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
 #include "service/authorize.h"
 
 #define PAUSE_MS_MAX 1024u

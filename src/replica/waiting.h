@@ -2,8 +2,6 @@
 #ifndef SYNOD_REPLICA_WAITING_H
 #define SYNOD_REPLICA_WAITING_H
 
-#include "base/heap.h"
-#include "base/id_tree.h"
 #include "replica/streams.h"
 
 struct waiting {

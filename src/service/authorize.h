@@ -8,7 +8,6 @@
 #ifndef SYNOD_SERVICE_AUTHORIZE_H
 #define SYNOD_SERVICE_AUTHORIZE_H
 
-#include "base/map.h"
 #include "service/command.h"
 #include "service/users.h"
 

@@ -13,7 +13,7 @@
 #ifndef SYNOD_SERVICE_CLOCK_H
 #define SYNOD_SERVICE_CLOCK_H
 
-#include "base/buffer.h"
+#include "base/base.h"
 
 struct machine;
 

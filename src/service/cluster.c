@@ -3,8 +3,6 @@
  * alarms. */
 #include "service/cluster.h"
 
-#include <string.h>
-
 void cluster_init(struct cluster *cluster, struct mem *mem)
 {
     *cluster = (struct cluster){.mem = mem};

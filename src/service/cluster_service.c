@@ -1,5 +1,4 @@
 /* The service of the cluster itself: its lessor, members, alarms, digests, eras and time. */
-#include "base/panic.h"
 #include "service/machine_internal.h"
 #include "service/service.h"
 

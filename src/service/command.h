@@ -4,9 +4,6 @@
 #ifndef SYNOD_SERVICE_COMMAND_H
 #define SYNOD_SERVICE_COMMAND_H
 
-#include "base/arena.h"
-#include "base/buffer.h"
-#include "base/status.h"
 #include "quorum/era.h"
 #include "service/clock.h"
 #include "service/copy.h"

@@ -3,8 +3,7 @@
 #ifndef SYNOD_SERVICE_DECODER_H
 #define SYNOD_SERVICE_DECODER_H
 
-#include "base/arena.h"
-#include "base/buffer.h"
+#include "base/base.h"
 
 /* No key and no value is larger; far above what any front lets in. */
 #define COMMAND_BYTES_MAX ((size_t)128 * 1024 * 1024)

@@ -2,7 +2,6 @@
 #ifndef SYNOD_SERVICE_DESCRIBE_H
 #define SYNOD_SERVICE_DESCRIBE_H
 
-#include "base/text.h"
 #include "store/kv.h"
 
 /* A JSON string alone. What is too long is cut: nobody hides what he does behind a long key. */

@@ -5,7 +5,6 @@
  * Members of different versions send each other snapshots. So the number of the format follows the
  * era's level, and what came with a level is there from that level on.
  * Whoever knows less refuses the file for its number, and does not misread it. */
-#include "base/panic.h"
 #include "service/machine_internal.h"
 #include "service/service.h"
 

@@ -3,7 +3,6 @@
  * much later, how uncertain. That is about six bytes a batch. */
 #include "service/moments.h"
 
-#include "base/big_endian.h"
 #include "service/machine_internal.h"
 
 #define KEY_SIZE 16u

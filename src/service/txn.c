@@ -2,7 +2,6 @@
  * first, from the state before; checks and execution follow the same path in the same order. */
 #include "service/txn.h"
 
-#include "base/panic.h"
 #include "store/walk.h"
 
 #define COMPARE_SLICE 64u

@@ -2,8 +2,6 @@
  * answers, and which changes make a revision, are etcd's. */
 #include "service/users.h"
 
-#include <string.h>
-
 /* --- Arrays of things with a name --------------------------------------------------------------*/
 
 static struct bytes copy(struct mem *mem, struct bytes bytes)

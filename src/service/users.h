@@ -7,7 +7,6 @@
 #ifndef SYNOD_SERVICE_USERS_H
 #define SYNOD_SERVICE_USERS_H
 
-#include "base/buffer.h"
 #include "store/kv.h"
 
 #define ROOT "root" /* the user that must exist, and the role that may do everything */

@@ -1,6 +1,5 @@
 /* Users to and from bytes: the changes in the log, and the whole in a snapshot
  * (doc/formats/command.md). */
-#include "base/hash.h"
 #include "service/users.h"
 
 static void encode_permission(struct buffer *buffer, const struct permission *permission)

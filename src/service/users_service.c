@@ -1,5 +1,4 @@
 /* The service of users and roles: one command, whose verbs are in users.h. */
-#include "base/hash.h"
 #include "service/machine_internal.h"
 #include "service/service.h"
 

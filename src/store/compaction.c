@@ -7,10 +7,7 @@
  *
  * A deletion at the target itself stays until the next pass: a watch from exactly there still sees
  * it, though not what was deleted. */
-#include "base/panic.h"
 #include "store/store_internal.h"
-
-#include <string.h>
 
 #define HASH_BYTES_A_VERSION 1024u /* are hashed in about the time in which one is freed */
 

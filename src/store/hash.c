@@ -2,9 +2,6 @@
  * (src/bolt/README.md): its place, then its pair as a protocol buffer. */
 #include "store/hash.h"
 
-#include "base/big_endian.h"
-#include "base/crc32c.h"
-#include "base/panic.h"
 #include "store/store_internal.h"
 
 #define LINK_COST 32u /* of a step along the versions of a key */

@@ -2,10 +2,6 @@
  * that searches need no special case and tidying can wait for a convenient moment. */
 #include "store/history.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 void history_init(struct history *history, struct mem *mem)
 {
     *history = (struct history){.mem = mem};

@@ -3,12 +3,6 @@
  * slice of a snapshot, however long the whole takes. */
 #include "store/keyspace.h"
 
-#include "base/hash.h"
-#include "base/list.h"
-#include "base/panic.h"
-
-#include <string.h>
-
 #define FINGERS 16u
 
 struct keyspace {

@@ -10,8 +10,6 @@
 #ifndef SYNOD_STORE_KEYSPACE_H
 #define SYNOD_STORE_KEYSPACE_H
 
-#include "base/buffer.h"
-#include "base/status.h"
 #include "store/tree.h"
 
 /* Key and value together are smaller. */

@@ -3,11 +3,8 @@
 #ifndef SYNOD_STORE_KV_H
 #define SYNOD_STORE_KV_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 #include "store/refusal.h"
-
-#include <stdbool.h>
-#include <stdint.h>
 
 /* One version of a key. A deletion in an event has only key and mod_revision. */
 struct kv {

@@ -1,8 +1,5 @@
 /* Leases: who exists, and which keys hang on whom. A lease keeps its keys in a small tree of its
  * own, so that revoking takes them in key order on every member alike. */
-#include "base/hash.h"
-#include "base/panic.h"
-#include "base/sort.h"
 #include "store/store_internal.h"
 
 struct lease *lease_find(const struct store *store, int64_t id)

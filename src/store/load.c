@@ -1,6 +1,5 @@
 /* Loading: records in any pieces, each checked for itself and against what came before it, so that
  * no sequence of bytes makes a store that could not have grown by itself. */
-#include "base/panic.h"
 #include "store/snapshot_format.h"
 #include "store/store_internal.h"
 

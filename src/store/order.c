@@ -3,7 +3,6 @@
  * that can be read. */
 #include "store/order.h"
 
-#include "base/panic.h"
 #include "store/range.h"
 #include "store/store_internal.h"
 

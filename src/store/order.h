@@ -8,7 +8,6 @@
 #ifndef SYNOD_STORE_ORDER_H
 #define SYNOD_STORE_ORDER_H
 
-#include "base/buffer.h"
 #include "store/walk.h"
 
 struct ordered;

@@ -1,7 +1,6 @@
 /* Reading: ranges at any revision that is not compacted, with etcd's sorting, filters and counts.
  */
 #include "store/range.h"
-#include "base/sort.h"
 #include "store/store_internal.h"
 
 uint64_t store_count(const struct store *store, const struct key_range *range)

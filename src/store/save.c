@@ -4,7 +4,6 @@
  * The walk remembers a place by revision, not by address. What is written after it began has a
  * higher revision and is left out; giving memory back after a compaction does not begin while it
  * lasts. */
-#include "base/panic.h"
 #include "store/snapshot_format.h"
 #include "store/store_internal.h"
 

@@ -2,8 +2,6 @@
 #ifndef SYNOD_STORE_SNAPSHOT_FORMAT_H
 #define SYNOD_STORE_SNAPSHOT_FORMAT_H
 
-#include "base/buffer.h"
-#include "base/status.h"
 #include "store/store.h"
 #include "store/version.h"
 

@@ -1,8 +1,6 @@
 /* Writing: a put or a deletion is a new version, at the front of its key's chain and at the end of
  * the history. Everything that the store allocates goes through a counter of its own: that is its
  * size. */
-#include "base/hash.h"
-#include "base/panic.h"
 #include "store/store_internal.h"
 
 /* A deletion is a version with one word, and a place in the history. */

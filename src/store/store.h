@@ -11,9 +11,6 @@
 #ifndef SYNOD_STORE_STORE_H
 #define SYNOD_STORE_STORE_H
 
-#include "base/arena.h"
-#include "base/buffer.h"
-#include "base/status.h"
 #include "store/kv.h"
 
 struct store;

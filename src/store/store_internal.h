@@ -2,8 +2,6 @@
 #ifndef SYNOD_STORE_STORE_INTERNAL_H
 #define SYNOD_STORE_STORE_INTERNAL_H
 
-#include "base/id_tree.h"
-#include "base/list.h"
 #include "store/hash.h"
 #include "store/history.h"
 #include "store/store.h"

@@ -4,7 +4,6 @@
  * and go at one place do not make nodes come and go. */
 #include "store/tree.h"
 
-#include "base/panic.h"
 #include "store/tree_node.h"
 
 #define LEAF_CAPACITY_FIRST 4u

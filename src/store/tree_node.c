@@ -2,10 +2,6 @@
  * agrees with the first in that many bytes; whoever brings in a key that does not, lowers it. */
 #include "store/tree_node.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 static size_t node_size(uint32_t capacity, bool leaf)
 {
     size_t slot =

@@ -1,10 +1,6 @@
 /* Making, reading and freeing versions and keys. The layout is known to this file alone. */
 #include "store/version.h"
 
-#include "base/panic.h"
-
-#include <string.h>
-
 static size_t version_words(uint32_t flags)
 {
     return (flags & VERSION_TOMBSTONE ? 1u : 0u) + (flags & VERSION_REWRITE ? 2u : 0u) +

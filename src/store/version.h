@@ -7,7 +7,6 @@
 #ifndef SYNOD_STORE_VERSION_H
 #define SYNOD_STORE_VERSION_H
 
-#include "base/mem.h"
 #include "store/kv.h"
 
 struct version;

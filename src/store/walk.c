@@ -1,7 +1,6 @@
 /* Slices of a range. A walk remembers a key, not a place in the tree, which changes under it. */
 #include "store/walk.h"
 
-#include "base/panic.h"
 #include "store/range.h"
 #include "store/store_internal.h"
 

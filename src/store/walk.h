@@ -7,7 +7,6 @@
 #ifndef SYNOD_STORE_WALK_H
 #define SYNOD_STORE_WALK_H
 
-#include "base/arena.h"
 #include "store/kv.h"
 
 struct store;

@@ -4,10 +4,7 @@
  * waits for it behind `next`, and commits pass it by). Nothing is ever queued for it. */
 #include "store/watch.h"
 
-#include "base/panic.h"
 #include "store/store_internal.h"
-
-#include <string.h>
 
 /* Versions that one pull passes without a match before it lets others go first. */
 #define WATCH_SLICE 4096u

@@ -8,7 +8,6 @@
 #ifndef SYNOD_STORE_WATCH_H
 #define SYNOD_STORE_WATCH_H
 
-#include "base/arena.h"
 #include "store/kv.h"
 
 struct store;

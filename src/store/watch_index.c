@@ -5,9 +5,6 @@
  * once, and finds nobody afterwards. */
 #include "store/watch_index.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
 #define BUCKETS_FIRST 16u
 #define PER_BUCKET 2u
 

@@ -2,8 +2,6 @@
  * directions walk that list: an encoder that forgets what its decoder expects cannot be written. */
 #include "wire/message.h"
 
-#include <stddef.h>
-
 enum field {
     FIELD_END,
     FIELD_ID,

@@ -7,8 +7,7 @@
 #ifndef SYNOD_WIRE_MESSAGE_H
 #define SYNOD_WIRE_MESSAGE_H
 
-#include "base/bytes.h"
-#include "base/status.h"
+#include "base/base.h"
 
 enum message_kind {
     MESSAGE_ENGINE = 1,         /* inner: the engine's head; payload: its entry */

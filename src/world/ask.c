@@ -6,8 +6,6 @@
 #include "net/stream.h"
 #include "world/real_internal.h"
 
-#include <string.h>
-
 #define ASK_REPLY_MAX (GREETING_SIZE + FRAME_HEADER_SIZE + ANSWER_SIZE_MAX)
 
 struct asking {

@@ -3,12 +3,7 @@
 #ifndef SYNOD_WORLD_ASK_H
 #define SYNOD_WORLD_ASK_H
 
-#include "base/buffer.h"
-#include "base/status.h"
-#include "base/text.h"
 #include "net/tls.h"
-
-#include <stdint.h>
 
 /* Asks the member at `url` ("http://host:port"; with `tls`, https too), and appends what it says to
  * `answer` (64 KiB at most). Blocks, for `timeout_ms` milliseconds at most and as long as the name

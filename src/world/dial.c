@@ -4,9 +4,6 @@
  * not up is always on its way there, by a timer, a request or a closing handle, until dial_stop. */
 #include "world/real_internal.h"
 
-#include "base/panic.h"
-
-#include <string.h>
 #include <sys/random.h>
 
 #define DIAL_PATIENCE_MS 3000

@@ -6,7 +6,6 @@
 #ifndef SYNOD_WORLD_DISK_H
 #define SYNOD_WORLD_DISK_H
 
-#include "base/text.h"
 #include "world/disk_direct.h"
 #include "world/disk_remains.h"
 #include "world/world.h"

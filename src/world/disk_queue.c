@@ -4,8 +4,6 @@
  * `finished`; the mutex is held only to pass it on, never while a disk works. */
 #include "world/disk_queue.h"
 
-#include "base/panic.h"
-
 #include <errno.h>
 #include <signal.h>
 #include <time.h>

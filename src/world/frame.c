@@ -4,11 +4,6 @@
  * whole, and gathered when they did not; which of the two happened shows in nothing but speed. */
 #include "world/frame.h"
 
-#include "base/crc32c.h"
-#include "base/panic.h"
-
-#include <string.h>
-
 static const uint8_t greeting_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'L', 'N', 'K'};
 
 void greeting_encode(const struct greeting *greeting, uint8_t ret_raw[GREETING_SIZE])

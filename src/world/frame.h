@@ -5,9 +5,7 @@
 #ifndef SYNOD_WORLD_FRAME_H
 #define SYNOD_WORLD_FRAME_H
 
-#include "base/blob.h"
-#include "base/buffer.h"
-#include "base/status.h"
+#include "base/base.h"
 
 #define LINK_VERSION 3
 #define GREETING_SIZE 32 /* in every version */

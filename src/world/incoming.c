@@ -8,8 +8,6 @@
  * since nothing after it can be trusted to begin at the right byte. */
 #include "world/real_internal.h"
 
-#include <string.h>
-
 /* Members and strangers together; a cluster has at most 32 members. */
 #define INCOMING_MAX 96
 #define INCOMING_PATIENCE_MS 5000

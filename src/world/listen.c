@@ -4,8 +4,6 @@
  * name that means several addresses may lack some of them (a machine without IPv6), not all. */
 #include "world/real_internal.h"
 
-#include <string.h>
-
 #define LISTEN_BACKLOG 128
 
 static void listen_closed(uv_handle_t *handle)

@@ -7,7 +7,6 @@
 #ifndef SYNOD_WORLD_LOG_H
 #define SYNOD_WORLD_LOG_H
 
-#include "base/text.h"
 #include "world/world.h"
 
 enum log_format {

@@ -6,9 +6,7 @@
 #ifndef SYNOD_WORLD_MEM_SYSTEM_H
 #define SYNOD_WORLD_MEM_SYSTEM_H
 
-#include "base/mem.h"
-
-#include <stdint.h>
+#include "base/base.h"
 
 /* Always the same one; the first call tunes malloc for a small resident size. */
 struct mem *mem_system(void);

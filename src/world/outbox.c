@@ -3,7 +3,6 @@
  * while it grows. */
 #include "world/outbox.h"
 
-#include "base/panic.h"
 #include "world/frame.h"
 
 /* Below this a copy costs less than one more vector. */

@@ -5,8 +5,7 @@
 #ifndef SYNOD_WORLD_OUTBOX_H
 #define SYNOD_WORLD_OUTBOX_H
 
-#include "base/blob.h"
-#include "base/buffer.h"
+#include "base/base.h"
 
 #include <uv.h>
 

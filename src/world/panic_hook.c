@@ -2,8 +2,6 @@
  * aborts, so that a core can be kept and a supervisor sees an abnormal end. */
 #include "world/panic_hook.h"
 
-#include "base/panic.h"
-
 #include <stdlib.h>
 #include <unistd.h>
 

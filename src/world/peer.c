@@ -9,8 +9,6 @@
  * either direction is made anew: then the other side has shown that it is there. */
 #include "world/real_internal.h"
 
-#include "base/panic.h"
-
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>

@@ -5,12 +5,10 @@
  * the memory goes when the count is zero, not before. */
 #include "world/real.h"
 
-#include "base/panic.h"
 #include "world/mem_system.h"
 #include "world/real_internal.h"
 
 #include <signal.h>
-#include <string.h>
 #include <sys/random.h>
 #include <sys/timex.h>
 #include <time.h>

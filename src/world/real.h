@@ -6,7 +6,6 @@
 #ifndef SYNOD_WORLD_REAL_H
 #define SYNOD_WORLD_REAL_H
 
-#include "base/text.h"
 #include "net/address.h"
 #include "net/tls.h"
 #include "world/log.h"

@@ -6,8 +6,6 @@
 #ifndef SYNOD_WORLD_REAL_INTERNAL_H
 #define SYNOD_WORLD_REAL_INTERNAL_H
 
-#include "base/list.h"
-#include "base/prng.h"
 #include "net/stream.h"
 #include "world/disk_queue.h"
 #include "world/frame.h"

@@ -4,9 +4,6 @@
  * use; without any in use it is in the list of empty pages; full, it is in none. */
 #include "world/slab.h"
 
-#include "base/panic.h"
-
-#include <stdint.h>
 #include <sys/mman.h>
 
 #define REGION_SIZE ((size_t)2 * 1024 * 1024)

@@ -10,10 +10,7 @@
 #ifndef SYNOD_WORLD_SLAB_H
 #define SYNOD_WORLD_SLAB_H
 
-#include "base/list.h"
-
-#include <stdbool.h>
-#include <stddef.h>
+#include "base/base.h"
 
 #define SLAB_STEP ((size_t)16)
 #define SLAB_FINE ((size_t)1024)

@@ -6,12 +6,7 @@
 #ifndef SYNOD_WORLD_WORLD_H
 #define SYNOD_WORLD_WORLD_H
 
-#include <stdbool.h>
-
-#include "base/blob.h"
-#include "base/buffer.h"
-#include "base/bytes.h"
-#include "base/status.h"
+#include "base/base.h"
 
 struct world;
 

@@ -2,7 +2,6 @@
 #include "sim/lock/lock.h"
 
 #include <stdio.h>
-#include <string.h>
 
 static bool begins(struct bytes key, const char *prefix)
 {

@@ -7,8 +7,6 @@
 
 #include "service/moments.h"
 
-#include <inttypes.h>
-
 #define DRAW_STREAM 20u
 /* Beyond the hold, the longest delay and a change of leader: a batch that was lost before all was
  * healed is sent again after pauses that double. */

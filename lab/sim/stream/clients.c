@@ -2,8 +2,6 @@
 #include "service/moments.h"
 #include "sim/stream/actor.h"
 
-#include <inttypes.h>
-
 static bool chance(struct actor *a, uint32_t percent)
 {
     return draw_percent(&a->cast->prng, percent);

@@ -2,11 +2,7 @@
  * delivery, then the count. */
 #include "sim/stream/model.h"
 
-#include "base/panic.h"
-
-#include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #define JOB_HEAD "$3\r\njob\r\n$4\r\n"
 #define JOB_FORMAT JOB_HEAD "%04" PRIu64 "\r\n"

@@ -6,7 +6,6 @@
 #ifndef SYNOD_SIM_STREAM_MODEL_H
 #define SYNOD_SIM_STREAM_MODEL_H
 
-#include "base/hash.h"
 #include "sim/oracle_internal.h"
 
 enum {

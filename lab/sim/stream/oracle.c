@@ -2,12 +2,6 @@
  * that the others are the same. */
 #include "sim/stream/oracle.h"
 
-#include "base/duration.h"
-#include "base/panic.h"
-
-#include <inttypes.h>
-#include <string.h>
-
 #define IDLE_TAKES_MAX 20u /* beyond one for each that a client asked for */
 
 struct stream_oracle *stream_oracle_new(struct oracle *oracle)

@@ -1,10 +1,5 @@
 /* What is demanded of all that one connection is told. */
-#include "base/hash.h"
-#include "base/panic.h"
 #include "sim/znode/oracle.h"
-
-#include <inttypes.h>
-#include <string.h>
 
 #define require(link, holds, name, what)                                                           \
     demand((link)->oracle, holds, name, "session %" PRIx64 " at member %u: %s",                    \

@@ -1,11 +1,8 @@
 #include "sim/znode/model.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
 #include "service/znode/read.h"
 
 #include <stdio.h>
-#include <string.h>
 
 struct tree_place *tree_place(struct tree_model *m, struct bytes path)
 {

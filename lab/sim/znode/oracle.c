@@ -1,9 +1,6 @@
 /* What is demanded of a member's whole tree, and of a backup. link.c has the rest. */
 #include "sim/znode/oracle.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 bool tree_stat_equal(const struct znode_stat *a, const struct znode_stat *b)
 {
     return memcmp(a, b, offsetof(struct znode_stat, children) + sizeof a->children) == 0;

@@ -4,9 +4,6 @@
 #include "cli/json.h"
 #include "cli/print.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #define NUMBER(name_, preset_, least, most)                                                        \
     .name = (name_), .kind = OPTION_NUMBER, .preset = (preset_), .minimum = (least),               \
     .maximum = (most)

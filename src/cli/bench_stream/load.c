@@ -5,7 +5,6 @@
 #include "service/stream/entry.h"
 
 #include <signal.h>
-#include <string.h>
 
 #define FIELD "data"
 #define GROUP "bench"

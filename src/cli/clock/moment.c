@@ -1,13 +1,10 @@
 /* synod moment, and the flags of other commands that ask the same service. */
 #include "cli/clock/moment.h"
 
-#include "base/duration.h"
 #include "cli/commands.h"
 #include "cli/json.h"
 
 #include <ctype.h>
-#include <inttypes.h>
-#include <string.h>
 #include <synod_clock.pb-c.h>
 #include <time.h>
 

@@ -1,9 +1,7 @@
 /* synod import: its command line. See import.h. */
-#include "base/duration.h"
 #include "cli/commands.h"
 #include "cli/import/import.h"
 
-#include <string.h>
 #include <unistd.h>
 
 static const struct option flags[] = {

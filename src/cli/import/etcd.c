@@ -3,14 +3,12 @@
  *
  * Invariant, from the end of the first copy: the cluster at its revision is the source at that same
  * revision. So nothing else may make revisions here, and leases are held until the switch. */
-#include "base/duration.h"
 #include "cli/copying.h"
 #include "cli/import/import.h"
 #include "cli/json.h"
 #include "cli/watcher.h"
 #include "service/copy.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <synod_import.pb-c.h>
 

@@ -1,7 +1,5 @@
 /* Imports from the directories of a ZooKeeper that has stopped: the newest snapshot that is whole,
  * and the logs behind it. All is read and checked before anything is written. */
-#include "base/big_endian.h"
-#include "base/duration.h"
 #include "cli/file_map.h"
 #include "cli/import/image.h"
 #include "cli/import/import.h"
@@ -9,7 +7,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
-#include <string.h>
 
 struct files {
     struct import *import;

@@ -1,11 +1,9 @@
 /* The cluster's side of an import. One request is under way at a time, and one whose outcome is
  * unknown ends the import: sent again, the first might still be applied on top of newer ones. */
-#include "base/duration.h"
 #include "cli/copying.h"
 #include "cli/import/import.h"
 #include "cli/json.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 
 #define BATCH_BYTES_MAX ((size_t)256 * 1024) /* with one more node, within what members take */

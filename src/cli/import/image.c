@@ -3,10 +3,6 @@
  * all of them from there gives the exact state, if those that do not fit are skipped. */
 #include "cli/import/image.h"
 
-#include "base/big_endian.h"
-
-#include <string.h>
-
 /* What stands in the place of a session as a node's owner. */
 #define OWNER_CONTAINER (UINT64_C(1) << 63)
 #define OWNER_TTL (UINT64_C(0xff) << 56)

@@ -3,7 +3,6 @@
 #ifndef SYNOD_CLI_IMPORT_IMAGE_H
 #define SYNOD_CLI_IMPORT_IMAGE_H
 
-#include "base/map.h"
 #include "service/znode/jute.h"
 #include "service/znode/rows.h"
 

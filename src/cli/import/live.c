@@ -6,8 +6,6 @@
  * The protocol does not show which nodes are containers or have a TTL, nor the timeouts of
  * sessions. So ephemeral nodes stay behind, as if their sessions had ended, and all others are
  * persistent. */
-#include "base/duration.h"
-#include "base/hash.h"
 #include "cli/import/client.h"
 #include "cli/import/import.h"
 

@@ -1,8 +1,5 @@
 #include "cli/lock/claim.h"
 
-#include "base/duration.h"
-
-#include <inttypes.h>
 #include <signal.h>
 
 const struct option claim_flags[] = {

@@ -5,8 +5,6 @@
 #include "cli/lock/show.h"
 #include "service/lock/command.h"
 
-#include <inttypes.h>
-#include <string.h>
 #include <synod_barrier.pb-c.h>
 
 static const struct option flags[] = {

@@ -1,6 +1,5 @@
 /* synod bench lock: how long a lock takes from one holder to the next, in puts. The two are timed
  * in turns and through the same member, so a busy machine slows both alike. */
-#include "base/panic.h"
 #include "cli/commands.h"
 #include "cli/histogram.h"
 #include "cli/json.h"
@@ -9,7 +8,6 @@
 #include "service/lock/command.h"
 
 #include <etcd_lock.pb-c.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 #define LEASE_TTL 3600

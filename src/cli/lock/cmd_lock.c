@@ -6,7 +6,6 @@
 #include "cli/print.h"
 #include "service/lock/command.h"
 
-#include <inttypes.h>
 #include <unistd.h>
 
 #define COMMAND_HELP                                                                               \

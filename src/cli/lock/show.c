@@ -8,7 +8,6 @@
 #include "cli/print.h"
 #include "service/lock/keys.h"
 
-#include <inttypes.h>
 #include <synod_clock.pb-c.h>
 #include <synod_lock.pb-c.h>
 #include <time.h>

@@ -7,7 +7,6 @@
 #include "quorum/quorum_text.h"
 
 #include <math.h>
-#include <string.h>
 
 #define TEXT_MAX 1024
 #define CHANGES_MAX 2

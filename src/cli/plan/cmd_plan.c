@@ -4,10 +4,7 @@
 #include "cli/read_all.h"
 #include "cli/status/survey.h"
 
-#include "base/panic.h"
-
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 static const struct options_spec spec = {

@@ -1,7 +1,6 @@
 /* Lines may come in any order: a site exists from the first time that it is named. */
 #include "cli/plan/question.h"
 
-#include "base/duration.h"
 #include "cli/engine_choice.h"
 #include "cli/options.h"
 #include "cli/print.h"
@@ -13,7 +12,6 @@
 #include <math.h>
 #include <stdarg.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define TIME_MAX 10000.0 /* of a round trip or a sync */
 

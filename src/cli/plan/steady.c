@@ -5,8 +5,6 @@
  * put are what is measured. But they are the same ones in every pass, and a stall hits others. */
 #include "cli/plan/steady.h"
 
-#include "base/panic.h"
-
 #include <stdlib.h>
 
 #define UNDER_WAY_MAX 1024

@@ -1,12 +1,10 @@
 /* A survey for people: never wider than 80 columns, and the verdict comes last, where the eye is.
  */
-#include "base/panic.h"
 #include "cli/print.h"
 #include "cli/status/survey.h"
 #include "quorum/members.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 

@@ -5,7 +5,6 @@
 #include "cli/ask_status.h"
 #include "quorum/members.h"
 
-#include <string.h>
 #include <time.h>
 
 #define PATIENCE_MS 2000 /* for members that nobody asked for by name: the others speak of them */

@@ -1,14 +1,11 @@
 /* synod queue, synod topic: their flags, and the verbs that are one call. Both act on streams; they
  * differ in what kind of stream they make when there is none. */
-#include "base/panic.h"
 #include "cli/commands.h"
 #include "cli/read_all.h"
 #include "cli/stream/stream.h"
 #include "service/stream/command.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define DURATION .kind = OPTION_DURATION, .maximum = (int64_t)(STREAM_MS_MAX * MILLISECOND)
 #define NUMBER(max) .kind = OPTION_NUMBER, .maximum = (max)

@@ -1,12 +1,6 @@
 /* synod queue show: a row for each group of each stream; with --watch again every second, with
  * rates and the recent course of what waits. */
-#include "base/arena.h"
-#include "base/hash.h"
-#include "base/map.h"
-#include "base/text.h"
 #include "cli/stream/stream.h"
-
-#include <inttypes.h>
 
 #define COURSE 12u /* looks that the live view remembers */
 #define REFRESH_MS 1000u

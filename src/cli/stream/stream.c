@@ -3,7 +3,6 @@
 #include "service/stream/command.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 const struct rpc_method rpc_describe = {STREAM_PATH "Describe",
                                         &synod__v1__describe_response__descriptor, NULL};

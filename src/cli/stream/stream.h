@@ -2,7 +2,6 @@
 #ifndef SYNOD_CLI_STREAM_STREAM_H
 #define SYNOD_CLI_STREAM_STREAM_H
 
-#include "base/duration.h"
 #include "cli/json.h"
 #include "cli/print.h"
 #include "cli/session.h"

@@ -1,15 +1,12 @@
 /* synod queue work: each slot takes a job, runs the command, and settles.
  *
  * Invariant: a command runs only while its job is surely held. */
-#include "base/panic.h"
 #include "cli/child.h"
 #include "cli/stream/stream.h"
 #include "service/stream/entry.h"
 
-#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sysexits.h>
 
 #define DRAIN_LOOK_MS 100

@@ -1,8 +1,6 @@
 /* Check and fingerprint: those of Multi-Paxos, and what fast rounds add to them. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
-#include "base/hash.h"
-
 static void check_tally(const struct fastpaxos *f, const struct tally *tally)
 {
     const struct multipaxos *p = &f->classic;

@@ -2,10 +2,6 @@
  * goes to the Multi-Paxos with which the state begins. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
-#include "base/hash.h"
-
-#include <string.h>
-
 static size_t fastpaxos_size(const struct engine_config *config)
 {
     return sizeof(struct fastpaxos) + config->window_slots * sizeof(struct tally) +

@@ -2,10 +2,6 @@
  * with them, and what ends every step. All other inputs go to Multi-Paxos. */
 #include "consensus/mencius/mencius.h"
 
-#include "base/hash.h"
-
-#include <string.h>
-
 /* --- Messages and records -------------------------------------------------------------------- */
 
 /* By place in the table of fields. */

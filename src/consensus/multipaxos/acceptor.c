@@ -4,8 +4,6 @@
  * whatever it says about its promises and values stands in its log before the message leaves. */
 #include "consensus/multipaxos/multipaxos.h"
 
-#include "base/panic.h"
-
 /* Pages of a promise that go out in one step, by the bytes of their entries. */
 #define PAGES_BYTES_MAX (4u << 20)
 

@@ -4,9 +4,6 @@
  * with time reduced to the questions that the code asks of it (was the leader heard lately?). */
 #include "consensus/multipaxos/multipaxos.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
 static void check_cell(const struct multipaxos *p, const struct window_cell *cell)
 {
     ensure(ballot_compare(cell->vbal, p->promised) <= 0);

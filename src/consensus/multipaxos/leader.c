@@ -5,8 +5,6 @@
  * a pipeline, chosen in any order and delivered in slot order. */
 #include "consensus/multipaxos/multipaxos.h"
 
-#include "base/panic.h"
-
 /* A peer that does not answer is sent to again after 1, 2, 4 ... this many heartbeats. */
 #define RESEND_PAUSE_MAX 16
 

@@ -14,8 +14,6 @@
  */
 #include "consensus/multipaxos/multipaxos.h"
 
-#include "base/panic.h"
-
 static void learner_nonvoting(struct multipaxos *p)
 {
     p->my.nonvoting = true;

@@ -5,8 +5,6 @@
  * effects sets `again`, and wake() answers "now" until the work is done. */
 #include "consensus/multipaxos/multipaxos.h"
 
-#include <string.h>
-
 bool multipaxos_leads(const struct multipaxos *p)
 {
     return p->election.phase >= PHASE_TAKING_OVER;

@@ -7,8 +7,6 @@
  * fetches what lies below anybody's floor. */
 #include "consensus/multipaxos/multipaxos.h"
 
-#include "base/panic.h"
-
 static void takeover_send_prepare(struct multipaxos *p, const struct peer *peer, struct effects *fx)
 {
     uint8_t buffer[HEAD_SIZE_MAX];

@@ -3,9 +3,6 @@
  * log) is theirs to compare. And the fingerprint: what decides about the future, in one number. */
 #include "consensus/raft/raft.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
-
 /* Leader append-only, and `match` is what was acknowledged of this very log. */
 static void check_leader(const struct raft *p)
 {

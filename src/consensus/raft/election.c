@@ -7,8 +7,6 @@
  * other, the one with the better log, or the higher number, goes on. */
 #include "consensus/raft/raft.h"
 
-#include "base/panic.h"
-
 /* Whoever follows this leader, as far as it can know. */
 static member_set followers(const struct raft *p)
 {

@@ -5,8 +5,6 @@
  * an append that was delayed must not cut what newer ones brought. */
 #include "consensus/raft/raft.h"
 
-#include "base/panic.h"
-
 void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effects *fx)
 {
     uint8_t buffer[HEAD_SIZE_MAX];

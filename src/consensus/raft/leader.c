@@ -6,8 +6,6 @@
  */
 #include "consensus/raft/raft.h"
 
-#include "base/panic.h"
-
 static void leader_probe_from(struct raft_progress *progress, uint64_t next)
 {
     progress->stream = RAFT_PROBING;

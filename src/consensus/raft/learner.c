@@ -2,8 +2,6 @@
  * the log (term_log.h); what they say of terms and votes is taken here. */
 #include "consensus/raft/raft.h"
 
-#include "base/panic.h"
-
 void raft_on_record(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;

@@ -21,8 +21,6 @@
  * and is committed only by a leader, or because its owner has delivered it. */
 #include "consensus/raft/raft.h"
 
-#include "base/panic.h"
-
 #define LOAN_BYTES_MAX (4u << 20) /* for one question; the next one says how far it came */
 
 void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question, struct effects *fx)

@@ -6,8 +6,6 @@
  * effects sets `again`, and wake() answers "now" until the work is done. */
 #include "consensus/raft/raft.h"
 
-#include <string.h>
-
 bool raft_leads(const struct raft *p)
 {
     return p->election.phase == PHASE_LEADING;

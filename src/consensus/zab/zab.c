@@ -2,10 +2,6 @@
  */
 #include "consensus/zab/zab.h"
 
-#include "base/hash.h"
-
-#include <string.h>
-
 static size_t zab_size(const struct engine_config *config)
 {
     return sizeof(struct zab) + window_size(config, 0);

@@ -4,7 +4,6 @@
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
 
-#include <string.h>
 #include <synod.pb-c.h>
 
 void call_cluster_health(struct call *call, struct bytes message)

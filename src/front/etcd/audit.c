@@ -6,8 +6,6 @@
 #include "front/etcd/method.h"
 #include "service/service.h"
 
-#include <string.h>
-
 #define FIELDS_MAX 2816
 
 void audit_command(struct call *call, const struct command *command)

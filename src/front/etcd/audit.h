@@ -3,7 +3,6 @@
 #ifndef SYNOD_FRONT_ETCD_AUDIT_H
 #define SYNOD_FRONT_ETCD_AUDIT_H
 
-#include "base/text.h"
 #include "front/etcd/grpc_code.h"
 #include "service/command.h"
 

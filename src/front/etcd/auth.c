@@ -9,7 +9,6 @@
 
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
-#include <string.h>
 
 /* What a call that works with a password keeps. */
 struct password_call {

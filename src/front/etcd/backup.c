@@ -3,17 +3,13 @@
  * The small ones are written first, into memory; then what etcd does not have, whose size is known;
  * then the keys. Invariant: the second walk writes exactly the pages that the first one counted. */
 #include "front/etcd/backup.h"
-#include "base/big_endian.h"
-#include "base/panic.h"
 #include "bolt/bolt.h"
 #include "front/etcd/database_users.h"
 #include "front/etcd/json_message.h"
 #include "front/etcd/message.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define PIECE_BYTES ((size_t)128 * 1024)
 #define PIECE_CHANGES 4096u

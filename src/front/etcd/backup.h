@@ -4,7 +4,6 @@
 #ifndef SYNOD_FRONT_ETCD_BACKUP_H
 #define SYNOD_FRONT_ETCD_BACKUP_H
 
-#include "base/buffer.h"
 #include "front/etcd/internal.h"
 
 struct backup;

@@ -2,15 +2,12 @@
  * what handlers say goes out as orders to it. See io_thread.h for the two sides. */
 #include "front/etcd/call.h"
 
-#include "base/panic.h"
 #include "front/etcd/access.h"
 #include "front/etcd/admit.h"
 #include "front/etcd/answer.h"
 #include "front/etcd/audit.h"
 #include "front/etcd/fields.h"
 #include "front/etcd/message.h"
-
-#include <string.h>
 
 #define POSTING_KEPT ((size_t)1024 * 1024)
 /* So little is not kept back, */

@@ -9,7 +9,6 @@
 #include "front/etcd/message.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define DIGITS "0123456789"

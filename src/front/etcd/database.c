@@ -1,12 +1,9 @@
 /* Reading an etcd's database. Bytes are doubted twice: pages by bolt, and what they say by the
  * store, which takes no history that could not have grown by itself. */
 #include "front/etcd/database.h"
-#include "base/big_endian.h"
-#include "base/crc32c.h"
 #include "front/etcd/convert.h"
 
 #include <openssl/evp.h>
-#include <string.h>
 
 #define REVISION_SIZE 17u
 #define COMPACTION_SLICE 65536u

@@ -3,7 +3,6 @@
 #ifndef SYNOD_FRONT_ETCD_DATABASE_H
 #define SYNOD_FRONT_ETCD_DATABASE_H
 
-#include "base/text.h"
 #include "bolt/bolt.h"
 #include "service/machine.h"
 

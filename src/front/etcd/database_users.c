@@ -1,6 +1,5 @@
 /* Read users are made by the changes that made them in etcd, so they are such as can be. */
 #include "front/etcd/database_users.h"
-#include "base/big_endian.h"
 #include "front/etcd/message.h"
 
 #include <etcd_auth.pb-c.h>

@@ -2,7 +2,6 @@
 #ifndef SYNOD_FRONT_ETCD_DATABASE_USERS_H
 #define SYNOD_FRONT_ETCD_DATABASE_USERS_H
 
-#include "base/arena.h"
 #include "front/etcd/database.h"
 #include "service/users.h"
 

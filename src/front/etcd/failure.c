@@ -2,8 +2,6 @@
  * machine, one for what becomes of requests. The texts are facts of the wire. */
 #include "front/etcd/failure.h"
 
-#include "base/panic.h"
-
 #define ANSWER_TOO_LARGE                                                                           \
     "grpc: trying to send message larger than max; ask for less at once: set a limit and ask for " \
     "the rest page by page, or for keys only"

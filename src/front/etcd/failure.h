@@ -3,8 +3,7 @@
 #ifndef SYNOD_FRONT_ETCD_FAILURE_H
 #define SYNOD_FRONT_ETCD_FAILURE_H
 
-#include "base/status.h"
-#include "base/text.h"
+#include "base/base.h"
 #include "front/etcd/grpc_code.h"
 #include "store/refusal.h"
 

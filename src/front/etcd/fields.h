@@ -2,7 +2,7 @@
 #ifndef SYNOD_FRONT_ETCD_FIELDS_H
 #define SYNOD_FRONT_ETCD_FIELDS_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 enum wire {
     WIRE_VARINT = 0,

@@ -2,8 +2,6 @@
  * protocol, which knows no connection. See framing.h for the invariant. */
 #include "front/etcd/framing.h"
 
-#include <string.h>
-
 void framing_init(struct framing *framing, struct mem *mem, size_t size_max)
 {
     *framing = (struct framing){.head_size = 0};

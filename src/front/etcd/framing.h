@@ -6,7 +6,7 @@
 #ifndef SYNOD_FRONT_ETCD_FRAMING_H
 #define SYNOD_FRONT_ETCD_FRAMING_H
 
-#include "base/buffer.h"
+#include "base/base.h"
 
 #define FRAMING_HEAD_SIZE 5
 

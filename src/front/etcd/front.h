@@ -7,8 +7,6 @@
 #ifndef SYNOD_FRONT_ETCD_FRONT_H
 #define SYNOD_FRONT_ETCD_FRONT_H
 
-#include "base/mem.h"
-#include "base/text.h"
 #include "front/etcd/method.h"
 #include "net/tls.h"
 #include "replica/request.h"

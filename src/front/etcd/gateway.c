@@ -6,7 +6,6 @@
 #include "front/etcd/stream.h"
 
 #include <etcd_election.pb-c.h>
-#include <string.h>
 #include <synod_barrier.pb-c.h>
 #include <synod_clock.pb-c.h>
 #include <synod_lock.pb-c.h>

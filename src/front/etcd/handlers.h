@@ -3,7 +3,7 @@
 #ifndef SYNOD_FRONT_ETCD_HANDLERS_H
 #define SYNOD_FRONT_ETCD_HANDLERS_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 struct call;
 

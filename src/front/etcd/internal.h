@@ -8,9 +8,6 @@
 #ifndef SYNOD_FRONT_ETCD_INTERNAL_H
 #define SYNOD_FRONT_ETCD_INTERNAL_H
 
-#include "base/arena.h"
-#include "base/buffer.h"
-#include "base/list.h"
 #include "front/etcd/front.h"
 #include "front/etcd/io_thread.h"
 #include "front/etcd/login.h"

@@ -2,10 +2,7 @@
  * otherwise. What was posted in a turn is announced once, at its end. */
 #include "front/etcd/io_thread.h"
 
-#include "base/panic.h"
 #include "front/etcd/call.h"
-
-#include <string.h>
 
 /* What an I/O thread has told and the core has not heard yet: above that, the I/O thread's clients
  * wait. */

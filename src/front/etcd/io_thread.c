@@ -2,7 +2,6 @@
  * core is in lane_post.c. */
 #include "front/etcd/io_thread.h"
 
-#include "base/panic.h"
 #include "front/etcd/call.h"
 
 #include <pthread.h>

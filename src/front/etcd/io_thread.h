@@ -14,7 +14,6 @@
 #ifndef SYNOD_FRONT_ETCD_IO_THREAD_H
 #define SYNOD_FRONT_ETCD_IO_THREAD_H
 
-#include "base/list.h"
 #include "front/etcd/front.h"
 #include "front/etcd/grpc_code.h"
 #include "front/etcd/mailbox.h"

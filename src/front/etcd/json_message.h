@@ -4,8 +4,7 @@
 #ifndef SYNOD_FRONT_ETCD_JSON_MESSAGE_H
 #define SYNOD_FRONT_ETCD_JSON_MESSAGE_H
 
-#include "base/buffer.h"
-#include "base/text.h"
+#include "base/base.h"
 
 #include <jansson.h>
 #include <protobuf-c/protobuf-c.h>

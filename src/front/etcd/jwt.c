@@ -16,7 +16,6 @@
 #include <openssl/pem.h>
 #include <openssl/rsa.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define SIGNATURE_MAX 2048
 #define SECRET_MAX 65536

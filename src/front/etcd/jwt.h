@@ -3,8 +3,6 @@
 #ifndef SYNOD_FRONT_ETCD_JWT_H
 #define SYNOD_FRONT_ETCD_JWT_H
 
-#include "base/buffer.h"
-#include "base/text.h"
 #include "service/users.h"
 
 struct jwt;

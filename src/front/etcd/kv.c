@@ -6,7 +6,6 @@
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
 
-#include <string.h>
 #include <synod_import.pb-c.h>
 
 /* --- Put, DeleteRange, Compact ----------------------------------------------------------------*/

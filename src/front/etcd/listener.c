@@ -2,8 +2,6 @@
  * not looked up, so that what a member listens on never depends on a resolver. */
 #include "front/etcd/socket.h"
 
-#include <string.h>
-
 #define BACKLOG 1024
 
 struct front_listener {

@@ -1,12 +1,9 @@
 /* Logins: tokens that were checked, in the order of their last use. */
 #include "front/etcd/login.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
 #include "front/etcd/internal.h"
 
 #include <openssl/crypto.h>
-#include <string.h>
 #include <time.h>
 
 #define LOGINS_MAX 65536U

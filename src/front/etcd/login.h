@@ -7,8 +7,6 @@
 #ifndef SYNOD_FRONT_ETCD_LOGIN_H
 #define SYNOD_FRONT_ETCD_LOGIN_H
 
-#include "base/list.h"
-#include "base/map.h"
 #include "front/etcd/jwt.h"
 #include "front/etcd/token.h"
 

@@ -2,8 +2,6 @@
  * in it one after the other, each followed by its bytes and padding. */
 #include "front/etcd/mailbox.h"
 
-#include <string.h>
-
 #define MAIL_ALIGN ((size_t)16)
 #define KEPT_BYTES ((size_t)1024 * 1024) /* a larger buffer is given back when it was read */
 

@@ -6,8 +6,7 @@
 #ifndef SYNOD_FRONT_ETCD_MAILBOX_H
 #define SYNOD_FRONT_ETCD_MAILBOX_H
 
-#include "base/buffer.h"
-#include "base/status.h"
+#include "base/base.h"
 
 #include <uv.h>
 

@@ -2,8 +2,6 @@
  * large structure, and a hostile one consists of nothing else. */
 #include "front/etcd/message.h"
 
-#include <string.h>
-
 #define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
 struct unfolding {

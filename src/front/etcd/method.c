@@ -5,8 +5,6 @@
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/streams/streams.h"
 
-#include <string.h>
-
 #define KV "etcdserverpb.KV"
 #define WATCH "etcdserverpb.Watch"
 #define LEASE "etcdserverpb.Lease"

@@ -3,8 +3,7 @@
 #ifndef SYNOD_FRONT_ETCD_METHOD_H
 #define SYNOD_FRONT_ETCD_METHOD_H
 
-#include "base/bytes.h"
-#include "base/text.h"
+#include "base/base.h"
 
 struct call;
 

@@ -1,13 +1,11 @@
 /* The etcd front's own metrics: calls by method under gRPC's usual names and etcd's, reads,
  * watches, connections. doc/operations/metrics.md says how to read each. */
-#include "base/panic.h"
 #include "front/etcd/failure.h"
 #include "front/etcd/internal.h"
 #include "front/etcd/lock/lock.h"
 #include "front/http/exposition.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define LABELS_MAX 192
 

@@ -5,7 +5,6 @@
  * resolve to this member (DNS rebinding). So the name must be one that no stranger controls. */
 #include "front/etcd/gateway.h"
 
-#include <string.h>
 #include <strings.h>
 
 static bool is_advertised(const struct etcd_front_config *config, const char *host)

@@ -8,7 +8,6 @@
 #include <crypt.h>
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
-#include <string.h>
 
 #define WAITING_MAX 1024U
 #define WAITING_OF_HOST_MAX 256U

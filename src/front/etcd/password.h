@@ -4,8 +4,7 @@
 #ifndef SYNOD_FRONT_ETCD_PASSWORD_H
 #define SYNOD_FRONT_ETCD_PASSWORD_H
 
-#include "base/bytes.h"
-#include "base/list.h"
+#include "base/base.h"
 
 struct call;
 struct etcd_front;

@@ -9,14 +9,11 @@
  *
  * Invariant: of an answer that was begun, exactly as many bytes follow as were measured, or
  * the call fails. */
-#include "base/panic.h"
 #include "front/etcd/access.h"
 #include "front/etcd/answer.h"
 #include "front/etcd/convert.h"
 #include "front/etcd/handlers.h"
 #include "store/order.h"
-
-#include <string.h>
 
 /* Budget of an answer that is made at once (store_range_within): some hundred keys. */
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)

@@ -1,10 +1,7 @@
 /* The front as a whole: its beginning, the end of each turn of the loop, and its end. */
-#include "base/panic.h"
 #include "front/etcd/call.h"
 #include "front/etcd/gateway.h"
 #include "front/etcd/lock/lock.h"
-
-#include <string.h>
 
 #define MIB (UINT64_C(1024) * 1024)
 #define NS_PER_SECOND UINT64_C(1000000000)

@@ -2,10 +2,7 @@
  * that bytes go through it. See session.h for how the windows work. */
 #include "front/etcd/session.h"
 
-#include "base/panic.h"
 #include "front/etcd/call.h"
-
-#include <string.h>
 
 #define CALLS_MAX 262144U
 #define SUBJECT_MAX 1024

@@ -1,7 +1,6 @@
 /* Blocks of nghttp2's. Those inside the pages have no header: none is ever freed by itself. */
 #include "front/etcd/session_memory.h"
 
-#include <string.h>
 #include <sys/mman.h>
 
 #define PAGES_SIZE ((size_t)28 * 1024)

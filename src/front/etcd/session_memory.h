@@ -8,11 +8,9 @@
 #ifndef SYNOD_FRONT_ETCD_SESSION_MEMORY_H
 #define SYNOD_FRONT_ETCD_SESSION_MEMORY_H
 
-#include "base/mem.h"
+#include "base/base.h"
 
 #include <nghttp2/nghttp2.h>
-#include <stdbool.h>
-#include <stdint.h>
 
 struct session_memory {
     struct mem *mem;

@@ -9,7 +9,6 @@
 #include "front/etcd/message.h"
 
 #include <openssl/evp.h>
-#include <string.h>
 
 #define SNAPSHOTS_MAX 4U
 #define STALL_MS 60000

@@ -7,8 +7,6 @@
 #include "front/etcd/raw.h"
 #include "front/etcd/stream.h"
 
-#include <string.h>
-
 #define HANDSHAKE_MS 5000  /* from connecting, or from a request's first byte, to its end */
 #define IDLE_HTTP_MS 60000 /* HTTP/1.1 between requests */
 #define KEEPALIVE_S 60

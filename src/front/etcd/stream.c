@@ -3,11 +3,9 @@
  * request is usually read where it arrived. */
 #include "front/etcd/stream.h"
 
-#include "base/panic.h"
 #include "front/etcd/call.h"
 
 #include <openssl/crypto.h>
-#include <string.h>
 
 #define CALLS_FREE_MAX 1024U
 #define NS_PER_MS UINT64_C(1000000)

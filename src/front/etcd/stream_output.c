@@ -1,9 +1,6 @@
 /* Streams: messages out, and the end with its code. */
-#include "base/panic.h"
 #include "front/etcd/call.h"
 #include "front/etcd/gateway.h"
-
-#include <string.h>
 
 #define FIELD(name_, value_, size_)                                                                \
     ((nghttp2_nv){(uint8_t *)(uintptr_t)(name_), (uint8_t *)(uintptr_t)(value_),                   \

@@ -3,7 +3,7 @@
 #ifndef SYNOD_FRONT_ETCD_TIMERS_H
 #define SYNOD_FRONT_ETCD_TIMERS_H
 
-#include "base/heap.h"
+#include "base/base.h"
 
 #include <uv.h>
 

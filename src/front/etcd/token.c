@@ -4,7 +4,6 @@
 
 #include <openssl/crypto.h>
 #include <openssl/hmac.h>
-#include <string.h>
 
 #define SUM_SIZE ((size_t)32)
 #define CLAIMS_SIZE ((size_t)16)

@@ -5,7 +5,6 @@
 #ifndef SYNOD_FRONT_ETCD_TOKEN_H
 #define SYNOD_FRONT_ETCD_TOKEN_H
 
-#include "base/buffer.h"
 #include "service/users.h"
 
 #define TOKEN_SECRET_SIZE 32

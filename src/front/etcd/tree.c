@@ -6,7 +6,6 @@
 #include "service/znode/read.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <synod_tree.pb-c.h>
 
 #define GRAFT_MAX 1000u

@@ -6,7 +6,6 @@
  * became true. A promise "all up to revision R was sent" is written when nothing up to R is left.
  */
 #include "store/watch.h"
-#include "base/id_tree.h"
 #include "front/etcd/access.h"
 #include "front/etcd/answer.h"
 #include "front/etcd/handlers.h"

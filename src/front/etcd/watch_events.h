@@ -9,7 +9,6 @@
 #ifndef SYNOD_FRONT_ETCD_WATCH_EVENTS_H
 #define SYNOD_FRONT_ETCD_WATCH_EVENTS_H
 
-#include "base/buffer.h"
 #include "store/watch.h"
 
 struct event_mark {

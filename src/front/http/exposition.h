@@ -2,7 +2,6 @@
 #ifndef SYNOD_FRONT_HTTP_EXPOSITION_H
 #define SYNOD_FRONT_HTTP_EXPOSITION_H
 
-#include "base/buffer.h"
 #include "replica/request.h"
 
 enum metric_type {

@@ -1,6 +1,5 @@
 /* /health, as load balancers and old probes ask it, and /livez and /readyz with their named checks,
  * as Kubernetes does. */
-#include "base/text.h"
 #include "front/http/exposition.h"
 #include "front/http/internal.h"
 

@@ -5,10 +5,8 @@
 #include "front/http/internal.h"
 #include "store/watch.h"
 
-#include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
-#include <string.h>
 
 #define NS 1e9
 

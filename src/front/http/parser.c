@@ -2,8 +2,6 @@
  * only noticed. See doc/decisions/0003-http1-parser.md for why it is written here. */
 #include "front/http/parser.h"
 
-#include <string.h>
-
 static bool is_token(uint8_t c)
 {
     if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))

@@ -4,7 +4,7 @@
 #ifndef SYNOD_FRONT_HTTP_PARSER_H
 #define SYNOD_FRONT_HTTP_PARSER_H
 
-#include "base/buffer.h"
+#include "base/base.h"
 
 #define HTTP_HEAD_MAX 8192
 

@@ -2,7 +2,6 @@
 #include "front/http/internal.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <time.h>
 
 #define OUTPUT_MAX ((size_t)4 * 1024 * 1024)

@@ -2,12 +2,10 @@
  * only in client_go_on, never inside a callback of the replica. */
 #include "front/redis/internal.h"
 
-#include "base/panic.h"
 #include "front/etcd/admit.h"
 #include "front/etcd/audit.h"
 
 #include <openssl/crypto.h>
-#include <string.h>
 
 #define BEGUN_MAX 1024u /* writes of one client that are under way, and their bytes */
 #define BEGUN_BYTES_MAX ((size_t)4 * 1024 * 1024)

@@ -1,8 +1,6 @@
 /* The table of commands, the busiest first. */
 #include "front/redis/internal.h"
 
-#include <string.h>
-
 #define OK "+OK\r\n"
 #define SUBSCRIBING (REDIS_SUBSCRIBED | REDIS_PUSHED | REDIS_NO_MULTI)
 #define ALWAYS (REDIS_ANYBODY | REDIS_SUBSCRIBED | REDIS_UNQUEUED)

@@ -3,8 +3,6 @@
 
 #include "front/etcd/audit.h"
 
-#include <string.h>
-
 #define DEFAULT_USER "default" /* of who gives a password alone */
 #define MILLION 1000000u
 

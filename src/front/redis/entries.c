@@ -2,7 +2,6 @@
 #include "front/redis/internal.h"
 
 #include <openssl/sha.h>
-#include <string.h>
 
 #define TRIM_LIMIT_DEFAULT ((uint64_t)100 * REDIS_BLOCK)
 #define CONTENT_ID_SIZE 16

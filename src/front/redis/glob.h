@@ -3,7 +3,7 @@
 #ifndef SYNOD_FRONT_REDIS_GLOB_H
 #define SYNOD_FRONT_REDIS_GLOB_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 /* Eight for each byte of the longest name. What needs more steps does not match. */
 #define GLOB_STEPS_MAX 8192u

@@ -3,8 +3,6 @@
 #include "front/redis/glob.h"
 #include "front/redis/internal.h"
 
-#include <string.h>
-
 #define FULL_COUNT_DEFAULT 10u
 #define SCAN_STREAMS 1000u /* that one SCAN looks at */
 

@@ -4,8 +4,6 @@
  * reads such a command. */
 #include "front/redis/internal.h"
 
-#include <string.h>
-
 #define BYTES_PER_WORK (ANSWER_BYTES_MAX / REDIS_WORK_MAX)
 
 void multi_clear(struct redis_client *client)

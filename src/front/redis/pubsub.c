@@ -4,10 +4,7 @@
 #include "front/redis/glob.h"
 #include "front/redis/internal.h"
 
-#include "base/panic.h"
-
 #include <search.h>
-#include <string.h>
 
 #define SUBSCRIPTIONS_MAX 16384u /* of a client */
 #define PATTERNS_MAX 1024u       /* subscriptions of a member: each message is tried on all */

@@ -1,9 +1,5 @@
 #include "front/redis/resp.h"
 
-#include "base/text.h"
-
-#include <string.h>
-
 #define HEAD_MAX 24u /* a type, a number, the end of the line, a terminator */
 
 static const struct bytes line_end = {(const uint8_t *)"\r\n", 2};

@@ -2,7 +2,7 @@
 #ifndef SYNOD_FRONT_REDIS_RESP_H
 #define SYNOD_FRONT_REDIS_RESP_H
 
-#include "base/buffer.h"
+#include "base/base.h"
 
 #define RESP_WORDS_MAX 65536 /* in a request */
 #define RESP_LINE_MAX 16384u /* bytes of a typed request, or of an error */

@@ -2,13 +2,11 @@
  * nobody. Both belong to the connection, and libraries repeat their `addauth` on each new one. */
 #include "front/zookeeper/internal.h"
 
-#include "base/panic.h"
 #include "front/etcd/audit.h"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
-#include <string.h>
 
 #define USER_MAX 256u /* bytes of a digest's user: identities travel with each write */
 #define SHA_BASE64_SIZE 28u

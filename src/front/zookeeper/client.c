@@ -2,15 +2,12 @@
  * while there is room for them and their answers: a client that asks faster than it reads waits. */
 #include "front/zookeeper/internal.h"
 
-#include "base/hash.h"
-#include "base/panic.h"
 #include "front/etcd/admit.h"
 #include "front/etcd/answer.h"
 #include "front/etcd/audit.h"
 #include "service/service.h"
 
 #include <openssl/rand.h>
-#include <string.h>
 
 #define CONNECT_MS 5000
 #define WARN_PAUSE_MS 1000

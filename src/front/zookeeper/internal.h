@@ -13,7 +13,6 @@
 #ifndef SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 #define SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 
-#include "base/map.h"
 #include "front/etcd/call.h"
 #include "front/zookeeper/front.h"
 #include "net/address.h"

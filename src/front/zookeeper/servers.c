@@ -10,8 +10,6 @@
 #include "service/authorize.h"
 #include "service/service.h"
 
-#include <string.h>
-
 #define ANNOUNCE_PAUSE_MS 500
 #define STEPS_MAX (8 * MEMBERS_MAX) /* more are needed only if somebody else undoes them */
 #define HOST_MAX 200u

@@ -7,8 +7,6 @@
  * it is closed too. The session goes on, and every client knows how to come back. */
 #include "replica/znode/connection.h"
 
-#include "base/panic.h"
-
 #define PING_PAUSE_NS (10 * MILLISECOND)
 #define TOUCH_PAUSE_NS_MAX SECOND
 #define CUT_OFF_NS_MIN (2 * SECOND)

@@ -10,7 +10,6 @@
 #ifndef SYNOD_REPLICA_ZNODE_CONNECTION_H
 #define SYNOD_REPLICA_ZNODE_CONNECTION_H
 
-#include "base/map.h"
 #include "replica/internal.h"
 
 struct znode_connection {

@@ -7,7 +7,6 @@
  * Such a request holds back the writes behind it.
  *
  * Invariant: no request in front of a write that is under way waits for anything but its turn. */
-#include "base/panic.h"
 #include "replica/znode/connection.h"
 
 #include "service/decoder.h"

@@ -3,8 +3,6 @@
 #include "replica/znode/connection.h"
 #include "service/authorize.h"
 
-#include <string.h>
-
 bool znode_needs_round(const struct znode_connection *c, const struct znode_read *read)
 {
     return read->verb == ZNODE_SYNC || (read->verb < ZNODE_SYNC && c->client->linearizable);

@@ -6,7 +6,6 @@
  *
  * Events are sent while their change is applied. So each comes before the answer to its own writer,
  * and before every answer that could show the change. */
-#include "base/big_endian.h"
 #include "replica/znode/connection.h"
 
 #define BY_PATH 'p'

@@ -3,7 +3,7 @@
 #ifndef SYNOD_SERVICE_LOCK_COMMAND_H
 #define SYNOD_SERVICE_LOCK_COMMAND_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 /* Bytes in the name of a lock, a barrier or a party. */
 #define LOCK_NAME_MAX 1024u

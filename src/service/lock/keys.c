@@ -1,8 +1,6 @@
 /* The one place that knows how these keys are spelled. */
 #include "service/lock/keys.h"
 
-#include "base/text.h"
-
 #define SHARED "~"
 #define PHASE "phase "
 #define NUMBERS_ROOM 48u

@@ -4,7 +4,6 @@
  * to an id misses nothing before it. */
 #include "service/stream/apply.h"
 
-#include "base/panic.h"
 #include "service/txn.h"
 
 #define REPEATS_FORGOTTEN 2u /* for each entry of an ADD: faster than they can come */

@@ -1,7 +1,5 @@
 #include "service/stream/apply.h"
 
-#include "base/panic.h"
-
 void apply_begin(struct apply *a, struct machine *machine, bool results,
                  struct stream_result *result)
 {

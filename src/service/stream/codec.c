@@ -3,8 +3,6 @@
 #include "service/operation.h"
 #include "service/service.h"
 
-#include <string.h>
-
 /* Writes `value` and returns it; or returns what is read, which may be `max` at most. */
 static uint64_t code(struct codec *c, uint64_t value, uint64_t max)
 {

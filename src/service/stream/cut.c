@@ -4,8 +4,6 @@
  * thousand at a time (enum cleanup). */
 #include "service/stream/apply.h"
 
-#include "base/panic.h"
-
 #define CLEANUP_KEY(stream, kind, group) KEY(0, ROW_CLEANUP, stream, kind, group)
 
 static bool trim_unfinished(const struct apply *a, const struct stream_info *stream)

@@ -1,7 +1,5 @@
 #include "service/stream/entry.h"
 
-#include "base/panic.h"
-
 #define FRAME_MAX 25u /* `$`, twenty digits, two line ends */
 
 int stream_id_compare(struct stream_id a, struct stream_id b)

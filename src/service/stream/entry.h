@@ -2,8 +2,7 @@
 #ifndef SYNOD_SERVICE_STREAM_ENTRY_H
 #define SYNOD_SERVICE_STREAM_ENTRY_H
 
-#include "base/arena.h"
-#include "base/text.h"
+#include "base/base.h"
 
 /* Written `<ms>-<seq>`. No entry has 0-0. */
 struct stream_id {

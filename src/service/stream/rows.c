@@ -1,7 +1,5 @@
 #include "service/stream/rows.h"
 
-#include "base/panic.h"
-
 /* A number up to this is one byte. A larger one is this plus its size, then big-endian. */
 #define SMALL_MAX 247u
 

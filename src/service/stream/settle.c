@@ -4,7 +4,6 @@
  * dropped: it is in the stream of dead letters, or pending and marked dead, and never both. */
 #include "service/stream/apply.h"
 
-#include "base/sort.h"
 #include "service/txn.h"
 
 /* The pairs that a dead letter has behind those of its entry. */

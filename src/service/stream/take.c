@@ -4,8 +4,6 @@
  * Invariant: while a hold runs, no other consumer of the group gets the entry. */
 #include "service/stream/apply.h"
 
-#include <string.h>
-
 #define SCAN_FACTOR 10u /* Redis looks at so many pending entries for each that is asked for */
 
 struct giving {

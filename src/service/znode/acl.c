@@ -1,8 +1,5 @@
 /* Access control lists: which are valid, whom they let in, and keeping each only once. */
-#include "base/big_endian.h"
 #include "service/znode/edit.h"
-
-#include <string.h>
 
 #define EFFORT_OF_REQUEST 524288 /* that is allowed, */
 #define EFFORT_OF_OPERATION 8192 /* and so much more for each */

@@ -1,8 +1,6 @@
 /* The addresses of "ip" in ACLs. Not by inet_pton: what is applied must not depend on a library. */
 #include "service/znode/edit.h"
 
-#include <string.h>
-
 #define IPV4_SIZE 4u
 #define IPV6_SIZE 16u
 

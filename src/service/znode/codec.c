@@ -1,8 +1,6 @@
 /* The tree's commands as bytes (doc/formats/command.md). */
 #include "service/znode/edit.h"
 
-#include <string.h>
-
 /* What an operation has behind its verb, label and path. */
 enum {
     DATA = 1,

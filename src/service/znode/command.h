@@ -4,7 +4,7 @@
 #ifndef SYNOD_SERVICE_ZNODE_COMMAND_H
 #define SYNOD_SERVICE_ZNODE_COMMAND_H
 
-#include "base/bytes.h"
+#include "base/base.h"
 
 #define ZNODE_PATH_MAX 4096u /* bytes; a longer path names no node, and cannot be created */
 #define ZNODE_DATA_MAX ((size_t)4 * 1024 * 1024)

@@ -1,6 +1,5 @@
 /* /zookeeper/config: the members of the era, as far as they have announced that they serve the
  * tree. Curator watches it and connects to the addresses that it finds there. */
-#include "base/text.h"
 #include "service/znode/edit.h"
 
 #define CONFIG_SIZE_MAX ((size_t)MEMBERS_MAX * (ZNODE_ADDRESSES_MAX + 64))

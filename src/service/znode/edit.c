@@ -1,7 +1,5 @@
 #include "service/znode/edit.h"
 
-#include "base/panic.h"
-
 /* A row as it was. */
 struct undo {
     struct undo *earlier;

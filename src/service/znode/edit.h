@@ -4,7 +4,6 @@
 #ifndef SYNOD_SERVICE_ZNODE_EDIT_H
 #define SYNOD_SERVICE_ZNODE_EDIT_H
 
-#include "base/list.h"
 #include "service/decoder.h"
 #include "service/machine_internal.h"
 #include "service/znode/rows.h"

@@ -3,8 +3,6 @@
 #ifndef SYNOD_SERVICE_ZNODE_JUTE_H
 #define SYNOD_SERVICE_ZNODE_JUTE_H
 
-#include "base/arena.h"
-#include "base/buffer.h"
 #include "service/znode/command.h"
 
 /* The types of requests, and of transactions in ZooKeeper's log. */

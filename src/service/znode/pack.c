@@ -6,8 +6,6 @@
  * PACK_MAX bytes has a single node. Where packs are cut depends on nothing but the commands. */
 #include "service/znode/edit.h"
 
-#include <string.h>
-
 #define PACK_MAX 960u /* every change copies and hashes a whole pack */
 #define CACHE_LINE 64u
 

@@ -1,7 +1,6 @@
 /* Quotas, as ZooKeeper has them: the limits of /a/b are the data of the ordinary node
  * /zookeeper/quota/a/b/zookeeper_limits, and what is used is kept in zookeeper_stats beside it,
  * whose versions do not move for that. A node counts for the nearest limits above it. */
-#include "base/text.h"
 #include "service/znode/edit.h"
 
 #define LIMITS "/zookeeper_limits"

@@ -1,9 +1,5 @@
 #include "service/znode/rows.h"
 
-#include "base/big_endian.h"
-
-#include <string.h>
-
 /* The first byte of a node's value. Most nodes need none of the fields that it announces. */
 enum {
     HAS_NULL = 1,

@@ -1,11 +1,7 @@
 /* ZooKeeper's tree as a row of the table of services: checks, rights, costs, timers. */
 #include "service/service.h"
 
-#include "base/big_endian.h"
-#include "base/panic.h"
 #include "service/znode/edit.h"
-
-#include <string.h>
 
 #define ZNODE_LEVEL CLOCK_LEVEL
 #define NODE_COST 128u /* beside path, data and ACL */

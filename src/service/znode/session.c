@@ -3,7 +3,6 @@
  *
  * Invariant: a session lives for at least its timeout after a SEAT or TOUCH was proposed that is
  * not refused, and after each change of the leader. */
-#include "base/big_endian.h"
 #include "service/znode/edit.h"
 
 #define SESSIONS_MAX 1000000u /* they are let in when the quota is used up, to make room */

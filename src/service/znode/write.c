@@ -2,8 +2,6 @@
  * the first that fails is the client's answer, and changes no node before they have all passed. */
 #include "service/znode/edit.h"
 
-#include <string.h>
-
 #define SEQUENCE_SIZE_MAX 11u /* -2147483648 */
 
 /* One operation being applied. */

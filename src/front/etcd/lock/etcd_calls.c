@@ -7,7 +7,6 @@
 #include "service/lock/keys.h"
 
 #include <etcd_election.pb-c.h>
-#include <string.h>
 
 #define NOT_LEADER "election: not leader"
 #define OWN_LEASE_TTL 60 /* for who names no lease; nobody renews it */

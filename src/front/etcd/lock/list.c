@@ -6,7 +6,6 @@
 #include "front/http/exposition.h"
 #include "service/lock/keys.h"
 
-#include <string.h>
 #include <synod_lock.pb-c.h>
 
 #define NAMES_MAX 100u

@@ -1,5 +1,4 @@
 /* synod.v1.Lock and synod.v1.Barrier. */
-#include "base/duration.h"
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/message.h"
 #include "service/lock/keys.h"

@@ -1,6 +1,5 @@
 /* A call that waits. Invariant: a client that cannot have heard "yours" leaves no key behind,
  * unless this member stops: then it keeps its place for when it asks another. */
-#include "base/duration.h"
 #include "front/etcd/access.h"
 #include "front/etcd/lock/lock.h"
 

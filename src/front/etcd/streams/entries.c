@@ -5,8 +5,6 @@
 #include "front/etcd/fields.h"
 #include "front/etcd/streams/streams.h"
 
-#include <string.h>
-
 #define PUBLISH_GUARDS 6u /* numbers of fields */
 #define SETTLE_TXN 4u
 #define TXN_COMPARE 1u

@@ -2,8 +2,6 @@
 #include "front/etcd/access.h"
 #include "front/etcd/streams/streams.h"
 
-#include <string.h>
-
 #define PAGE 100u /* of streams, and of groups */
 
 static void reply_done(struct call *call)

@@ -4,7 +4,6 @@
 #include "front/http/exposition.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests"
 

@@ -1,11 +1,9 @@
 /* ZooKeeper's names for what a member knows. What has no like here is left out, not shown as 0. */
 #include "front/zookeeper/admin/report.h"
 
-#include "base/duration.h"
 #include "front/etcd/admit.h"
 #include "net/address.h"
 
-#include <string.h>
 #include <sys/utsname.h>
 
 /* Tools go by the release whose protocol is spoken, and some insist on its date, in this form. */
