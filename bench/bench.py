@@ -1,12 +1,11 @@
 #!/usr/bin/python3
-"""Synod beside etcd, ZooKeeper and a bare HTTP/2 server, on this machine, in one run.
+"""Synod beside etcd, ZooKeeper, Redis and a bare HTTP/2 server, on this machine, in one run.
 
   script/bench                          every suite
   script/bench load watch               only these
   script/bench --quick                  one short round each: is everything in place?
-  script/bench --json out.json --markdown out.md --svg plots/
+  script/bench --markdown doc/performance.md       make that page's tables anew
 
-Suites: load, ceiling, rate, watch, memory, footprint, stall, stages, threads, growth, instructions.
 Prints figures and asserts none: timings of a shared machine are noisy, ratios less so.
 """
 import argparse
@@ -19,13 +18,17 @@ import time
 
 import systems
 import cluster
+import services
 import suites
+from table import write_into
+
+SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES}
 
 
 def parse():
     parser = argparse.ArgumentParser(prog="script/bench", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("suites", nargs="*", metavar="SUITE", help=", ".join(suites.SUITES))
+    parser.add_argument("suites", nargs="*", metavar="SUITE", help=", ".join(SUITES))
     parser.add_argument("--rounds", type=int, default=3, help="how often each is measured (3)")
     parser.add_argument("--seconds", type=int, default=4, help="of each measurement (4)")
     parser.add_argument("--keys", type=int, default=1000000, help="of memory and stall (1000000)")
@@ -36,16 +39,16 @@ def parse():
     parser.add_argument("--set", action="append", default=[], metavar="FLAG=VALUE",
                         help="a flag of synod serve, for every member; may be repeated")
     parser.add_argument("--json", metavar="FILE", help="write the figures")
-    parser.add_argument("--markdown", metavar="FILE", help="write the tables for a page")
+    parser.add_argument("--markdown", metavar="FILE", help="replace the tables in this page")
     parser.add_argument("--svg", metavar="FOLDER", help="draw the figures")
     options = parser.parse_args()
-    unknown = [name for name in options.suites if name not in suites.SUITES]
+    unknown = [name for name in options.suites if name not in SUITES]
     if unknown:
-        parser.error(f"there is no suite {unknown[0]}; there are {', '.join(suites.SUITES)}")
+        parser.error(f"there is no suite {unknown[0]}; there are {', '.join(SUITES)}")
     if options.quick:
         options.rounds, options.seconds, options.keys = 1, 1, 50000
     options.peers = [name for name in options.peers.split(",") if name not in ("", "none")]
-    options.suites = options.suites or list(suites.SUITES)
+    options.suites = options.suites or list(SUITES)
     options.system, options.seed, options.keep = "synod", 1, False
     return options
 
@@ -74,22 +77,21 @@ def test(run):
         if why is not None:
             cluster.say(f"without {name}: {why}")
             options.peers.remove(name)
-    tables = []
+    tables, where = [], machine(run.binary)
     for name in options.suites:
         began = time.monotonic()
-        found = suites.SUITES[name](run, options)
+        found = SUITES[name](run, options)
         for table in found:
             cluster.say("\n" + table.show())
+            if options.markdown:
+                write_into(options.markdown, table, "; ".join(filter(None, where.values())))
         cluster.say(f"({name}: {time.monotonic() - began:.0f} s)")
         tables += found
         suites.clean(run)
-    data = {"machine": machine(run.binary), "tables": [table.data() for table in tables]}
+    data = {"machine": where, "tables": [table.data() for table in tables]}
     if options.json:
         with open(options.json, "w", encoding="utf-8") as file:
             json.dump(data, file, indent=1)
-    if options.markdown:
-        with open(options.markdown, "w", encoding="utf-8") as file:
-            file.write("\n".join(table.markdown() for table in tables))
     if options.svg:
         import plots
         for path in plots.draw(data, options.svg):

@@ -87,6 +87,8 @@ def zookeeper_load(run, system, load, seconds):
                str(seconds), str(WARMUP_S)]
     spent = Spent(system)
     series = json.loads(run_tool(run, command))
+    if series["errors"]:
+        raise cluster.Failure(f"{series['errors']} requests were lost with their connections")
     return figures(series, spent, seconds / (seconds + WARMUP_S))
 
 

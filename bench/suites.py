@@ -39,7 +39,7 @@ def ratio(a, b):
 
 
 def beside_etcd(options):
-    """Synod, and etcd if it is a peer: for what ZooKeeper has no like of."""
+    """Synod, and etcd if it is a peer."""
     return ["synod", *(peer for peer in options.peers if peer == "etcd")]
 
 
@@ -51,16 +51,10 @@ class Load:
         self.name = f"{name} {shape_name(connections, streams)}"
         self.load = (operation, connections, streams)
         self.flags = flags
-        # ZooKeeper has no linearizable read: its get is the other one's serializable.
-        self.zookeeper = {"put": "set", "get": "get"}[operation] if "l" not in flags else None
 
     def run(self, run, system, seconds):
-        if system.name != "zookeeper":
-            return generators.synod_bench(run, system, self.load, seconds, *self.flags,
-                                          "--value-size", str(VALUE), "--keys", str(KEYS))
-        if self.zookeeper is None:
-            return None
-        return generators.zookeeper_load(run, system, (self.zookeeper, *self.load[1:]), seconds)
+        return generators.synod_bench(run, system, self.load, seconds, *self.flags,
+                                      "--value-size", str(VALUE), "--keys", str(KEYS))
 
 
 LOADS = ([Load("put", "put", *shape) for shape in SHAPES]
@@ -70,15 +64,14 @@ LOADS = ([Load("put", "put", *shape) for shape in SHAPES]
 
 def load(run, options):
     """Puts and gets, closed loop: connections x requests in flight on each, over all three members."""
-    names = ["synod", *options.peers]
+    names = beside_etcd(options)
     samples = {}
     for _ in range(options.rounds):
         for name in names:
             system = systems.start(run, name)
             for one in LOADS:
                 figures = one.run(run, system, options.seconds)
-                if figures is not None:
-                    samples.setdefault((one.name, name), []).append(figures)
+                samples.setdefault((one.name, name), []).append(figures)
             system.stop()
     table = Table("load", f"Puts and gets of {VALUE} B, {KEYS:,} keys, three members, "
                   f"every write synced; medians of {options.rounds}", [
@@ -491,9 +484,7 @@ def instructions(run, options):
     return [table]
 
 
-SUITES = {"load": load, "ceiling": ceiling, "rate": rate, "watch": watch, "memory": memory,
-          "footprint": footprint, "stall": stall, "stages": stages, "threads": threads,
-          "growth": growth, "instructions": instructions}
+SUITES = [load, ceiling, rate, watch, memory, footprint, stall, stages, threads, growth, instructions]
 
 
 def clean(run):

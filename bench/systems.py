@@ -43,6 +43,11 @@ class System:
         """MiB of each member."""
         return [cluster.resident_bytes(process.pid) / 2**20 for process in self.processes]
 
+    def stop(self):
+        for process in self.processes:
+            process.kill()
+            process.wait()
+
 
 class EtcdLike(System):
     """Synod, or etcd: they take the same flags."""
@@ -82,10 +87,10 @@ class EtcdLike(System):
 
 
 class ZooKeeper(System):
-    name = "zookeeper"
+    """Or Synod in its place."""
 
-    def __init__(self, run):
-        self.ensemble = zookeeper_real.Ensemble(run, java=zookeeper_real.AS_SHIPPED).start()
+    def __init__(self, run, synod):
+        self.ensemble = zookeeper_real.Ensemble(run, synod=synod, java=zookeeper_real.AS_SHIPPED).start()
         self.endpoints = self.ensemble.addresses
         self.processes = [server.process for server in self.ensemble.servers]
         subprocess.run([zookeeper_load(run), "create", self.endpoints, "3", "100", "600", "0"], check=True,
@@ -127,15 +132,11 @@ class Nghttpd(System):
             return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
     def stop(self):
-        for process in self.processes:
-            process.kill()
-            process.wait()
+        super().stop()
         shutil.rmtree(self.folder, ignore_errors=True)
 
 
 def start(run, name, **options):
-    if name == "zookeeper":
-        return ZooKeeper(run)
     return EtcdLike(run, name, **options)
 
 

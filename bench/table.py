@@ -3,6 +3,8 @@
 A column is (key, heading, format); a row is a dictionary by those keys. A figure that could not be
 taken is None and shows as a dash.
 """
+import re
+import textwrap
 
 
 def text_of(value, form):
@@ -54,3 +56,25 @@ class Table:
     def data(self):
         return {"name": self.name, "title": self.title, "plot": self.plot, "notes": self.notes,
                 "columns": [list(column) for column in self.columns], "rows": self.rows}
+
+
+class Printed(Table):
+    """A table that a program has laid out itself."""
+
+    def __init__(self, name, title, text):
+        super().__init__(name, title, [])
+        self.note(text.strip("\n"))
+
+    def markdown(self):
+        return f"{self.title}:\n\n{textwrap.indent(self.notes[0], '    ')}\n"
+
+
+def write_into(path, table, stamp):
+    """Replaces what stands in a page between `<!-- bench: NAME -->` and `<!-- end -->`."""
+    with open(path, "a+", encoding="utf-8") as file:
+        file.seek(0)
+        page = file.read()
+    text = f"<!-- bench: {table.name} ({stamp}) -->\n{table.markdown()}\n<!-- end -->"
+    page, count = re.subn(rf"<!-- bench: {table.name} .*?<!-- end -->", lambda _: text, page, flags=re.S)
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(page if count else f"{page}\n{text}\n")

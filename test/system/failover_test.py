@@ -91,16 +91,21 @@ def summary(name, pauses):
     return text
 
 
-def test(run):
-    made = run.cluster().start()
+def lose_leaders(made, kills, stops):
+    """Signal -> the pauses that it caused."""
     done = []
     writers = [Writer(m, done) for m in made.members]
     for writer in writers:
         writer.start()
-    killed = measure(made, writers, done, signal.SIGKILL, run.arguments.kills)
-    stopped = measure(made, writers, done, signal.SIGSTOP, run.arguments.stops)
+    found = {number: measure(made, writers, done, number, count)
+             for number, count in ((signal.SIGKILL, kills), (signal.SIGSTOP, stops))}
     for writer in writers:
         writer.running = False
+    return found
+
+
+def test(run):
+    killed, stopped = lose_leaders(run.cluster().start(), run.arguments.kills, run.arguments.stops).values()
     figures = {"system": run.system, "kill_ms": [round(p * 1000) for p in killed],
                "stop_ms": [round(p * 1000) for p in stopped]}
     cluster.say(json.dumps(figures))
