@@ -1,6 +1,7 @@
 /* Bench: the state machine alone, on one core, without log or network: puts applied a second, bytes
  * a key, save and load, ranges, watchers, compaction. Prints a line each; wall time beside the
  * processor's, because what memory costs for the first time is the kernel's doing. */
+#include "libc_mem.h"
 #include "service/machine.h"
 #include "store/hash.h"
 #include "store/watch.h"
@@ -15,17 +16,6 @@
 
 #define KEYS 1000000u
 #define BATCH 100u
-
-static void *bench_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
 
 struct stopwatch {
     double wall;
@@ -236,7 +226,7 @@ static void bench_deletion(struct machine *machine, struct mem *mem)
 int main(int argc, char **argv)
 {
     (void)argv;
-    struct mem mem = {.resize = bench_resize};
+    struct mem mem = {.resize = libc_resize};
     struct era era = {.number = 1,
                       .level = ERA_LEVEL,
                       .node_last = 1,

@@ -102,14 +102,3 @@ if(SYNOD_FUZZ)
         endforeach()
     endforeach()
 endif()
-
-# test/system/<name>_test.py and the comparisons with etcd: real processes, one test at a time
-# (`ctest -L system`). script/test runs the same programs itself, with their figures in its summary.
-if(TARGET synod)
-    foreach(name etcdctl_compare grpc_semantics range_test backup_test gateway_test stop_test kill_test failover_test bad_input_test
-            client_test idle_test check_test quorum_test users_test rights_test tls_test)
-        add_test(NAME system.${name} COMMAND /usr/bin/python3
-            ${CMAKE_CURRENT_SOURCE_DIR}/system/${name}.py --binary $<TARGET_FILE:synod>)
-        set_tests_properties(system.${name} PROPERTIES LABELS system RUN_SERIAL ON TIMEOUT 900)
-    endforeach()
-endif()

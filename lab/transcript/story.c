@@ -1,23 +1,14 @@
 /* Stories: see story.h. */
 #include "transcript/story.h"
+#include "libc_mem.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-static void *resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new > 0)
-        return realloc(at, size_new);
-    free(at);
-    return NULL;
-}
-
 struct mem story_heap(void)
 {
-    return (struct mem){.resize = resize};
+    return (struct mem){.resize = libc_resize};
 }
 
 struct story *story_new(const char *name)

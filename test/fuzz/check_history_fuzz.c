@@ -3,21 +3,11 @@
 #include "base/panic.h"
 #include "check/check.h"
 #include "check/history_file.h"
+#include "libc_mem.h"
 
 #include <stdlib.h>
 
 #define FILE_MAX ((size_t)1 << 20)
-
-static void *fuzz_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
 
 static void fuzz_round(const struct history *history)
 {
@@ -63,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const char header[] = "{\"format\":\"synod-history\",\"version\":1}\n";
-    struct mem mem = {.resize = fuzz_resize};
+    struct mem mem = {.resize = libc_resize};
     char why[256];
     struct text error = text_of(why, sizeof why);
     struct buffer file;

@@ -1,22 +1,12 @@
 /* Any bytes as what peers say to each engine: a sequence of messages, proposals and passing time.
  * No crash, every invariant holds after every step, and the effects stay within their bounds. */
 #include "consensus/engine.h"
+#include "libc_mem.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static void *mem_libc(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
 
 struct run {
     struct mem mem;
@@ -72,7 +62,7 @@ static void run_engine(const struct engine_ops *ops, struct bytes bytes)
                                    .tail_slots = 16,
                                    .tail_bytes = 4096,
                                    .seed = 1};
-    struct run run = {.mem.resize = mem_libc, .ops = ops, .now = 1};
+    struct run run = {.mem.resize = libc_resize, .ops = ops, .now = 1};
     run.engine = calloc(1, ops->size(&config));
     run.effects = calloc(1, sizeof *run.effects);
     ops->init(run.engine, &config);

@@ -3,6 +3,7 @@
 #include "front/etcd/json_message.h"
 #include "front/etcd/jwt.h"
 #include "front/etcd/token.h"
+#include "libc_mem.h"
 
 #include <etcd_rpc.pb-c.h>
 #include <openssl/hmac.h>
@@ -10,17 +11,6 @@
 #include <unistd.h>
 
 static const char secret[] = "what JSON Web Tokens are signed with";
-
-static void *fuzz_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
 
 /* What is taken from JSON is a message, and every message is JSON again. */
 static void json_through(struct bytes input, struct buffer *message, struct buffer *json)
@@ -78,7 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct mem mem = {.resize = fuzz_resize};
+    struct mem mem = {.resize = libc_resize};
     struct token_claims claims;
     struct buffer room;
     struct buffer text;

@@ -5,6 +5,7 @@
  * Certificates are reached in two ways. In TLS 1.2 they travel unencrypted, and one of the seeds
  * has a client's. And the input is read as one that an authority has vouched for, whose name would
  * be a user's. */
+#include "libc_mem.h"
 #include "net/secure.h"
 
 #include "base/list.h"
@@ -24,17 +25,7 @@ struct subject {
     bool over;
 };
 
-static void *resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new > 0)
-        return realloc(at, size_new);
-    free(at);
-    return NULL;
-}
-
-static struct mem memory = {.resize = resize};
+static struct mem memory = {.resize = libc_resize};
 
 static uv_buf_t on_room(struct net_stream *stream)
 {

@@ -5,6 +5,7 @@
 
 #include "base/panic.h"
 #include "front/etcd/socket.h"
+#include "libc_mem.h"
 #include "replica/replica.h"
 
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
@@ -44,16 +45,6 @@ static struct {
     struct front_socket *sockets[CLIENTS]; /* NULL: closed */
     struct buffer answers[CLIENTS];
 } rig;
-
-static void *rig_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new > 0)
-        return realloc(at, size_new);
-    free(at);
-    return NULL;
-}
 
 static uint64_t rig_now(struct world *world)
 {
@@ -190,7 +181,7 @@ static void rig_run(const struct subject *subject, struct bytes input)
     struct text error = text_of(room, sizeof room);
     struct mem *mem = &rig.mem;
     uv_loop_t loop;
-    mem->resize = rig_resize;
+    mem->resize = libc_resize;
     uv_loop_init(&loop);
     replica_boot(&error);
     struct front_protocol *protocol = subject->open(mem);

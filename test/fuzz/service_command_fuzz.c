@@ -1,22 +1,12 @@
 /* Fuzz: any bytes as a command, as an entry of the log, as a snapshot. The input is cut by its own
  * first bytes; what applies must leave a state that saves, loads and digests alike. */
 #include "base/panic.h"
+#include "libc_mem.h"
 #include "quorum/support_era.h"
 #include "service/machine.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-static void *fuzz_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
 
 static void fuzz_decode(struct mem *mem, struct bytes input)
 {
@@ -85,7 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct mem mem = {.resize = fuzz_resize};
+    struct mem mem = {.resize = libc_resize};
     struct era era = era_of(3);
     struct machine *machine = machine_new(&mem, &era);
     struct bytes input = bytes_of(data, size);

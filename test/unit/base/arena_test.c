@@ -2,16 +2,12 @@
 #include "base/arena.h"
 #include "base/prng.h"
 #include "base/support_mem.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void allocations_are_aligned_and_do_not_overlap(void **state)
 {

@@ -1,16 +1,12 @@
 /* Blobs: counted references to immutable bytes. */
 #include "base/blob.h"
 #include "base/support_mem.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void the_last_reference_frees(void **state)
 {

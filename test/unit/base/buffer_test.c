@@ -2,16 +2,12 @@
 #include "base/buffer.h"
 #include "base/prng.h"
 #include "base/support_mem.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void appending_and_consuming_agree_with_an_array(void **state)
 {

@@ -1,16 +1,12 @@
 /* Spans, cursors and fixed fields. */
 #include "base/bytes.h"
 #include "base/prng.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void spans_compare_as_unsigned_bytes_with_the_prefix_first(void **state)
 {

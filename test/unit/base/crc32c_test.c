@@ -1,18 +1,14 @@
 /* CRC-32C: published vectors, and two implementations that agree. The source is included so that
  * both are in reach, whichever this processor would choose. */
 #include "base/crc32c.c"
+#include "test.h"
 
 #include "base/prng.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void the_published_vectors_hold(void **state)
 {

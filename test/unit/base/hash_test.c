@@ -2,16 +2,12 @@
  * mixing for tables. */
 #include "base/hash.h"
 #include "base/prng.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void the_values_are_the_same_everywhere(void **state)
 {

@@ -1,15 +1,11 @@
 /* The id tree against a plain array. */
 #include "base/id_tree.h"
+#include "test.h"
 
 #include "base/prng.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define IDS 3000
 

@@ -2,16 +2,12 @@
 #include "base/mem.h"
 #include "base/panic.h"
 #include "base/support_mem.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void accounts_are_exact(void **state)
 {

@@ -1,15 +1,11 @@
 /* Pseudo-randomness: the published sequence, and no bias worth mentioning. */
 #include "base/prng.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void the_sequence_is_the_published_one(void **state)
 {

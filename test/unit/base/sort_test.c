@@ -1,13 +1,8 @@
 /* Sort against the definition: in order, nothing lost, and equal items as they came. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "base/prng.h"
 #include "base/sort.h"
+#include "test.h"
 
 struct item {
     uint32_t key;

@@ -1,16 +1,12 @@
 /* The bounded writer of characters, and the texts of statuses. */
 #include "base/status.h"
 #include "base/text.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static void text_is_appended_and_always_terminated(void **state)
 {

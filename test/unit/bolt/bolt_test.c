@@ -1,28 +1,14 @@
 /* Bolt files: what is written is read, as many pages as were counted, and no damage is believed. */
 #include "base/prng.h"
 #include "bolt/bolt.h"
+#include "libc_mem.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
-static void *plain_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    void *result = size_new == 0 ? NULL : realloc(at, size_new);
-    if (size_new == 0)
-        free(at);
-    return result;
-}
-
-static struct mem mem = {.resize = plain_resize};
+static struct mem mem = {.resize = libc_resize};
 
 /* The i-th pair: keys grow, and some values are longer than a page. */
 static struct bytes pair(uint32_t i, char key[16], size_t *ret_size)

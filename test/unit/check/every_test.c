@@ -12,15 +12,11 @@
 #include "check/check.h"
 #include "check/history_file.h"
 #include "check/support_naive.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define OPERATIONS_MAX 6
 

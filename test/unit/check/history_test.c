@@ -4,16 +4,12 @@
 #include "check/check.h"
 #include "check/history_file.h"
 #include "check/support_random.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #define HEADER "{\"format\":\"synod-history\",\"version\":1}\n"
 #define BEFORE "{\"client\":1,\"call\":5,\"return\":6,\"outcome\":\"ok\",\"revision\":2,\"do\":"

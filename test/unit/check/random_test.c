@@ -6,16 +6,12 @@
 #include "check/history_file.h"
 #include "check/support_naive.h"
 #include "check/support_random.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static uint64_t seed;
 

@@ -3,15 +3,11 @@
 #include "base/support_mem.h"
 #include "check/check.h"
 #include "check/history_file.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define OPERATION(call, end, outcome, rest)                                                        \
     "{'client':1,'call':" call ",'return':" end ",'outcome':'" outcome "'," rest "}\n"

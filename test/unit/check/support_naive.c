@@ -1,12 +1,8 @@
 #include "check/support_naive.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 void naive_know(struct naive *n, uint32_t key)
 {

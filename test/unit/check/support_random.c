@@ -1,15 +1,11 @@
 #include "check/support_random.h"
+#include "test.h"
 
 #include "check/support_naive.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define TICK 1000
 

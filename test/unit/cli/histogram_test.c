@@ -1,14 +1,9 @@
 /* The histogram against a sorted array of the same values: every percentile within one percent, and
  * nothing lost at the edges. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "base/prng.h"
 #include "cli/histogram.h"
+#include "test.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,13 +1,8 @@
 /* What a list of members tells: who is meant, what may fail, who can go, how a new one is started.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "cli/membership.h"
+#include "test.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,13 +1,8 @@
 /* The parser of command lines: what it takes, what it refuses, and that a value that was refused is
  * never read. Messages go to stderr and are not compared. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include "base/duration.h"
-
-#include <cmocka.h>
+#include "test.h"
 
 #include "cli/options.h"
 

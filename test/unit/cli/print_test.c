@@ -1,13 +1,8 @@
 /* What people and programs read: escaped bytes, units, tables and JSON. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "cli/json.h"
 #include "cli/print.h"
+#include "test.h"
 
 #include <stdlib.h>
 #include <string.h>

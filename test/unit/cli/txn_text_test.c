@@ -1,15 +1,10 @@
 /* The language of synod txn: what each line becomes, and that a wrong one is named by its number.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "base/prng.h"
 #include "cli/range.h"
 #include "cli/txn_text.h"
+#include "test.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,14 +1,11 @@
 /* What libsynod makes of its environment, and of endpoints that are names. */
 #include "synod.h"
+#include "test.h"
 
 #include <netdb.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define PATIENCE_MS 20000
 

@@ -1,13 +1,10 @@
 /* libsynod before a server that lies, hangs up, or falls silent. */
 #include "client/support_server.h"
+#include "test.h"
 
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <synod_lock.pb-c.h>
 #include <synod_stream.pb-c.h>
-
-#include <cmocka.h>
 
 #define HEADER "\x0a\x02\x18\x05" /* revision 5 */
 #define EVENT(revision) "\x5a\x04\x12\x02\x18" revision

@@ -6,15 +6,11 @@
  */
 #include "base/support_effort.h"
 #include "consensus/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static struct cluster_options random_options(const struct engine_ops *ops, uint64_t seed)
 {

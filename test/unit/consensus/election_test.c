@@ -1,15 +1,9 @@
 /* The timing of elections by itself: when a member stands, whom it holds for alive, when a leader
  * gives up, and how it hands over. */
 #include "consensus/election.h"
+#include "test.h"
 
 #include "consensus/support_local.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 struct stage {
     struct local my;

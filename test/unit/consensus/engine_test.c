@@ -1,13 +1,9 @@
 /* What every engine must do, in named situations on small simulated clusters: failovers with a
  * budget of virtual time, partitions that break careless elections, catching up, reads. */
 #include "consensus/support_scenario.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static void first_boot_has_a_leader_soon(void **state)
 {

@@ -2,12 +2,7 @@
  * and its quorums against the paper's requirement. */
 #include "consensus/fastpaxos/fastpaxos.h"
 #include "consensus/support_scenario.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define DELAY (10 * MS)
 

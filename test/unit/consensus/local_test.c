@@ -1,14 +1,8 @@
 /* What a member knows of its peers, and when it asks for what is missing. */
 #include "consensus/missing.h"
+#include "test.h"
 
 #include "consensus/support_local.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 static void a_peer_is_connected_while_messages_pass_both_ways(void **state)
 {

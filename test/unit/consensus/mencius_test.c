@@ -1,12 +1,7 @@
 /* Mencius: what a write costs in message delays, and who has a turn when members or links fail. */
 #include "consensus/mencius/mencius.h"
 #include "consensus/support_scenario.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define DELAY (10 * MS)
 

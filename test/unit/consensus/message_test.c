@@ -4,15 +4,12 @@
 #include "consensus/raft/raft.h"
 #include "consensus/support_cluster.h"
 #include "consensus/zab/zab.h"
+#include "libc_mem.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static struct multipaxos_message random_message(struct prng *prng, uint8_t kind)
 {
@@ -368,20 +365,10 @@ static void ballots_are_ordered_by_round_then_node_then_kind(void **state)
     assert_true(reader_done(&r));
 }
 
-static void *test_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new > 0)
-        return realloc(at, size_new);
-    free(at);
-    return NULL;
-}
-
 static void effects_keep_order_heads_and_entries(void **state)
 {
     (void)state;
-    struct mem mem = {test_resize, 0};
+    struct mem mem = {libc_resize, 0};
     struct effects *fx = malloc(sizeof *fx);
     effects_init(fx, (struct lsn){41});
     struct blob *entry = blob_copy(&mem, bytes_text("value"));

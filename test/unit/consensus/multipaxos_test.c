@@ -2,13 +2,9 @@
  * on who has the longest log, takeovers, and the mistakes others made. */
 #include "consensus/multipaxos/multipaxos.h"
 #include "consensus/support_scenario.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static void inject(struct cluster *c, uint32_t to, uint16_t from,
                    const struct multipaxos_message *message, struct blob *entry)

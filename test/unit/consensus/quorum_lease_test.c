@@ -1,15 +1,9 @@
 /* Shares by themselves: a leader and a holder without an engine, whose messages are carried by
  * hand. Whole clusters are in replica/local_reads_test.c. */
 #include "consensus/read_index.h"
+#include "test.h"
 
 #include "consensus/support_local.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #define LEASE (200 * MS)
 #define DRIFT 10000

@@ -3,12 +3,7 @@
 #include "consensus/raft/raft.h"
 #include "consensus/support_scenario.h"
 #include "consensus/support_solo.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 static struct raft_message question(enum raft_kind kind, uint64_t term, uint64_t slot,
                                     uint64_t log_term)

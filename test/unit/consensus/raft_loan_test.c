@@ -1,11 +1,6 @@
 /* What a member does and does not lend, and take, of a log: one engine alone. */
 #include "consensus/support_solo.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define A_WHILE UINT64_C(10000000000)
 

@@ -2,12 +2,7 @@
  * one engine whose neighbours and disk are the test. */
 #include "consensus/support_cluster.h"
 #include "consensus/support_solo.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 static void say(struct solo *s, uint16_t from, enum raft_kind kind, uint64_t slot)
 {

@@ -2,13 +2,9 @@
  * nonsense from peers, which may be counted and nothing else. */
 #include "consensus/support_cluster.h"
 #include "consensus/support_solo.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static void append_run(struct solo *s, uint64_t first, uint64_t last, uint64_t term)
 {

@@ -1,15 +1,10 @@
 /* Read index by itself: three members without an engine, whose messages are carried by hand. */
 #include "consensus/read_index.h"
+#include "test.h"
 
 #include "consensus/support_local.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define SENT_MAX 64
 

@@ -1,14 +1,9 @@
 /* Leases by themselves: two clocks that drift as far as they may, and what a member does and does
  * not grant. */
 #include "consensus/read_lease.h"
+#include "test.h"
 
 #include "base/prng.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #define MS UINT64_C(1000000)
 #define MILLION INT64_C(1000000)

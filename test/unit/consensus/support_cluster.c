@@ -2,18 +2,15 @@
  * allows: effects in order, a SEND held until what stands before it is durable, a crash that loses
  * any part of the log that was not. */
 #include "consensus/support_cluster_internal.h"
+#include "libc_mem.h"
+#include "test.h"
 
 #include "base/hash.h"
 #include "base/panic.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static struct cluster *cluster_running;
 
@@ -35,17 +32,6 @@ static void cluster_panic(const char *file, int line, const char *what)
     if (cluster_running != NULL)
         cluster_fail(cluster_running, "an engine panicked");
     abort();
-}
-
-static void *cluster_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
 }
 
 uint64_t cluster_random(struct cluster *c, uint64_t from, uint64_t to)
@@ -466,7 +452,7 @@ struct cluster *cluster_new(struct cluster_options options)
     c->options = options;
     c->oracle = calloc(1, cluster_protocol_of(c)->oracle_size);
     c->prng = prng_seed(options.seed);
-    c->mem.resize = cluster_resize;
+    c->mem.resize = libc_resize;
     c->now = 1;
     c->configuration.count = options.members;
     c->configuration.quorums =

@@ -1,15 +1,11 @@
 /* The network of the simulated cluster and its queue of events. Invariant: events come out
  * in the order of their times, and at equal times in the order in which they went in. */
 #include "consensus/support_cluster_internal.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static bool event_before(const struct cluster_event *a, const struct cluster_event *b)
 {

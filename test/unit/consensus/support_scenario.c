@@ -1,11 +1,6 @@
 /* See support_scenario.h. */
 #include "consensus/support_scenario.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 struct cluster *cluster_of(const struct engine_ops *ops, uint32_t members, uint64_t seed)
 {

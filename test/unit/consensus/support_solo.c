@@ -1,27 +1,14 @@
 /* See support_solo.h. */
 #include "consensus/support_solo.h"
+#include "libc_mem.h"
+#include "test.h"
 
 #include "base/panic.h"
 #include "consensus/support_cluster.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
-
-static void *solo_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new > 0)
-        return realloc(at, size_new);
-    free(at);
-    return NULL;
-}
 
 static void solo_panic(const char *file, int line, const char *what)
 {
@@ -53,7 +40,7 @@ struct solo *solo_new(uint32_t members)
     static const struct host_user user = {.send = solo_send, .effect = solo_effect};
     struct solo *s = calloc(1, sizeof *s);
     panic_set_hook(solo_panic);
-    s->mem.resize = solo_resize;
+    s->mem.resize = libc_resize;
     engine_host_init(&s->host, &engine_raft, 1, &user, s);
     s->fx = s->host.fx;
     s->now = 1000 * MS;

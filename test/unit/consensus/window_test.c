@@ -1,24 +1,11 @@
 /* The ring of slots against a model: an array indexed by slot that never forgets. */
 #include "consensus/window.h"
+#include "libc_mem.h"
+#include "test.h"
 
 #include "base/prng.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
-
-static void *test_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new > 0)
-        return realloc(at, size_new);
-    free(at);
-    return NULL;
-}
 
 struct ring {
     struct engine_config config;
@@ -49,7 +36,7 @@ static void the_window_is_what_a_plain_array_says(void **state)
     enum {
         SLOTS = 3000
     };
-    struct mem mem = {test_resize, 0};
+    struct mem mem = {libc_resize, 0};
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct prng prng = prng_seed(seed);
         uint32_t window_slots = 1u << prng_below(&prng, 6);
@@ -104,7 +91,7 @@ static void the_window_is_what_a_plain_array_says(void **state)
 static void the_highest_report_of_a_slot_wins(void **state)
 {
     (void)state;
-    struct mem mem = {test_resize, 0};
+    struct mem mem = {libc_resize, 0};
     struct ring ring;
     struct window *w = ring_new(&ring, 8, 4);
     struct blob *low = blob_copy(&mem, bytes_text("low"));

@@ -2,12 +2,7 @@
  * which reach far more of it than random bytes do. Its invariants are checked after every step. */
 #include "consensus/support_scenario.h"
 #include "consensus/zab/zab.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 static uint64_t near(struct cluster *c, uint64_t number)
 {

@@ -3,14 +3,10 @@
 #include "base/panic.h"
 #include "base/support_effort.h"
 #include "explore/explore.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static struct explore_options options_of(const struct engine_ops *engine, uint32_t members)
 {

@@ -1,15 +1,11 @@
 /* What waits for clients: how much of it there is, whom it keeps waiting, and what is refused. */
 #include "front/etcd/answer.h"
 #include "front_etcd/support_rig.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define KV "/etcdserverpb.KV/"
 #define KEYS 64

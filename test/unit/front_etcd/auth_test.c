@@ -3,17 +3,13 @@
 #include "front/etcd/session.h"
 #include "front/etcd/token.h"
 #include "front_etcd/support_rig.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <synod_lock.pb-c.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define AUTH "/etcdserverpb.Auth/"
 #define KV "/etcdserverpb.KV/"

@@ -1,14 +1,10 @@
 /* Calls through the whole front: transport, texts and codes, limits, cancelling, stopping. */
 #include "front_etcd/support_rig.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define PUT "/etcdserverpb.KV/Put"
 #define RANGE "/etcdserverpb.KV/Range"

@@ -1,12 +1,7 @@
 /* The Cluster service through the whole front: every answer, every refusal, and that a change is
  * answered only when a read after it was. */
 #include "front_etcd/support_rig.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define CLUSTER "/etcdserverpb.Cluster/"
 #define BAD_URLS "etcdserver: given member URLs are invalid"

@@ -1,15 +1,11 @@
 /* Requests become the commands they mean, whatever they contain; deep ones are noticed first. */
 #include "front/etcd/convert.h"
 #include "front_etcd/support_replica.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define OPS_MAX 128
 

@@ -1,15 +1,11 @@
 /* gRPC's framing, percent-encoding and timeouts. */
 #include "front/etcd/framing.h"
 #include "front_etcd/support_replica.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define LIMIT 1000
 

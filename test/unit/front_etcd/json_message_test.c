@@ -1,15 +1,10 @@
 /* Requests and answers as JSON, as etcd's gateway has them. */
 #include "front/etcd/json_message.h"
 #include "front_etcd/support_replica.h"
+#include "test.h"
 
 #include <etcd_rpc.pb-c.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 /* There and back; or what is wrong. */
 static void assert_becomes(const ProtobufCMessageDescriptor *type, const char *from, const char *to)

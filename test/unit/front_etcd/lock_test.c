@@ -2,16 +2,12 @@
 #include "base/duration.h"
 #include "front_etcd/support_rig.h"
 #include "service/lock/keys.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <synod_barrier.pb-c.h>
 #include <synod_lock.pb-c.h>
-
-#include <cmocka.h>
 
 #define LOCK "/synod.v1.Lock/"
 #define TRY (-1)

@@ -4,16 +4,12 @@
 #include "front_etcd/support_rig.h"
 #include "quorum/support_era.h"
 #include "store/support_hash.h"
+#include "test.h"
 
 #include <health.pb-c.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define LEASE "/etcdserverpb.Lease/"
 #define MAINTENANCE "/etcdserverpb.Maintenance/"

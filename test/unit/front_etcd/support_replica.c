@@ -1,6 +1,7 @@
 /* Implements replica/request.h over a machine alone, without engine, journal or world. A held
  * request keeps its encoded command beside it. */
 #include "front_etcd/support_replica.h"
+#include "libc_mem.h"
 #include "quorum/support_era.h"
 #include "replica/streams.h"
 
@@ -29,20 +30,9 @@ struct fake_held {
     uint64_t member;
 };
 
-static void *fake_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
-
 struct mem *fake_mem(void)
 {
-    static _Thread_local struct mem mem = {.resize = fake_resize};
+    static _Thread_local struct mem mem = {.resize = libc_resize};
     return &mem;
 }
 

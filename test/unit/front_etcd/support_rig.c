@@ -1,16 +1,12 @@
 /* The client's half is plain nghttp2 with the usual callbacks; what it would send is fed to a
  * detached socket in chunks, so that a test can cut the stream at any place. */
 #include "front_etcd/support_rig.h"
+#include "test.h"
 
 #include "front/etcd/framing.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 /* --- The client's callbacks -------------------------------------------------------------------*/
 

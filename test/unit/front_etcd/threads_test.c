@@ -4,20 +4,16 @@
  * lost or mixed up between threads, and that all of it ends. ThreadSanitizer looks on. */
 #include "front/etcd/framing.h"
 #include "front_etcd/support_rig.h"
+#include "test.h"
 
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define THREADS 3
 #define CLIENTS 8

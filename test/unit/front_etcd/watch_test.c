@@ -2,16 +2,12 @@
 #include "base/support_alike.h"
 #include "front/etcd/session.h"
 #include "front_etcd/support_rig.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #define WATCH "/etcdserverpb.Watch/Watch"
 

@@ -1,15 +1,11 @@
 /* The request parser: what it takes, what it refuses, wherever the input is cut. */
 #include "front/http/parser.h"
 #include "front_etcd/support_replica.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static enum http_parsed parse(const char *text, struct http_request *request)
 {

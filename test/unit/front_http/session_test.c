@@ -1,15 +1,11 @@
 /* The pages, as bytes in and bytes out. */
 #include "front/http/http.h"
 #include "front_etcd/support_replica.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 struct page {
     struct replica *replica;

@@ -3,13 +3,10 @@
 #include "base/text.h"
 #include "front/redis/glob.h"
 #include "front/redis/resp.h"
+#include "test.h"
 
 #include <fnmatch.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define LIMIT 100
 

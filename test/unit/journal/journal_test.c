@@ -2,13 +2,10 @@
 #include "base/support_effort.h"
 #include "journal/journal.h"
 #include "journal/record.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "support_host.h"
 

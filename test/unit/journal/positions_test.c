@@ -1,34 +1,20 @@
 /* The array from slot to place, against a plain table. */
 #include "journal/positions.h"
+#include "libc_mem.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "base/prng.h"
 
 #define SLOTS 600
 
-static void *resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
-
 static void it_answers_like_a_plain_table(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 50; seed++) {
-        struct mem mem = {.resize = resize};
+        struct mem mem = {.resize = libc_resize};
         struct prng prng = prng_seed(seed);
         struct positions positions;
         positions_init(&positions, &mem);
@@ -70,7 +56,7 @@ static void it_answers_like_a_plain_table(void **state)
 static void a_jump_forgets_what_lies_before_it_and_stays_small(void **state)
 {
     (void)state;
-    struct mem mem = {.resize = resize};
+    struct mem mem = {.resize = libc_resize};
     struct positions positions;
     positions_init(&positions, &mem);
     positions_put(&positions, 5, (struct position){1, 4096});

@@ -1,12 +1,9 @@
 /* Snapshots over a disk that loses, tears and fails. */
 #include "journal/snapshot.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "base/crc32c.h"
 #include "base/support_effort.h"

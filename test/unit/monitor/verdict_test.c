@@ -2,13 +2,10 @@
 #include "monitor/verdict.h"
 #include "quorum/quorum_text.h"
 #include "replica/request.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static struct configuration configuration;
 static struct view view;

@@ -1,14 +1,10 @@
 /* What people write as an address, and what is made of it. */
 #include "net/address.h"
+#include "test.h"
 
 #include <netinet/in.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 #include <sys/un.h>
-
-#include <cmocka.h>
 
 static void an_address_is_a_url_with_a_port_and_nothing_else(void **state)
 {

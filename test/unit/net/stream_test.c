@@ -1,17 +1,14 @@
 /* Streams over the system's own sockets: what is written arrives, once and in order, however it
  * travels and however slowly it is read. */
 #include "net/support_pair.h"
+#include "test.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define LARGE ((size_t)16 * 1024 * 1024) /* no socket takes so much at once */
 

@@ -1,15 +1,10 @@
 #include "net/support_certificate.h"
+#include "test.h"
 
 #include <openssl/pem.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #define DAY ((long)24 * 60 * 60)
 

@@ -1,18 +1,15 @@
 #include "net/support_pair.h"
+#include "test.h"
 
 #include "base/list.h"
 
 #include <netinet/in.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 static struct side *side_of(struct net_stream *stream)
 {

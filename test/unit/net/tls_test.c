@@ -2,16 +2,13 @@
  */
 #include "net/support_certificate.h"
 #include "net/support_pair.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define LARGE ((size_t)16 * 1024 * 1024)
 #define FILES 16

@@ -1,22 +1,11 @@
 /* Eras to bytes and back; what no encoder makes is refused. */
+#include "libc_mem.h"
 #include "quorum/support_era.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
-static void *resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    return realloc(at, size_new);
-}
-
-static struct mem mem = {.resize = resize};
+static struct mem mem = {.resize = libc_resize};
 
 static struct bytes encode(struct buffer *buffer, const struct era *era)
 {

@@ -1,14 +1,9 @@
 /* Quorum systems against brute force: the predicates are recomputed from their definition, member
  * by member, over every subset. */
 #include "quorum/members.h"
+#include "test.h"
 
 #include "base/prng.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 static uint32_t count_of(uint64_t set)
 {

@@ -1,15 +1,11 @@
 /* The text of quorum systems: what each line means, that it survives being printed and read again,
  * and that a wrong one is refused with its reason. */
 #include "quorum/quorum_text.h"
+#include "test.h"
 
 #include "base/prng.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static const char *const names[32] = {"m1",  "m2",  "m3",  "m4",  "m5",  "m6",  "m7",  "m8",
                                       "m9",  "m10", "m11", "m12", "m13", "m14", "m15", "m16",

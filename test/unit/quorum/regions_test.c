@@ -1,12 +1,6 @@
 /* Regions: names lead to their numbers, and distances are the same both ways. */
 #include "quorum/regions.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 static void distances_are_symmetric(void **state)
 {

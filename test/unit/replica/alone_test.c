@@ -1,13 +1,7 @@
 /* A quorum is lost for good, and one member goes on without it. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define MS UINT64_C(1000000)
 #define SEC SECOND

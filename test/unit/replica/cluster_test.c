@@ -3,18 +3,13 @@
 #include "base/support_effort.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
 #include "store/store_internal.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define MS UINT64_C(1000000)
 #define SEC SECOND

@@ -3,14 +3,9 @@
 #include "replica/catchup.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define MS UINT64_C(1000000)
 #define SEC SECOND

@@ -4,14 +4,9 @@
  */
 #include "base/support_effort.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #define SEC UINT64_C(1000000000)
 #define LAGS 2 /* the member that misses something */

@@ -3,13 +3,7 @@
 #include "base/support_effort.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 static void separate(struct cluster *c, uint32_t a, uint32_t b, bool cut)
 {

@@ -1,14 +1,9 @@
 /* For how long writes stand still when a healthy cluster changes: for some round trips and syncs,
  * and for no timer. Clients write all the time through three members, over links of half a
  * millisecond and disks of a third. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "replica/support_cluster.h"
+#include "test.h"
 
 #include "base/duration.h"
 

@@ -1,14 +1,9 @@
 /* The identity file, in the forms that there were, and what keeps members apart by it. */
 #include "base/crc32c.h"
 #include "replica/identity.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define NEWEST 4
 

@@ -2,13 +2,7 @@
  * own. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define SEC SECOND
 #define NEWCOMER 3

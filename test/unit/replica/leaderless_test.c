@@ -5,14 +5,9 @@
  * before it with nothing. A slot is chosen as soon as its owner has spoken. */
 #include "consensus/local.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define SEC UINT64_C(1000000000)
 #define SLOTS 4096 /* more than a test uses */

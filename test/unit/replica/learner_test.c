@@ -2,15 +2,10 @@
  * and they answer when they apply it. The simulator's oracles watch. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define MS MILLISECOND
 #define SEC SECOND

@@ -3,13 +3,7 @@
  * lessor had renewed it all the time. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define MS UINT64_C(1000000)
 #define SEC UINT64_C(1000000000)

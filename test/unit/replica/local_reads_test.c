@@ -3,14 +3,9 @@
 #include "base/duration.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define MS MILLISECOND
 #define LEASE (800 * MS)

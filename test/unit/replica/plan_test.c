@@ -2,6 +2,7 @@
  * time. What the clients of each member wait is within 10 % or 1 ms of the prediction, for every
  * engine and mode. With an argument, all figures are printed. */
 #include "plan/plan.h"
+#include "test.h"
 
 #include "base/duration.h"
 #include "quorum/quorum_text.h"
@@ -11,15 +12,9 @@
 #include "base/prng.h"
 
 #include <math.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define UNDER_WAY_MAX 1024
 #define WARM_UP 5 /* seconds */

@@ -1,14 +1,9 @@
 /* Ranks: who leads, of those that can. Over every engine. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define SEC SECOND
 

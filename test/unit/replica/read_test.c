@@ -1,11 +1,6 @@
 /* Reads by a lease: the clock is read again after the state was, and decides. */
 #include "replica/internal.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 static uint64_t clock_ns;
 

@@ -1,13 +1,8 @@
 /* Room for writes: when they are refused, who says so, and the way back. */
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #define SEC UINT64_C(1000000000)
 #define QUOTA (1024 * 1024)

@@ -2,13 +2,7 @@
  * simulator's oracles watch. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define MS MILLISECOND
 #define SEC SECOND

@@ -2,16 +2,11 @@
  * has forgotten a promise has no vote until it cannot matter any more. Over every engine. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define SEC SECOND
 

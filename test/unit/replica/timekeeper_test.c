@@ -2,12 +2,7 @@
  * stands while nobody leads. That it is never ahead is for the simulator to show. */
 #include "base/duration.h"
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define QUOTA UINT64_C(200000)
 

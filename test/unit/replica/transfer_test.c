@@ -1,12 +1,6 @@
 /* Handing the leadership over, as whoever asked for it sees it. Over every engine. */
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define MS UINT64_C(1000000)
 #define SEC (1000 * MS)

@@ -1,13 +1,7 @@
 /* The tree's clients at a member, in situations that simulated runs do not judge. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 #define T(text) bytes_text(text)
 #define TIMEOUT_S 6

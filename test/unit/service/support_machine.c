@@ -1,24 +1,14 @@
 /* Random commands and the feeding of machines. */
 #include "service/support_machine.h"
+#include "libc_mem.h"
 #include "quorum/support_era.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-static void *test_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new == 0) {
-        free(at);
-        return NULL;
-    }
-    return realloc(at, size_new);
-}
-
 void test_mem_init(struct mem *mem)
 {
-    *mem = (struct mem){.resize = test_resize};
+    *mem = (struct mem){.resize = libc_resize};
 }
 
 struct bytes random_key(struct prng *prng)

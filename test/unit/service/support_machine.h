@@ -3,15 +3,9 @@
 #ifndef SYNOD_TEST_SUPPORT_MACHINE_H
 #define SYNOD_TEST_SUPPORT_MACHINE_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
 #include "service/machine.h"
+#include "test.h"
 
 void test_mem_init(struct mem *mem);
 

@@ -2,14 +2,9 @@
  * way or the other must have been seen both ways. */
 #include "sim/disk.h"
 #include "sim/pool.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define SEEDS 200
 

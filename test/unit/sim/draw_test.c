@@ -1,12 +1,6 @@
 /* Draws: their shapes, and that they are the same everywhere. */
 #include "sim/draw.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "test.h"
 
 static void exponential_draws_have_their_mean_and_their_tail(void **state)
 {

@@ -1,15 +1,10 @@
 /* Options: what a seed draws, and changing it by name. */
 #include "consensus/engine.h"
 #include "sim/options.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static void a_seed_draws_the_same_again(void **state)
 {

@@ -2,14 +2,9 @@
  * replayed and shrunk, and a process runs one after the other without keeping anything. */
 #include "consensus/engine.h"
 #include "sim/run.h"
+#include "test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #ifdef __SANITIZE_ADDRESS__
 #define SEEDS 15

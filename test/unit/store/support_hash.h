@@ -2,14 +2,8 @@
 #ifndef SYNOD_TEST_SUPPORT_HASH_H
 #define SYNOD_TEST_SUPPORT_HASH_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "store/hash.h"
+#include "test.h"
 
 /* At the revision, 0: the newest. It must not be compacted. */
 static inline uint32_t hash_at_once(const struct store *store, int64_t revision)

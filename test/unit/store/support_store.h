@@ -3,16 +3,10 @@
 #ifndef SYNOD_TEST_SUPPORT_STORE_H
 #define SYNOD_TEST_SUPPORT_STORE_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
 #include "store/store.h"
 #include "store/watch.h"
+#include "test.h"
 
 /* An allocator over malloc. Ensure that `used` is 0 at the end. */
 void test_mem_init(struct mem *mem);

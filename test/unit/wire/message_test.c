@@ -1,13 +1,8 @@
 /* Messages between members survive the round trip, and nothing else is taken for one. */
+#include "test.h"
 #include "wire/message.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static struct message sample(enum message_kind kind)
 {

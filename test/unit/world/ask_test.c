@@ -1,5 +1,6 @@
 /* Questions from a process that has no place in the cluster: the asking side on a thread of its
  * own, since it blocks, and a member or somebody else at the other end. */
+#include "test.h"
 #include "world/ask.h"
 
 #include "world/frame.h"
@@ -8,16 +9,12 @@
 
 #include <arpa/inet.h>
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 struct asker {
     struct net net;

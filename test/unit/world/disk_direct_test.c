@@ -1,22 +1,19 @@
 /* Direct writes and reads: whatever way bytes go, the file holds what a plain array would.
  */
 #include "base/prng.h"
+#include "test.h"
 #include "world/support_disk.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <sys/vfs.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define MODEL_SIZE ((size_t)4 * 1024 * 1024)
 

@@ -1,20 +1,17 @@
 /* Greetings and frames as bytes: what is written is read, however the stream is cut, and what is
  * damaged is noticed. */
 #include "base/crc32c.h"
+#include "test.h"
 #include "world/frame.h"
 #include "world/outbox.h"
 
 #include "base/prng.h"
 #include "world/mem_system.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #define LIMIT ((size_t)1024 * 1024)
 

@@ -1,6 +1,7 @@
 /* Links against somebody who does not play by the rules, with plain sockets in the part of member
  * 2: garbage, damage, size, silence, and a reader who does not read. */
 #include "base/crc32c.h"
+#include "test.h"
 #include "world/frame.h"
 #include "world/support_world.h"
 
@@ -9,15 +10,11 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 struct stage {
     struct net net;

@@ -1,17 +1,14 @@
 /* Links between real members in one process, over the loopback. */
+#include "test.h"
 #include "world/support_world.h"
 
 #include "base/prng.h"
 #include "world/mem_system.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static int setup(void **state)
 {

@@ -1,20 +1,17 @@
 /* Lines of the log: their form, their limits, and a reader who does not read. */
+#include "test.h"
 #include "world/log.h"
 #include "world/panic_hook.h"
 
 #include "base/panic.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 static char room[LOG_LINE_MAX];
 

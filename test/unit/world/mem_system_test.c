@@ -1,15 +1,11 @@
 /* The allocator of the real program: exact accounts, and no bloat under many small allocations. */
+#include "test.h"
 #include "world/mem_system.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 static void used_counts_what_was_asked_for(void **state)
 {

@@ -1,16 +1,12 @@
 /* Control groups as files below a folder: both versions, nested, and seen from a container. */
+#include "test.h"
 #include "world/memory_limit.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define MIB (UINT64_C(1024) * 1024)
 

@@ -1,19 +1,16 @@
 /* Who the other members are changes while they run: over real links, on the loopback. That "up" and
  * "down" come in turns is checked by every member all the while (support_world.c). */
+#include "test.h"
 #include "world/support_world.h"
 
 #include "base/prng.h"
 #include "world/mem_system.h"
 #include "world/real_internal.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 static const uint16_t all[] = {1, 2, 3};
 

@@ -1,4 +1,5 @@
 /* The world apart from links: disk queues, timer, turns, clock, opening and closing. */
+#include "test.h"
 #include "world/support_world.h"
 
 #include "world/disk_remains.h"
@@ -6,15 +7,11 @@
 
 #include <dirent.h>
 #include <semaphore.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 struct bench {
     struct net net;

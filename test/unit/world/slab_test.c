@@ -1,14 +1,10 @@
 /* Slabs: blocks that do not overlap, and pages that go from one size to another. */
 #include "base/prng.h"
+#include "test.h"
 #include "world/slab.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 enum {
     HELD = 5000

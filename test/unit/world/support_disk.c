@@ -1,14 +1,11 @@
 /* A disk on a real file system; see support_disk.h. */
 #include "world/support_disk.h"
+#include "test.h"
 
 #include "world/support_world.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 char disk_base[64];
 char disk_root[80];

@@ -1,18 +1,15 @@
 #include "world/support_world.h"
+#include "test.h"
 
 #include "world/mem_system.h"
 
 #include <arpa/inet.h>
 #include <ftw.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define TEST_PATIENCE_NS UINT64_C(60000000000)
 #define TEST_PORT_FIRST 13000
