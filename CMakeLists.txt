@@ -124,7 +124,7 @@ target_include_directories(synod_client PUBLIC include)
 
 # What every program needs of the command line: flags, tables, JSON.
 set(cli ${PROJECT_SOURCE_DIR}/src/cli)
-set(cli_common ${cli}/options.c ${cli}/options_value.c ${cli}/options_help.c ${cli}/engine_choice.c ${cli}/histogram.c
+set(cli_common ${cli}/options.c ${cli}/options_value.c ${cli}/options_help.c ${cli}/engine_choice.c ${cli}/bench/histogram.c
     ${cli}/print.c ${cli}/json.c ${cli}/membership.c ${cli}/range.c ${cli}/read_all.c ${cli}/txn_text.c ${cli}/import/image.c)
 add_library(synod_cli STATIC ${cli_common})
 target_link_libraries(synod_cli PUBLIC synod_client synod_plan synod_service synod_consensus synod_net synod_base synod_proto PkgConfig::UV m)

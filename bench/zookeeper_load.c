@@ -7,7 +7,7 @@
 #include "base/big_endian.h"
 #include "base/duration.h"
 #include "base/prng.h"
-#include "cli/histogram.h"
+#include "cli/bench/histogram.h"
 #include "net/address.h"
 #include "service/znode/jute.h"
 #include "world/mem_system.h"

@@ -5,7 +5,7 @@
 #include "cli/ask_status.h"
 #include "cli/json.h"
 #include "cli/membership.h"
-#include "cli/serve.h"
+#include "cli/serve/serve.h"
 
 #include "synod.pb-c.h"
 

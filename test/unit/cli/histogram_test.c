@@ -2,7 +2,7 @@
  * nothing lost at the edges. */
 
 #include "base/prng.h"
-#include "cli/histogram.h"
+#include "cli/bench/histogram.h"
 #include "test.h"
 
 #include <stdio.h>

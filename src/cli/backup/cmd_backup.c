@@ -1,0 +1,177 @@
+/* synod backup: keeps the newest backups of a cluster in a directory.
+ *
+ * Invariant: nothing older is deleted before a new backup is on the disk and has been restored, in
+ * memory, from what was written. */
+#include "cli/backup/restore.h"
+#include "cli/backup/snapshot_save.h"
+#include "cli/commands.h"
+#include "cli/file_map.h"
+#include "cli/print.h"
+#include "cli/session.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#define SECOND_NS INT64_C(1000000000)
+#define NAME_FORMAT "synod-%Y%m%dT%H%M%SZ.db"
+#define NAME_SIZE (sizeof "synod-20261221T202845Z.db")
+
+static const struct option flags[] = {
+    {.group = "Backups",
+     .name = "every",
+     .kind = OPTION_DURATION,
+     .preset = "0",
+     .minimum = 0,
+     .maximum = 366 * 86400 * SECOND_NS,
+     .help = "go on, and make one that often; 0: make one, and end"},
+    {.name = "keep",
+     .kind = OPTION_NUMBER,
+     .preset = "24",
+     .minimum = 1,
+     .maximum = 1000000,
+     .hint = "N",
+     .help = "so many of the newest; older ones in DIR are deleted"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "backup",
+    .summary = "save the database again and again, and keep the newest files",
+    .arguments = "DIR",
+    .description = "Each is tried out when it is written: it is read back and restored in memory. "
+                   "When one\n"
+                   "fails it says so and tries again at the next time; the older ones stay.\n"
+                   "The files are those of synod snapshot save: synod snapshot restore, or etcd's "
+                   "tools,\n"
+                   "make a cluster of them.\n" SESSION_EXIT_HELP,
+    .examples = "  synod backup --every 1h --keep 24 /backup\n"
+                "  synod backup /backup --endpoints 10.0.0.2:2379,10.0.0.3:2379\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .tables = {flags, session_flags},
+};
+
+/* Only what this command has made. */
+static int is_backup(const struct dirent *entry)
+{
+    const char *name = entry->d_name;
+    return strlen(name) == NAME_SIZE - 1 && strncmp(name, "synod-", 6) == 0 && name[14] == 'T' &&
+           strcmp(name + 21, "Z.db") == 0;
+}
+
+/* Names are times: the first are the oldest. */
+static void forget(const char *directory, int64_t keep)
+{
+    struct dirent **entries = NULL;
+    char path[4096];
+    int count = scandir(directory, &entries, is_backup, alphasort);
+    for (int i = 0; i < count; i++) {
+        if (i < count - keep) {
+            snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
+            if (unlink(path) != 0)
+                fprintf(stderr, "synod backup: %s: %s\n", path, strerror(errno));
+        }
+        free(entries[i]);
+    }
+    free(entries);
+}
+
+static bool restorable(const char *path, struct restored *ret_found)
+{
+    char why[256];
+    struct text error = text_of(why, sizeof why);
+    struct database database;
+    struct bytes bytes;
+    if (!file_map(path, &bytes)) {
+        fprintf(stderr, "synod backup: %s: %s\n", path, strerror(errno));
+        return false;
+    }
+    bool good = database_open(bytes, false, &error, &database) == STATUS_OK &&
+                restore_try(&database, &error, ret_found);
+    file_unmap(bytes);
+    if (!good)
+        fprintf(stderr, "synod backup: %s %s\n", path, why);
+    return good;
+}
+
+static enum exit_code make(const struct options *options)
+{
+    const char *directory = options->arguments[0];
+    char name[NAME_SIZE];
+    char path[4096];
+    char text[32];
+    struct tm parts;
+    struct session session;
+    struct restored found;
+    uint64_t size = 0;
+    time_t now = time(NULL);
+    gmtime_r(&now, &parts);
+    strftime(name, sizeof name, NAME_FORMAT, &parts);
+    if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
+        return usage_error(options, "DIR is too long a name");
+    enum exit_code code = session_open(&session, options);
+    if (code != EXIT_CODE_OK)
+        return code;
+    code = snapshot_save(&session, path, &size);
+    session_release(&session);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (!restorable(path, &found))
+        return EXIT_CODE_FAILED;
+    format_size(size, text, sizeof text);
+    printf("%s: %s, revision %" PRId64 ", %" PRIu64 " keys\n", path, text, found.revision,
+           found.keys);
+    fflush(stdout);
+    forget(directory, options_number(options, "keep"));
+    return EXIT_CODE_OK;
+}
+
+/* Times are counted from the first one, so that they do not wander by what a backup takes. */
+static void wait_for(struct timespec *next, int64_t every_ns)
+{
+    struct timespec now;
+    do {
+        int64_t ns = next->tv_nsec + every_ns % SECOND_NS;
+        next->tv_sec += (time_t)(every_ns / SECOND_NS + ns / SECOND_NS);
+        next->tv_nsec = (long)(ns % SECOND_NS);
+        clock_gettime(CLOCK_MONOTONIC, &now);
+    } while (next->tv_sec < now.tv_sec);
+    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, next, NULL) == EINTR)
+        continue;
+}
+
+int cmd_backup(int argc, char **argv)
+{
+    struct options options;
+    struct timespec next;
+    enum options_result result = options_parse(&options, &spec, argc, argv);
+    if (result != OPTIONS_RUN)
+        return options_exit_code(result);
+    const char *directory = options.arguments[0];
+    if ((mkdir(directory, 0700) != 0 && errno != EEXIST) || access(directory, W_OK | X_OK) != 0) {
+        fprintf(stderr, "synod backup: %s: %s\n", directory, strerror(errno));
+        options_release(&options);
+        return EXIT_CODE_FAILED;
+    }
+    /* A password that has to be typed is asked for once, not for each backup. */
+    struct login login;
+    char error[128];
+    if (login_read(&options, &login) != EXIT_CODE_OK ||
+        !options_set(&options, "password", login.password, error, sizeof error)) {
+        options_release(&options);
+        return EXIT_CODE_USAGE;
+    }
+    int64_t every_ns = options_duration_ns(&options, "every");
+    clock_gettime(CLOCK_MONOTONIC, &next);
+    enum exit_code code = make(&options);
+    while (every_ns > 0 && code != EXIT_CODE_USAGE) {
+        wait_for(&next, every_ns);
+        code = make(&options);
+    }
+    options_release(&options);
+    return (int)code;
+}

@@ -1,0 +1,648 @@
+/* synod bench engines: every consensus algorithm under the same loads, on this machine and over
+ * distances. Each gets clusters of its own, one after the other. */
+#include "cli/bench/bench.h"
+#include "cli/bench/scrape.h"
+#include "cli/bench/steady.h"
+#include "cli/commands.h"
+#include "cli/demo/demo.h"
+#include "cli/engine_choice.h"
+#include "cli/exit_code.h"
+#include "cli/json.h"
+#include "cli/member_change.h"
+#include "cli/print.h"
+
+#include "plan/plan.h"
+#include "quorum/regions.h"
+
+#include "synod.pb-c.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+#define MILLION INT64_C(1000000)
+#define RESULTS_MAX 32
+#define CONNECTIONS 20 /* to each member, under full load, */
+#define STREAMS 10     /* and requests in flight on each */
+
+static const struct option flags[] = {
+    {.group = "Clusters",
+     .name = "engines",
+     .kind = OPTION_LIST,
+     .hint = "NAME,...",
+     .help = "which ones; without it all"},
+    {.name = "read-modes",
+     .kind = OPTION_LIST,
+     .hint = "MODE,...",
+     .preset = "quorum",
+     .help = "far apart, a line for each: quorum, lease, local"},
+    {.name = "acks",
+     .kind = OPTION_LIST,
+     .hint = "MODE,...",
+     .preset = "leader",
+     .help = "the same for acknowledgements: leader, and direct where that is possible"},
+    {.name = "regions",
+     .kind = OPTION_LIST,
+     .hint = "PLACE,...",
+     .preset = "virginia,dublin,tokyo",
+     .help = "a member in each: messages between them take as long as between these cloud regions"},
+    {.name = "far-only", .kind = OPTION_BOOL, .help = "leave out the cluster without distances"},
+    {.name = "near-only", .kind = OPTION_BOOL, .help = "leave out the one with distances"},
+    {.name = "port",
+     .kind = OPTION_NUMBER,
+     .preset = "12379",
+     .minimum = 1,
+     .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
+     .help = "the first of three ports for each member"},
+    {.group = "Measuring",
+     .name = "duration",
+     .kind = OPTION_DURATION,
+     .preset = "2s",
+     .minimum = 100 * MILLION,
+     .maximum = 3600 * 1000 * MILLION,
+     .help = "of each load; far apart at least ten round trips, and the steady load twice that for "
+             "each member"},
+    {.name = "passes",
+     .kind = OPTION_NUMBER,
+     .preset = "1",
+     .minimum = 1,
+     .maximum = 15,
+     .help = "of the steady load; each request counts with its median, so that 3 or 5 outvote the "
+             "stalls of a machine"},
+    {.name = "steady-only",
+     .kind = OPTION_BOOL,
+     .help = "far apart, leave out the full loads and the death"},
+    {.name = "json", .kind = OPTION_BOOL, .help = "one JSON object"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "bench engines",
+    .summary = "compare the consensus algorithms",
+    .description =
+        "Starts a cluster for each engine, measures it, and kills its leader, which is the\n"
+        "first member; then the same with members that are far apart.\n"
+        "\n"
+        "  VIA m1, ...   median time of a put through this member while nobody else writes\n"
+        "  ALL AT ONCE   the same while one client writes through each member\n"
+        "  PUTS/S        with 200 puts in flight at each member\n"
+        "  MESSAGES      between members for one put, when nothing else is under way\n"
+        "  SYNCS         of disks, for the same\n"
+        "  DEATH         for how long nobody could write after it\n"
+        "\n"
+        "Far apart, what synod plan predicts stands in brackets. PUT (the median) and GET (the\n"
+        "mean) are those of a steady load: one put a second, and linearizable gets everywhere.\n"
+        "ALL AT ONCE is a mean there.\n"
+        "\n"
+        "All members and the load share this machine: compare the lines, not the figures.\n"
+        "Exit codes: 0 done, 1 a cluster failed, 2 usage.\n",
+    .examples =
+        "  synod bench engines\n"
+        "  synod bench engines --regions frankfurt,london,virginia,washington,singapore\n"
+        "  synod bench engines --regions vir,ams,tok --far-only --read-modes lease,local\n"
+        "  synod bench engines --engines multipaxos,raft --near-only --duration 10s --json\n",
+    .tables = {flags},
+};
+
+/* Measured, or predicted. Times are milliseconds. */
+struct figures {
+    struct steady via; /* nearby only puts, each alone */
+    double together;
+    double per_second;
+    double outage;
+};
+
+/* What one engine did, in one mode. */
+struct result {
+    struct plan_layout layout; /* member i stands at site i; in the order of their ids */
+    struct figures measured;
+    struct figures planned;
+    double messages;
+    double syncs;
+};
+
+struct results {
+    size_t count;
+    struct result of[RESULTS_MAX];
+};
+
+struct race {
+    struct plan_world world;
+    double longest; /* round trip */
+    bool steady_only;
+    uint32_t passes;
+    uint32_t regions[DEMO_MEMBERS_MAX];
+    size_t members;
+    unsigned port;
+    uint64_t duration_ms;
+    uint64_t load_ms; /* the same, or enough for some puts over the distances */
+    bool far;
+    struct demo demo;
+    struct bench bench;
+    struct results near;
+    struct results apart;
+};
+
+/* Puts through `count` members from `first` on; returns their time, 0 after a message. */
+static double measure_puts(struct race *race, size_t first, size_t count, size_t connections,
+                           size_t streams, double *ret_per_second)
+{
+    struct bench *bench = &race->bench;
+    struct grpc_endpoint endpoints[DEMO_MEMBERS_MAX];
+    for (size_t i = 0; i < count; i++)
+        endpoints[i] = race->demo.members[first + i].endpoint;
+    memset(bench, 0, sizeof *bench);
+    bench->endpoints = endpoints;
+    bench->endpoints_count = count;
+    bench->config = (struct bench_config){.kind = BENCH_PUT,
+                                          .name = "put",
+                                          .connections = connections * count,
+                                          .streams = streams,
+                                          .duration_ms = race->load_ms,
+                                          .warmup_ms = race->load_ms / 4,
+                                          .timeout_ms = 10000,
+                                          .seed = 1,
+                                          .keys = 10000,
+                                          .key_size = 16,
+                                          .value_size = 256,
+                                          .prefix = "bench/",
+                                          .quiet = true};
+    bench_init(bench);
+    struct cli_host host;
+    cli_host_init(&host, NULL);
+    bench->client = &host;
+    bool ran = bench_run(bench) == EXIT_CODE_OK;
+    cli_host_release(&host);
+    bench->client = NULL;
+    const struct histogram *puts = bench->series[SERIES_WRITE];
+    uint64_t median = histogram_quantile(puts, 0.5);
+    double ns = race->far ? histogram_mean(puts) : (double)median;
+    double seconds = (double)(bench->measure_ended_ns - bench->measure_started_ns) / 1e9;
+    *ret_per_second = seconds > 0 ? (double)puts->count / seconds : 0;
+    if (bench->interrupted)
+        race->demo.interrupted = true;
+    if (!ran || median == 0 || bench->interrupted)
+        (void)show_failed(&race->demo, "%s: no put through %s succeeded%s%s", race->demo.engine,
+                          race->demo.members[first].name, bench->messages_count > 0 ? ": " : "",
+                          bench->messages[0].message);
+    bench_release(bench);
+    return race->demo.failure[0] == '\0' ? ns / 1e6 : 0;
+}
+
+enum count {
+    COUNT_MESSAGES,
+    COUNT_SYNCS,
+    COUNT_PUTS,
+    COUNTS,
+};
+
+static bool read_counts(struct race *race, double counts[COUNTS])
+{
+    static const char *const names[COUNTS] = {"synod_peer_messages_sent_total",
+                                              "etcd_disk_wal_fsync_duration_seconds_count",
+                                              "synod_commands_total"};
+    memset(counts, 0, COUNTS * sizeof counts[0]);
+    for (size_t i = 0; i < race->members; i++)
+        if (!scrape_add(race->demo.members[i].client_port, names, COUNTS, counts))
+            return show_failed(&race->demo, "%s does not tell its metrics",
+                               race->demo.members[i].name);
+    return true;
+}
+
+static bool measure_alone(struct race *race, struct result *result)
+{
+    double before[COUNTS];
+    double after[COUNTS];
+    double rate;
+    if (!read_counts(race, before))
+        return false;
+    for (size_t i = 0; i < race->members; i++) {
+        result->measured.via.put[i] = measure_puts(race, i, 1, 1, 1, &rate);
+        if (result->measured.via.put[i] == 0)
+            return false;
+    }
+    if (!read_counts(race, after))
+        return false;
+    double puts = after[COUNT_PUTS] - before[COUNT_PUTS];
+    result->messages = (after[COUNT_MESSAGES] - before[COUNT_MESSAGES]) / puts;
+    result->syncs = (after[COUNT_SYNCS] - before[COUNT_SYNCS]) / puts;
+    return true;
+}
+
+static bool measure_loads(struct race *race, struct figures *measured)
+{
+    double rate;
+    measured->together = measure_puts(race, 0, race->members, 1, 1, &rate);
+    return measured->together != 0 &&
+           measure_puts(race, 0, race->members, CONNECTIONS, STREAMS, &measured->per_second) != 0;
+}
+
+/* At each member: so few that none waits for the rounds of others. */
+static uint32_t gets_a_second(const struct race *race)
+{
+    return (uint32_t)fmin(50, 3500 / race->longest);
+}
+
+/* Puts a second with so many in flight at each member: what they wait depends on how many there
+ * are, and the other way round (Little's law). */
+static double predict_rate(struct plan_world world, const struct plan_layout *layout,
+                           double in_flight)
+{
+    for (int pass = 0; pass < 20; pass++) {
+        struct plan_times times = plan_times(&world, layout);
+        double rate = 0;
+        for (uint32_t i = 0; i < world.count; i++)
+            rate += in_flight * 1000 / times.of[i].write;
+        for (uint32_t i = 0; i < world.count; i++)
+            world.sites[i].clients = in_flight * 1000 / times.of[i].write / rate;
+        world.writes = fmin(rate, times.writes_max);
+    }
+    return world.writes;
+}
+
+static struct figures predict(const struct race *race, const struct plan_layout *layout)
+{
+    struct plan_world world = race->world;
+    struct figures planned = {.together = world.count * 1000 / predict_rate(world, layout, 1),
+                              .per_second = predict_rate(world, layout, CONNECTIONS * STREAMS)};
+    world.steady = true;
+    world.reads = gets_a_second(race) * world.count;
+    struct plan_times times = plan_times(&world, layout);
+    for (uint32_t i = 0; i < world.count; i++) {
+        planned.via.put[i] = times.of[i].write;
+        planned.via.get[i] = times.of[i].read;
+    }
+    /* When the leader is killed nobody has read for a while: only shares keep a lease going. */
+    planned.outage =
+        plan_failover(layout->reads == PLAN_LOCAL ? &world : &race->world, layout, false);
+    return planned;
+}
+
+/* Sends the members to their regions. */
+static bool spread(struct race *race, struct plan_layout *layout)
+{
+    struct demo *demo = &race->demo;
+    Synod__ChangeRequest change = SYNOD__CHANGE_REQUEST__INIT;
+    char direct[] = "direct";
+    change.acks = direct;
+    if (layout->direct_acks &&
+        !probe_call(demo, &demo->members[0], &rpc_change, &change.base, 10000))
+        return show_failed(demo, "no direct acknowledgements: %s",
+                           demo->members[0].rpc.status.message);
+    for (uint32_t a = 0; a < race->members; a++) {
+        uint16_t node = member_node(demo, &demo->members[a]);
+        layout->sites[node - 1] = a;
+        for (uint32_t b = 0; b < a; b++)
+            far_links_set(&demo->links, node, member_node(demo, &demo->members[b]),
+                          (uint32_t)race->world.rtt[a][b]);
+    }
+    layout->leader = member_node(demo, &demo->members[0]) - 1U;
+    return true;
+}
+
+/* Lines can only be compared if the same member leads in all: the first. */
+static bool lead_from_first(struct demo *demo, struct demo_member *leader)
+{
+    Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    if (leader == NULL)
+        return false;
+    request.targetid = demo->members[0].id;
+    return probe_call(demo, leader, &rpc_move_leader, &request.base, 10000) ||
+           show_failed(demo, "%s: %s does not hand the leadership over", demo->engine,
+                       leader->name);
+}
+
+/* Each load would disturb the next: after collisions Fast Paxos runs classic rounds for long, and
+ * after reads writes wait for the holders of shares. */
+static bool measure_far(struct race *race, struct result *result)
+{
+    bool loads_first = result->layout.reads == PLAN_LOCAL;
+    uint32_t puts = (uint32_t)((race->duration_ms + 499) / 500);
+    if (!spread(race, &result->layout))
+        return false;
+    result->planned = predict(race, &result->layout);
+    return (race->steady_only || !loads_first || measure_loads(race, &result->measured)) &&
+           steady_measure(&race->demo, puts, gets_a_second(race), race->passes,
+                          500 + 6 * (uint64_t)race->longest, &result->measured.via) &&
+           (race->steady_only || loads_first || measure_loads(race, &result->measured));
+}
+
+static bool measure(struct race *race, struct result *result)
+{
+    struct demo *demo = &race->demo;
+    if (!cluster_make_directory(demo, "") || (race->far && !cluster_open_links(&race->demo)) ||
+        !cluster_ports_free(demo) || !lead_from_first(demo, step_start(demo)))
+        return false;
+    uint64_t longest = race->far ? (uint64_t)race->longest : 0;
+    demo->writer.timeout_ms += 5 * longest;
+    race->load_ms = race->duration_ms > 10 * longest ? race->duration_ms : 10 * longest;
+    if (!(race->far ? measure_far(race, result)
+                    : measure_alone(race, result) && measure_loads(race, &result->measured)))
+        return false;
+    if (race->far && race->steady_only)
+        return true;
+    probe_members(demo);
+    struct demo_member *leader = probe_leader(demo, race->members);
+    if (leader == NULL)
+        return show_failed(demo, "%s: the members do not agree on a leader", demo->engine);
+    if (step_kill(demo, leader) == NULL)
+        return false;
+    result->measured.outage = demo->outage_ms;
+    return true;
+}
+
+static bool run_engine(struct race *race, struct result *result)
+{
+    static char more[4][40];
+    struct plan_timings timings = plan_timings(&race->world, &result->layout);
+    struct demo *demo = &race->demo;
+    memset(demo, 0, sizeof *demo);
+    snprintf(more[0], sizeof more[0], "--heartbeat-interval=%u", timings.heartbeat);
+    snprintf(more[1], sizeof more[1], "--election-timeout=%u", timings.election);
+    snprintf(more[2], sizeof more[2], "--read-lease=%ums", timings.lease);
+    snprintf(more[3], sizeof more[3], "--read-mode=%s", plan_read_mode(result->layout.reads));
+    for (int i = 0; race->far && i < (result->layout.reads == PLAN_QUORUM ? 2 : 4); i++)
+        demo->flags[i] = more[i];
+    demo->members_count = race->members;
+    demo->engine = result->layout.engine->name;
+    demo->quiet = true;
+    demo_prepare(demo, race->port);
+    bool held = measure(race, result);
+    demo_finish(demo, held);
+    return demo->failure[0] == '\0';
+}
+
+static void print_time(struct table *table, double ms)
+{
+    char text[32];
+    format_ns(ms * 1e6, text, sizeof text);
+    table_cell(table, "%s", text);
+}
+
+/* The engine, a column for each member, and the `others`, up to NULL. */
+static void table_begin(const struct race *race, struct table *table, const char *what,
+                        const char *const *others)
+{
+    static char via[DEMO_MEMBERS_MAX][24];
+    const char *titles[TABLE_COLUMNS_MAX + 1] = {"ENGINE"};
+    size_t columns = 1;
+    for (size_t i = 0; what != NULL && i < race->members; i++) {
+        snprintf(via[i], sizeof via[i], ">%s %s", what,
+                 race->far ? region_names[race->regions[i]] : race->demo.members[i].name);
+        titles[columns++] = via[i];
+    }
+    while (others != NULL && *others != NULL)
+        titles[columns++] = *others++;
+    table_init(table, titles);
+}
+
+static void table_end(struct table *table)
+{
+    table_print(table, stdout);
+    putchar('\n');
+    fflush(stdout);
+    table_release(table);
+}
+
+static void print_near(const struct race *race)
+{
+    static const char *const others[] = {">ALL AT ONCE", ">PUTS/S", ">MESSAGES",
+                                         ">SYNCS",       ">DEATH",  NULL};
+    struct table table;
+    table_begin(race, &table, "VIA", others);
+    for (size_t i = 0; i < race->near.count; i++) {
+        const struct result *result = &race->near.of[i];
+        char count[32];
+        table_cell(&table, "%s", result->layout.engine->name);
+        for (size_t m = 0; m < race->members; m++)
+            print_time(&table, result->measured.via.put[m]);
+        print_time(&table, result->measured.together);
+        format_count((uint64_t)result->measured.per_second, count, sizeof count);
+        table_cell(&table, "%s", count);
+        table_cell(&table, "%.1f", result->messages);
+        table_cell(&table, "%.1f", result->syncs);
+        print_time(&table, result->measured.outage);
+    }
+    printf("On this machine:\n\n");
+    table_end(&table);
+}
+
+static void print_pair(struct table *table, double measured, double planned)
+{
+    table_cell(table, "%.*f (%.*f)", planned < 20, measured, planned < 20, planned);
+}
+
+static void print_far(const struct race *race)
+{
+    static const char *const kinds[] = {"PUT", "GET", NULL};
+    static const char *const loads[] = {">ALL AT ONCE", ">PUTS/S", ">DEATH", NULL};
+    printf("Far apart, in milliseconds (and as planned):\n\n");
+    for (size_t k = 0; k < (race->steady_only ? 2 : 3); k++) {
+        struct table table;
+        table_begin(race, &table, kinds[k], kinds[k] == NULL ? loads : NULL);
+        for (size_t i = 0; i < race->apart.count; i++) {
+            const struct plan_layout *layout = &race->apart.of[i].layout;
+            const struct figures *a = &race->apart.of[i].measured;
+            const struct figures *b = &race->apart.of[i].planned;
+            table_cell(&table, "%s %s%s", layout->engine->name, plan_read_mode(layout->reads),
+                       layout->direct_acks ? " direct" : "");
+            for (size_t m = 0; kinds[k] != NULL && m < race->members; m++)
+                print_pair(&table, (k == 0 ? a->via.put : a->via.get)[m],
+                           (k == 0 ? b->via.put : b->via.get)[m]);
+            if (kinds[k] != NULL)
+                continue;
+            print_pair(&table, a->together, b->together);
+            print_pair(&table, a->per_second, b->per_second);
+            print_pair(&table, a->outage, b->outage);
+        }
+        table_end(&table);
+    }
+}
+
+static void write_figures(const struct race *race, const struct figures *figures, bool far,
+                          struct json *json)
+{
+    for (int gets = 0; gets <= far; gets++) {
+        json_array_begin(json, gets ? "get_us" : "put_us");
+        for (size_t m = 0; m < race->members; m++)
+            json_double(json, NULL, (gets ? figures->via.get : figures->via.put)[m] * 1000);
+        json_array_end(json);
+    }
+    if (far && race->steady_only)
+        return;
+    json_double(json, "together_put_us", figures->together * 1000);
+    json_double(json, "puts_per_second", figures->per_second);
+    json_double(json, "outage_ms", figures->outage);
+}
+
+static void write_results(const struct race *race, bool far, struct json *json)
+{
+    const struct results *results = far ? &race->apart : &race->near;
+    json_array_begin(json, far ? "far" : "near");
+    for (size_t i = 0; i < results->count; i++) {
+        const struct result *result = &results->of[i];
+        json_object_begin(json, NULL);
+        json_text(json, "engine", result->layout.engine->name);
+        write_figures(race, &result->measured, far, json);
+        if (far) {
+            json_text(json, "read_mode", plan_read_mode(result->layout.reads));
+            json_text(json, "acks", plan_acks(result->layout.direct_acks));
+            json_object_begin(json, "planned");
+            write_figures(race, &result->planned, far, json);
+            json_object_end(json);
+        } else {
+            json_double(json, "messages_per_put", result->messages);
+            json_double(json, "syncs_per_put", result->syncs);
+        }
+        json_object_end(json);
+    }
+    json_array_end(json);
+}
+
+static bool run_all(struct race *race, struct results *results)
+{
+    for (size_t i = 0; i < results->count; i++) {
+        if (terminal_stdout())
+            fprintf(stderr, "\r\033[K%s%s, %zu of %zu ...", results->of[i].layout.engine->name,
+                    race->far ? ", far apart" : "", i + 1, results->count);
+        bool held = run_engine(race, &results->of[i]);
+        if (terminal_stdout())
+            fprintf(stderr, "\r\033[K");
+        if (!held)
+            return false;
+    }
+    return true;
+}
+
+/* A bit for each choice that the flag names, or all; 0 after a message. */
+static uint32_t read_set(const struct options *options, const char *flag,
+                         const char *(*choice)(size_t i))
+{
+    size_t count = 0;
+    const char *const *names = options_list(options, flag, &count);
+    uint32_t set = count == 0 ? UINT32_MAX : 0;
+    for (size_t i = 0; i < count; i++) {
+        if (choice_bit(choice, names[i]) == 0) {
+            options_complain(&spec, "--%s: there is no \"%s\"", flag, names[i]);
+            return 0;
+        }
+        set |= choice_bit(choice, names[i]);
+    }
+    return set;
+}
+
+static enum exit_code read_engines(const struct options *options, struct race *race)
+{
+    uint32_t engines = read_set(options, "engines", engine_choice);
+    uint32_t reads = read_set(options, "read-modes", plan_read_mode);
+    uint32_t acks = read_set(options, "acks", plan_acks);
+    struct plan_layout layout = {
+        .count = race->world.count, .ordered = true, .quorums = quorum_majority(race->world.count)};
+    if (engines == 0 || reads == 0 || acks == 0)
+        return EXIT_CODE_USAGE;
+    for (uint32_t i = 0; i < layout.count; i++)
+        layout.sites[i] = i;
+    for (size_t e = 0; engines_all[e] != NULL; e++) {
+        for (uint32_t mode = 0; (engines >> e & 1) && mode < 2 * PLAN_READ_MODES; mode++) {
+            layout.engine = engines_all[e];
+            layout.reads = mode / 2;
+            layout.direct_acks = mode % 2;
+            ensure(race->apart.count < RESULTS_MAX);
+            if (mode == 0)
+                race->near.of[race->near.count++].layout = layout;
+            if ((reads >> layout.reads & 1) && (acks >> layout.direct_acks & 1) &&
+                plan_possible(&layout))
+                race->apart.of[race->apart.count++].layout = layout;
+        }
+    }
+    if (race->apart.count == 0)
+        return usage_error(options,
+                           "direct acks need multipaxos, and another read mode than local");
+    return EXIT_CODE_OK;
+}
+
+/* Each member is a site with clients of its own, also where two share a region. */
+static void map_regions(struct race *race)
+{
+    struct plan_world *world = &race->world;
+    *world = plan_world_usual();
+    world->count = (uint32_t)race->members;
+    world->writes = 1;
+    for (uint32_t a = 0; a < world->count; a++) {
+        world->sites[a].clients = 1.0 / world->count;
+        for (uint32_t b = 0; b < world->count; b++) {
+            double rtt = region_round_trip_ms(race->regions[a], race->regions[b]);
+            world->rtt[a][b] = fmax(rtt, a == b ? PLAN_WITHIN_A_SITE : 2 * PLAN_WITHIN_A_SITE);
+            race->longest = fmax(race->longest, world->rtt[a][b]);
+        }
+    }
+}
+
+static enum exit_code read_regions(const struct options *options, struct race *race)
+{
+    const char *const *names = options_list(options, "regions", &race->members);
+    if (race->members < 3 || race->members > TABLE_COLUMNS_MAX - 6)
+        return usage_error(options, "--regions takes 3 to %d places", TABLE_COLUMNS_MAX - 6);
+    for (size_t i = 0; i < race->members; i++) {
+        race->regions[i] = region_find(names[i]);
+        if (race->regions[i] < REGIONS)
+            continue;
+        char known[256];
+        size_t size = 0;
+        for (uint32_t r = 0; r < REGIONS; r++)
+            size += (size_t)snprintf(known + size, sizeof known - size, " %s", region_names[r]);
+        return usage_error(options, "there is no region \"%s\"; there are%s", names[i], known);
+    }
+    map_regions(race);
+    return EXIT_CODE_OK;
+}
+
+static void print_json(const struct race *race, bool near, bool far)
+{
+    struct json json = json_of(stdout);
+    json_object_begin(&json, NULL);
+    if (near)
+        write_results(race, false, &json);
+    if (far)
+        write_results(race, true, &json);
+    json_object_end(&json);
+    json_line(&json);
+}
+
+static enum exit_code run(struct race *race, const struct options *options)
+{
+    bool json = options_bool(options, "json");
+    bool near = !options_bool(options, "far-only");
+    bool far = !options_bool(options, "near-only");
+    race->steady_only = options_bool(options, "steady-only");
+    race->passes = (uint32_t)options_number(options, "passes");
+    race->port = (unsigned)options_number(options, "port");
+    race->duration_ms = (uint64_t)(options_duration_ns(options, "duration") / MILLION);
+    if (near && !run_all(race, &race->near))
+        return EXIT_CODE_FAILED;
+    if (near && !json)
+        print_near(race);
+    race->far = true;
+    if (far && !run_all(race, &race->apart))
+        return EXIT_CODE_FAILED;
+    if (far && !json)
+        print_far(race);
+    if (json)
+        print_json(race, near, far);
+    return EXIT_CODE_OK;
+}
+
+int cmd_bench_engines(int argc, char **argv)
+{
+    static struct race race;
+    struct options options;
+    enum options_result parsed = options_parse(&options, &spec, argc, argv);
+    if (parsed != OPTIONS_RUN)
+        return options_exit_code(parsed);
+    enum exit_code code = read_regions(&options, &race);
+    if (code == EXIT_CODE_OK)
+        code = read_engines(&options, &race);
+    if (code == EXIT_CODE_OK)
+        code = run(&race, &options);
+    options_release(&options);
+    return (int)code;
+}

@@ -1,0 +1,104 @@
+/* What a get waits depends on how long after a put it comes. So the gets slip against the puts by
+ * one whole interval in the course of a pass, and a short one meets every phase alike.
+ *
+ * One stall of the machine spoils a mean, and slow gets cannot just be left out: those that meet a
+ * put are what is measured. But they are the same ones in every pass, and a stall hits others. */
+#include "cli/bench/steady.h"
+
+#include <stdlib.h>
+
+#define UNDER_WAY_MAX 1024
+#define TIMEOUT_MS 10000
+
+struct timed {
+    struct rpc rpc;
+    double *ms; /* where its time goes; NULL: there is no call */
+};
+
+static void on_due(uv_timer_t *timer)
+{
+    uv_stop(timer->loop);
+}
+
+/* The writer does not run meanwhile, and lends its timer. */
+static void wait_until(struct demo *demo, uint64_t ns)
+{
+    for (uint64_t now = uv_hrtime(); now < ns; now = uv_hrtime()) {
+        uv_timer_start(&demo->writer.retry, on_due, (ns - now) / 1000000 + 1, 0);
+        uv_run(&demo->client.loop, UV_RUN_ONCE);
+    }
+    uv_timer_stop(&demo->writer.retry);
+}
+
+static void collect(struct demo *demo, struct timed *timed)
+{
+    if (timed->ms == NULL)
+        return;
+    while (!timed->rpc.done)
+        uv_run(&demo->client.loop, UV_RUN_ONCE);
+    if (timed->rpc.response == NULL && demo->failure[0] == '\0')
+        (void)show_failed(demo, "%s: a request failed: %s", demo->engine,
+                          timed->rpc.status.message);
+    *timed->ms = (double)(timed->rpc.ended_ns - timed->rpc.started_ns) / 1e6;
+    rpc_release(&timed->rpc);
+}
+
+static int by_time(const void *a, const void *b)
+{
+    return (*(const double *)a > *(const double *)b) - (*(const double *)a < *(const double *)b);
+}
+
+static double median(double *times, size_t count)
+{
+    qsort(times, count, sizeof *times, by_time);
+    return times[(count - 1) / 2];
+}
+
+bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t passes,
+                    uint64_t warmup_ms, struct steady *ret_steady)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    uint8_t key[] = "bench/steady";
+    uint64_t members = demo->members_count;
+    uint64_t seconds = puts * members;
+    const uint64_t each[2] = {seconds * gets + 1, puts}; /* gets and puts of a member in a pass */
+    uint64_t gap_ns = seconds * 1000000000 / (each[0] * members);
+    uint64_t early = warmup_ms * 1000000 / gap_ns; /* gets whose times the last ones overwrite */
+    uint64_t began = uv_hrtime();
+    uint64_t done[2] = {0};
+    struct timed *all = calloc(UNDER_WAY_MAX, sizeof *all);
+    /* By member, then by request, then by pass. */
+    double *times[2] = {calloc(members * each[0] * passes, sizeof(double)),
+                        calloc(members * each[1] * passes, sizeof(double))};
+    if (all == NULL || times[0] == NULL || times[1] == NULL)
+        panic("out of memory");
+    get.key = put.key = put.value = (ProtobufCBinaryData){sizeof key - 1, key};
+    while (done[0] < early + each[0] * members * passes && !demo->interrupted &&
+           demo->failure[0] == '\0') {
+        const uint64_t due[2] = {done[0] * gap_ns, early * gap_ns + done[1] * 1000000000};
+        bool writes = due[1] <= due[0];
+        struct timed *timed = &all[(done[0] + done[1]) % UNDER_WAY_MAX];
+        uint64_t turn = done[writes] / members;
+        size_t member = done[writes]++ % members;
+        uint64_t request = member * each[writes] + turn % each[writes];
+        collect(demo, timed);
+        wait_until(demo, began + due[writes]);
+        timed->ms = &times[writes][request * passes + turn / each[writes] % passes];
+        rpc_init(&timed->rpc);
+        (void)rpc_start(&timed->rpc, &demo->members[member].connection,
+                        writes ? &rpc_put : &rpc_range, writes ? &put.base : &get.base, TIMEOUT_MS);
+    }
+    for (size_t i = 0; i < UNDER_WAY_MAX; i++) /* the oldest first */
+        collect(demo, &all[(done[0] + done[1] + i) % UNDER_WAY_MAX]);
+    for (size_t i = 0; i < members; i++) {
+        ret_steady->put[i] = median(&times[1][i * each[1] * passes], each[1] * passes);
+        ret_steady->get[i] = 0;
+        for (uint64_t k = i * each[0]; k < (i + 1) * each[0]; k++)
+            ret_steady->get[i] += median(&times[0][k * passes], passes) / (double)each[0];
+    }
+    free(times[0]);
+    free(times[1]);
+    free(all);
+    return demo->interrupted ? show_failed(demo, "interrupted") : demo->failure[0] == '\0';
+}

@@ -1,0 +1,175 @@
+/* Demo play: after the demonstration the failures are the user's to choose. The table is that of
+ * `synod status`: it shows what the members find out, not what was done to them. */
+#include "cli/demo/demo.h"
+#include "cli/print.h"
+#include "cli/status/survey.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <termios.h>
+#include <unistd.h>
+
+#define REFRESH_MS 500
+#define COMMANDS "kill 1 | freeze 2 | start 1 | cut 1,2 | cut 1>2 | cut 3 | heal | quit"
+
+struct play {
+    struct demo *demo;
+    struct survey survey;
+    struct live live;
+    bool reading;
+    char line[64]; /* typed so far */
+    size_t line_size;
+    const char *reply; /* to the last command */
+};
+
+/* --- Commands ---------------------------------------------------------------------------------*/
+
+/* "2" or "m2"; NULL: there is no such member. */
+static struct demo_member *take_member(struct demo *demo, const char **text)
+{
+    const char *at = *text + strspn(*text, " ");
+    at += *at == 'm';
+    if (*at < '1' || (size_t)(*at - '0') > demo->members_count)
+        return NULL;
+    *text = at + 1 + strspn(at + 1, " ");
+    return &demo->members[*at - '1'];
+}
+
+static void freeze(struct demo_member *member, bool frozen)
+{
+    member->frozen = frozen && member->pid != 0;
+    if (member->pid != 0)
+        kill(member->pid, frozen ? SIGSTOP : SIGCONT);
+}
+
+static void heal(struct demo *demo)
+{
+    far_links_heal(&demo->links);
+    for (size_t i = 0; i < demo->members_count; i++)
+        freeze(&demo->members[i], false);
+}
+
+static const char *cut(struct demo *demo, const struct demo_member *from, const char *rest)
+{
+    char sign = *rest;
+    rest += sign == ',' || sign == '>';
+    const struct demo_member *only = sign == ',' || sign == '>' ? take_member(demo, &rest) : NULL;
+    if (sign != '\0' && (only == NULL || only == from || *rest != '\0'))
+        return "Name one member, or two different ones: cut 3, cut 1,2, cut 1>2.";
+    for (const struct demo_member *to = demo->members; to < demo->members + demo->members_count;
+         to++) {
+        if (only != NULL && to != only)
+            continue;
+        far_links_cut(&demo->links, member_node(demo, from), member_node(demo, to));
+        if (sign != '>')
+            far_links_cut(&demo->links, member_node(demo, to), member_node(demo, from));
+    }
+    return "Cut. The members notice within five seconds; heal mends it.";
+}
+
+/* Returns the reply. */
+static const char *obey(struct demo *demo, const char *line)
+{
+    char verb[8] = "";
+    int size = 0;
+    if (sscanf(line, " %7[a-z] %n", verb, &size) == EOF)
+        return "";
+    const char *rest = line + size;
+    if (*rest == '\0' && (strcmp(verb, "heal") == 0 || strcmp(verb, "quit") == 0)) {
+        heal(demo);
+        demo->interrupted |= verb[0] == 'q';
+        return verb[0] == 'q' ? ""
+                              : "No link is cut, and nobody frozen. Killed members wait for start.";
+    }
+    struct demo_member *member = take_member(demo, &rest);
+    if (member != NULL && strcmp(verb, "cut") == 0)
+        return cut(demo, member, rest);
+    bool starts = strcmp(verb, "start") == 0;
+    bool kills = strcmp(verb, "kill") == 0;
+    if (member == NULL || *rest != '\0' || !(starts || kills || strcmp(verb, "freeze") == 0))
+        return "There is no such command, or no such member.";
+    if (member->pid == 0 && !starts)
+        return "It is not running: start it first.";
+    if (kills)
+        cluster_kill(demo, member, SIGKILL);
+    freeze(member, !starts);
+    if (starts)
+        return member->pid != 0 || cluster_start(demo, member) ? "It runs." : demo->failure;
+    return kills ? "Killed with SIGKILL; start brings it back."
+                 : "Stopped with SIGSTOP; start or heal lets it go on.";
+}
+
+/* --- The terminal -----------------------------------------------------------------------------*/
+
+/* False: nothing was typed. */
+static bool read_key(struct play *play)
+{
+    char key;
+    if (!play->reading || poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, 0) <= 0)
+        return false;
+    play->reading = read(STDIN_FILENO, &key, 1) == 1;
+    if (!play->reading || key == '\n') {
+        play->reply = obey(play->demo, play->line);
+        play->line_size = 0;
+        if (!terminal_stdout() && play->reply[0] != '\0')
+            show_line(play->demo, "\n> %s\n%s", play->line, play->reply);
+    } else if (key == '\b' || key == '\177') {
+        play->line_size -= play->line_size > 0;
+    } else if (key >= ' ' && play->line_size + 1 < sizeof play->line) {
+        play->line[play->line_size++] = key;
+    }
+    play->line[play->line_size] = '\0';
+    return true;
+}
+
+/* Twice, so that each is told who else has answered. Waiting for the frozen would hold up typing.
+ */
+static void refresh(struct play *play)
+{
+    struct demo *demo = play->demo;
+    survey_release(&play->survey);
+    for (size_t i = 0; i < 2 * demo->members_count; i++) {
+        struct demo_member *member = &demo->members[i % demo->members_count];
+        Synod__HealthRequest request = survey_question(&play->survey);
+        if (member->pid != 0 && !member->frozen &&
+            probe_call(demo, member, &rpc_health, &request.base, REFRESH_MS))
+            survey_add(&play->survey, member->endpoint.text, &member->rpc);
+    }
+}
+
+void demo_play(struct demo *demo)
+{
+    /* A job in the background would be stopped for reading the terminal. */
+    struct play play = {.demo = demo,
+                        .reply = "",
+                        .reading = !isatty(STDIN_FILENO) || tcgetpgrp(STDIN_FILENO) == getpgrp()};
+    struct termios usual;
+    bool shown = !demo->quiet && (play.reading || !terminal_stdout());
+    bool typed = shown && terminal_stdout() && tcgetattr(STDIN_FILENO, &usual) == 0;
+    if (typed) { /* the line is drawn anew with the table, so it is kept here */
+        struct termios keys = usual;
+        keys.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
+        tcsetattr(STDIN_FILENO, TCSANOW, &keys);
+    } else if (play.reading) {
+        show_line(demo, "Commands: " COMMANDS);
+    }
+    demo->playing = shown;
+    for (uint64_t due_ms = 0; !demo->interrupted;) {
+        char footer[1024];
+        bool pressed = read_key(&play);
+        uv_run(&demo->client.loop, pressed ? UV_RUN_NOWAIT : UV_RUN_ONCE);
+        bool due = uv_now(&demo->client.loop) >= due_ms;
+        if (!shown || !(pressed || due))
+            continue;
+        if (due) {
+            refresh(&play);
+            due_ms = uv_now(&demo->client.loop) + REFRESH_MS;
+        }
+        snprintf(footer, sizeof footer, "\n" COMMANDS "\n%s\n> %s", play.reply, play.line);
+        survey_print_live(&play.survey, &play.live, footer);
+    }
+    if (typed)
+        tcsetattr(STDIN_FILENO, TCSANOW, &usual);
+    heal(demo);
+    survey_release(&play.survey);
+}

@@ -1,0 +1,231 @@
+/* --config-file: etcd's file in YAML (or JSON). Its keys are the names of the flags, but for a few
+ * in sections. Invariant: a setting either becomes a flag, with the checks of one, or is reported.
+ */
+#include "cli/serve/serve.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <yaml.h>
+
+#define DEPTH_MAX 4 /* of sections; an alias may lead in a circle */
+#define KEY_MAX 256
+#define VALUE_MAX 32768
+
+struct reading {
+    struct options *options;
+    yaml_document_t document;
+    const char *path;
+    struct text *ignored;
+    struct text *error;
+};
+
+/* What a key begins with, and what its flag begins with instead; the first that fits. */
+static const char *const renamed[][2] = {
+    {"client-transport-security.allowed-", "client-cert-allowed-"},
+    {"client-transport-security.", ""},
+    {"peer-transport-security.allowed-", "peer-cert-allowed-"},
+    {"peer-transport-security.", "peer-"},
+    {"discovery-config.client.", "discovery-"},
+    {"discovery-config.", "discovery-"},
+    {"", ""},
+};
+
+static const struct option *flag_of(const struct options *options, const char *key)
+{
+    char name[KEY_MAX];
+    size_t i = 0;
+    while (strncmp(key, renamed[i][0], strlen(renamed[i][0])) != 0)
+        i++;
+    snprintf(name, sizeof name, "%s%s", renamed[i][1], key + strlen(renamed[i][0]));
+    return options_flag(options, name);
+}
+
+static bool complain(struct reading *r, yaml_mark_t mark, const char *what, const char *problem)
+{
+    char line[1024];
+    snprintf(line, sizeof line, "%s:%zu: %s %s", r->path, mark.line + 1, what, problem);
+    text_add(r->error, line);
+    return false;
+}
+
+static void ignore(struct reading *r, const char *before, const char *name)
+{
+    text_add(r->ignored, r->ignored->size > 0 ? " " : "");
+    text_add(r->ignored, before);
+    text_add(r->ignored, name);
+}
+
+/* NULL: it is none. YAML's null is empty. */
+static const char *scalar_of(const yaml_node_t *node)
+{
+    if (node->type != YAML_SCALAR_NODE)
+        return NULL;
+    const char *text = (const char *)node->data.scalar.value;
+    bool plain = node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+    return plain && (strcmp(text, "~") == 0 || strcasecmp(text, "null") == 0) ? "" : text;
+}
+
+/* A list gets commas. False: it is neither a scalar nor a list of them. */
+static bool value_of(struct reading *r, const yaml_node_t *node, struct text *value)
+{
+    if (node->type == YAML_SCALAR_NODE)
+        text_add(value, scalar_of(node));
+    if (node->type != YAML_SEQUENCE_NODE)
+        return node->type == YAML_SCALAR_NODE;
+    for (yaml_node_item_t *at = node->data.sequence.items.start; at < node->data.sequence.items.top;
+         at++) {
+        const char *part = scalar_of(yaml_document_get_node(&r->document, *at));
+        if (part == NULL)
+            return false;
+        text_add(value, value->size > 0 ? "," : "");
+        text_add(value, part);
+    }
+    return true;
+}
+
+static const char *boolean_of(const char *text)
+{
+    static const char *const words[] = {"no", "yes", "off", "on", "n", "y"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+        if (strcasecmp(text, words[i]) == 0)
+            return i % 2 == 1 ? "true" : "false";
+    return text;
+}
+
+/* YAML's numbers may be 1_000_000, or 1e+06 as Helm writes them. Whole ones become digits. */
+static void number_in_digits(struct text *value, char *room)
+{
+    char bare[64];
+    char *end;
+    size_t size = 0;
+    if (value->size >= sizeof bare || strpbrk(room, "_.eE") == NULL)
+        return;
+    for (size_t i = 0; i <= value->size; i++)
+        if (room[i] != '_')
+            bare[size++] = room[i];
+    double number = strtod(bare, &end);
+    if (end == bare || *end != '\0' || !(number >= 0 && number < 0x1p53) ||
+        number > (double)(uint64_t)number)
+        return;
+    *value = text_of(room, VALUE_MAX);
+    text_u64(value, (uint64_t)number);
+}
+
+static bool read_setting(struct reading *r, const char *key, const struct option *flag,
+                         const yaml_node_t *node)
+{
+    char room[VALUE_MAX];
+    char problem[256];
+    int64_t number;
+    struct text value = text_of(room, sizeof room);
+    if (!value_of(r, node, &value) || value.size + 1 >= sizeof room)
+        return complain(r, node->start_mark, key,
+                        "must be a value or a list of values, within 32 KiB");
+    /* Programs write all that they have not set as empty, or as 0. */
+    if (value.size == 0 || (flag != NULL && flag->minimum > 0 && strcmp(room, "0") == 0))
+        return true;
+    if (flag == NULL) {
+        ignore(r, "", key);
+        return true;
+    }
+    if (flag->kind == OPTION_NUMBER || flag->kind == OPTION_DURATION)
+        number_in_digits(&value, room);
+    if (flag->kind == OPTION_DURATION && number_parse(room, &number))
+        text_add(&value, "ns");
+    const char *text = flag->kind == OPTION_BOOL ? boolean_of(room) : room;
+    return options_set(r->options, flag->name, text, problem, sizeof problem) ||
+           complain(r, node->start_mark, key, problem);
+}
+
+/* `section`: the keys that lead here, each with a dot behind it. "<<" brings in another section. */
+static bool read_section(struct reading *r, const char *section, const yaml_node_t *node,
+                         unsigned depth)
+{
+    if (node->type != YAML_MAPPING_NODE || depth > DEPTH_MAX)
+        return complain(r, node->start_mark, "expected", "settings, such as \"name: m1\"");
+    bool good = true;
+    for (yaml_node_pair_t *at = node->data.mapping.pairs.start;
+         good && at < node->data.mapping.pairs.top; at++) {
+        const char *name = scalar_of(yaml_document_get_node(&r->document, at->key));
+        const yaml_node_t *value = yaml_document_get_node(&r->document, at->value);
+        char room[KEY_MAX];
+        struct text key = text_of(room, sizeof room);
+        if (name == NULL)
+            return complain(r, value->start_mark, "expected", "a name before the colon");
+        text_add(&key, section);
+        text_add(&key, name);
+        for (size_t i = 0; i < key.size; i++)
+            room[i] = (char)tolower((unsigned char)room[i]);
+        const struct option *flag = flag_of(r->options, room);
+        if (strcmp(name, "<<") == 0) {
+            good = read_section(r, section, value, depth + 1);
+        } else if (flag == NULL && value->type == YAML_MAPPING_NODE) {
+            text_add(&key, ".");
+            good = read_section(r, room, value, depth + 1);
+        } else {
+            good = read_setting(r, room, flag, value);
+        }
+    }
+    return good;
+}
+
+/* As for etcd, the file is all that counts. */
+static void forget_flags(struct reading *r)
+{
+    const struct options_spec *spec = r->options->spec;
+    for (size_t t = 0; t < OPTIONS_TABLES_MAX && spec->tables[t] != NULL; t++)
+        for (const struct option *flag = spec->tables[t]; flag->name != NULL; flag++)
+            if (options_given(r->options, flag->name) && strcmp(flag->name, "config-file") != 0)
+                ignore(r, "--", flag->name);
+    options_reset(r->options);
+}
+
+/* etcd reads only the first. */
+static bool has_another_document(yaml_parser_t *parser)
+{
+    yaml_document_t next;
+    if (!yaml_parser_load(parser, &next))
+        return true;
+    bool found = yaml_document_get_root_node(&next) != NULL;
+    yaml_document_delete(&next);
+    return found;
+}
+
+bool serve_config_read(struct options *options, struct text *ignored, struct text *error)
+{
+    struct reading r = {.options = options,
+                        .path = options_string(options, "config-file"),
+                        .ignored = ignored,
+                        .error = error};
+    yaml_parser_t parser;
+    if (r.path[0] == '\0')
+        return true;
+    FILE *file = fopen(r.path, "re");
+    if (file == NULL) {
+        text_add(error, "cannot read --config-file ");
+        text_add(error, r.path);
+        text_add(error, ": ");
+        text_add(error, strerror(errno));
+        return false;
+    }
+    if (!yaml_parser_initialize(&parser))
+        panic("out of memory");
+    yaml_parser_set_input_file(&parser, file);
+    bool good = yaml_parser_load(&parser, &r.document);
+    if (good) {
+        const yaml_node_t *root = yaml_document_get_root_node(&r.document);
+        forget_flags(&r);
+        good = root == NULL || read_section(&r, "", root, 0);
+        yaml_document_delete(&r.document);
+        if (has_another_document(&parser))
+            ignore(&r, "", "(all after ---)");
+    } else {
+        complain(&r, parser.problem_mark,
+                 "this is no YAML:", parser.problem != NULL ? parser.problem : "out of memory");
+    }
+    yaml_parser_delete(&parser);
+    fclose(file);
+    return good;
+}

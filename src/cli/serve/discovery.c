@@ -1,0 +1,163 @@
+/* --discovery-srv: a new member reads its --initial-cluster from DNS, in the records that etcd
+ * reads.
+ *
+ * Invariant: it goes on with all records or not at all. Members that saw different parts of them
+ * would make different clusters. */
+#include "cli/serve/serve.h"
+
+#include <resolv.h>
+#include <strings.h>
+
+#define SRV_PORT_AT 4 /* behind priority and weight */
+#define SRV_TARGET_AT 6
+#define LIST_MAX (MEMBERS_MAX * (IDENTITY_NAME_MAX + IDENTITY_URL_MAX))
+
+struct discovery {
+    const struct options *options;
+    const char *domain;
+    struct text cluster; /* NAME=URL, each with a comma behind it */
+    struct text own;     /* the same of this member's URLs */
+    uint32_t others;
+    struct text *error;
+};
+
+static bool complain(struct text *error, const char *what, const char *problem)
+{
+    text_add(error, "--discovery-srv: ");
+    text_add(error, what);
+    text_add(error, problem);
+    return false;
+}
+
+/* A record has a name, where a member may advertise a number. */
+static bool same_place(const struct net_address *a, const struct net_address *b)
+{
+    struct sockaddr_storage found[2][NET_ADDRESSES_MAX] = {0};
+    uint32_t counts[2];
+    if (net_address_equal(a, b))
+        return true;
+    if (a->tls != b->tls || a->port != b->port ||
+        net_address_resolve(a, found[0], &counts[0]) != 0 ||
+        net_address_resolve(b, found[1], &counts[1]) != 0)
+        return false;
+    for (uint32_t i = 0; i < counts[0]; i++)
+        for (uint32_t j = 0; j < counts[1]; j++)
+            if (bytes_equal(bytes_of(&found[0][i], sizeof **found),
+                            bytes_of(&found[1][j], sizeof **found)))
+                return true;
+    return false;
+}
+
+static bool is_own(const struct options *options, const struct net_address *address)
+{
+    size_t count;
+    struct net_address own;
+    const char *const *urls = options_list(options, "initial-advertise-peer-urls", &count);
+    for (size_t i = 0; i < count; i++)
+        if (net_address_parse(urls[i], &own) == NULL && same_place(&own, address))
+            return true;
+    return false;
+}
+
+/* Whoever forges a record can get a certificate for a host of his own from a public authority. */
+static bool is_credible(const struct discovery *d, const char *host)
+{
+    size_t size = strlen(d->domain);
+    size -= d->domain[size - 1] == '.';
+    if (options_string(d->options, "peer-trusted-ca-file")[0] != '\0' ||
+        options_bool(d->options, "peer-auto-tls"))
+        return true;
+    if (strlen(host) < size)
+        return false;
+    const char *end = host + strlen(host) - size;
+    return strncasecmp(end, d->domain, size) == 0 && (end == host || end[-1] == '.');
+}
+
+/* The others have made-up names until they tell their own. */
+static bool add_record(struct discovery *d, bool tls, const char *host, unsigned port)
+{
+    char url[NS_MAXDNAME + 32];
+    struct net_address address;
+    snprintf(url, sizeof url, "%s://%s:%u", tls ? "https" : "http", host, port);
+    if (strchr(host, ',') != NULL || net_address_parse(url, &address) != NULL)
+        return complain(d->error, url, " is in a record, but is no address");
+    if (tls && !is_credible(d, host))
+        return complain(d->error, host,
+                        " is outside the domain: that needs --peer-trusted-ca-file");
+    if (is_own(d->options, &address)) {
+        text_add(&d->cluster, options_string(d->options, "name"));
+        text_add(&d->own, url);
+        text_add(&d->own, ",");
+    } else {
+        text_add(&d->cluster, "unnamed-");
+        text_u64(&d->cluster, ++d->others);
+    }
+    text_add(&d->cluster, "=");
+    text_add(&d->cluster, url);
+    text_add(&d->cluster, ",");
+    return true;
+}
+
+static bool look_up(struct discovery *d, bool tls)
+{
+    uint8_t answer[NS_MAXMSG];
+    char name[NS_MAXDNAME];
+    char host[NS_MAXDNAME];
+    ns_msg message;
+    ns_rr record;
+    const char *suffix = options_string(d->options, "discovery-srv-name");
+    snprintf(name, sizeof name, "_etcd-server%s%s%s._tcp.%s", tls ? "-ssl" : "",
+             suffix[0] != '\0' ? "-" : "", suffix, d->domain);
+    int size = res_search(name, ns_c_in, ns_t_srv, answer, sizeof answer);
+    if (size < 0)
+        return h_errno == HOST_NOT_FOUND || h_errno == NO_DATA ||
+               complain(d->error, name,
+                        " cannot be looked up: check the name servers, and start again");
+    bool whole = ns_initparse(answer, size, &message) == 0;
+    for (int i = 0; whole && i < ns_msg_count(message, ns_s_an); i++) {
+        whole = ns_parserr(&message, ns_s_an, i, &record) == 0;
+        if (!whole || ns_rr_type(record) != ns_t_srv)
+            continue;
+        const uint8_t *data = ns_rr_rdata(record);
+        whole = ns_rr_rdlen(record) > SRV_TARGET_AT &&
+                dn_expand(answer, answer + size, data + SRV_TARGET_AT, host, sizeof host) > 0;
+        /* The target "." says that there is no such service. */
+        if (whole && host[0] != '\0' && !add_record(d, tls, host, ns_get16(data + SRV_PORT_AT)))
+            return false;
+    }
+    return whole || complain(d->error, name, " has a malformed answer");
+}
+
+bool serve_discover(struct options *options, struct text *error)
+{
+    char cluster[LIST_MAX];
+    char own[LIST_MAX];
+    char unused[64];
+    struct discovery d = {.options = options,
+                          .domain = options_string(options, "discovery-srv"),
+                          .cluster = text_of(cluster, sizeof cluster),
+                          .own = text_of(own, sizeof own),
+                          .error = error};
+    if (options_text(options, "discovery")[0] != '\0' ||
+        options_text(options, "discovery-endpoints")[0] != '\0' ||
+        options_text(options, "discovery-token")[0] != '\0') {
+        text_add(error, "members cannot find each other through a discovery service: name them "
+                        "with --initial-cluster, or in DNS with --discovery-srv");
+        return false;
+    }
+    if (d.domain[0] == '\0')
+        return true;
+    if (options_string(options, "initial-cluster")[0] != '\0')
+        return complain(error, "--initial-cluster",
+                        " names the members too: give only one of them");
+    if (!look_up(&d, true) || !look_up(&d, false))
+        return false;
+    if (d.cluster.size == 0)
+        return complain(error, d.domain,
+                        " has no SRV records for _etcd-server._tcp or _etcd-server-ssl._tcp");
+    if (d.own.size == 0)
+        return complain(error, cluster,
+                        " but none of these records leads to --initial-advertise-peer-urls");
+    return options_set(options, "initial-cluster", cluster, unused, sizeof unused) &&
+           options_set(options, "initial-advertise-peer-urls", own, unused, sizeof unused);
+}
