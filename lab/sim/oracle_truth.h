@@ -7,7 +7,7 @@
 #ifndef SYNOD_SIM_ORACLE_TRUTH_H
 #define SYNOD_SIM_ORACLE_TRUTH_H
 
-#include "service/machine.h"
+#include "service/service.h"
 
 /* One change of a key. Also the event that watchers of it see. */
 struct truth_version {

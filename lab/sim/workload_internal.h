@@ -14,7 +14,7 @@
 #include "check/history.h"
 #include "sim/oracle_internal.h"
 #include "sim/workload.h"
-#include "store/watch.h"
+#include "store/store.h"
 
 #define WORKLOAD_MS UINT64_C(1000000)
 #define WORKLOAD_S (1000 * WORKLOAD_MS)

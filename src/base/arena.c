@@ -88,3 +88,11 @@ struct bytes arena_copy(struct arena *arena, struct bytes bytes)
         memcpy(at, bytes.data, bytes.size);
     return bytes_of(at, bytes.size);
 }
+
+void *arena_more(struct arena *arena, void *items, size_t count, size_t size)
+{
+    if (count == 0)
+        return arena_alloc(arena, 4 * size);
+    bool full = count >= 4 && (count & (count - 1)) == 0;
+    return full ? memcpy(arena_alloc(arena, 2 * count * size), items, count * size) : items;
+}

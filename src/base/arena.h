@@ -23,6 +23,8 @@ void arena_reset(struct arena *arena);
 /* 16-byte aligned, not cleared, never NULL; size 0 gives a valid address. */
 void *arena_alloc(struct arena *arena, size_t size);
 void *arena_zero(struct arena *arena, size_t size);
+/* For a list that grows one by one, from NULL on: returns it with room behind its `count` items. */
+void *arena_more(struct arena *arena, void *items, size_t count, size_t size);
 /* A copy of the bytes that lives in the arena. */
 struct bytes arena_copy(struct arena *arena, struct bytes bytes);
 

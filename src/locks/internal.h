@@ -8,8 +8,7 @@
 #define SYNOD_LOCKS_INTERNAL_H
 
 #include "locks/locks.h"
-#include "service/lock/keys.h"
-#include "store/watch.h"
+#include "service/service.h"
 
 /* Something that runs in the turn when it was woken: callbacks do no more than wake it. */
 struct task {

@@ -1,7 +1,7 @@
 /* One wait. Whatever happens to it (an answer, the deletion of its key, its turn, a deadline) wakes
  * it, and wait_run decides from the state as it is then. */
 #include "locks/internal.h"
-#include "service/authorize.h"
+#include "service/service.h"
 
 #define RETRY_NS (100 * MILLISECOND)
 

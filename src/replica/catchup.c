@@ -9,7 +9,7 @@
  * older one of its slot may still be what is found there. */
 #include "replica/internal.h"
 
-#include "store/watch.h"
+#include "store/store.h"
 
 #define FETCH_TIMEOUT_NS SECOND
 #define SERVE_ENTRIES_MAX 256

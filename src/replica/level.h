@@ -2,7 +2,7 @@
 #ifndef SYNOD_REPLICA_LEVEL_H
 #define SYNOD_REPLICA_LEVEL_H
 
-#include "service/command.h"
+#include "service/service.h"
 
 struct replica;
 

@@ -8,7 +8,6 @@
  * machine, which takes them only in that order, can always go on. */
 #include "replica/internal.h"
 
-#include "service/operation.h"
 #include "service/service.h"
 
 struct forwarded_batch {

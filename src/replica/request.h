@@ -7,7 +7,7 @@
 
 #include "journal/journal.h"
 #include "quorum/era.h"
-#include "service/machine.h"
+#include "service/service.h"
 #include "world/world.h"
 
 struct replica;

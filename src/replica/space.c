@@ -7,7 +7,6 @@
  * seen how the others made room would take it away from them again. */
 #include "replica/internal.h"
 
-#include "service/operation.h"
 #include "service/service.h"
 
 #define FULL_NS (3 * SECOND)            /* a peer whose disk is full says so every second */

@@ -9,7 +9,7 @@
 #define SYNOD_REPLICA_STREAMS_H
 
 #include "replica/request.h"
-#include "service/stream/read.h"
+#include "service/service.h"
 
 /* As replica_submit for a TAKE with one taker, but it waits up to `wait_ms` (0: not at all;
  * STREAM_NEVER) for something to take. Finding nothing is a linearizable read and no command; all

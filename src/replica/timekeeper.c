@@ -8,7 +8,7 @@
  */
 #include "replica/internal.h"
 
-#include "service/moments.h"
+#include "service/service.h"
 
 /* Between TICKs without a timer: an eighth of the time without traffic, within these. */
 #define IDLE_NS_MIN (2 * SECOND)

@@ -10,7 +10,7 @@
  * a callback may cancel or submit whatever it likes. */
 #include "replica/internal.h"
 
-#include "service/authorize.h"
+#include "service/service.h"
 
 #define PAUSE_MS_MAX 1024u
 
@@ -96,7 +96,7 @@ static struct name_watch *watch_find(struct replica *r, struct bytes name)
     return node != NULL ? container_of(node, struct name_watch, node) : NULL;
 }
 
-static struct name_watch *watch_open(struct replica *r, struct bytes name)
+static struct name_watch *name_watch_open(struct replica *r, struct bytes name)
 {
     struct name_watch *watch = watch_find(r, name);
     if (watch != NULL)
@@ -474,7 +474,7 @@ static struct line *line_new(struct replica *r, const struct command *command,
     for (size_t i = 0; i <= count; i++) {
         struct interest *interest = &line->interests[i];
         interest->line = line;
-        interest->watch = watch_open(r, i < count ? sources[i].name : signature);
+        interest->watch = name_watch_open(r, i < count ? sources[i].name : signature);
         list_push(&interest->watch->interests, &interest->link);
     }
     list_push(&r->waiting.lines, &line->link);
@@ -515,7 +515,7 @@ static struct line *line_open(struct replica *r, const struct command *command)
     struct line *line = NULL;
     buffer_init(&signature, r->mem, SIZE_MAX / 2);
     command_encode(&signature, command);
-    struct name_watch *watch = watch_open(r, buffer_bytes(&signature));
+    struct name_watch *watch = name_watch_open(r, buffer_bytes(&signature));
     list_each (at, &watch->interests) {
         struct line *other = container_of(at, struct interest, link)->line;
         if (bytes_equal(other->signature, buffer_bytes(&signature)))
@@ -640,7 +640,7 @@ static void subscription_begin(struct replica *r, struct request *request)
         result_of(r, s->matches != NULL ? authorize_user(&authority, request->who)
                                         : may_hear(r, s, s->channel));
     if (result.refusal == REFUSAL_NONE) {
-        s->watch = s->matches == NULL ? watch_open(r, s->channel) : NULL;
+        s->watch = s->matches == NULL ? name_watch_open(r, s->channel) : NULL;
         list_push(s->watch != NULL ? &s->watch->subscriptions : &r->waiting.patterns, &s->link);
     }
     request_finish(request, STATUS_OK, &result);

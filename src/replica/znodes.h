@@ -10,7 +10,7 @@
 #define SYNOD_REPLICA_ZNODES_H
 
 #include "replica/request.h"
-#include "service/znode/read.h"
+#include "service/service.h"
 
 enum znode_watch {
     ZNODE_WATCH_DATA = 1, /* also of exists */

@@ -6,10 +6,10 @@
 
 #include "quorum/era.h"
 #include "service/clock.h"
-#include "service/copy.h"
+#include "service/kv/command.h"
 #include "service/lock/command.h"
 #include "service/stream/command.h"
-#include "service/users.h"
+#include "service/users/users.h"
 #include "service/znode/command.h"
 #include "store/store.h"
 
@@ -56,40 +56,6 @@ enum command_kind {
     COMMAND_LOCK = 0x0701,
     COMMAND_ARRIVE = 0x0702,
     COMMAND_WITHDRAW = 0x0703,
-};
-
-enum compare_result {
-    COMPARE_EQUAL,
-    COMPARE_GREATER,
-    COMPARE_LESS,
-    COMPARE_NOT_EQUAL,
-};
-
-enum compare_target {
-    COMPARE_VERSION,
-    COMPARE_CREATE,
-    COMPARE_MOD,
-    COMPARE_VALUE,
-    COMPARE_LEASE,
-};
-
-struct compare {
-    struct key_range range;
-    enum compare_result result;
-    enum compare_target target;
-    int64_t number;     /* VERSION, CREATE, MOD, LEASE */
-    struct bytes value; /* VALUE */
-};
-
-struct command;
-
-struct txn {
-    const struct compare *compares;
-    uint32_t compares_count;
-    const struct command *success; /* PUT, DELETE, RANGE or TXN */
-    uint32_t success_count;
-    const struct command *failure;
-    uint32_t failure_count;
 };
 
 #define ADDRESSES_MAX 8
@@ -197,6 +163,10 @@ enum refusal command_check_fields(const struct command *command, uint32_t txn_op
 /* Bytes that it would add to the store at most: what the quota is asked about. 0 for reads,
  * deletes, compaction and alarms. */
 uint64_t command_cost(const struct command *command);
+/* Bytes that their cost does not show: the values that puts keep (ignore_value), as the store has
+ * them now. Each is copied into a new version. Takes commands of any kind. */
+uint64_t operation_copies(const struct store *store, const struct command *commands,
+                          uint32_t count);
 /* 1, and one more for each level of transactions in it. */
 uint32_t command_txn_depth(const struct txn *txn);
 /* Only ranges (at top level), so it need not be replicated. */

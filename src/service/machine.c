@@ -2,10 +2,10 @@
  *
  * Nothing here may depend on anything but the entries and the state: not on who is listening (that
  * only decides whether results are built), not on time, not on addresses in memory. */
+#include "service/kv/operation.h"
 #include "service/machine_internal.h"
 #include "service/moments.h"
 #include "service/service.h"
-#include "service/txn.h"
 
 #define BATCH_FORMAT 1u
 /* A command is at least its length and its kind. */

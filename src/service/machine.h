@@ -10,7 +10,7 @@
 #define SYNOD_SERVICE_MACHINE_H
 
 #include "service/command.h"
-#include "store/keyspace.h"
+#include "store/store.h"
 
 struct machine;
 

@@ -2,9 +2,9 @@
 #ifndef SYNOD_SERVICE_MACHINE_INTERNAL_H
 #define SYNOD_SERVICE_MACHINE_INTERNAL_H
 
-#include "service/authorize.h"
-#include "service/cluster.h"
+#include "service/cluster/cluster.h"
 #include "service/machine.h"
+#include "service/users/authorize.h"
 
 /* How far the batches of a member have been applied. */
 struct session {

@@ -1,13 +1,16 @@
-/* The table of services. A service is a row: its commands, and the state that it has outside the
- * keyspaces. The codec, the machine, the judge of rights, the audit log and the simulator know a
- * command only by what its row says (src/service/README.md#adding-a-service). */
+/* The services, as other modules see them: commands, the machine that applies them, and ways to
+ * read what they have made. The codec, the machine, the judge of rights, the audit log and the
+ * simulator know a command only by its type (README.md#adding-a-service). */
 #ifndef SYNOD_SERVICE_SERVICE_H
 #define SYNOD_SERVICE_SERVICE_H
 
-#include "service/authorize.h"
 #include "service/decoder.h"
-#include "service/describe.h"
+#include "service/lock/keys.h"
 #include "service/machine.h"
+#include "service/moments.h"
+#include "service/stream/read.h"
+#include "service/users/authorize.h"
+#include "service/znode/read.h"
 
 /* One kind of command. The machine calls decode, check, authorize, cost and apply in this order,
  * and stops at the first that refuses. */
@@ -29,7 +32,7 @@ struct command_type {
      * more than the refusal; the state must not depend on that. NULL: not a command by itself. */
     void (*apply)(struct machine *machine, const struct command *command, bool results,
                   struct result *result);
-    /* What it is about (describe.h): never a value or a password. NULL: nothing. */
+    /* What it is about: never a value or a password. NULL: nothing. */
     void (*describe)(struct text *fields, const struct command *command);
     uint16_t level; /* with which it came (quorum/era.h); 0: there is no such command */
     bool data;      /* changes what clients keep here, as opposed to administering the cluster */
@@ -86,5 +89,12 @@ extern const struct service znode_service;
 
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);
+
+/* For the audit log: members of a JSON object, each behind a comma. */
+void describe_text(struct text *fields, const char *name, struct bytes value);
+void describe_range(struct text *fields, const struct key_range *range);
+void describe_lease(struct text *fields, int64_t id);
+/* A JSON string alone. What is too long is cut: nobody hides what he does behind a long key. */
+void describe_value(struct text *fields, struct bytes value);
 
 #endif

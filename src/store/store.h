@@ -11,7 +11,10 @@
 #ifndef SYNOD_STORE_STORE_H
 #define SYNOD_STORE_STORE_H
 
-#include "store/kv.h"
+#include "store/hash.h"
+#include "store/keyspace.h"
+#include "store/order.h"
+#include "store/watch.h"
 
 struct store;
 

@@ -3,7 +3,7 @@
 #include "base/panic.h"
 #include "libc_mem.h"
 #include "quorum/support_era.h"
-#include "service/machine.h"
+#include "service/service.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* A run has one lock, one election or one barrier. Its clients keep the rules of
  * doc/services/locks.md and are otherwise as awkward as they may be: they ask again elsewhere while
  * the first call goes on, send releases twice, and die. */
-#include "service/lock/keys.h"
+#include "service/service.h"
 #include "sim/draw.h"
 #include "sim/lock/lock.h"
 

@@ -1,6 +1,6 @@
 /* See lock.h. Other clients delete these keys and revoke these leases as they like: so what counts
  * is what the truth has, not what a client intended. */
-#include "service/lock/keys.h"
+#include "service/service.h"
 #include "sim/lock/lock.h"
 
 static int64_t revision_at(struct workload *w, uint32_t place)

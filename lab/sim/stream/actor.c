@@ -5,7 +5,7 @@
  * Invariant: an actor has at most one request under way, and one wake-up that counts. */
 #include "sim/stream/actor.h"
 
-#include "service/moments.h"
+#include "service/service.h"
 
 #define DRAW_STREAM 20u
 /* Beyond the hold, the longest delay and a change of leader: a batch that was lost before all was

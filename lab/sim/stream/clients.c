@@ -1,5 +1,5 @@
 /* What the clients of time and streams ask, and what they make of the answers. */
-#include "service/moments.h"
+#include "service/service.h"
 #include "sim/stream/actor.h"
 
 static bool chance(struct actor *a, uint32_t percent)

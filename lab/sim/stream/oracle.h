@@ -13,7 +13,7 @@
 #ifndef SYNOD_SIM_STREAM_ORACLE_H
 #define SYNOD_SIM_STREAM_ORACLE_H
 
-#include "service/stream/read.h"
+#include "service/service.h"
 #include "sim/stream/model.h"
 
 /* An entry that the topic had. */

@@ -1,6 +1,6 @@
 #include "sim/znode/model.h"
 
-#include "service/znode/read.h"
+#include "service/service.h"
 
 #include <stdio.h>
 

@@ -9,7 +9,7 @@
 
 #include "journal/journal.h"
 #include "replica/replica.h"
-#include "service/machine.h"
+#include "service/service.h"
 #include "world/mem_system.h"
 #include "world/real.h"
 

@@ -7,7 +7,7 @@
 
 #include "front/etcd/database_users.h"
 #include "journal/snapshot.h"
-#include "service/machine.h"
+#include "service/service.h"
 #include "world/mem_system.h"
 #include "world/real.h"
 

@@ -2,7 +2,7 @@
 
 #include "cli/host.h"
 #include "front/redis/resp.h"
-#include "service/stream/entry.h"
+#include "service/service.h"
 
 #include <signal.h>
 

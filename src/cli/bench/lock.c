@@ -5,7 +5,7 @@
 #include "cli/json.h"
 #include "cli/lock/claim.h"
 #include "cli/print.h"
-#include "service/lock/command.h"
+#include "service/service.h"
 
 #include <etcd_lock.pb-c.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* synod import ENDPOINTS: the keys of an etcd as they are at one revision, then every revision
- * after it, by COPY commands (service/copy.h).
+ * after it, by COPY commands (service/kv/command.h).
  *
  * Invariant, from the end of the first copy: the cluster at its revision is the source at that same
  * revision. So nothing else may make revisions here, and leases are held until the switch. */
@@ -7,7 +7,7 @@
 #include "cli/import/import.h"
 #include "cli/json.h"
 #include "cli/watcher.h"
-#include "service/copy.h"
+#include "service/service.h"
 
 #include <stdlib.h>
 #include <synod_import.pb-c.h>

@@ -3,7 +3,7 @@
 #include "cli/json.h"
 #include "cli/lock/claim.h"
 #include "cli/lock/show.h"
-#include "service/lock/command.h"
+#include "service/service.h"
 
 #include <synod_barrier.pb-c.h>
 

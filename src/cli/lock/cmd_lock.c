@@ -4,7 +4,7 @@
 #include "cli/lock/claim.h"
 #include "cli/lock/show.h"
 #include "cli/print.h"
-#include "service/lock/command.h"
+#include "service/service.h"
 
 #include <unistd.h>
 

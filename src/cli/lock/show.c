@@ -6,7 +6,7 @@
 #include "cli/json.h"
 #include "cli/lock/claim.h"
 #include "cli/print.h"
-#include "service/lock/keys.h"
+#include "service/service.h"
 
 #include <synod_clock.pb-c.h>
 #include <synod_lock.pb-c.h>
@@ -90,7 +90,7 @@ static enum exit_code show_all(struct session *session)
 }
 
 /* Milliseconds since 1970; 0: not known, or compacted. */
-static int64_t moment_of(struct session *session, int64_t revision)
+static int64_t ask_moment(struct session *session, int64_t revision)
 {
     Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
     request.revision = revision;
@@ -139,7 +139,7 @@ enum exit_code show_lock(struct session *session, const char *name, bool electio
         const Mvccpb__KeyValue *kv = line->kvs[i];
         uint32_t shared_by = lock_key_shared_by(bytes_text(name), bytes_pb(kv->key));
         bool holds = lock_holds(shared_by, i, exclusive);
-        int64_t asked_ms = i < MOMENTS_MAX ? moment_of(session, kv->create_revision) : 0;
+        int64_t asked_ms = i < MOMENTS_MAX ? ask_moment(session, kv->create_revision) : 0;
         exclusive |= shared_by == 0;
         add_place(&table, kv,
                   !holds     ? "waits"

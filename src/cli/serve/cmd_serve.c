@@ -12,7 +12,7 @@
 #include "front/zookeeper/front.h"
 #include "journal/journal.h"
 #include "monitor/monitor.h"
-#include "service/users.h"
+#include "service/service.h"
 #include "world/mem_system.h"
 #include "world/panic_hook.h"
 #include "world/real.h"

@@ -3,7 +3,7 @@
 #include "cli/commands.h"
 #include "cli/read_all.h"
 #include "cli/stream/stream.h"
-#include "service/stream/command.h"
+#include "service/service.h"
 
 #include <stdlib.h>
 

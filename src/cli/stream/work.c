@@ -3,7 +3,7 @@
  * Invariant: a command runs only while its job is surely held. */
 #include "cli/child.h"
 #include "cli/stream/stream.h"
-#include "service/stream/entry.h"
+#include "service/service.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Access: the calls' side of service/authorize.h. */
+/* Access: the calls' side of service/users/authorize.h. */
 #include "front/etcd/access.h"
 
 #include "front/etcd/call.h"

@@ -1,10 +1,10 @@
 /* Access: who a call comes from, and whether he may have what he asks for. Every handler that shows
  * or changes something asks here, or says in the table of methods what it needs (method.h); the
- * rules themselves are those of service/authorize.h. */
+ * rules themselves are those of service/users/authorize.h. */
 #ifndef SYNOD_FRONT_ETCD_ACCESS_H
 #define SYNOD_FRONT_ETCD_ACCESS_H
 
-#include "service/authorize.h"
+#include "service/service.h"
 
 struct call;
 

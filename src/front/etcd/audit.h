@@ -4,7 +4,7 @@
 #define SYNOD_FRONT_ETCD_AUDIT_H
 
 #include "front/etcd/grpc_code.h"
-#include "service/command.h"
+#include "service/service.h"
 
 struct call;
 

@@ -2,7 +2,7 @@
 #include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
-#include "service/moments.h"
+#include "service/service.h"
 
 #include <synod_clock.pb-c.h>
 

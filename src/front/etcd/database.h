@@ -4,7 +4,7 @@
 #define SYNOD_FRONT_ETCD_DATABASE_H
 
 #include "bolt/bolt.h"
-#include "service/machine.h"
+#include "service/service.h"
 
 #define DATABASE_SUM_SIZE 32u
 /* The bucket of what etcd does not have, and passes over. */

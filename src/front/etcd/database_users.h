@@ -3,7 +3,7 @@
 #define SYNOD_FRONT_ETCD_DATABASE_USERS_H
 
 #include "front/etcd/database.h"
-#include "service/users.h"
+#include "service/service.h"
 
 /* The values of the buckets "authUsers" and "authRoles", whose keys are the names; in the arena. */
 struct bytes database_user(struct arena *arena, const struct user *user);

@@ -5,7 +5,7 @@
 
 #include "base/base.h"
 #include "front/etcd/grpc_code.h"
-#include "store/refusal.h"
+#include "store/store.h"
 
 struct failure {
     enum grpc_code code;

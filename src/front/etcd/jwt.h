@@ -3,7 +3,7 @@
 #ifndef SYNOD_FRONT_ETCD_JWT_H
 #define SYNOD_FRONT_ETCD_JWT_H
 
-#include "service/users.h"
+#include "service/service.h"
 
 struct jwt;
 

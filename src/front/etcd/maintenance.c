@@ -3,7 +3,7 @@
 #include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
-#include "store/hash.h"
+#include "store/store.h"
 
 #define HASH_SLICE ((uint64_t)1024 * 1024)              /* some two thousand small keys */
 #define QUOTA_DEFAULT (INT64_C(2) * 1024 * 1024 * 1024) /* what etcd shows when none is set */

@@ -13,7 +13,7 @@
 #include "front/etcd/answer.h"
 #include "front/etcd/convert.h"
 #include "front/etcd/handlers.h"
-#include "store/order.h"
+#include "store/store.h"
 
 /* Budget of an answer that is made at once (store_range_within): some hundred keys. */
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)

@@ -1,11 +1,11 @@
 /* Tokens: what a client shows with each call once it has proved by a password who it is.
  *
- * A simple token is signed with a secret that all members know (service/users.h), so each of them
- * takes what another one gave, and none has to remember it. */
+ * A simple token is signed with a secret that all members know (service/users/users.h), so each of
+ * them takes what another one gave, and none has to remember it. */
 #ifndef SYNOD_FRONT_ETCD_TOKEN_H
 #define SYNOD_FRONT_ETCD_TOKEN_H
 
-#include "service/users.h"
+#include "service/service.h"
 
 #define TOKEN_SECRET_SIZE 32
 

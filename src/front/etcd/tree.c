@@ -3,7 +3,7 @@
 #include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
-#include "service/znode/read.h"
+#include "service/service.h"
 
 #include <stdio.h>
 #include <synod_tree.pb-c.h>

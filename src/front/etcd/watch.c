@@ -5,12 +5,12 @@
  * Invariant: everything a stream says goes through its one output, in the order in which it
  * became true. A promise "all up to revision R was sent" is written when nothing up to R is left.
  */
-#include "store/watch.h"
 #include "front/etcd/access.h"
 #include "front/etcd/answer.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
 #include "front/etcd/watch_large.h"
+#include "store/store.h"
 
 #define BATCH_REVISIONS 1000U
 /* With its last revision a batch stays below the 4 MiB that gRPC's clients take unless told. */

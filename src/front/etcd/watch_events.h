@@ -9,7 +9,7 @@
 #ifndef SYNOD_FRONT_ETCD_WATCH_EVENTS_H
 #define SYNOD_FRONT_ETCD_WATCH_EVENTS_H
 
-#include "store/watch.h"
+#include "store/store.h"
 
 struct event_mark {
     const uint8_t *key;

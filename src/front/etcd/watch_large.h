@@ -8,7 +8,7 @@
 #define SYNOD_FRONT_ETCD_WATCH_LARGE_H
 
 #include "front/etcd/call.h"
-#include "store/watch.h"
+#include "store/store.h"
 
 struct watch_large {
     struct watcher *watcher; /* NULL: there is none */

@@ -3,7 +3,7 @@
  * and a test keeps that page complete. */
 #include "front/http/exposition.h"
 #include "front/http/internal.h"
-#include "store/watch.h"
+#include "store/store.h"
 
 #include <math.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * key is: while users are enabled there is one sample for all groups together, without labels. */
 #include "front/http/exposition.h"
 #include "front/http/internal.h"
-#include "service/stream/read.h"
+#include "service/service.h"
 
 #define GROUPS_MAX 100u
 #define STREAMS_MAX 2000u /* that are searched for groups */

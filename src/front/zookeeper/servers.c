@@ -7,7 +7,6 @@
 
 #include "front/etcd/audit.h"
 #include "net/address.h"
-#include "service/authorize.h"
 #include "service/service.h"
 
 #define ANNOUNCE_PAUSE_MS 500

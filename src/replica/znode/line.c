@@ -9,7 +9,7 @@
  * Invariant: no request in front of a write that is under way waits for anything but its turn. */
 #include "replica/znode/connection.h"
 
-#include "service/decoder.h"
+#include "service/service.h"
 
 #define LINE_LENGTH_MAX 1000u
 #define LINE_BYTES_MAX ((size_t)4 * 1024 * 1024)

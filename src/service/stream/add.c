@@ -4,7 +4,7 @@
  * to an id misses nothing before it. */
 #include "service/stream/apply.h"
 
-#include "service/txn.h"
+#include "service/kv/operation.h"
 
 #define REPEATS_FORGOTTEN 2u /* for each entry of an ADD: faster than they can come */
 #define EXHAUSTED_PAUSE_MS 60000u

@@ -1,6 +1,6 @@
 #include "service/stream/codec.h"
 
-#include "service/operation.h"
+#include "service/kv/operation.h"
 #include "service/service.h"
 
 /* Writes `value` and returns it; or returns what is read, which may be `max` at most. */

@@ -7,7 +7,7 @@
 #define SYNOD_SERVICE_STREAM_ROWS_H
 
 #include "service/stream/codec.h"
-#include "store/keyspace.h"
+#include "store/store.h"
 
 /* Part of the format of snapshots: only ever add at the end. */
 enum row_kind {

@@ -1,7 +1,7 @@
 /* The service of streams as a row of the table of services: checks, rights, costs, timers. */
 #include "service/service.h"
 
-#include "service/operation.h"
+#include "service/kv/operation.h"
 #include "service/stream/apply.h"
 
 #define STREAM_LEVEL CLOCK_LEVEL

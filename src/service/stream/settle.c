@@ -4,7 +4,7 @@
  * dropped: it is in the stream of dead letters, or pending and marked dead, and never both. */
 #include "service/stream/apply.h"
 
-#include "service/txn.h"
+#include "service/kv/operation.h"
 
 /* The pairs that a dead letter has behind those of its entry. */
 #define LETTER_PAIRS 4u

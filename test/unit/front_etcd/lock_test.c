@@ -1,7 +1,7 @@
 /* Locks and barriers through the whole front, with a clock and a log that move when told to. */
 #include "base/duration.h"
 #include "front_etcd/support_rig.h"
-#include "service/lock/keys.h"
+#include "service/service.h"
 #include "test.h"
 
 #include <stdio.h>

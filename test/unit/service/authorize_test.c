@@ -1,7 +1,7 @@
 /* Who may do what: every kind of command with all its fields, asked for by every kind of user,
  * against a model that looks at keys one by one; and that it holds where commands are applied. */
-#include "service/authorize.h"
 #include "service/support_machine.h"
+#include "service/users/authorize.h"
 
 #include <string.h>
 

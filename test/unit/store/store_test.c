@@ -1,7 +1,7 @@
 /* The store against the model: random commands, compaction and its slices, snapshots in the middle
  * of it all; and the rules of the etcd API one by one. */
 #include "base/support_alike.h"
-#include "store/order.h"
+#include "store/store.h"
 #include "store/support_hash.h"
 #include "store/support_store.h"
 

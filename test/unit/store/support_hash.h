@@ -2,7 +2,7 @@
 #ifndef SYNOD_TEST_SUPPORT_HASH_H
 #define SYNOD_TEST_SUPPORT_HASH_H
 
-#include "store/hash.h"
+#include "store/store.h"
 #include "test.h"
 
 /* At the revision, 0: the newest. It must not be compacted. */

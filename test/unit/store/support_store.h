@@ -5,7 +5,6 @@
 
 #include "base/prng.h"
 #include "store/store.h"
-#include "store/watch.h"
 #include "test.h"
 
 /* An allocator over malloc. Ensure that `used` is 0 at the end. */

@@ -4,7 +4,7 @@
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/message.h"
 #include "locks/observer.h"
-#include "service/lock/keys.h"
+#include "service/service.h"
 
 #include <etcd_election.pb-c.h>
 

@@ -4,7 +4,7 @@
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/message.h"
 #include "front/http/exposition.h"
-#include "service/lock/keys.h"
+#include "service/service.h"
 
 #include <synod_lock.pb-c.h>
 

@@ -1,7 +1,7 @@
 /* synod.v1.Lock and synod.v1.Barrier. */
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/message.h"
-#include "service/lock/keys.h"
+#include "service/service.h"
 
 #include <synod_barrier.pb-c.h>
 #include <synod_lock.pb-c.h>

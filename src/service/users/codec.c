@@ -1,6 +1,6 @@
 /* Users to and from bytes: the changes in the log, and the whole in a snapshot
  * (doc/formats/command.md). */
-#include "service/users.h"
+#include "service/users/users.h"
 
 static void encode_permission(struct buffer *buffer, const struct permission *permission)
 {

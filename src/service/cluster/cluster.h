@@ -1,7 +1,7 @@
 /* Cluster: what the machine knows of its members: who they are, which alarms are raised, who keeps
  * the leases, and what digest each has stated. Plain sorted arrays: there are few of everything. */
-#ifndef SYNOD_SERVICE_CLUSTER_H
-#define SYNOD_SERVICE_CLUSTER_H
+#ifndef SYNOD_SERVICE_CLUSTER_CLUSTER_H
+#define SYNOD_SERVICE_CLUSTER_CLUSTER_H
 
 #include "service/machine.h"
 

@@ -1,8 +1,8 @@
 /* The path of a transaction (which branch of it, and of each transaction inside) is written down
  * first, from the state before; checks and execution follow the same path in the same order. */
-#include "service/txn.h"
+#include "service/kv/operation.h"
 
-#include "store/walk.h"
+#include "store/store.h"
 
 #define COMPARE_SLICE 64u
 

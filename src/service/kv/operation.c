@@ -2,7 +2,7 @@
  * state, and what it costs. The order of the checks is etcd's, because clients see the first one
  * that fails.
  */
-#include "service/operation.h"
+#include "service/kv/operation.h"
 
 /* Operations of one transaction, nested ones included, among which duplicates are searched. More
  * are refused: the search is quadratic. */

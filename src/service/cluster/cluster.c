@@ -1,7 +1,7 @@
 /* Members, alarms, the lessor of leases, and the comparison of digests. All of it changes by
  * commands alone, so every member judges the same statements in the same order and raises the same
  * alarms. */
-#include "service/cluster.h"
+#include "service/cluster/cluster.h"
 
 void cluster_init(struct cluster *cluster, struct mem *mem)
 {

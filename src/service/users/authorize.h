@@ -5,11 +5,11 @@
  * Writes are judged when they are applied, on the state of that moment, by every member alike;
  * reads by whoever answers them, on the state that is read. While users are not enabled, everybody
  * may do everything. */
-#ifndef SYNOD_SERVICE_AUTHORIZE_H
-#define SYNOD_SERVICE_AUTHORIZE_H
+#ifndef SYNOD_SERVICE_USERS_AUTHORIZE_H
+#define SYNOD_SERVICE_USERS_AUTHORIZE_H
 
 #include "service/command.h"
-#include "service/users.h"
+#include "service/users/users.h"
 
 /* Who was found last to be allowed to write all keys of a lease, when the auth revision was this.
  * It holds until somebody else hangs a key there: so who hangs up thousands is not asked about all

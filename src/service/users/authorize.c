@@ -1,7 +1,7 @@
 /* The rules are etcd's, but for two: a request counts for the user who made it as long as he is the
  * same user with the same password, and not only until anybody changes any role; and who is none of
  * the users has no rights, not even those that all of them have. */
-#include "service/authorize.h"
+#include "service/users/authorize.h"
 
 #include "service/service.h"
 

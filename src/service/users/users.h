@@ -4,10 +4,10 @@
  *
  * What somebody may do is decided in authorize.h; here is only what is known. Passwords are hashes
  * (bcrypt), made before a command is proposed: nothing here computes or compares one. */
-#ifndef SYNOD_SERVICE_USERS_H
-#define SYNOD_SERVICE_USERS_H
+#ifndef SYNOD_SERVICE_USERS_USERS_H
+#define SYNOD_SERVICE_USERS_USERS_H
 
-#include "store/kv.h"
+#include "store/store.h"
 
 #define ROOT "root" /* the user that must exist, and the role that may do everything */
 

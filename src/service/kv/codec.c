@@ -1,5 +1,5 @@
 /* Operations to and from bytes (doc/formats/command.md). Transactions nest only so deep. */
-#include "service/operation.h"
+#include "service/kv/operation.h"
 
 enum put_flag {
     PUT_IGNORE_VALUE = 1,

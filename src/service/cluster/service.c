@@ -1,6 +1,6 @@
 /* The service of the cluster itself: its lessor, members, alarms, digests, eras and time. */
-#include "service/machine_internal.h"
 #include "service/service.h"
+#include "service/machine_internal.h"
 
 /* --- The lessor ------------------------------------------------------------------------------- */
 

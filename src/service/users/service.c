@@ -1,6 +1,6 @@
 /* The service of users and roles: one command, whose verbs are in users.h. */
-#include "service/machine_internal.h"
 #include "service/service.h"
+#include "service/machine_internal.h"
 
 static void encode(struct buffer *buffer, const struct command *command)
 {

@@ -1,8 +1,7 @@
 /* The service of keys: etcd's KV. */
-#include "service/machine_internal.h"
-#include "service/operation.h"
 #include "service/service.h"
-#include "service/txn.h"
+#include "service/kv/operation.h"
+#include "service/machine_internal.h"
 
 #define KEYS_MAX 8U        /* that the description of a transaction names */
 #define COPY_OVERHEAD 256u /* bytes: of a key, its version and a lease */

@@ -1,6 +1,6 @@
 /* Users and roles: plain sorted arrays, for there are few of either. Their bytes are copies. The
  * answers, and which changes make a revision, are etcd's. */
-#include "service/users.h"
+#include "service/users/users.h"
 
 /* --- Arrays of things with a name --------------------------------------------------------------*/
 

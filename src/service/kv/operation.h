@@ -1,9 +1,18 @@
-/* Transactions: if, then, else, nested. Decided as a whole on the state before, checked as a whole,
- * and only then carried out: one that is refused has changed nothing. */
-#ifndef SYNOD_SERVICE_TXN_H
-#define SYNOD_SERVICE_TXN_H
+/* Operations on keys: PUT, DELETE, RANGE and TXN, which a transaction may hold. These are their
+ * entries in the table (service.h), also for services whose commands carry a transaction. */
+#ifndef SYNOD_SERVICE_KV_OPERATION_H
+#define SYNOD_SERVICE_KV_OPERATION_H
 
+#include "service/decoder.h"
 #include "service/machine.h"
+
+/* By command->kind, which is set and is not among the bytes. */
+void operation_encode(struct buffer *buffer, const struct command *command);
+void operation_decode(struct decoder *d, struct command *command);
+enum refusal operation_check(const struct command *command, uint32_t txn_ops_max);
+/* Of a TXN that was checked: too many operations in all, or a key that is written twice. */
+enum refusal operation_admit(const struct command *command);
+uint64_t operation_cost(const struct command *command);
 
 /* Carries out a transaction whose fields were checked. The store is open, unless the transaction
  * only reads. `results`: build the results of its operations; else only the refusal counts. */
