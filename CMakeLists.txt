@@ -114,11 +114,12 @@ synod_module(world src/world synod_net synod_base PkgConfig::UV)
 synod_module(monitor src/monitor synod_replica PkgConfig::UV PkgConfig::JANSSON)
 synod_module(front_http src/front/http synod_monitor synod_replica PkgConfig::UV)
 synod_embed(synod_front_http dashboard_page src/front/http/dashboard.html)
-synod_module(front_etcd src/front/etcd synod_front_http synod_net synod_locks synod_bolt synod_proto PkgConfig::NGHTTP2
+synod_module(front_server src/front/server synod_front_http synod_net synod_proto PkgConfig::NGHTTP2
     PkgConfig::UV PkgConfig::CRYPTO PkgConfig::JANSSON)
-target_link_libraries(synod_front_etcd PUBLIC crypt)
-synod_module(front_redis src/front/redis synod_front_etcd)
-synod_module(front_zookeeper src/front/zookeeper synod_front_etcd)
+target_link_libraries(synod_front_server PUBLIC crypt)
+synod_module(front_etcd src/front/etcd synod_front_server synod_locks synod_bolt)
+synod_module(front_redis src/front/redis synod_front_server)
+synod_module(front_zookeeper src/front/zookeeper synod_front_server)
 synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/
 target_include_directories(synod_client PUBLIC include)
 

@@ -9,8 +9,8 @@
 #ifndef SYNOD_CLIENT_GRPC_CLIENT_H
 #define SYNOD_CLIENT_GRPC_CLIENT_H
 
-#include "front/etcd/grpc_code.h"
 #include "net/address.h"
+#include "net/grpc_code.h"
 #include "net/tls.h"
 
 #include <protobuf-c/protobuf-c.h>

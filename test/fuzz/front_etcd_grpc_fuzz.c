@@ -4,7 +4,8 @@
  * The first byte chooses how the rest is used: raw, as bytes of a connection; or behind a good
  * preface and headers, as the body of a call of one of the methods, in pieces. Small mutations of
  * raw bytes seldom survive HPACK, so the second form is where the handlers get their exercise. */
-#include "front/etcd/session.h"
+#include "front/etcd/etcd.h"
+#include "front/server/call.h"
 
 #include "front_etcd/support_replica.c" /* NOLINT(bugprone-suspicious-include) */
 
@@ -15,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 struct rig {
     uv_loop_t loop;
     struct replica *replica;
-    struct etcd_front *front;
+    struct front *front;
 };
 
 static void rig_open(struct rig *rig, uint8_t choice)
@@ -27,15 +28,18 @@ static void rig_open(struct rig *rig, uint8_t choice)
     rig->replica->hold = (choice & 0x80) != 0;
     fake_replica_put(rig->replica, "a", "1");
     fake_replica_put(rig->replica, "a", "2");
-    struct etcd_front_config config = {
-        .loop = &rig->loop, .replica = rig->replica, .mem = fake_mem(), .bcrypt_cost = 4};
-    if (etcd_front_open(&config, &error, &rig->front) != STATUS_OK)
+    struct front_config config = {.api = &etcd_api,
+                                  .loop = &rig->loop,
+                                  .replica = rig->replica,
+                                  .mem = fake_mem(),
+                                  .bcrypt_cost = 4};
+    if (front_open(&config, &error, &rig->front) != STATUS_OK)
         abort();
 }
 
 static void rig_close(struct rig *rig)
 {
-    etcd_front_close(rig->front, NULL, NULL);
+    front_close(rig->front, NULL, NULL);
     uv_run(&rig->loop, UV_RUN_DEFAULT);
     if (uv_loop_close(&rig->loop) != 0)
         abort();
@@ -87,11 +91,11 @@ static void frame_head(struct buffer *out, size_t size, uint8_t type, uint8_t fl
     buffer_append(out, bytes_of(head, sizeof head));
 }
 
-static void call_headers(struct buffer *out, uint8_t choice)
+static void call_headers(const struct front *front, struct buffer *out, uint8_t choice)
 {
     char path[96];
     struct buffer block;
-    const struct method *method = &methods[choice % METHODS_COUNT];
+    const struct method *method = &front->methods[choice % front->methods_count];
     buffer_init(&block, fake_mem(), 4096);
     (void)snprintf(path, sizeof path, "/%s/%s", method->service, method->name);
     hpack_field(&block, ":method", "POST");
@@ -112,7 +116,7 @@ static void feed_call(struct rig *rig, struct front_socket *socket, uint8_t choi
     buffer_init(&out, fake_mem(), SIZE_MAX / 2);
     buffer_append(&out, bytes_text(NGHTTP2_CLIENT_MAGIC));
     frame_head(&out, 0, NGHTTP2_SETTINGS, 0, 0);
-    call_headers(&out, choice);
+    call_headers(rig->front, &out, choice);
     rig_feed(rig, socket, buffer_bytes(&out));
     /* A piece is what its first byte says, so that messages are cut anywhere. */
     while (body.size > 1) {

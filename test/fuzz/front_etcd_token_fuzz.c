@@ -1,8 +1,7 @@
 /* Fuzz: any bytes as a token of either kind, as the claims of a JWT that is well signed, as JSON of
  * a request, and as a message that becomes JSON. */
-#include "front/etcd/json_message.h"
-#include "front/etcd/jwt.h"
-#include "front/etcd/token.h"
+#include "front/server/grpc/encoding.h"
+#include "front/server/users/token.h"
 #include "libc_mem.h"
 
 #include <etcd_rpc.pb-c.h>

@@ -4,7 +4,7 @@
 #define SYNOD_TEST_FUZZ_RAW_RIG_H
 
 #include "base/panic.h"
-#include "front/etcd/socket.h"
+#include "front/server/connection.h"
 #include "libc_mem.h"
 #include "replica/replica.h"
 
@@ -41,7 +41,7 @@ static struct {
     struct identity identity;
     uint64_t now;
     struct replica *replica;
-    struct etcd_front *front;
+    struct front *front;
     struct front_socket *sockets[CLIENTS]; /* NULL: closed */
     struct buffer answers[CLIENTS];
 } rig;
@@ -185,9 +185,9 @@ static void rig_run(const struct subject *subject, struct bytes input)
     uv_loop_init(&loop);
     replica_boot(&error);
     struct front_protocol *protocol = subject->open(mem);
-    struct etcd_front_config config = {
+    struct front_config config = {
         .loop = &loop, .replica = rig.replica, .mem = mem, .bcrypt_cost = 4, .audit = AUDIT_ALL};
-    ensure(etcd_front_open(&config, &error, &rig.front) == STATUS_OK);
+    ensure(front_open(&config, &error, &rig.front) == STATUS_OK);
     for (size_t i = 0; i < CLIENTS; i++) {
         rig.sockets[i] = NULL;
         buffer_init(&rig.answers[i], mem, SIZE_MAX / 2);
@@ -198,7 +198,7 @@ static void rig_run(const struct subject *subject, struct bytes input)
             subject->check(buffer_bytes(&rig.answers[i]));
         buffer_release(&rig.answers[i]);
     }
-    etcd_front_close(rig.front, NULL, NULL);
+    front_close(rig.front, NULL, NULL);
     uv_run(&loop, UV_RUN_DEFAULT);
     ensure(uv_loop_close(&loop) == 0);
     subject->free(protocol);

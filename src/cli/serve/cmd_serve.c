@@ -6,8 +6,7 @@
 #include "cli/backup/recover.h"
 #include "cli/commands.h"
 #include "cli/serve/serve.h"
-#include "front/etcd/front.h"
-#include "front/etcd/jwt.h"
+#include "front/etcd/etcd.h"
 #include "front/redis/front.h"
 #include "front/zookeeper/front.h"
 #include "journal/journal.h"
@@ -59,7 +58,7 @@ struct server {
     struct serve_tls tls;
     member_set absent;
     struct replica *replica;
-    struct etcd_front *front;
+    struct front *front;
     struct monitor *monitor;
     struct front_protocol *redis;
     struct front_protocol *zookeeper; /* NULL: it listens nowhere */
@@ -490,12 +489,13 @@ static bool open_front(struct server *s)
         pages_urls += http_urls; /* then etcd gives nobody a key there */
     if (!serve_token_open(o, &s->jwt, &s->error))
         return false;
-    struct etcd_front_config config = {
+    struct front_config config = {
         .loop = &s->loop,
         .world = real_world_world(s->real),
         .replica = s->replica,
         .mem = s->mem,
         .monitor = s->monitor,
+        .api = &etcd_api,
         .client_urls = s->client_urls,
         .client_urls_count = s->client_urls_count,
         .listen_urls = s->listen_urls,
@@ -521,7 +521,7 @@ static bool open_front(struct server *s)
         .leaderless_ns_max = 3 * (uint64_t)options_number(o, "election-timeout") * 1000000,
     };
     config.hosts = options_list(o, "host-whitelist", &config.hosts_count);
-    return etcd_front_open(&config, &s->error, &s->front) == STATUS_OK;
+    return front_open(&config, &s->error, &s->front) == STATUS_OK;
 }
 
 static bool start(struct server *s)
@@ -595,7 +595,7 @@ static void on_replica_stopped(void *owner)
 {
     struct server *s = owner;
     zookeeper_front_stop(s->zookeeper);
-    etcd_front_close(s->front, on_front_closed, s);
+    front_close(s->front, on_front_closed, s);
 }
 
 static void stop(struct server *s)
@@ -605,7 +605,7 @@ static void stop(struct server *s)
     uv_close((uv_handle_t *)&s->terminate, NULL);
     uv_close((uv_handle_t *)&s->interrupt, NULL);
     uv_close((uv_handle_t *)&s->removed, NULL);
-    etcd_front_stop(s->front);
+    front_stop(s->front);
     replica_stop(s->replica, s, on_replica_stopped);
 }
 

@@ -2,7 +2,7 @@
  * behind commas. */
 #include "cli/serve/serve.h"
 
-#include "front/etcd/jwt.h"
+#include "front/server/server.h"
 
 #include <stdlib.h>
 

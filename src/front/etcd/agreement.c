@@ -1,8 +1,7 @@
 /* The service synod.Cluster: how the cluster is, how it agrees, and changing that. */
-#include "front/etcd/audit.h"
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 #include <synod.pb-c.h>
 
@@ -14,7 +13,7 @@ void call_cluster_health(struct call *call, struct bytes message)
     struct buffer document;
     if (request == NULL)
         return;
-    http_status_write(call_front(call)->http,
+    http_status_write(call->front->http,
                       bytes_of(request->query, strnlen(request->query, HTTP_HEAD_MAX)), &document);
     reply.json = (ProtobufCBinaryData){document.size, document.data};
     call_reply(call, &reply.base);
@@ -24,7 +23,7 @@ void call_cluster_health(struct call *call, struct bytes message)
 static void agreement_reply(struct call *call)
 {
     struct replica_agreement agreement;
-    replica_agreement(call_front(call)->replica, &agreement);
+    replica_agreement(call->front->replica, &agreement);
     Synod__AgreementResponse reply = SYNOD__AGREEMENT_RESPONSE__INIT;
     reply.era = agreement.era;
     reply.slot = agreement.slot;
@@ -77,7 +76,7 @@ static void submit(struct call *call, const struct replica_change *change, reque
     struct text why = text_of(room, sizeof room);
     text_add(&why, "synod: ");
     call_ask(call, done);
-    if (!replica_change(call_front(call)->replica, &call->request, change, &why))
+    if (!replica_change(call->front->replica, &call->request, change, &why))
         call_fail_text(call, GRPC_INVALID_ARGUMENT, room);
 }
 
@@ -90,7 +89,7 @@ static void on_fresh_direct(struct request *request, enum status status,
     (void)result;
     if (call == NULL)
         return;
-    if (machine_era(replica_machine(call_front(call)->replica))->direct_acks)
+    if (machine_era(replica_machine(call->front->replica))->direct_acks)
         agreement_reply(call);
     else
         submit(call, &direct, on_changed);

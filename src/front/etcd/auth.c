@@ -1,11 +1,9 @@
 /* The Auth service: users, roles, and proving to be one of them. What changes something is a write
  * like others, and the machine judges who may. Passwords are hashed before that, and compared, off
  * this thread (password.h). */
-#include "front/etcd/access.h"
-#include "front/etcd/audit.h"
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
@@ -21,7 +19,7 @@ struct password_call {
 
 static const struct users *call_users(const struct call *call)
 {
-    return machine_users(replica_machine(call_front(call)->replica));
+    return machine_users(replica_machine(call->front->replica));
 }
 
 /* --- Changes ----------------------------------------------------------------------------------*/
@@ -33,7 +31,7 @@ static void on_changed(struct request *request, enum status status, const struct
     if (call == NULL)
         return;
     Etcdserverpb__AuthEnableResponse reply = ETCDSERVERPB__AUTH_ENABLE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     call_reply(call, &reply.base);
 }
@@ -245,13 +243,13 @@ static void secret_make(struct call *call)
     }
     command.users.value = bytes_of(secret, sizeof secret);
     request_init(&call->request, on_secret);
-    replica_submit(call_front(call)->replica, &call->request, &command);
+    replica_submit(call->front->replica, &call->request, &command);
     OPENSSL_cleanse(secret, sizeof secret);
 }
 
 static void token_reply(struct call *call)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const struct password_call *state = call->state;
     const struct principal who = {state->change.name, state->revision};
     struct buffer text;
@@ -291,7 +289,7 @@ static void authenticate(struct call *call)
         call_refuse(call, REFUSAL_USERS_DISABLED);
     } else if (user != NULL && user->passwordless) {
         call_refuse(call, REFUSAL_PASSWORDLESS);
-    } else if (login_needs_secret(call_front(call))) {
+    } else if (login_needs_secret(call->front)) {
         secret_make(call);
     } else {
         state->revision = users->revision;
@@ -339,7 +337,7 @@ static void question_answer(struct call *call, const ProtobufCMessage *reply)
 {
     if (call_read_holds(call))
         call_reply(call, reply);
-    arena_reset(&call_front(call)->reply);
+    arena_reset(&call->front->reply);
 }
 
 /* The names of things that begin with them. */
@@ -360,7 +358,7 @@ static void on_status_fresh(struct request *request, enum status status,
     if (call == NULL)
         return;
     Etcdserverpb__AuthStatusResponse reply = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.enabled = call_users(call)->enabled;
     reply.authrevision = call_users(call)->revision;
@@ -377,10 +375,10 @@ void call_auth_status(struct call *call, struct bytes message)
 static void names_answer(struct call *call, const void *things, uint32_t count, size_t size)
 {
     Etcdserverpb__AuthRoleListResponse reply = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.n_roles = count;
-    reply.roles = names_of(&call_front(call)->reply, things, count, size);
+    reply.roles = names_of(&call->front->reply, things, count, size);
     question_answer(call, &reply.base);
 }
 
@@ -446,12 +444,12 @@ void call_user_get(struct call *call, struct bytes message)
 static void role_answer(struct call *call, const struct user_role *role)
 {
     static const struct permission all = {{{NULL, 0}, {(const uint8_t *)"", 1}}, PERMISSION_BOTH};
-    struct arena *arena = &call_front(call)->reply;
+    struct arena *arena = &call->front->reply;
     bool root = bytes_equal(role->name, bytes_text(ROOT));
     const struct permission *permissions = root ? &all : role->permissions;
     uint32_t count = root ? 1 : role->permissions_count;
     Etcdserverpb__AuthRoleGetResponse reply = ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.n_perm = count;
     reply.perm = arena_alloc(arena, count * sizeof *reply.perm);

@@ -5,8 +5,8 @@
 #include "front/etcd/backup.h"
 #include "bolt/bolt.h"
 #include "front/etcd/database_users.h"
-#include "front/etcd/json_message.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +26,7 @@ enum phase {
 };
 
 struct backup {
-    struct etcd_front *front;
+    struct front *front;
     struct store_saver *saver;
     enum phase phase;
     struct buffer small; /* the pages of all buckets but that of the keys */
@@ -389,7 +389,7 @@ static enum backup_state write_extras(struct backup *backup, struct buffer *out)
 
 /* --- The whole --------------------------------------------------------------------------------*/
 
-struct backup *backup_begin(struct etcd_front *front)
+struct backup *backup_begin(struct front *front)
 {
     struct backup *backup = mem_zero(front->mem, sizeof *backup);
     backup->front = front;

@@ -4,11 +4,11 @@
 #ifndef SYNOD_FRONT_ETCD_BACKUP_H
 #define SYNOD_FRONT_ETCD_BACKUP_H
 
-#include "front/etcd/internal.h"
+#include "front/server/call.h"
 
 struct backup;
 /* Of this moment. While it lasts, compaction waits. */
-struct backup *backup_begin(struct etcd_front *front);
+struct backup *backup_begin(struct front *front);
 enum backup_state {
     BACKUP_GOES_ON, /* a piece was appended, or none yet */
     BACKUP_WHOLE,   /* that was the last */

@@ -1,7 +1,7 @@
 /* The service synod.v1.Clock: from revisions to their moments and back, and commit wait. */
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 #include "service/service.h"
 
 #include <synod_clock.pb-c.h>
@@ -18,7 +18,7 @@ static const char to_come[] =
 
 static void reply(struct call *call, const struct moment *moment)
 {
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     Synod__V1__MomentResponse response = SYNOD__V1__MOMENT_RESPONSE__INIT;
     response.header = &header;
     response.revision = moment->revision;
@@ -41,7 +41,7 @@ static void on_moments_kept(struct request *request, enum status status,
     struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
-    struct replica *replica = call_front(call)->replica;
+    struct replica *replica = call->front->replica;
     struct question *question = call->state;
     struct moment *moment = &question->moment;
     const struct machine *machine = replica_machine(replica);
@@ -61,7 +61,7 @@ void call_moment(struct call *call, struct bytes message)
 {
     const Synod__V1__MomentRequest *request =
         call_decode(call, &synod__v1__moment_request__descriptor, message);
-    int64_t current = store_revision(front_store(call_front(call)));
+    int64_t current = store_revision(front_store(call->front));
     if (request == NULL)
         return;
     if (request->revision > current) {
@@ -73,7 +73,7 @@ void call_moment(struct call *call, struct bytes message)
     question->wait = request->wait;
     /* At once, but for the first time: then it raises the level, and snapshots keep moments. */
     request_init(&call->request, on_moments_kept);
-    (void)replica_close_moment(call_front(call)->replica, &call->request, 0);
+    (void)replica_close_moment(call->front->replica, &call->request, 0);
 }
 
 static void on_closed(struct request *request, enum status status, const struct result *result)
@@ -81,7 +81,7 @@ static void on_closed(struct request *request, enum status status, const struct 
     struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
-    const struct machine *machine = replica_machine(call_front(call)->replica);
+    const struct machine *machine = replica_machine(call->front->replica);
     const uint64_t *ms = call->state;
     struct moment moment = {0};
     if (*ms >= moments_closed(machine)) {
@@ -103,6 +103,6 @@ void call_as_of(struct call *call, struct bytes message)
     uint64_t *ms = call_state(call, sizeof *ms);
     *ms = request->time_ms > 0 ? (uint64_t)request->time_ms : 0;
     request_init(&call->request, on_closed);
-    if (!replica_close_moment(call_front(call)->replica, &call->request, *ms))
+    if (!replica_close_moment(call->front->replica, &call->request, *ms))
         call_fail_text(call, GRPC_OUT_OF_RANGE, to_come);
 }

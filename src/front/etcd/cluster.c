@@ -3,10 +3,9 @@
  *
  * A change is answered when a read that was asked for after it has been: then the members agree in
  * their new form. */
-#include "front/etcd/audit.h"
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 #include <stdlib.h>
 
@@ -29,7 +28,7 @@ static char **member_urls(struct arena *arena, const struct bytes *urls, uint32_
     return texts;
 }
 
-static Etcdserverpb__Member *member_message(struct etcd_front *front,
+static Etcdserverpb__Member *member_message(struct front *front,
                                             const struct command_member *member)
 {
     struct arena *arena = &front->reply;
@@ -53,7 +52,7 @@ static int compare_members(const void *a, const void *b)
     return ((*x)->id > (*y)->id) - ((*x)->id < (*y)->id);
 }
 
-static Etcdserverpb__Member **members_message(struct etcd_front *front, size_t *ret_count)
+static Etcdserverpb__Member **members_message(struct front *front, size_t *ret_count)
 {
     uint32_t count;
     struct command_member *members = replica_members(front->replica, &front->reply, &count);
@@ -68,7 +67,7 @@ static Etcdserverpb__Member **members_message(struct etcd_front *front, size_t *
 /* The answers to a list, a removal, an update and a promotion are the same on the wire. */
 static void members_reply(struct call *call)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__MemberListResponse reply = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header = message_header(front, 0);
     arena_reset(&front->reply);
@@ -80,7 +79,7 @@ static void members_reply(struct call *call)
 
 static void added_reply(struct call *call, const struct membership *change)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__MemberAddResponse reply = ETCDSERVERPB__MEMBER_ADD_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header = message_header(front, 0);
     Etcdserverpb__Member added = ETCDSERVERPB__MEMBER__INIT;
@@ -205,8 +204,7 @@ static void on_change_chosen(struct request *request, enum status status,
         call_fail(call, failure_of_status(status));
     } else if (result->refusal != REFUSAL_NONE) {
         call_refuse(call, result->refusal);
-    } else if (change->verb == MEMBER_REMOVE &&
-               change->id == front_status(call_front(call))->member) {
+    } else if (change->verb == MEMBER_REMOVE && change->id == front_status(call->front)->member) {
         members_reply(call);
     } else {
         change->id = result->member.id;
@@ -232,7 +230,7 @@ static void change_members(struct call *call, const struct member_change *change
     state->verb = change->verb;
     state->id = change->id;
     call_ask(call, on_change_chosen);
-    replica_change_member(call_front(call)->replica, &call->request, change);
+    replica_change_member(call->front->replica, &call->request, change);
 }
 
 /* The same for what gives a member its addresses. */

@@ -2,7 +2,7 @@
  * library: what comes out points into the message, and a few bytes that stand for a large structure
  * are noticed before anything is made of them. */
 #include "front/etcd/convert.h"
-#include "front/etcd/fields.h"
+#include "front/server/call.h"
 
 /* Of all that one transaction is unfolded to. */
 #define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)

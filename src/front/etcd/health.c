@@ -1,9 +1,8 @@
 /* grpc.health.v1: the one service "" is healthy while this member serves. A watch is told at once
  * and then at every change. */
-#include "front/etcd/admit.h"
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 #include <health.pb-c.h>
 
@@ -21,7 +20,7 @@ struct health_watch {
     serving told;
 };
 
-static serving health_now(struct etcd_front *front)
+static serving health_now(struct front *front)
 {
     return front_status(front)->serving && !front_corrupt(front) ? SERVING : NOT_SERVING;
 }
@@ -42,7 +41,7 @@ void call_health_check(struct call *call, struct bytes message)
         return;
     }
     Grpc__Health__V1__HealthCheckResponse reply = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
-    reply.status = health_now(call_front(call));
+    reply.status = health_now(call->front);
     call_reply(call, &reply.base);
 }
 
@@ -57,7 +56,7 @@ static void health_tell(struct health_watch *watch, serving status)
 static void on_check(struct timer *timer)
 {
     struct health_watch *watch = container_of(timer, struct health_watch, timer);
-    struct etcd_front *front = call_front(watch->call);
+    struct front *front = watch->call->front;
     serving status = health_now(front);
     if (status != watch->told && call_output_waiting(watch->call) == 0)
         health_tell(watch, status);
@@ -76,8 +75,8 @@ void call_health_watch(struct call *call, struct bytes message)
         health_tell(watch, SERVICE_UNKNOWN);
         return;
     }
-    health_tell(watch, health_now(call_front(call)));
-    timer_set(front_timers(call_front(call)), &watch->timer, WATCH_CHECK_MS);
+    health_tell(watch, health_now(call->front));
+    timer_set(front_timers(call->front), &watch->timer, WATCH_CHECK_MS);
 }
 
 /* The client has asked; it goes on listening. */
@@ -90,5 +89,5 @@ void call_health_watch_half_closed(struct call *call)
 void call_health_watch_over(struct call *call)
 {
     struct health_watch *watch = call->state;
-    timer_clear(front_timers(call_front(call)), &watch->timer);
+    timer_clear(front_timers(call->front), &watch->timer);
 }

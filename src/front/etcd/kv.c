@@ -1,10 +1,9 @@
 /* The KV service but for Range (range.c). Writes become commands; transactions that only read are
  * done here, over the local state, once the replica says that it is fresh enough. */
-#include "front/etcd/access.h"
-#include "front/etcd/answer.h"
 #include "front/etcd/convert.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 #include <synod_import.pb-c.h>
 
@@ -15,7 +14,7 @@ static void on_put(struct request *request, enum status status, const struct res
     struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__PutResponse reply;
     arena_reset(&front->reply);
     convert_put_result(result, &front->reply, &reply);
@@ -36,7 +35,7 @@ static void on_delete(struct request *request, enum status status, const struct 
     struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__DeleteRangeResponse reply;
     arena_reset(&front->reply);
     convert_delete_result(result, &front->reply, &reply);
@@ -59,7 +58,7 @@ static void on_compacted(struct request *request, enum status status, const stru
     if (call == NULL)
         return;
     Etcdserverpb__CompactionResponse reply = ETCDSERVERPB__COMPACTION_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     call_reply(call, &reply.base);
 }
@@ -80,7 +79,7 @@ void call_compact(struct call *call, struct bytes message)
 
 static void txn_reply(struct call *call, const struct result *result)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__TxnResponse reply;
     convert_txn_result(result, &front->reply, &reply);
     Etcdserverpb__ResponseHeader header = message_header(front, result->revision);
@@ -94,7 +93,7 @@ static void on_txn(struct request *request, enum status status, const struct res
     struct call *call = call_written(request, status, result);
     if (call == NULL)
         return;
-    arena_reset(&call_front(call)->reply);
+    arena_reset(&call->front->reply);
     txn_reply(call, result);
 }
 
@@ -107,7 +106,7 @@ struct txn_wait {
 
 static bool txn_decode(struct call *call, struct bytes message, struct command *ret_command)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     return call_understands(
         call, convert_txn(message, front->config.txn_ops_max, &front->arena, ret_command));
 }
@@ -115,7 +114,7 @@ static bool txn_decode(struct call *call, struct bytes message, struct command *
 /* It is done over the local state, as a range is. */
 static void txn_read(struct call *call, const struct command *command)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct result result = {.refusal = access_command(call, command)};
     arena_reset(&front->reply);
     if (result.refusal == REFUSAL_NONE)
@@ -133,7 +132,7 @@ static void txn_read(struct call *call, const struct command *command)
 /* At the end of the turn: these answers may be large, and many that come at once take turns. */
 void call_txn_woken(struct call *call)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct txn_wait *wait = call->state;
     struct command command;
     if (wait == NULL || !wait->ready)
@@ -178,7 +177,7 @@ void call_txn(struct call *call, struct bytes message)
         call_submit(call, &command, on_txn);
         return;
     }
-    enum refusal refusal = command_check(&command, call_front(call)->config.txn_ops_max);
+    enum refusal refusal = command_check(&command, call->front->config.txn_ops_max);
     if (refusal == REFUSAL_NONE)
         refusal = call_standing(call);
     if (refusal != REFUSAL_NONE) {
@@ -210,7 +209,7 @@ void call_copy(struct call *call, struct bytes message)
         call_decode(call, &synod__v1__copy_request__descriptor, message);
     if (request == NULL)
         return;
-    struct arena *arena = &call_front(call)->arena;
+    struct arena *arena = &call->front->arena;
     struct kv *changes = arena_alloc(arena, request->n_changes * sizeof *changes);
     struct lease_info *leases = arena_alloc(arena, request->n_leases * sizeof *leases);
     for (size_t i = 0; i < request->n_changes; i++) {

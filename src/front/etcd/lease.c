@@ -1,9 +1,8 @@
 /* The Lease service. Granting and revoking are writes; how long a lease has to live only its lessor
  * knows, so renewals and questions go there through the replica. */
-#include "front/etcd/access.h"
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 /* --- Grant and revoke -------------------------------------------------------------------------*/
 
@@ -13,7 +12,7 @@ static void on_granted(struct request *request, enum status status, const struct
     if (call == NULL)
         return;
     Etcdserverpb__LeaseGrantResponse reply = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.id = result->lease.id;
     reply.ttl = result->lease.ttl;
@@ -21,7 +20,7 @@ static void on_granted(struct request *request, enum status status, const struct
 }
 
 /* A positive id that is not in use here; if it is in use by the time, the grant is refused. */
-static int64_t lease_new_id(struct etcd_front *front)
+static int64_t lease_new_id(struct front *front)
 {
     struct lease_info info;
     int64_t id;
@@ -31,7 +30,7 @@ static int64_t lease_new_id(struct etcd_front *front)
     return id;
 }
 
-struct command front_lease_grant(struct etcd_front *front, int64_t id, int64_t ttl)
+struct command front_lease_grant(struct front *front, int64_t id, int64_t ttl)
 {
     int64_t least = replica_lease_ttl_min(front->replica);
     return (struct command){
@@ -41,7 +40,7 @@ struct command front_lease_grant(struct etcd_front *front, int64_t id, int64_t t
 
 void call_lease_grant(struct call *call, struct bytes message)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const Etcdserverpb__LeaseGrantRequest *request =
         call_decode(call, &etcdserverpb__lease_grant_request__descriptor, message);
     if (request == NULL)
@@ -60,7 +59,7 @@ static void on_revoked(struct request *request, enum status status, const struct
     if (call == NULL)
         return;
     Etcdserverpb__LeaseRevokeResponse reply = ETCDSERVERPB__LEASE_REVOKE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     call_reply(call, &reply.base);
 }
@@ -90,7 +89,7 @@ static void on_renewed(struct request *request, enum status status, const struct
         return;
     const struct keep_alive *renewal = call->state;
     Etcdserverpb__LeaseKeepAliveResponse reply = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header(call_front(call), renewal->revision);
+    Etcdserverpb__ResponseHeader header = message_header(call->front, renewal->revision);
     reply.header = &header;
     reply.id = renewal->id;
     reply.ttl = request->value.ttl;
@@ -102,7 +101,7 @@ static void on_renewed(struct request *request, enum status status, const struct
  */
 void call_lease_keep_alive(struct call *call, struct bytes message)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const Etcdserverpb__LeaseKeepAliveRequest *request =
         call_decode(call, &etcdserverpb__lease_keep_alive_request__descriptor, message);
     if (request == NULL)
@@ -135,7 +134,7 @@ static void on_queried(struct request *request, enum status status, const struct
     struct call *call = call_done(request, status);
     if (call == NULL)
         return;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const struct time_to_live *query = call->state;
     enum refusal refusal =
         query->keys ? access_lease(call, query->id, PERMISSION_READ) : REFUSAL_NONE;
@@ -166,7 +165,7 @@ static void lease_query(struct call *call)
 {
     const struct time_to_live *query = call->state;
     call_ask(call, on_queried);
-    replica_lease_query(call_front(call)->replica, &call->request, query->id);
+    replica_lease_query(call->front->replica, &call->request, query->id);
 }
 
 static void on_keys_fresh(struct request *request, enum status status, const struct result *result)
@@ -196,7 +195,7 @@ void call_lease_time_to_live(struct call *call, struct bytes message)
 void call_lease_leases(struct call *call, struct bytes message)
 {
     (void)message;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     enum refusal refusal = REFUSAL_NONE;
     uint32_t count;
     const int64_t *ids = replica_leases(front->replica, &front->arena, &count);

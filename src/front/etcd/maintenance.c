@@ -1,8 +1,8 @@
 /* The Maintenance service but for the snapshot: what operators ask a single member. Nearly all of
  * it is answered from local state. */
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 #include "store/store.h"
 
 #define HASH_SLICE ((uint64_t)1024 * 1024)              /* some two thousand small keys */
@@ -27,7 +27,7 @@ static char *alarm_text(struct arena *arena, const struct alarm *alarm)
     return message_text(arena, bytes_of(room, text.size));
 }
 
-static void status_errors(struct etcd_front *front, Etcdserverpb__StatusResponse *reply)
+static void status_errors(struct front *front, Etcdserverpb__StatusResponse *reply)
 {
     uint32_t count;
     const struct alarm *alarms = machine_alarms(replica_machine(front->replica), &count);
@@ -50,7 +50,7 @@ static void status_errors(struct etcd_front *front, Etcdserverpb__StatusResponse
 void call_status(struct call *call, struct bytes message)
 {
     (void)message;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const struct replica_status *status = front_status(front);
     const struct store *store = front_store(front);
     static char version[] = ETCD_API_VERSION;
@@ -80,7 +80,7 @@ void call_status(struct call *call, struct bytes message)
 /* --- Alarm ------------------------------------------------------------------------------------*/
 
 /* Answers with the alarms that match; `kind` NONE and `member` 0 match all. */
-static void alarm_list(struct etcd_front *front, uint64_t member, enum alarm_kind kind,
+static void alarm_list(struct front *front, uint64_t member, enum alarm_kind kind,
                        Etcdserverpb__AlarmResponse *reply)
 {
     uint32_t count;
@@ -101,7 +101,7 @@ static void alarm_list(struct etcd_front *front, uint64_t member, enum alarm_kin
 
 static void alarm_reply(struct call *call, Etcdserverpb__AlarmResponse *reply)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__ResponseHeader header = message_header_now(front);
     reply->header = &header;
     call_reply(call, &reply->base);
@@ -132,7 +132,7 @@ static void on_alarm_changed(struct request *request, enum status status,
     alarm_reply(call, &reply);
 }
 
-static bool alarm_exists(struct etcd_front *front, const struct alarm *alarm)
+static bool alarm_exists(struct front *front, const struct alarm *alarm)
 {
     uint32_t count;
     const struct alarm *alarms = machine_alarms(replica_machine(front->replica), &count);
@@ -143,7 +143,7 @@ static bool alarm_exists(struct etcd_front *front, const struct alarm *alarm)
     return false;
 }
 
-static bool is_member(struct etcd_front *front, uint64_t id)
+static bool is_member(struct front *front, uint64_t id)
 {
     uint32_t count;
     arena_reset(&front->reply);
@@ -164,7 +164,7 @@ static void on_alarm_fresh(struct request *request, enum status status, const st
     struct call *call = call_done(request, status);
     if (call == NULL || !call_read_holds(call))
         return;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct alarm_change *change = call->state;
     uint64_t id = change->alarm.member;
     struct command command = {
@@ -203,7 +203,7 @@ void call_alarm(struct call *call, struct bytes message)
         return;
     }
     Etcdserverpb__AlarmResponse reply = ETCDSERVERPB__ALARM_RESPONSE__INIT;
-    alarm_list(call_front(call), request->memberid, (enum alarm_kind)request->alarm, &reply);
+    alarm_list(call->front, request->memberid, (enum alarm_kind)request->alarm, &reply);
     alarm_reply(call, &reply);
 }
 
@@ -217,7 +217,7 @@ struct hashing {
 static void hash_reply(struct call *call, const struct hashing *hashing)
 {
     const struct store_hasher *hasher = &hashing->hasher;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     header.revision = hasher->newest;
     if (hashing->kv) {
         Etcdserverpb__HashKVResponse reply = ETCDSERVERPB__HASH_KVRESPONSE__INIT;
@@ -240,8 +240,7 @@ void call_hash_woken(struct call *call)
     struct hashing *hashing = call->state;
     if (hashing == NULL)
         return;
-    enum refusal refusal =
-        store_hash_next(front_store(call_front(call)), &hashing->hasher, HASH_SLICE);
+    enum refusal refusal = store_hash_next(front_store(call->front), &hashing->hasher, HASH_SLICE);
     if (refusal != REFUSAL_NONE)
         call_refuse(call, refusal);
     else if (hashing->hasher.done)
@@ -252,7 +251,7 @@ void call_hash_woken(struct call *call)
 
 static void hash_begin(struct call *call, bool kv, int64_t revision)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct hashing *hashing = call_state(call, sizeof *hashing);
     hashing->kv = kv;
     enum refusal refusal = store_hash_begin(front_store(front), revision, &hashing->hasher);
@@ -303,7 +302,7 @@ static void on_transferred(struct request *request, enum status status, const st
 
 void call_move_leader(struct call *call, struct bytes message)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const Etcdserverpb__MoveLeaderRequest *request =
         call_decode(call, &etcdserverpb__move_leader_request__descriptor, message);
     if (request == NULL)

@@ -2,39 +2,7 @@
  * large structure, and a hostile one consists of nothing else. */
 #include "front/etcd/message.h"
 
-#define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
-
-struct unfolding {
-    struct arena *arena;
-    size_t left;
-};
-
-static void *unfold_alloc(void *owner, size_t size)
-{
-    struct unfolding *unfolding = owner;
-    if (size > unfolding->left)
-        return NULL;
-    unfolding->left -= size;
-    return arena_alloc(unfolding->arena, size);
-}
-
-static void unfold_free(void *owner, void *at)
-{
-    (void)owner;
-    (void)at;
-}
-
-void *message_unfold(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
-                     struct bytes message)
-{
-    struct unfolding unfolding = {.arena = arena, .left = UNFOLDED_BYTES_MAX};
-    ProtobufCAllocator allocator = {unfold_alloc, unfold_free, &unfolding};
-    static const uint8_t nothing[1];
-    const uint8_t *data = message.size > 0 ? message.data : nothing;
-    return protobuf_c_message_unpack(descriptor, &allocator, message.size, data);
-}
-
-Etcdserverpb__ResponseHeader message_header(struct etcd_front *front, int64_t revision)
+Etcdserverpb__ResponseHeader message_header(struct front *front, int64_t revision)
 {
     const struct replica_status *status = front_status(front);
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
@@ -45,7 +13,7 @@ Etcdserverpb__ResponseHeader message_header(struct etcd_front *front, int64_t re
     return header;
 }
 
-Etcdserverpb__ResponseHeader message_header_now(struct etcd_front *front)
+Etcdserverpb__ResponseHeader message_header_now(struct front *front)
 {
     return message_header(front, store_revision(front_store(front)));
 }

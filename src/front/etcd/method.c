@@ -1,6 +1,7 @@
 /* The table of methods, the busiest first, and the words for everything that is not in it. */
-#include "front/etcd/method.h"
+#include "front/server/call.h"
 
+#include "front/etcd/etcd.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/streams/streams.h"
@@ -26,7 +27,7 @@
 #define OBSERVES                                                                                   \
     .fresh = true, .message = call_observe, .woken = call_observe_woken, .over = call_observe_over
 
-const struct method methods[METHODS_COUNT] = {
+static const struct method methods[] = {
     {KV, "Range", ACCESS_ASKED, .message = call_range, .woken = call_range_woken,
      .over = call_range_over},
     {KV, "Put", ACCESS_ASKED, .message = call_put},
@@ -110,59 +111,44 @@ const struct method methods[METHODS_COUNT] = {
     {HEALTH, "Check", ACCESS_ANYBODY, .message = call_health_check},
     {HEALTH, "Watch", ACCESS_ANYBODY, .stream = true, .message = call_health_watch,
      .half_closed = call_health_watch_half_closed, .over = call_health_watch_over},
+    {NULL},
 };
 
-static bool is_text(struct bytes bytes, const char *text)
+static void etcd_metrics(struct front *front, struct buffer *out)
 {
-    size_t size = strlen(text);
-    return bytes.size == size && memcmp(bytes.data, text, size) == 0;
+    static const char name[] = "synod_front_reads_total";
+    static const char *const kinds[READ_KINDS] = {"quorum", "lease", "bounded", "serializable"};
+    uint64_t all = 0;
+    metric_head(out, METRIC_COUNTER, name, "Reads of keys, by what vouched for their freshness.");
+    for (unsigned i = 0; i < READ_KINDS; i++) {
+        metric_labelled(out, name, (double)etcd_of(front)->reads[i], "kind=\"%s\"", kinds[i]);
+        all += etcd_of(front)->reads[i];
+    }
+    metric_counter(out, "etcd_mvcc_range_total", "Reads of keys.", (double)all);
+    metric_counter(out, "etcd_debugging_mvcc_events_total", "Events sent to watches.",
+                   (double)etcd_of(front)->events);
+    metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watches for which events wait.",
+                 (double)etcd_of(front)->watches_behind);
+    metric_gauge(out, "synod_front_watches", "Watches of clients.",
+                 (double)etcd_of(front)->watches);
+    lock_metrics_write(front, out);
 }
 
-/* Splits "/service/method" at its last slash. */
-static bool path_split(struct bytes path, struct bytes *ret_service, struct bytes *ret_name)
+static void *etcd_open(struct front *front)
 {
-    if (path.size == 0 || path.data[0] != '/')
-        return false;
-    size_t slash = path.size - 1;
-    while (path.data[slash] != '/')
-        slash--;
-    if (slash == 0)
-        return false;
-    *ret_service = bytes_of(path.data + 1, slash - 1);
-    *ret_name = bytes_of(path.data + slash + 1, path.size - slash - 1);
-    return true;
+    struct etcd *etcd = mem_zero(front->mem, sizeof *etcd);
+    etcd->front = front;
+    watch_events_init(&etcd->watch_events, front->mem);
+    etcd_locks_open(etcd);
+    return etcd;
 }
 
-const struct method *method_find(struct bytes path, struct text *refusal)
+static void etcd_free(struct front *front)
 {
-    struct bytes service;
-    struct bytes name;
-    bool service_known = false;
-    if (!path_split(path, &service, &name)) {
-        text_add(refusal, "malformed method name: \"");
-        text_bytes(refusal, path);
-        text_add(refusal, "\"");
-        return NULL;
-    }
-    for (size_t i = 0; i < METHODS_COUNT; i++) {
-        if (!is_text(service, methods[i].service))
-            continue;
-        if (is_text(name, methods[i].name))
-            return &methods[i];
-        service_known = true;
-    }
-    if (service_known) {
-        text_add(refusal, "unknown method ");
-        text_bytes(refusal, name);
-        text_add(refusal, " for service ");
-    } else {
-        text_add(refusal, "unknown service ");
-    }
-    text_bytes(refusal, service);
-    return NULL;
+    struct etcd *etcd = etcd_of(front);
+    locks_free(etcd->locks);
+    watch_events_release(&etcd->watch_events);
+    mem_free(front->mem, etcd, sizeof *etcd);
 }
 
-bool method_of_streams(const struct method *method)
-{
-    return !method->raw && bytes_equal(bytes_text(method->service), bytes_text(STREAM));
-}
+const struct front_api etcd_api = {methods, etcd_open, etcd_locks_turn, etcd_metrics, etcd_free};

@@ -9,10 +9,9 @@
  *
  * Invariant: of an answer that was begun, exactly as many bytes follow as were measured, or
  * the call fails. */
-#include "front/etcd/access.h"
-#include "front/etcd/answer.h"
 #include "front/etcd/convert.h"
 #include "front/etcd/handlers.h"
+#include "front/server/call.h"
 #include "store/store.h"
 
 /* Budget of an answer that is made at once (store_range_within): some hundred keys. */
@@ -71,7 +70,7 @@ static struct range *range_keep(struct call *call, const struct range_query *que
         memcpy(range->keys + key.size, end.data, end.size);
     range->query.range.key = bytes_of(range->keys, key.size);
     range->query.range.end = bytes_of(range->keys + key.size, end.size);
-    buffer_init(&range->from, call_front(call)->mem, INT32_MAX);
+    buffer_init(&range->from, call->front->mem, INT32_MAX);
     return range;
 }
 
@@ -85,7 +84,7 @@ static size_t pair_size(const struct kv *kv)
 }
 
 /* The next pairs, measured, in the front's arena for replies. */
-static enum refusal slice_take(struct etcd_front *front, struct range *range, uint64_t bytes_max,
+static enum refusal slice_take(struct front *front, struct range *range, uint64_t bytes_max,
                                struct slice *ret_slice)
 {
     struct store *store = front_store(front);
@@ -133,7 +132,7 @@ static void slice_write(struct call *call, const struct slice *slice)
 static struct bytes range_edge(struct call *call, const struct range *range, bool header,
                                bool count)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__RangeResponse reply = ETCDSERVERPB__RANGE_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader head = message_header_now(front);
     if (range->query.revision <= 0)
@@ -161,7 +160,7 @@ static void range_begin_message(struct call *call, struct range *range)
     struct range_query query = range->query;
     query.revision = range->walk.query.revision;
     int64_t count = range->walk.count;
-    enum refusal refusal = range_walk_begin(front_store(call_front(call)), &query, &range->walk);
+    enum refusal refusal = range_walk_begin(front_store(call->front), &query, &range->walk);
     if (refusal != REFUSAL_NONE)
         call_refuse(call, refusal);
     range->walk.count = count;
@@ -211,7 +210,7 @@ static void range_keep_place(struct range *range)
 /* What a sorted range holds grows with its keys. */
 static void range_sort_slice(struct call *call, struct range *range)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct range_order *order = range->order;
     size_t size = range_order_size(order);
     arena_reset(&front->reply);
@@ -236,7 +235,7 @@ static void range_go_on(struct call *call, struct range *range)
         return;
     }
     enum refusal refusal =
-        slice_take(call_front(call), range, measuring ? UINT64_MAX : ANSWER_PIECE, &slice);
+        slice_take(call->front, range, measuring ? UINT64_MAX : ANSWER_PIECE, &slice);
     if (refusal != REFUSAL_NONE) {
         call_refuse(call, refusal);
         return;
@@ -273,12 +272,12 @@ void call_range_over(struct call *call)
         return;
     call_hold(call, 0, range_order_size(range->order));
     range_order_release(range->order);
-    mem_free(call_front(call)->mem, range->order, sizeof *range->order);
+    mem_free(call->front->mem, range->order, sizeof *range->order);
 }
 
 static void range_walk(struct call *call, struct range *range)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct store *store = front_store(front);
     enum refusal refusal;
     if (range_walk_possible(&range->query)) {
@@ -299,7 +298,7 @@ static void range_walk(struct call *call, struct range *range)
 
 static void range_reply(struct call *call, const struct range_result *result)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__RangeResponse reply;
     convert_range_result(result, &front->reply, &reply);
     Etcdserverpb__ResponseHeader header = message_header_now(front);
@@ -311,7 +310,7 @@ static void range_reply(struct call *call, const struct range_result *result)
 /* The local state may be read. `range` NULL: nothing was kept of the request yet. */
 static void range_answer(struct call *call, const struct range_query *query, struct range *range)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct range_result result;
     uint64_t budget = AT_ONCE;
     enum refusal refusal = access_range(call, &query->range);
@@ -396,4 +395,17 @@ void call_range_half_closed(struct call *call)
 {
     if (call->state == NULL)
         call_fail_text(call, GRPC_INTERNAL, "the request ended before its message");
+}
+
+void call_has_read(struct call *call, bool serializable)
+{
+    struct front *front = call->front;
+    uint64_t age;
+    if (serializable) {
+        etcd_of(front)
+            ->reads[replica_age(front->replica, &age) ? READ_BOUNDED : READ_SERIALIZABLE]++;
+        call_tell_age(call);
+    } else {
+        etcd_of(front)->reads[call->request.until == UINT64_MAX ? READ_BY_QUORUM : READ_BY_LEASE]++;
+    }
 }

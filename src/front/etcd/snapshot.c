@@ -3,10 +3,10 @@
  *
  * Invariant: while a snapshot is under way, compaction waits for it; so a client that stops
  * taking it is cut off. */
-#include "front/etcd/answer.h"
 #include "front/etcd/backup.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 #include <openssl/evp.h>
 
@@ -83,7 +83,7 @@ void call_snapshot_woken(struct call *call)
             return;
         }
     }
-    timer_set(front_timers(call_front(call)), &snapshot->stall, STALL_MS);
+    timer_set(front_timers(call->front), &snapshot->stall, STALL_MS);
     if (!call->finished && call_has_room(call))
         call_wake(call);
 }
@@ -91,21 +91,21 @@ void call_snapshot_woken(struct call *call)
 void call_snapshot_over(struct call *call)
 {
     struct snapshot *snapshot = call->state;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     timer_clear(front_timers(front), &snapshot->stall);
     backup_end(snapshot->backup);
     EVP_MD_CTX_free(snapshot->sum);
     buffer_release(&snapshot->slice);
-    front->snapshots--;
+    etcd_of(front)->snapshots--;
 }
 
 void call_snapshot(struct call *call, struct bytes message)
 {
     (void)message;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     if (call->state != NULL)
         return;
-    if (front->snapshots >= SNAPSHOTS_MAX) {
+    if (etcd_of(front)->snapshots >= SNAPSHOTS_MAX) {
         call_fail(call, failure_too_many_requests);
         return;
     }
@@ -121,7 +121,7 @@ void call_snapshot(struct call *call, struct bytes message)
     snapshot->backup = backup_begin(front);
     timer_init(&snapshot->stall, on_stall);
     buffer_init(&snapshot->slice, front->mem, INT32_MAX);
-    front->snapshots++;
+    etcd_of(front)->snapshots++;
     call_wake(call);
 }
 

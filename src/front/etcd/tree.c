@@ -1,8 +1,8 @@
 /* The service synod.v1.Tree, by which `synod import zookeeper` writes nodes with their whole Stat.
  */
-#include "front/etcd/call.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 #include "service/service.h"
 
 #include <stdio.h>
@@ -57,7 +57,7 @@ static void on_grafted(struct request *request, enum status status, const struct
         call_fail_text(call, GRPC_FAILED_PRECONDITION, text);
         return;
     }
-    response.zxid = znode_zxid(replica_machine(call_front(call)->replica));
+    response.zxid = znode_zxid(replica_machine(call->front->replica));
     call_reply(call, &response.base);
 }
 
@@ -71,7 +71,7 @@ void call_graft(struct call *call, struct bytes message)
         call_refuse(call, REFUSAL_ZNODE_INVALID);
         return;
     }
-    struct arena *arena = &call_front(call)->arena;
+    struct arena *arena = &call->front->arena;
     struct znode_op *ops = arena_alloc(arena, request->n_nodes * sizeof *ops);
     struct znode_session *sessions = arena_zero(arena, request->n_sessions * sizeof *sessions);
     for (size_t i = 0; i < request->n_nodes; i++)
@@ -103,8 +103,8 @@ void call_leaves(struct call *call, struct bytes message)
     Synod__V1__LeavesResponse response = SYNOD__V1__LEAVES_RESPONSE__INIT;
     response.paths = fields;
     response.n_paths =
-        znode_leaves(replica_machine(call_front(call)->replica), message_bytes(request->path),
-                     &call_front(call)->arena, paths, LEAVES_MAX);
+        znode_leaves(replica_machine(call->front->replica), message_bytes(request->path),
+                     &call->front->arena, paths, LEAVES_MAX);
     for (size_t i = 0; i < response.n_paths; i++)
         fields[i] = message_data(paths[i]);
     call_reply(call, &response.base);

@@ -5,11 +5,10 @@
  * Invariant: everything a stream says goes through its one output, in the order in which it
  * became true. A promise "all up to revision R was sent" is written when nothing up to R is left.
  */
-#include "front/etcd/access.h"
-#include "front/etcd/answer.h"
 #include "front/etcd/handlers.h"
 #include "front/etcd/message.h"
 #include "front/etcd/watch_large.h"
+#include "front/server/call.h"
 #include "store/store.h"
 
 #define BATCH_REVISIONS 1000U
@@ -57,7 +56,7 @@ static struct watcher *watcher_of(struct watch *watch)
 
 static struct store *stream_store(const struct watch_stream *stream)
 {
-    return front_store(call_front(stream->call));
+    return front_store(stream->call->front);
 }
 
 /* --- What a stream says -----------------------------------------------------------------------*/
@@ -72,7 +71,7 @@ static Etcdserverpb__WatchResponse watch_response(int64_t id, Etcdserverpb__Resp
 
 static void say_created(struct watch_stream *stream, int64_t id)
 {
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(stream->call));
+    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
     Etcdserverpb__WatchResponse response = watch_response(id, &header);
     response.created = true;
     call_send(stream->call, &response.base);
@@ -84,7 +83,7 @@ static void say_refused(struct watch_stream *stream, const char *reason)
     char room[REASON_MAX];
     struct text text = text_of(room, sizeof room);
     text_add(&text, reason);
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(stream->call));
+    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
     Etcdserverpb__WatchResponse response = watch_response(ID_NONE, &header);
     response.created = true;
     response.canceled = true;
@@ -97,7 +96,7 @@ static void say_denied(struct watch_stream *stream, int64_t id, enum refusal ref
 {
     char room[REASON_MAX];
     struct text text = text_of(room, sizeof room);
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(stream->call));
+    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
     Etcdserverpb__WatchResponse response = watch_response(id, &header);
     failure_print(failure_of_refusal(refusal), &text);
     response.canceled = true;
@@ -107,7 +106,7 @@ static void say_denied(struct watch_stream *stream, int64_t id, enum refusal ref
 
 static void say_cancelled(struct watch_stream *stream, int64_t id)
 {
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(stream->call));
+    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
     Etcdserverpb__WatchResponse response = watch_response(id, &header);
     response.canceled = true;
     call_send(stream->call, &response.base);
@@ -116,7 +115,7 @@ static void say_cancelled(struct watch_stream *stream, int64_t id)
 /* Compaction overtook the watch. The header's revision is 0, as clients know it. */
 static void say_compacted(struct watch_stream *stream, int64_t id, int64_t compacted)
 {
-    Etcdserverpb__ResponseHeader header = message_header(call_front(stream->call), 0);
+    Etcdserverpb__ResponseHeader header = message_header(stream->call->front, 0);
     Etcdserverpb__WatchResponse response = watch_response(id, &header);
     response.canceled = true;
     response.compact_revision = compacted;
@@ -125,7 +124,7 @@ static void say_compacted(struct watch_stream *stream, int64_t id, int64_t compa
 
 static void say_progress(struct watch_stream *stream, int64_t id)
 {
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(stream->call));
+    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
     Etcdserverpb__WatchResponse response = watch_response(id, &header);
     call_send(stream->call, &response.base);
 }
@@ -145,8 +144,8 @@ static uint32_t fragment_count(const struct watch_events *events, uint32_t at, s
 static void say_events(struct watch *watch, const struct watch_batch *batch)
 {
     struct call *call = watch->stream->call;
-    struct etcd_front *front = call_front(call);
-    struct watch_events *events = &front->watch_events;
+    struct front *front = call->front;
+    struct watch_events *events = &etcd_of(front)->watch_events;
     if (!watch_events_hold(events, batch)) {
         call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
                        "grpc: trying to send a message that is larger than max");
@@ -162,7 +161,7 @@ static void say_events(struct watch *watch, const struct watch_batch *batch)
         call_send_with(call, &response.base, watch_events_encoded(events, at, at + taken));
         at += taken;
     }
-    front->events += events->count;
+    etcd_of(front)->events += events->count;
     watch->quiet = false;
 }
 
@@ -170,13 +169,13 @@ static void say_events(struct watch *watch, const struct watch_batch *batch)
 
 static void watch_enqueue(struct watch *watch)
 {
-    call_front(watch->stream->call)->watches_behind++;
+    etcd_of(watch->stream->call->front)->watches_behind++;
     list_push(&watch->stream->ready, &watch->ready);
 }
 
 static void watch_dequeue(struct watch *watch)
 {
-    call_front(watch->stream->call)->watches_behind -= !list_empty(&watch->ready);
+    etcd_of(watch->stream->call->front)->watches_behind -= !list_empty(&watch->ready);
     list_remove(&watch->ready);
 }
 
@@ -185,7 +184,7 @@ static void watch_drop(struct watch *watch)
     struct watch_stream *stream = watch->stream;
     id_tree_remove(&stream->watches, &watch->id);
     watch_dequeue(watch);
-    call_front(stream->call)->watches--;
+    etcd_of(stream->call->front)->watches--;
     watch_close(stream_store(stream), watcher_of(watch));
 }
 
@@ -209,7 +208,7 @@ static void on_ready(void *owner, struct watcher *watcher)
 
 /* A large batch is held for as long as its client takes to read it. Where many are slow they get
  * pieces, which are made only when there is room: so nobody is cut off for being behind. */
-static uint64_t batch_bytes(const struct etcd_front *front)
+static uint64_t batch_bytes(const struct front *front)
 {
     return front->held_bytes < front->config.output_bytes_max / 8 ? BATCH_BYTES : ANSWER_PIECE;
 }
@@ -218,7 +217,7 @@ static uint64_t batch_bytes(const struct etcd_front *front)
 static uint32_t watch_pull(struct watch *watch)
 {
     struct watch_stream *stream = watch->stream;
-    struct arena *arena = &call_front(stream->call)->reply;
+    struct arena *arena = &stream->call->front->reply;
     struct watch_batch batch;
     struct key_range range = watch_range(watcher_of(watch));
     enum refusal refusal = access_range_still(stream->call, &range);
@@ -230,7 +229,7 @@ static uint32_t watch_pull(struct watch *watch)
     }
     arena_reset(arena);
     switch (watch_next(stream_store(stream), watcher_of(watch), arena,
-                       batch_bytes(call_front(stream->call)), BATCH_REVISIONS, &batch)) {
+                       batch_bytes(stream->call->front), BATCH_REVISIONS, &batch)) {
     case WATCH_EVENTS:
         say_events(watch, &batch);
         watch_enqueue(watch);
@@ -323,7 +322,7 @@ void call_watch_woken(struct call *call)
 
 static void stream_set_tick(struct watch_stream *stream)
 {
-    struct etcd_front *front = call_front(stream->call);
+    struct front *front = stream->call->front;
     uint64_t interval = front->config.progress_interval_ns / NS_PER_MS;
     uint64_t jitter = interval / 10 > 0 ? replica_random(front->replica) % (interval / 10) : 0;
     timer_set(front_timers(front), &stream->tick, interval + jitter);
@@ -390,7 +389,7 @@ static const char *create_refusal(struct watch_stream *stream,
         return "mvcc: watcher range is empty";
     if (request->watch_id != 0 && id_tree_find(&stream->watches, request->watch_id) != NULL)
         return "mvcc: duplicate watch ID provided on the WatchStream";
-    if (call_front(stream->call)->watches >= WATCHES_MAX)
+    if (etcd_of(stream->call->front)->watches >= WATCHES_MAX)
         return failure_too_many_requests.text;
     return NULL;
 }
@@ -407,7 +406,7 @@ static int64_t stream_take_id(struct watch_stream *stream, int64_t wanted)
 static void watch_create(struct watch_stream *stream,
                          const Etcdserverpb__WatchCreateRequest *request)
 {
-    struct etcd_front *front = call_front(stream->call);
+    struct front *front = stream->call->front;
     struct watch_spec spec = watch_spec_of(request);
     enum refusal denied =
         request->start_revision < 0 ? REFUSAL_NONE : access_range(stream->call, &spec.range);
@@ -436,7 +435,7 @@ static void watch_create(struct watch_stream *stream,
     struct watch *opened = watch_owner(watch_open(front_store(front), &spec));
     watch_settle(opened);
     id_tree_add(&stream->watches, &opened->id);
-    front->watches++;
+    etcd_of(front)->watches++;
     if (watch.progress_notify && !stream->ticking) {
         stream->ticking = true;
         stream_set_tick(stream);
@@ -459,7 +458,7 @@ static struct watch_stream *stream_of(struct call *call)
     struct watch_stream *stream = call_state(call, sizeof *stream);
     stream->call = call;
     list_init(&stream->ready);
-    buffer_init(&stream->later, call_front(call)->mem, SIZE_MAX / 2);
+    buffer_init(&stream->later, call->front->mem, SIZE_MAX / 2);
     timer_init(&stream->tick, on_tick);
     return stream;
 }
@@ -509,7 +508,7 @@ void call_watch_half_closed(struct call *call)
 void call_watch_over(struct call *call)
 {
     struct watch_stream *stream = call->state;
-    timer_clear(front_timers(call_front(call)), &stream->tick);
+    timer_clear(front_timers(call->front), &stream->tick);
     while (stream->watches.count > 0)
         watch_drop(watch_of(id_tree_next(&stream->watches, NULL)));
     buffer_release(&stream->later);

@@ -1,8 +1,8 @@
 /* Measuring and writing the events of one revision. See range.c, which does the same with pairs. */
 #include "front/etcd/watch_large.h"
 
-#include "front/etcd/answer.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 
 void watch_large_begin(struct watch_large *large, struct watcher *watcher, int64_t id,
                        bool fragment, int64_t revision)
@@ -26,7 +26,7 @@ static Etcdserverpb__WatchResponse response_of(const struct watch_large *large,
 /* Measured: begins the message, if there is anything to say, and goes back to the first event. */
 static void begin_message(struct watch_large *large, struct call *call)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     Etcdserverpb__ResponseHeader header = message_header(front, large->place.revision);
     Etcdserverpb__WatchResponse response = response_of(large, &header);
     large->measured = true;
@@ -44,14 +44,14 @@ static void begin_message(struct watch_large *large, struct call *call)
 static void write_events(struct watch_large *large, struct call *call,
                          const struct watch_batch *batch)
 {
-    struct etcd_front *front = call_front(call);
-    struct watch_events *events = &front->watch_events;
+    struct front *front = call->front;
+    struct watch_events *events = &etcd_of(front)->watch_events;
     if (!watch_events_hold(events, batch)) {
         call_fail(call, failure_answer_too_large);
         return;
     }
     struct bytes encoded = watch_events_encoded(events, 0, events->count);
-    front->events += events->count;
+    etcd_of(front)->events += events->count;
     if (!large->fragment) {
         if (encoded.size > large->size || (large->place.done && encoded.size < large->size))
             call_fail(call, failure_not_taken); /* cannot be: the revision is the same */
@@ -69,7 +69,7 @@ static void write_events(struct watch_large *large, struct call *call,
 
 void watch_large_go_on(struct watch_large *large, struct call *call)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct watch_batch batch;
     uint64_t bytes_max = large->measured ? ANSWER_PIECE : UINT64_MAX;
     arena_reset(&front->reply);

@@ -7,7 +7,7 @@
 #ifndef SYNOD_FRONT_ETCD_WATCH_LARGE_H
 #define SYNOD_FRONT_ETCD_WATCH_LARGE_H
 
-#include "front/etcd/call.h"
+#include "front/server/call.h"
 #include "store/store.h"
 
 struct watch_large {

@@ -2,8 +2,7 @@
  * only in client_go_on, never inside a callback of the replica. */
 #include "front/redis/internal.h"
 
-#include "front/etcd/admit.h"
-#include "front/etcd/audit.h"
+#include "front/server/call.h"
 
 #include <openssl/crypto.h>
 
@@ -432,7 +431,7 @@ static struct redis_client *client_of(struct call *call)
     struct redis_front *front =
         container_of(call_method(call), struct redis_front, protocol.method);
     struct redis_client *client = call_state(call, sizeof *client);
-    front->carrier = call_front(call);
+    front->carrier = call->front;
     front->clients++;
     client->front = front;
     client->call = call;

@@ -1,7 +1,7 @@
 /* What clients say when they connect, and ask about the server. */
 #include "front/redis/internal.h"
 
-#include "front/etcd/audit.h"
+#include "front/server/call.h"
 
 #define DEFAULT_USER "default" /* of who gives a password alone */
 #define MILLION 1000000u

@@ -1,9 +1,9 @@
 /* The Redis front: streams and broadcasts for the clients of Redis (doc/services/redis.md). It owns
- * no socket: it is a protocol whose connections the etcd front carries (front/etcd/raw.h). */
+ * no socket: it is a protocol whose connections front/server carries. */
 #ifndef SYNOD_FRONT_REDIS_FRONT_H
 #define SYNOD_FRONT_REDIS_FRONT_H
 
-#include "front/etcd/front.h"
+#include "front/server/server.h"
 
 /* For the configuration of one etcd front. */
 struct front_protocol *redis_front_new(struct mem *mem);

@@ -7,10 +7,9 @@
 #ifndef SYNOD_FRONT_REDIS_INTERNAL_H
 #define SYNOD_FRONT_REDIS_INTERNAL_H
 
-#include "front/etcd/access.h"
-#include "front/etcd/answer.h"
 #include "front/redis/front.h"
 #include "front/redis/resp.h"
+#include "front/server/call.h"
 #include "replica/streams.h"
 
 /* Clients choose commands by it: the first that has all of ours. */
@@ -44,9 +43,9 @@ struct redis_cursor {
 struct redis_front {
     struct front_protocol protocol;
     struct mem *mem;
-    struct etcd_front *carrier; /* known from the first client on */
-    struct resp out;            /* the answer that is being written */
-    struct arena arena;         /* commands, until they are submitted */
+    struct front *carrier; /* known from the first client on */
+    struct resp out;       /* the answer that is being written */
+    struct arena arena;    /* commands, until they are submitted */
     uint64_t clients_ever;
     uint32_t clients;
     uint32_t blocked; /* of them */

@@ -34,7 +34,7 @@ void multi_queue(struct redis_request *request)
 {
     struct redis_client *client = request->client;
     struct redis_multi *multi = &client->multi;
-    const struct etcd_front_config *config = &client->front->carrier->config;
+    const struct front_config *config = &client->front->carrier->config;
     multi->count++;
     multi->large += (request->command->flags & REDIS_LARGE) != 0;
     multi->bytes += request->size;

@@ -35,7 +35,7 @@ static bool address_of(const struct command_member *member, bool tls, struct net
 
 static void nodes_collect(const struct redis_client *client, struct nodes *nodes)
 {
-    struct etcd_front *carrier = client->front->carrier;
+    struct front *carrier = client->front->carrier;
     bool tls = client->call->stream.session->secure;
     uint32_t count;
     const struct command_member *members =

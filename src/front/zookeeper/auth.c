@@ -2,7 +2,7 @@
  * nobody. Both belong to the connection, and libraries repeat their `addauth` on each new one. */
 #include "front/zookeeper/internal.h"
 
-#include "front/etcd/audit.h"
+#include "front/server/call.h"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>

@@ -2,9 +2,7 @@
  * while there is room for them and their answers: a client that asks faster than it reads waits. */
 #include "front/zookeeper/internal.h"
 
-#include "front/etcd/admit.h"
-#include "front/etcd/answer.h"
-#include "front/etcd/audit.h"
+#include "front/server/call.h"
 #include "service/service.h"
 
 #include <openssl/rand.h>
@@ -377,7 +375,7 @@ static struct zk_client *client_of(struct call *call)
         return call->state;
     struct zk_front *front = container_of(call_method(call), struct zk_front, protocol.method);
     struct zk_client *client = call_state(call, sizeof *client);
-    front->carrier = call_front(call);
+    front->carrier = call->front;
     list_push(&front->clients, &client->link);
     client->front = front;
     client->call = call;

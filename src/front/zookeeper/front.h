@@ -1,9 +1,9 @@
 /* The ZooKeeper front: the tree for ZooKeeper's clients (doc/services/zookeeper.md). It owns no
- * socket: it is a protocol whose connections the etcd front carries (front/etcd/raw.h). */
+ * socket: it is a protocol whose connections front/server carries. */
 #ifndef SYNOD_FRONT_ZOOKEEPER_FRONT_H
 #define SYNOD_FRONT_ZOOKEEPER_FRONT_H
 
-#include "front/etcd/front.h"
+#include "front/server/server.h"
 
 #define ZOOKEEPER_SCHEME "zk"
 #define ZOOKEEPER_PACKET_BYTES_MAX 3145728 /* with its sender's identities it fits an entry */
@@ -31,7 +31,7 @@ struct zookeeper_config {
 struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeeper_config *config);
 /* The following do nothing for NULL. When the member has joined its cluster: enters it in
  * /zookeeper/config, and keeps trying until that is done. */
-void zookeeper_front_start(struct front_protocol *protocol, struct etcd_front *carrier);
+void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier);
 /* The protocol of its admin server, which lives as long. */
 struct front_protocol *zookeeper_front_admin(struct front_protocol *protocol);
 /* Right before the carrier is closed. */

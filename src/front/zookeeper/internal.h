@@ -13,7 +13,7 @@
 #ifndef SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 #define SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 
-#include "front/etcd/call.h"
+#include "front/server/call.h"
 #include "front/zookeeper/front.h"
 #include "net/address.h"
 #include "replica/znodes.h"
@@ -38,7 +38,7 @@ struct zk_front {
     struct front_protocol admin;
     struct zookeeper_config config;
     struct mem *mem;
-    struct etcd_front *carrier; /* NULL before the start and the first client */
+    struct front *carrier; /* NULL before the start and the first client */
     struct list clients;
     struct map hosts;   /* by the hash of an address: how many are from there */
     struct arena arena; /* for one packet */
@@ -183,7 +183,6 @@ bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *re
 /* admin/commands.c */
 /* Does a connection's input begin with a four-letter word? Then it is answered, and closed. */
 bool zk_take_word(struct zk_client *client, struct bytes input);
-void zk_write_metrics(struct front_protocol *protocol, struct etcd_front *carrier,
-                      struct buffer *out);
+void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, struct buffer *out);
 
 #endif

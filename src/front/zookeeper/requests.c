@@ -3,7 +3,7 @@
  */
 #include "front/zookeeper/internal.h"
 
-#include "front/etcd/audit.h"
+#include "front/server/call.h"
 
 #define REWATCHES_MAX 512u /* at a time */
 #define MODE_INVALID UINT32_MAX
@@ -13,7 +13,7 @@ static bool refuse_nobody(const struct zk_packet *packet, struct bytes path)
 {
     struct call *call = packet->client->call;
     bool taken = zk_refuse(packet, ZNODE_NO_AUTH);
-    if (taken && call_front(call)->config.audit == AUDIT_ALL)
+    if (taken && call->front->config.audit == AUDIT_ALL)
         audit_raw(call, "write", path, GRPC_UNAUTHENTICATED);
     return taken;
 }

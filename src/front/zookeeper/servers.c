@@ -5,7 +5,7 @@
  * carried out in steps: a read round, the first change that is still missing, a read round, ... */
 #include "front/zookeeper/internal.h"
 
-#include "front/etcd/audit.h"
+#include "front/server/call.h"
 #include "net/address.h"
 #include "service/service.h"
 
@@ -66,7 +66,7 @@ void zk_servers_init(struct zk_front *front)
     timer_init(&front->announce_timer, announce);
 }
 
-void zookeeper_front_start(struct front_protocol *protocol, struct etcd_front *carrier)
+void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier)
 {
     if (protocol == NULL)
         return;
@@ -315,7 +315,7 @@ static void on_changed(struct request *request, enum status status, const struct
     struct zk_client *client = call->state;
     const struct era *era = machine_era(zk_machine(client->front));
     client->progress.error = error_of(result->refusal);
-    if (configuration_member(&era->configuration, front_status(call_front(call))->member) == NULL)
+    if (configuration_member(&era->configuration, front_status(call->front)->member) == NULL)
         zk_wake(client);
     else
         call_read(call, on_round);

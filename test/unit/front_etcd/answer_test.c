@@ -1,5 +1,5 @@
 /* What waits for clients: how much of it there is, whom it keeps waiting, and what is refused. */
-#include "front/etcd/answer.h"
+#include "front/server/call.h"
 #include "front_etcd/support_rig.h"
 #include "test.h"
 
@@ -119,7 +119,7 @@ static void a_range_that_is_not_read_is_not_made(void **state)
 static void a_connection_has_its_share_whatever_it_asks_for(void **state)
 {
     (void)state;
-    struct rig *rig = rig_open_with((struct etcd_front_config){.output_bytes_max = 400 * KIB});
+    struct rig *rig = rig_open_with((struct front_config){.output_bytes_max = 400 * KIB});
     fill(rig, KEYS, 10 * KIB);
     rig->lazy = true;
     Etcdserverpb__RangeRequest range = everything();
@@ -145,7 +145,7 @@ static void a_connection_has_its_share_whatever_it_asks_for(void **state)
 static void of_what_has_to_be_kept_the_oldest_goes(void **state)
 {
     (void)state;
-    struct rig *rig = rig_open_with((struct etcd_front_config){.output_bytes_max = 2 * MIB});
+    struct rig *rig = rig_open_with((struct front_config){.output_bytes_max = 2 * MIB});
     struct reading reading;
     fill(rig, 8, 100 * KIB);
     rig->lazy = true;

@@ -1,7 +1,7 @@
 /* Users through the whole front: proving who one is, and that no way leads past what one may. */
-#include "front/etcd/method.h"
-#include "front/etcd/session.h"
-#include "front/etcd/token.h"
+#include "front/server/connection.h"
+#include "front/server/server.h"
+#include "front/server/users/token.h"
 #include "front_etcd/support_rig.h"
 #include "test.h"
 
@@ -116,7 +116,7 @@ static struct exchange *put_as(struct rig *rig, const char *token, const char *k
 static struct guarded guarded_open(uint64_t ttl_s)
 {
     struct guarded g = {
-        .rig = rig_open_with((struct etcd_front_config){.bcrypt_cost = 4, .token_ttl_s = ttl_s})};
+        .rig = rig_open_with((struct front_config){.bcrypt_cost = 4, .token_ttl_s = ttl_s})};
     Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
     user_add(g.rig, "root", "r");
@@ -220,8 +220,8 @@ static void no_method_answers_whom_it_should_not(void **state)
     (void)state;
     struct guarded g = guarded_open(0);
     Etcdserverpb__StatusRequest empty = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    for (size_t i = 0; i < METHODS_COUNT; i++) {
-        const struct method *method = &methods[i];
+    for (size_t i = 0; i < g.rig->front->methods_count; i++) {
+        const struct method *method = &g.rig->front->methods[i];
         char path[96];
         snprintf(path, sizeof path, "/%s/%s", method->service, method->name);
         /* On a watch stream what is refused is a watch, not the call. */

@@ -483,7 +483,7 @@ static void a_client_that_resets_and_resets_is_sent_away(void **state)
 static void requests_that_never_end_are_held_up_to_a_limit(void **state)
 {
     (void)state;
-    struct rig *rig = rig_open_with((struct etcd_front_config){.input_bytes_max = 100000});
+    struct rig *rig = rig_open_with((struct front_config){.input_bytes_max = 100000});
     static uint8_t piece[40000] = {0, 0, 1, 0, 0};
     struct exchange *exchanges[4];
     for (int i = 0; i < 4; i++) {
@@ -502,7 +502,7 @@ static void requests_that_wait_are_held_up_to_a_limit(void **state)
 {
     (void)state;
     static uint8_t key[15000] = {1}; /* fits into one frame, and is never held unfinished */
-    struct rig *rig = rig_open_with((struct etcd_front_config){.input_bytes_max = 40000});
+    struct rig *rig = rig_open_with((struct front_config){.input_bytes_max = 40000});
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     Etcdserverpb__RequestOp read = ETCDSERVERPB__REQUEST_OP__INIT;
     Etcdserverpb__RequestOp *reads[] = {&read};
@@ -545,7 +545,7 @@ static void answers_in_json_are_held_up_to_a_limit(void **state)
     static const char ask[] = "POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: 14\r\n\r\n"
                               "{\"key\":\"aw==\"}";
     static char value[40001];
-    struct rig *rig = rig_open_with((struct etcd_front_config){.input_bytes_max = 100000});
+    struct rig *rig = rig_open_with((struct front_config){.input_bytes_max = 100000});
     struct front_socket *sockets[3];
     struct buffer answers[3];
     memset(value, 'v', sizeof value - 1);
@@ -576,7 +576,7 @@ static void a_stopping_front_answers_what_it_has_and_takes_nothing_new(void **st
     struct exchange *before = call_put(rig, "k", "v");
     struct exchange *stream = rig_begin(rig, "/etcdserverpb.Lease/LeaseKeepAlive", NULL, NULL);
     rig_turn(rig);
-    etcd_front_stop(rig->front);
+    front_stop(rig->front);
     rig_turn(rig);
     assert_true(rig->went_away);
     assert_int_equal(rig->went_away_code, NGHTTP2_NO_ERROR);
@@ -651,7 +651,7 @@ static struct buffer raw_answer(struct rig *rig, const char *text, size_t piece)
 static void a_client_too_many_is_closed_and_a_probe_is_heard(void **state)
 {
     (void)state;
-    struct rig *rig = rig_open_with((struct etcd_front_config){.connections_max = 1});
+    struct rig *rig = rig_open_with((struct front_config){.connections_max = 1});
     struct front_socket *socket = front_socket_detached(&rig->front->core);
     assert_int_equal(front_connections(rig->front), 2);
     front_socket_receive(socket, bytes_text("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));

@@ -1,5 +1,5 @@
 /* Requests and answers as JSON, as etcd's gateway has them. */
-#include "front/etcd/json_message.h"
+#include "front/server/grpc/encoding.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 

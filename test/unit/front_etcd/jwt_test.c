@@ -1,6 +1,5 @@
 /* JSON Web Tokens: every method signs what it takes, and takes nothing else. */
-#include "front/etcd/jwt.h"
-#include "front/etcd/token.h"
+#include "front/server/users/token.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 

@@ -44,7 +44,7 @@ static void end_lease(int64_t id)
 static void pass(uint64_t ns)
 {
     rig->replica->passed_ns += ns;
-    rig->front->locks_due = true;
+    rig->front->api_due = true;
     rig_turn(rig);
 }
 
@@ -213,7 +213,7 @@ static void a_member_that_stops_releases_nothing(void **state)
     (void)state;
     struct exchange *holds = ask(LOCK "Hold", 1, 0, 0);
     struct exchange *waits = acquire(2, 0);
-    etcd_front_stop(rig->front);
+    front_stop(rig->front);
     rig_turn(rig);
     assert_true(holds->grpc_status == 14 && waits->grpc_status == 14);
     assert_true(exists("l/1") && exists("l/2"));

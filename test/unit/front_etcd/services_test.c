@@ -420,10 +420,10 @@ static void a_snapshot_waits_for_a_client_that_does_not_take_it(void **state)
     Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
     struct exchange *stream = rig_call(rig, MAINTENANCE "Snapshot", &request.base);
     assert_false(stream->closed);
-    assert_int_equal(rig->front->snapshots, 1);
+    assert_int_equal(etcd_of(rig->front)->snapshots, 1);
     rig_reset(stream);
     rig_turn(rig);
-    assert_int_equal(rig->front->snapshots, 0);
+    assert_int_equal(etcd_of(rig->front)->snapshots, 0);
     rig_close(rig);
 }
 

@@ -3,7 +3,7 @@
 #include "front_etcd/support_rig.h"
 #include "test.h"
 
-#include "front/etcd/framing.h"
+#include "front/server/grpc/encoding.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -115,14 +115,14 @@ static void rig_connect(struct rig *rig)
 
 static void on_news(uv_async_t *wake)
 {
-    struct etcd_front *front = wake->data;
+    struct front *front = wake->data;
     io_read_news(&front->threads[0]);
 }
 
 /* What starting a thread does, without the thread. */
 static void rig_open_io(struct rig *rig)
 {
-    struct etcd_front *front = rig->front;
+    struct front *front = rig->front;
     front->config.threads = 1;
     front->threads = mem_zero(fake_mem(), sizeof *front->threads);
     rig->io = &front->threads[0];
@@ -135,17 +135,18 @@ static void rig_open_io(struct rig *rig)
     front->handles++;
 }
 
-struct rig *rig_open_with(struct etcd_front_config config)
+struct rig *rig_open_with(struct front_config config)
 {
     struct rig *rig = calloc(1, sizeof *rig);
     char room[128];
     struct text error = text_of(room, sizeof room);
     uv_loop_init(&rig->loop);
     rig->replica = fake_replica_new(fake_mem());
+    config.api = &etcd_api;
     config.loop = &rig->loop;
     config.replica = rig->replica;
     config.mem = fake_mem();
-    assert_int_equal(etcd_front_open(&config, &error, &rig->front), STATUS_OK);
+    assert_int_equal(front_open(&config, &error, &rig->front), STATUS_OK);
     rig->io = &rig->front->core;
     if (getenv("SYNOD_TEST_MAILBOXES") != NULL)
         rig_open_io(rig);
@@ -155,7 +156,7 @@ struct rig *rig_open_with(struct etcd_front_config config)
 
 struct rig *rig_open(void)
 {
-    return rig_open_with((struct etcd_front_config){.txn_ops_max = 0});
+    return rig_open_with((struct front_config){.txn_ops_max = 0});
 }
 
 static void rig_forget_exchanges(struct rig *rig)
@@ -190,7 +191,7 @@ static void on_front_closed(void *owner)
 void rig_close(struct rig *rig)
 {
     bool closed = false;
-    etcd_front_close(rig->front, on_front_closed, &closed);
+    front_close(rig->front, on_front_closed, &closed);
     uv_run(&rig->loop, UV_RUN_DEFAULT);
     assert_true(closed);
     assert_int_equal(uv_loop_close(&rig->loop), 0);
@@ -239,7 +240,7 @@ static bool rig_carry_back(struct rig *rig)
 static bool rig_front_busy(const struct rig *rig)
 {
     const struct io_thread *io = rig->io;
-    return !list_empty(&rig->front->woken) || rig->front->locks_due || io_busy(io) ||
+    return !list_empty(&rig->front->woken) || rig->front->api_due || io_busy(io) ||
            (io->posts && io->orders.waiting.size + io->news.waiting.size > 0);
 }
 
@@ -257,10 +258,10 @@ static void rig_turn_front(struct rig *rig)
     }
 }
 
-struct etcd_front_stats rig_stats(const struct rig *rig)
+struct front_stats rig_stats(const struct rig *rig)
 {
-    struct etcd_front_stats stats;
-    etcd_front_stats(rig->front, &stats);
+    struct front_stats stats;
+    front_stats(rig->front, &stats);
     return stats;
 }
 

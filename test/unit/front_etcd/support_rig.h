@@ -6,7 +6,8 @@
 #ifndef SYNOD_TEST_FRONT_ETCD_SUPPORT_RIG_H
 #define SYNOD_TEST_FRONT_ETCD_SUPPORT_RIG_H
 
-#include "front/etcd/socket.h"
+#include "front/etcd/etcd.h"
+#include "front/etcd/message.h"
 #include "front_etcd/support_replica.h"
 
 #include <etcd_rpc.pb-c.h>
@@ -35,7 +36,7 @@ struct exchange {
 struct rig {
     uv_loop_t loop;
     struct replica *replica;
-    struct etcd_front *front;
+    struct front *front;
     struct io_thread *io;        /* that has the connection */
     struct front_socket *socket; /* NULL when the front has closed it */
     nghttp2_session *client;
@@ -50,12 +51,12 @@ struct rig {
 
 struct rig *rig_open(void);
 /* With a front that is configured otherwise; loop, replica and mem are filled in. */
-struct rig *rig_open_with(struct etcd_front_config config);
+struct rig *rig_open_with(struct front_config config);
 void rig_close(struct rig *rig);
 /* The client alone: what it would send and what it is sent is up to the caller. */
 void rig_open_client(struct rig *rig);
 void rig_close_client(struct rig *rig);
-struct etcd_front_stats rig_stats(const struct rig *rig);
+struct front_stats rig_stats(const struct rig *rig);
 /* A new connection in place of the first. */
 void rig_reconnect(struct rig *rig);
 /* Carries bytes until nothing moves any more. */

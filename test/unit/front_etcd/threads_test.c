@@ -2,7 +2,7 @@
  * stream, break off and come back, while the core does its work. What the answers are is tested
  * elsewhere (every other test of this front runs with messages as well); here it is that nothing is
  * lost or mixed up between threads, and that all of it ends. ThreadSanitizer looks on. */
-#include "front/etcd/framing.h"
+#include "front/server/grpc/encoding.h"
 #include "front_etcd/support_rig.h"
 #include "test.h"
 
@@ -155,7 +155,7 @@ static void client_main(void *argument)
 struct server {
     uv_loop_t loop;
     struct replica *replica;
-    struct etcd_front *front;
+    struct front *front;
     uv_async_t stop;
     atomic_bool closed;
 };
@@ -170,10 +170,10 @@ static void on_front_closed(void *owner)
 static void on_stop(uv_async_t *stop)
 {
     struct server *server = stop->data;
-    etcd_front_close(server->front, on_front_closed, server);
+    front_close(server->front, on_front_closed, server);
 }
 
-static void server_open(struct server *server, struct etcd_front_config config)
+static void server_open(struct server *server, struct front_config config)
 {
     static const char *const urls[] = {"http://127.0.0.1:0"};
     char room[128];
@@ -182,13 +182,14 @@ static void server_open(struct server *server, struct etcd_front_config config)
     assert_int_equal(uv_async_init(&server->loop, &server->stop, on_stop), 0);
     server->stop.data = server;
     server->replica = fake_replica_new(fake_mem());
+    config.api = &etcd_api;
     config.loop = &server->loop;
     config.replica = server->replica;
     config.mem = fake_mem();
     config.threads_mem = *fake_mem();
     config.listen_urls = urls;
     config.listen_urls_count = 1;
-    assert_int_equal(etcd_front_open(&config, &error, &server->front), STATUS_OK);
+    assert_int_equal(front_open(&config, &error, &server->front), STATUS_OK);
 }
 
 static void server_release(struct server *server)
@@ -225,7 +226,7 @@ static void crowd_run(struct crowd *crowd)
 {
     struct server *server = crowd->server;
     for (unsigned i = 0; i < CLIENTS; i++) {
-        crowd->clients[i].port = etcd_front_port(server->front, 0);
+        crowd->clients[i].port = front_port(server->front, 0);
         crowd->clients[i].number = i;
         assert_int_equal(uv_thread_create(&crowd->threads[i], client_main, &crowd->clients[i]), 0);
     }
@@ -241,7 +242,7 @@ static void nothing_is_lost_between_threads(void **state)
     (void)state;
     struct server *server = calloc(1, sizeof *server);
     struct crowd *crowd = calloc(1, sizeof *crowd);
-    server_open(server, (struct etcd_front_config){.threads = THREADS});
+    server_open(server, (struct front_config){.threads = THREADS});
     crowd->server = server;
     crowd_run(crowd);
     for (unsigned i = 0; i < CLIENTS; i++) {
@@ -259,7 +260,7 @@ static void a_front_can_be_closed_while_its_threads_are_busy(void **state)
     for (unsigned i = 0; i < 5; i++) {
         struct server *server = calloc(1, sizeof *server);
         struct crowd *crowd = calloc(1, sizeof *crowd);
-        server_open(server, (struct etcd_front_config){.threads = THREADS});
+        server_open(server, (struct front_config){.threads = THREADS});
         crowd->server = server;
         crowd->leave_at_once = true;
         crowd_run(crowd);

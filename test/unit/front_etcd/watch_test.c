@@ -1,6 +1,6 @@
 /* Watches through the whole front: order, history, filters, cancelling, promises of progress. */
 #include "base/support_alike.h"
-#include "front/etcd/session.h"
+#include "front/server/connection.h"
 #include "front_etcd/support_rig.h"
 #include "test.h"
 
@@ -175,7 +175,7 @@ static void what_cannot_be_watched_is_refused_with_a_reason(void **state)
     rig_turn(rig);
     assert_refused(stream, "mvcc: watcher range is empty");
     assert_refused(stream, "etcdserver: mvcc: required revision has been compacted");
-    assert_int_equal(rig_stats(rig).watches, 0);
+    assert_int_equal(etcd_of(rig->front)->watches, 0);
     rig_close(rig);
 }
 
@@ -216,7 +216,7 @@ static void a_compacted_watch_is_told_in_a_second_message(void **state)
     assert_int_equal(message->header->revision, 0);
     assert_string_equal(message->cancel_reason, "");
     free_response(message);
-    assert_int_equal(rig_stats(rig).watches, 0);
+    assert_int_equal(etcd_of(rig->front)->watches, 0);
     create = create_of("a", 4); /* at the compaction is not below it */
     send_create(stream, &create);
     rig_turn(rig);
@@ -288,7 +288,7 @@ static void idle_watches_are_told_of_progress_when_they_wish(void **state)
 {
     (void)state;
     struct rig *rig =
-        rig_open_with((struct etcd_front_config){.progress_interval_ns = UINT64_C(20000000)});
+        rig_open_with((struct front_config){.progress_interval_ns = UINT64_C(20000000)});
     struct exchange *stream = watch_begin(rig);
     Etcdserverpb__WatchCreateRequest create = create_of("a", 0);
     send_create(stream, &create);
@@ -343,7 +343,7 @@ static void a_slow_reader_gets_everything_in_order_and_costs_little(void **state
             free_response(message);
         }
     }
-    assert_int_equal(rig_stats(rig).watches, 1);
+    assert_int_equal(etcd_of(rig->front)->watches, 1);
     rig_close(rig);
 }
 
@@ -351,7 +351,7 @@ static void one_revision_comes_in_one_response_unless_fragments_are_wanted(void 
 {
     (void)state;
     for (int fragment = 0; fragment < 2; fragment++) {
-        struct rig *rig = rig_open_with((struct etcd_front_config){.request_bytes_max = 1});
+        struct rig *rig = rig_open_with((struct front_config){.request_bytes_max = 1});
         struct exchange *stream = watch_begin(rig);
         Etcdserverpb__WatchCreateRequest create = create_of("a", 0);
         create.range_end = rig_data("b");
@@ -398,7 +398,7 @@ static void closing_the_sending_side_ends_the_stream_well(void **state)
     assert_created(stream, 0);
     assert_int_equal(stream->grpc_status, 0);
     assert_true(stream->closed);
-    assert_int_equal(rig_stats(rig).watches, 0);
+    assert_int_equal(etcd_of(rig->front)->watches, 0);
     fake_replica_put(rig->replica, "a", "1");
     rig_close(rig);
 }
@@ -427,7 +427,7 @@ static double watch_seconds(bool alike)
             free_response(message);
         }
     }
-    assert_int_equal(rig_stats(rig).watches, WATCHES);
+    assert_int_equal(etcd_of(rig->front)->watches, WATCHES);
     rig_close(rig);
     return (double)(clock() - began) / CLOCKS_PER_SEC;
 }
@@ -450,11 +450,11 @@ static void watches_die_with_their_connection(void **state)
     for (int i = 0; i < 100; i++)
         send_create(stream, &create);
     rig_turn(rig);
-    assert_int_equal(rig_stats(rig).watches, 100);
+    assert_int_equal(etcd_of(rig->front)->watches, 100);
     fake_replica_put(rig->replica, "a", "1"); /* all are ready */
     rig_reconnect(rig);
     rig_turn(rig);
-    assert_int_equal(rig_stats(rig).watches, 0);
+    assert_int_equal(etcd_of(rig->front)->watches, 0);
     fake_replica_put(rig->replica, "a", "2");
     rig_turn(rig);
     rig_close(rig);

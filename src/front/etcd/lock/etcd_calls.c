@@ -1,8 +1,7 @@
 /* etcd's Lock and Election services. An election is a lock whose key has a value. */
-#include "front/etcd/access.h"
-#include "front/etcd/answer.h"
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 #include "locks/observer.h"
 #include "service/service.h"
 
@@ -26,7 +25,7 @@ static void on_done(struct request *request, enum status status, const struct re
     if (call == NULL)
         return;
     V3lockpb__UnlockResponse reply = V3LOCKPB__UNLOCK_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header(call_front(call), result->revision);
+    Etcdserverpb__ResponseHeader header = message_header(call->front, result->revision);
     reply.header = &header;
     call_reply(call, &reply.base);
 }
@@ -37,7 +36,7 @@ static void send_locked(struct call *call, const struct wait_state *state, bool 
 {
     (void)granted;
     V3lockpb__LockResponse reply = V3LOCKPB__LOCK_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     if (state->at_once)
         header.revision = state->revision;
     reply.header = &header;
@@ -75,7 +74,7 @@ static void send_elected(struct call *call, const struct wait_state *state, bool
     (void)granted;
     V3electionpb__CampaignResponse reply = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
     V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
-    Etcdserverpb__ResponseHeader header = message_header(call_front(call), state->revision);
+    Etcdserverpb__ResponseHeader header = message_header(call->front, state->revision);
     if (state->token != state->revision) /* etcd names the one at which it found the key */
         header.revision--;
     leader.name = message_data(state->command.lock.name);
@@ -127,7 +126,7 @@ void call_proclaim(struct call *call, struct bytes message)
                       .value = message_bytes(request->value),
                       .lease = request->leader->lease,
                       .ignore_lease = request->leader->lease == 0}; /* or it would lead for ever */
-    struct command command = lock_proclaim(&call_front(call)->arena, &put, request->leader->rev);
+    struct command command = lock_proclaim(&call->front->arena, &put, request->leader->rev);
     call_submit(call, &command, on_proclaimed);
 }
 
@@ -137,8 +136,8 @@ void call_resign(struct call *call, struct bytes message)
         call_decode(call, &v3electionpb__resign_request__descriptor, message);
     if (request == NULL || !names_leader(call, request->leader))
         return;
-    struct command command = lock_release(
-        &call_front(call)->arena, message_bytes(request->leader->key), request->leader->rev);
+    struct command command = lock_release(&call->front->arena, message_bytes(request->leader->key),
+                                          request->leader->rev);
     call_submit(call, &command, on_done);
 }
 
@@ -163,7 +162,7 @@ void call_observe(struct call *call, struct bytes message)
     if (request == NULL)
         return;
     struct bytes name = message_bytes(request->name);
-    struct key_range line = lock_line(&call_front(call)->arena, name);
+    struct key_range line = lock_line(&call->front->arena, name);
     enum refusal refusal =
         name.size > LOCK_NAME_MAX ? REFUSAL_LOCK_NAME : access_range(call, &line);
     if (refusal != REFUSAL_NONE) {
@@ -179,7 +178,7 @@ void call_observe(struct call *call, struct bytes message)
 static void send_leader(struct call *call, const struct observation *seen)
 {
     V3electionpb__LeaderResponse reply = V3ELECTIONPB__LEADER_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header(call_front(call), seen->revision);
+    Etcdserverpb__ResponseHeader header = message_header(call->front, seen->revision);
     Mvccpb__KeyValue kv;
     message_kv(&kv, &seen->leader);
     reply.header = &header;
@@ -189,7 +188,7 @@ static void send_leader(struct call *call, const struct observation *seen)
 
 void call_observe_woken(struct call *call)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct observing *observing = call->state;
     struct observation seen;
     if (observing == NULL || (call_method(call)->stream && !call_has_room(call)))
@@ -212,5 +211,5 @@ void call_observe_woken(struct call *call)
 void call_observe_over(struct call *call)
 {
     struct observing *observing = call->state;
-    observer_close(&observing->observer, front_store(call_front(call)));
+    observer_close(&observing->observer, front_store(call->front));
 }

@@ -1,9 +1,8 @@
 /* Which locks are in use. Nothing registers them: a key that ends with the id of its own lease is a
  * place in a line, whoever has put it. */
-#include "front/etcd/access.h"
 #include "front/etcd/lock/lock.h"
 #include "front/etcd/message.h"
-#include "front/http/exposition.h"
+#include "front/server/call.h"
 #include "service/service.h"
 
 #include <synod_lock.pb-c.h>
@@ -24,7 +23,7 @@ struct census {
 
 static bool may_see(struct call *call, struct bytes name)
 {
-    struct key_range line = lock_line(&call_front(call)->arena, name);
+    struct key_range line = lock_line(&call->front->arena, name);
     return access_range_still(call, &line) == REFUSAL_NONE;
 }
 
@@ -58,7 +57,7 @@ static uint64_t line_length(const struct store *store, struct bytes name, struct
 
 static void reply_list(struct call *call, struct bytes message)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const struct store *store = front_store(front);
     const Synod__V1__ListLocksRequest *request =
         call_decode(call, &synod__v1__list_locks_request__descriptor, message);
@@ -100,10 +99,10 @@ void call_lock_list(struct call *call, struct bytes message)
 void call_lock_list_woken(struct call *call)
 {
     reply_list(call, bytes_of(call->message, call->message_size));
-    arena_reset(&call_front(call)->arena);
+    arena_reset(&call->front->arena);
 }
 
-static void write_lines(struct etcd_front *front, struct buffer *out)
+static void write_lines(struct front *front, struct buffer *out)
 {
     static const char metric[] = "synod_lock_line_length";
     struct census census = {.limit = NAMES_MAX};
@@ -122,9 +121,9 @@ static void write_lines(struct etcd_front *front, struct buffer *out)
     }
 }
 
-void lock_metrics_write(struct etcd_front *front, struct buffer *out)
+void lock_metrics_write(struct front *front, struct buffer *out)
 {
-    const struct locks_counts *counts = locks_counts(front->locks);
+    const struct locks_counts *counts = locks_counts(etcd_of(front)->locks);
     write_lines(front, out);
     metric_gauge(out, "synod_lock_waits", "Open calls for locks, elections and barriers.",
                  (double)counts->waits);

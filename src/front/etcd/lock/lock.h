@@ -2,7 +2,7 @@
 #ifndef SYNOD_FRONT_ETCD_LOCK_LOCK_H
 #define SYNOD_FRONT_ETCD_LOCK_LOCK_H
 
-#include "front/etcd/call.h"
+#include "front/etcd/message.h"
 #include "locks/locks.h"
 
 /* How a method puts the news of its wait. */
@@ -13,9 +13,9 @@ struct wording {
 };
 
 /* wait_call.c */
-void front_locks_open(struct etcd_front *front);
+void etcd_locks_open(struct etcd *etcd);
 /* Part of the front's turn. */
-void front_locks_turn(struct etcd_front *front);
+bool etcd_locks_turn(struct front *front);
 /* Admits spec.command, and waits. A lease that is to be granted gets its id here. */
 void call_wait(struct call *call, struct wait_spec spec, const struct wording *wording);
 void call_wait_alive(struct call *call);
@@ -40,6 +40,6 @@ void call_arrive(struct call *call, struct bytes message);
 /* list.c */
 void call_lock_list(struct call *call, struct bytes message);
 void call_lock_list_woken(struct call *call);
-void lock_metrics_write(struct etcd_front *front, struct buffer *out);
+void lock_metrics_write(struct front *front, struct buffer *out);
 
 #endif

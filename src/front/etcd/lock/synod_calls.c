@@ -26,7 +26,7 @@ static uint64_t limit_of(int64_t wait_ms)
 static void send_acquired(struct call *call, const struct wait_state *state, bool granted)
 {
     Synod__V1__AcquireResponse reply = SYNOD__V1__ACQUIRE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.acquired = granted;
     reply.key = message_data(state->key);
@@ -73,7 +73,7 @@ static void on_released(struct request *request, enum status status, const struc
     if (call == NULL)
         return;
     Synod__V1__ReleaseResponse reply = SYNOD__V1__RELEASE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header(call_front(call), result->revision);
+    Etcdserverpb__ResponseHeader header = message_header(call->front, result->revision);
     reply.header = &header;
     reply.released = result->txn.succeeded;
     call_reply(call, &reply.base);
@@ -87,14 +87,14 @@ void call_release(struct call *call, struct bytes message)
                                    "synod: name the key and the token that came with the lock"))
         return;
     struct command command =
-        lock_release(&call_front(call)->arena, message_bytes(request->key), request->token);
+        lock_release(&call->front->arena, message_bytes(request->key), request->token);
     call_submit(call, &command, on_released);
 }
 
 static void send_arrived(struct call *call, const struct wait_state *state, bool granted)
 {
     Synod__V1__ArriveResponse reply = SYNOD__V1__ARRIVE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.phase = state->phase;
     reply.open = granted;

@@ -1,7 +1,7 @@
 /* A call that waits. Invariant: a client that cannot have heard "yours" leaves no key behind,
  * unless this member stops: then it keeps its place for when it asks another. */
-#include "front/etcd/access.h"
 #include "front/etcd/lock/lock.h"
+#include "front/server/call.h"
 
 struct waiter {
     struct wait *wait;
@@ -11,31 +11,30 @@ struct waiter {
 
 static void want_turn(void *owner)
 {
-    struct etcd_front *front = owner;
-    front->locks_due = true;
+    struct front *front = owner;
+    front->api_due = true;
     front_wake(front);
 }
 
 static void on_timer(struct timer *timer)
 {
-    want_turn(container_of(timer, struct etcd_front, locks_timer));
+    want_turn(container_of(timer, struct etcd, locks_timer)->front);
 }
 
-void front_locks_open(struct etcd_front *front)
+void etcd_locks_open(struct etcd *etcd)
 {
-    timer_init(&front->locks_timer, on_timer);
-    front->locks = locks_new(front->replica, front->mem, front->config.input_bytes_max / 4,
-                             (struct wakeup){want_turn, front});
+    struct front *front = etcd->front;
+    timer_init(&etcd->locks_timer, on_timer);
+    etcd->locks = locks_new(front->replica, front->mem, front->config.input_bytes_max / 4,
+                            (struct wakeup){want_turn, front});
 }
 
-void front_locks_turn(struct etcd_front *front)
+bool etcd_locks_turn(struct front *front)
 {
-    if (!front->locks_due)
-        return;
-    uint64_t next = front->closing ? WAIT_FOREVER : locks_turn(front->locks);
-    front->locks_due = next == 0;
+    uint64_t next = front->closing ? WAIT_FOREVER : locks_turn(etcd_of(front)->locks);
     if (next != 0 && next != WAIT_FOREVER)
-        timer_set(front_timers(front), &front->locks_timer, next / MILLISECOND + 1);
+        timer_set(front_timers(front), &etcd_of(front)->locks_timer, next / MILLISECOND + 1);
+    return next == 0;
 }
 
 static void on_news(void *owner, enum wait_news news, const struct wait_state *state)
@@ -67,7 +66,7 @@ static void on_news(void *owner, enum wait_news news, const struct wait_state *s
 
 void call_wait(struct call *call, struct wait_spec spec, const struct wording *wording)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct command command = *spec.command;
     if (spec.grant_ttl != 0) {
         struct command grant = front_lease_grant(front, 0, spec.grant_ttl);
@@ -82,7 +81,7 @@ void call_wait(struct call *call, struct wait_spec spec, const struct wording *w
     spec.on_news = on_news;
     struct waiter *waiter = call_state(call, sizeof *waiter);
     waiter->wording = wording;
-    waiter->wait = wait_begin(front->locks, &spec);
+    waiter->wait = wait_begin(etcd_of(front)->locks, &spec);
     if (waiter->wait == NULL)
         call_fail(call, failure_too_many_requests);
 }
@@ -97,7 +96,7 @@ static void end(struct call *call, bool withdraw)
 {
     struct waiter *waiter = call->state;
     if (waiter->wait != NULL)
-        wait_end(waiter->wait, withdraw && !call_front(call)->core.stopping);
+        wait_end(waiter->wait, withdraw && !call->front->core.stopping);
     waiter->wait = NULL;
 }
 

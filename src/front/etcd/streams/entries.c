@@ -1,9 +1,7 @@
 /* Entries on their way through synod.v1.Stream: Publish, Take, Settle, Read. */
-#include "front/etcd/access.h"
-#include "front/etcd/answer.h"
 #include "front/etcd/convert.h"
-#include "front/etcd/fields.h"
 #include "front/etcd/streams/streams.h"
+#include "front/server/call.h"
 
 #define PUBLISH_GUARDS 6u /* numbers of fields */
 #define SETTLE_TXN 4u
@@ -12,7 +10,7 @@
 
 const struct keyspace *call_streams(const struct call *call)
 {
-    return machine_keyspace(replica_machine(call_front(call)->replica), KEYSPACE_STREAMS);
+    return machine_keyspace(replica_machine(call->front->replica), KEYSPACE_STREAMS);
 }
 
 static bool demand(struct call *call, bool condition, const char *text)
@@ -56,7 +54,7 @@ struct call *call_stream_written(struct request *request, enum status status,
         call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
                        "synod: no room on the disk or in the quota, of which entries may fill "
                        "three quarters: settle, trim or delete some");
-    arena_reset(&call_front(call)->reply);
+    arena_reset(&call->front->reply);
     return call_written(request, status, result);
 }
 
@@ -83,7 +81,7 @@ static Synod__V1__Entry *message_entry(struct arena *arena, const struct stream_
 static void *decode_with_txn(struct call *call, const ProtobufCMessageDescriptor *descriptor,
                              struct bytes message, uint64_t number, struct command *ret_txn)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct writer rest = writer_of(arena_alloc(&front->arena, message.size), message.size);
     struct writer txn = writer_of(arena_alloc(&front->arena, message.size), message.size);
     struct reader r = reader_of(message);
@@ -123,8 +121,8 @@ static void on_published(struct request *request, enum status status, const stru
     struct call *call = call_stream_written(request, status, result);
     if (call == NULL)
         return;
-    struct arena *arena = &call_front(call)->reply;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    struct arena *arena = &call->front->reply;
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     Synod__V1__PublishResponse reply = SYNOD__V1__PUBLISH_RESPONSE__INIT;
     reply.header = &header;
     reply.n_ids = result->stream.ids_count;
@@ -140,7 +138,7 @@ static void on_published(struct request *request, enum status status, const stru
 static bool entry_decode(struct call *call, const Synod__V1__Entry *entry,
                          struct stream_new_entry *into)
 {
-    struct arena *arena = &call_front(call)->arena;
+    struct arena *arena = &call->front->arena;
     struct bytes *strings = arena_alloc(arena, 2 * entry->n_fields * sizeof *strings);
     for (size_t i = 0; i < entry->n_fields; i++) {
         strings[2 * i] = message_bytes(entry->fields[i]->name);
@@ -162,7 +160,7 @@ void call_stream_publish(struct call *call, struct bytes message)
                 "synod: give one repeat id for each entry, or none"))
         return;
     struct stream_new_entry *entries =
-        arena_zero(&call_front(call)->arena, request->n_entries * sizeof *entries);
+        arena_zero(&call->front->arena, request->n_entries * sizeof *entries);
     for (size_t i = 0; i < request->n_entries; i++) {
         if (!entry_decode(call, request->entries[i], &entries[i]))
             return;
@@ -188,7 +186,7 @@ static void on_taken(struct request *request, enum status status, const struct r
     struct call *call = call_stream_written(request, status, result);
     if (call == NULL)
         return;
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     const struct stream_source *sources = call->state;
     uint64_t now = machine_clock(replica_machine(front->replica))->now;
     Etcdserverpb__ResponseHeader header = message_header_now(front);
@@ -238,7 +236,7 @@ void call_stream_take(struct call *call, struct bytes message)
         return;
     call->written = true;
     call_ask(call, on_taken);
-    replica_take(call_front(call)->replica, &call->request, &command,
+    replica_take(call->front->replica, &call->request, &command,
                  request->wait_ms < 0 ? 0 : wait_ms);
 }
 
@@ -250,9 +248,9 @@ static void on_settled(struct request *request, enum status status, const struct
     if (call == NULL)
         return;
     Synod__V1__SettleResponse reply = SYNOD__V1__SETTLE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     Etcdserverpb__TxnResponse txn;
-    struct arena *arena = &call_front(call)->reply;
+    struct arena *arena = &call->front->reply;
     reply.header = &header;
     reply.n_settled = result->stream.fates_count;
     reply.settled = arena_alloc(arena, reply.n_settled * sizeof *reply.settled);
@@ -274,7 +272,7 @@ void call_stream_settle(struct call *call, struct bytes message)
     if (request == NULL || !few_enough(call, request->n_items))
         return;
     struct stream_settlement *items =
-        arena_alloc(&call_front(call)->arena, request->n_items * sizeof *items);
+        arena_alloc(&call->front->arena, request->n_items * sizeof *items);
     for (size_t i = 0; i < request->n_items; i++) {
         const Synod__V1__Settlement *item = request->items[i];
         items[i] = (struct stream_settlement){.token = (uint64_t)item->token,
@@ -321,7 +319,7 @@ static void on_entries(struct request *request, enum status status, const struct
 /* Sends the next piece, if there is anything to say; true: there may be more. */
 static bool read_piece(struct call *call, struct reading *reading)
 {
-    struct arena *arena = &call_front(call)->reply;
+    struct arena *arena = &call->front->reply;
     struct stream_id *after = &reading->place.after;
     struct stream_entry entries[READ_PIECE];
     Synod__V1__Entry *messages[READ_PIECE];
@@ -346,7 +344,7 @@ static bool read_piece(struct call *call, struct reading *reading)
         bytes += entry->fields.encoded.size;
         *after = entry->id;
     }
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.entries = messages;
     reply.upto = message_stream_id(arena, *after);
@@ -375,7 +373,7 @@ void call_stream_read_woken(struct call *call)
     } else {
         reading->waits = true;
         call_ask(call, on_entries);
-        replica_await_entries(call_front(call)->replica, &call->request, &reading->place, 1,
+        replica_await_entries(call->front->replica, &call->request, &reading->place, 1,
                               STREAM_NEVER);
     }
 }

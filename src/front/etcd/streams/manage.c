@@ -1,12 +1,12 @@
 /* Looking after streams through synod.v1.Stream: Configure, Describe, Delete, Retry. */
-#include "front/etcd/access.h"
 #include "front/etcd/streams/streams.h"
+#include "front/server/call.h"
 
 #define PAGE 100u /* of streams, and of groups */
 
 static void reply_done(struct call *call)
 {
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     Synod__V1__ConfigureResponse reply = SYNOD__V1__CONFIGURE_RESPONSE__INIT;
     reply.header = &header;
     call_reply(call, &reply.base);
@@ -136,7 +136,7 @@ void call_stream_configure(struct call *call, struct bytes message)
 static Synod__V1__GroupInfo *message_group(struct call *call, const struct stream_info *stream,
                                            const struct group_info *group)
 {
-    struct etcd_front *front = call_front(call);
+    struct front *front = call->front;
     struct group_backlog backlog =
         streams_backlog(call_streams(call), stream, group, replica_log_time(front->replica));
     Synod__V1__GroupInfo *into = arena_alloc(&front->arena, sizeof *into);
@@ -161,7 +161,7 @@ static Synod__V1__GroupInfo *message_group(struct call *call, const struct strea
 static Synod__V1__StreamInfo *message_stream(struct call *call, const struct stream_info *stream,
                                              struct bytes only_group)
 {
-    struct arena *arena = &call_front(call)->arena;
+    struct arena *arena = &call->front->arena;
     Synod__V1__StreamInfo *into = arena_alloc(arena, sizeof *into);
     synod__v1__stream_info__init(into);
     into->name = message_data(stream->name);
@@ -200,7 +200,7 @@ void call_stream_describe(struct call *call, struct bytes message)
     bool one = request->stream.len > 0;
     struct key_range range = {.key = message_bytes(request->stream)};
     if (!one) {
-        uint8_t *end = arena_alloc(&call_front(call)->arena, request->prefix.len + 1);
+        uint8_t *end = arena_alloc(&call->front->arena, request->prefix.len + 1);
         range.key = request->prefix.len > 0 ? message_bytes(request->prefix) : bytes_of("", 1);
         range.end = bytes_of(end, prefix_end(request->prefix.data, request->prefix.len, end));
     }
@@ -226,7 +226,7 @@ void call_stream_describe(struct call *call, struct bytes message)
         refusal = REFUSAL_NO_STREAM;
     if (refusal == REFUSAL_NONE && one && request->group.len > 0 && groups == 0)
         refusal = REFUSAL_NO_GROUP;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.streams = streams;
     if (refusal != REFUSAL_NONE)
@@ -269,11 +269,11 @@ static void on_retried(struct request *request, enum status status, const struct
     if (call == NULL)
         return;
     Synod__V1__RetryResponse reply = SYNOD__V1__RETRY_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call_front(call));
+    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
     reply.header = &header;
     reply.count = result->stream.count;
     if (result->stream.more)
-        reply.next = message_stream_id(&call_front(call)->reply, result->stream.next);
+        reply.next = message_stream_id(&call->front->reply, result->stream.next);
     call_reply(call, &reply.base);
 }
 
@@ -283,7 +283,7 @@ void call_stream_retry(struct call *call, struct bytes message)
         call_decode(call, &synod__v1__retry_request__descriptor, message);
     if (request == NULL)
         return;
-    struct stream_id *ids = arena_alloc(&call_front(call)->arena, request->n_ids * sizeof *ids);
+    struct stream_id *ids = arena_alloc(&call->front->arena, request->n_ids * sizeof *ids);
     struct command command = {
         .kind = COMMAND_STREAM_GROUP,
         .stream = {message_bytes(request->stream), message_bytes(request->group),

@@ -2,8 +2,8 @@
 #ifndef SYNOD_FRONT_ETCD_STREAMS_STREAMS_H
 #define SYNOD_FRONT_ETCD_STREAMS_STREAMS_H
 
-#include "front/etcd/call.h"
 #include "front/etcd/message.h"
+#include "front/server/call.h"
 #include "replica/streams.h"
 
 #include <synod_stream.pb-c.h>

@@ -284,8 +284,7 @@ void zk_command_page(struct zk_front *front, struct bytes name, struct buffer *o
     arena_reset(&front->arena);
 }
 
-void zk_write_metrics(struct front_protocol *protocol, struct etcd_front *carrier,
-                      struct buffer *out)
+void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, struct buffer *out)
 {
     static const char help[] = "As in ZooKeeper's mntr.";
     struct zk_front *front = container_of(protocol, struct zk_front, protocol);

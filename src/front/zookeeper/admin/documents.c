@@ -1,7 +1,7 @@
 /* ZooKeeper's names for what a member knows. What has no like here is left out, not shown as 0. */
 #include "front/zookeeper/admin/report.h"
 
-#include "front/etcd/admit.h"
+#include "front/server/call.h"
 #include "net/address.h"
 
 #include <sys/utsname.h>
@@ -132,7 +132,7 @@ json_t *zk_report_zab(struct zk_front *front)
 
 static int client_port(const struct zk_front *front, bool tls)
 {
-    const struct etcd_front_config *config = &front->carrier->config;
+    const struct front_config *config = &front->carrier->config;
     for (uint32_t i = 0; i < config->listen_urls_count; i++) {
         struct net_address address;
         if (config->listen_protocols[i] == &front->protocol &&

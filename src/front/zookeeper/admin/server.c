@@ -34,7 +34,7 @@ static void on_bytes(struct call *call, struct bytes bytes)
     struct visitor *visitor = call->state;
     struct http_request request;
     size_t used;
-    front->carrier = call_front(call);
+    front->carrier = call->front;
     if (visitor == NULL) {
         visitor = call_state(call, sizeof *visitor);
         visitor->call = call;
@@ -66,7 +66,7 @@ static void on_bytes(struct call *call, struct bytes bytes)
 static void on_over(struct call *call)
 {
     struct visitor *visitor = call->state;
-    timer_clear(front_timers(call_front(call)), &visitor->timer);
+    timer_clear(front_timers(call->front), &visitor->timer);
     buffer_release(&visitor->head);
 }
 

@@ -1,0 +1,611 @@
+/* Calls, as far as the core has to do with them: messages come in as news from the I/O thread, and
+ * what handlers say goes out as orders to it. See io_thread.h for the two sides. */
+#include "front/server/call.h"
+
+#define POSTING_KEPT ((size_t)1024 * 1024)
+/* So little is not kept back, */
+#define OUTPUT_TINY ((size_t)1024)
+/* while no more than this waits; and then no further message is taken. Answers come by the thousand
+ * when a client opens its watches or renews its leases, and calls as well. */
+#define ANSWERS_HIGH ((size_t)32 * 1024)
+
+static struct io_thread *call_io(const struct call *call)
+{
+    return call->stream.session->io;
+}
+
+/* --- Beginning and end ------------------------------------------------------------------------*/
+
+void call_init(struct call *call, struct front *front)
+{
+    memset(call, 0, offsetof(struct call, room));
+    call->front = front;
+    list_init(&call->woken);
+    list_init(&call->leader);
+    list_init(&call->holding);
+    request_init(&call->request, NULL);
+}
+
+/* Memory that lives as long as the call. A client decides how much of it there is, and how long the
+ * call waits: so it counts with what is still arriving of requests. */
+static void *call_keep(struct call *call, size_t size)
+{
+    struct front *front = call->front;
+    atomic_fetch_add_explicit(&front->input_bytes, size, memory_order_relaxed);
+    return mem_alloc(front->mem, size);
+}
+
+static void call_let_go(struct call *call, void *kept, size_t size)
+{
+    struct front *front = call->front;
+    if (kept == NULL || kept == call->room)
+        return;
+    atomic_fetch_sub_explicit(&front->input_bytes, size, memory_order_relaxed);
+    mem_free(front->mem, kept, size);
+}
+
+/* Ends what the call has under way, and lets its handler give back what it holds; once. */
+static void call_end(struct call *call)
+{
+    replica_cancel(&call->request);
+    list_remove(&call->leader);
+    if (call->over)
+        return;
+    call->over = true;
+    if (call->state != NULL && call_method(call)->over != NULL)
+        call_method(call)->over(call);
+}
+
+/* Marks the end. What the handler holds is given back later, when it is not on the stack. */
+static void call_close(struct call *call, enum grpc_code code)
+{
+    call->finished = true;
+    audit_end(call, code);
+    replica_cancel(&call->request);
+    list_remove(&call->leader);
+    if (call->state != NULL && call_method(call)->over != NULL)
+        call_wake(call);
+}
+
+static void call_order(struct call *call, struct mail order, struct bytes bytes)
+{
+    order.about = call;
+    order.size = (uint32_t)bytes.size;
+    io_order(call_io(call), &order, bytes);
+}
+
+/* The stream is closed: the last that is heard of the call. */
+static void call_gone(struct call *call)
+{
+    if (!call->finished)
+        audit_end(call, GRPC_CANCELED);
+    call->finished = true;
+    call_end(call);
+    if (call->state != NULL && call_method(call)->gone != NULL)
+        call_method(call)->gone(call);
+    answer_drop(call);
+    list_remove(&call->woken);
+    call_let_go(call, call->state, call->state_size);
+    call_let_go(call, call->message, call->message_size + 1);
+    if (call->login != NULL)
+        login_drop(&call->front->logins, call->login);
+    call_order(call, (struct mail){.kind = ORDER_RELEASED}, BYTES_EMPTY);
+}
+
+void *call_state(struct call *call, size_t size)
+{
+    ensure(call->state == NULL);
+    call->state = size <= sizeof call->room ? call->room : call_keep(call, size);
+    call->state_size = size;
+    return memset(call->state, 0, size);
+}
+
+/* --- News -------------------------------------------------------------------------------------*/
+
+/* Watches and renewals that begin during a takeover wait for its end, as those do that began
+ * before. Other calls cannot: to their clients "no leader" means that nothing was done. */
+static void call_needs_leader(struct call *call)
+{
+    struct front *front = call->front;
+    if (call_method(call)->duplex ? front_leaderless(front) : front_status(front)->leader == 0) {
+        call_fail(call, failure_no_leader);
+        return;
+    }
+    if (!method_lasts(call_method(call)))
+        return;
+    if (list_empty(&front->leader_calls))
+        timer_set(front_timers(front), &front->leader_timer, FRONT_LEADER_CHECK_MS);
+    list_push(&front->leader_calls, &call->leader);
+}
+
+/* Lets the next message come. Who does not read may not ask. */
+static void call_next(struct call *call)
+{
+    call->unheard = call->answer != NULL || call_output_waiting(call) >= ANSWERS_HIGH;
+    if (!call->unheard)
+        call_order(call, (struct mail){.kind = ORDER_NEXT}, BYTES_EMPTY);
+}
+
+/* All that the client was told was taken. */
+static void call_drained(struct call *call)
+{
+    if (call->unheard)
+        call_next(call);
+    if (call->answer != NULL || (!call->finished && call_method(call)->woken != NULL))
+        call_wake(call);
+}
+
+static void call_handle(struct call *call, struct bytes message)
+{
+    struct front *front = call->front;
+    front->arena_users++;
+    call_method(call)->message(call, message);
+    if (--front->arena_users == 0)
+        arena_reset(&front->arena);
+}
+
+static void on_fresh(struct request *request, enum status status, const struct result *result)
+{
+    (void)result;
+    struct call *call = call_done(request, status);
+    if (call != NULL && call_read_holds(call))
+        call_handle(call, bytes_of(call->message, call->message_size));
+}
+
+static void call_put_off(struct call *call, struct bytes message)
+{
+    call->message = call_keep(call, message.size + 1);
+    if (message.size > 0)
+        memcpy(call->message, message.data, message.size);
+    call_read(call, on_fresh);
+}
+
+/* Whoever fills the budget for input with requests that never end must not shut out small ones that
+ * are complete: these have as much again. */
+static bool has_room_for(const struct front *front, size_t size)
+{
+    uint64_t held = atomic_load_explicit(&front->input_bytes, memory_order_relaxed);
+    return size <= CALL_ROOM || !front_input_full(front) ||
+           (size <= FRONT_INPUT_SMALL && held / 2 <= front->config.input_bytes_max);
+}
+
+void call_message(struct call *call, struct bytes message)
+{
+    if (call->finished)
+        return;
+    enum refusal refusal = access_method(call);
+    if (refusal != REFUSAL_NONE) {
+        call_refuse(call, refusal);
+        return;
+    }
+    call->message_size = message.size;
+    if (!has_room_for(call->front, message.size))
+        call_fail(call, failure_too_many_requests);
+    else if (call_method(call)->fresh)
+        call_put_off(call, message);
+    else
+        call_handle(call, message);
+    if (method_takes_several(call_method(call)) && !call->busy)
+        call_next(call);
+}
+
+static void call_half_closed(struct call *call)
+{
+    if (call->finished)
+        return;
+    if (call_method(call)->half_closed != NULL)
+        call_method(call)->half_closed(call);
+    else
+        call_finish(call);
+}
+
+void call_hear(struct call *call, enum news news, struct bytes bytes)
+{
+    switch (news) {
+    case NEWS_LEADER:
+        call_needs_leader(call);
+        break;
+    case NEWS_MESSAGE:
+        call_message(call, bytes);
+        break;
+    case NEWS_HALF_CLOSED:
+        call_half_closed(call);
+        break;
+    case NEWS_DRAINED:
+        call_drained(call);
+        answer_make_way(call);
+        break;
+    case NEWS_ALIVE:
+        if (!call->finished)
+            call_method(call)->alive(call);
+        break;
+    case NEWS_CANCELLED:
+        answer_drop(call);
+        if (!call->finished)
+            call_close(call, GRPC_CANCELED);
+        break;
+    case NEWS_GONE:
+        /* What is still on its way to the I/O thread. */
+        atomic_fetch_sub_explicit(&call->stream.session->output_bytes, call_output_waiting(call),
+                                  memory_order_relaxed);
+        answer_make_way(call);
+        call_gone(call);
+        break;
+    default:
+        panic("news about a call that are none");
+    }
+}
+
+void call_resume(struct call *call)
+{
+    call->busy = false;
+    if (!call->finished)
+        call_next(call);
+}
+
+void call_wake(struct call *call)
+{
+    if (!list_empty(&call->woken) && !call->crowded)
+        return;
+    call->crowded = false;
+    list_remove(&call->woken);
+    list_push(&call->front->woken, &call->woken);
+    front_wake(call->front);
+}
+
+void call_ping(struct call *call)
+{
+    call_order(call, (struct mail){.kind = ORDER_PING}, BYTES_EMPTY);
+}
+
+void call_run_woken(struct call *call)
+{
+    if (call->finished)
+        call_end(call);
+    if (call->answer != NULL)
+        answer_go_on(call);
+    else if (!call->finished && call_method(call)->woken != NULL)
+        call_method(call)->woken(call);
+    answer_make_way(call);
+}
+
+bool call_understands(struct call *call, enum status decoded)
+{
+    if (decoded == STATUS_TOO_LARGE)
+        call_refuse(call, REFUSAL_TOO_MANY_OPS);
+    else if (decoded != STATUS_OK)
+        call_fail_text(call, GRPC_INTERNAL,
+                       "grpc: error unmarshalling request: the message is malformed");
+    return decoded == STATUS_OK;
+}
+
+/* Decoded, such a name or password would end there, and be another one. */
+static bool has_text_with_nul(const ProtobufCMessageDescriptor *descriptor, struct bytes message)
+{
+    struct reader r = reader_of(message);
+    struct field_seen seen;
+    while (field_next(&r, &seen)) {
+        const ProtobufCFieldDescriptor *field =
+            protobuf_c_message_descriptor_get_field(descriptor, (unsigned)seen.number);
+        if (field != NULL && field->type == PROTOBUF_C_TYPE_STRING && seen.content.size > 0 &&
+            memchr(seen.content.data, 0, seen.content.size) != NULL)
+            return true;
+    }
+    return false;
+}
+
+void *call_decode(struct call *call, const ProtobufCMessageDescriptor *descriptor,
+                  struct bytes message)
+{
+    if (has_text_with_nul(descriptor, message)) {
+        call_fail_text(call, GRPC_INVALID_ARGUMENT,
+                       "synod: a name or password has a NUL byte in it");
+        return NULL;
+    }
+    void *decoded = message_unfold(&call->front->arena, descriptor, message);
+    (void)call_understands(call, decoded != NULL ? STATUS_OK : STATUS_INVALID);
+    return decoded;
+}
+
+/* --- Messages out -----------------------------------------------------------------------------*/
+
+size_t call_output_waiting(const struct call *call)
+{
+    return atomic_load_explicit(&call->stream.waiting, memory_order_relaxed);
+}
+
+size_t call_connection_waiting(const struct call *call)
+{
+    return atomic_load_explicit(&call->stream.session->output_bytes, memory_order_relaxed);
+}
+
+static void call_fail_no_room(struct call *call)
+{
+    call_fail(call, failure_answer_too_large);
+}
+
+/* Room on the I/O thread, counted as waiting there. On the core's own it is the stream's buffer;
+ * for another it is made in the front's, and posted. */
+static uint8_t *io_extend(struct call *call, size_t size)
+{
+    struct front *front = call->front;
+    struct stream *stream = &call->stream;
+    atomic_fetch_add_explicit(&stream->waiting, size, memory_order_relaxed);
+    atomic_fetch_add_explicit(&stream->session->output_bytes, size, memory_order_relaxed);
+    if (!call_io(call)->posts)
+        return stream_extend(stream, size);
+    buffer_clear(&front->posting);
+    return buffer_extend(&front->posting, size);
+}
+
+static void io_push(struct call *call)
+{
+    if (!call_io(call)->posts) {
+        stream_push(&call->stream);
+        return;
+    }
+    struct buffer *posting = &call->front->posting;
+    call_order(call, (struct mail){.kind = ORDER_OUTPUT}, buffer_bytes(posting));
+    if (posting->capacity > POSTING_KEPT)
+        buffer_release(posting);
+}
+
+void call_give(struct call *call, struct bytes bytes)
+{
+    memcpy(io_extend(call, bytes.size), bytes.data, bytes.size);
+    io_push(call);
+}
+
+uint8_t *call_extend(struct call *call, size_t size)
+{
+    if (call->finished)
+        return NULL;
+    if (call->answer == NULL &&
+        ((size <= OUTPUT_TINY && call_output_waiting(call) < ANSWERS_HIGH) ||
+         (size <= FRONT_OUTPUT_HIGH && call_room(call))))
+        return io_extend(call, size);
+    uint8_t *at = answer_extend(call, size);
+    if (at == NULL)
+        call_fail_no_room(call);
+    return at;
+}
+
+void call_push(struct call *call)
+{
+    if (call->answer != NULL)
+        answer_keep(call);
+    else
+        io_push(call);
+}
+
+/* Sends the message, which takes `packed` bytes, and its further fields. */
+static void call_pack(struct call *call, const ProtobufCMessage *message, size_t packed,
+                      struct bytes fields)
+{
+    size_t size = packed + fields.size;
+    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE + size);
+    if (at == NULL)
+        return;
+    framing_head_store(at, (uint32_t)size);
+    stat_method(&call->front->core.stats, call_method(call), METHOD_SENT, 1);
+    (void)protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
+    if (fields.size > 0)
+        memcpy(at + FRAMING_HEAD_SIZE + packed, fields.data, fields.size);
+    call_push(call);
+}
+
+bool call_begin_message(struct call *call, uint64_t size)
+{
+    if (size > INT32_MAX)
+        call_fail_no_room(call);
+    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE);
+    if (at == NULL)
+        return false;
+    framing_head_store(at, (uint32_t)size);
+    stat_method(&call->front->core.stats, call_method(call), METHOD_SENT, 1);
+    call_push(call);
+    return true;
+}
+
+void call_write(struct call *call, struct bytes bytes)
+{
+    uint8_t *at = bytes.size == 0 ? NULL : call_extend(call, bytes.size);
+    if (at == NULL)
+        return;
+    memcpy(at, bytes.data, bytes.size);
+    call_push(call);
+}
+
+void call_send(struct call *call, const ProtobufCMessage *message)
+{
+    call_send_with(call, message, BYTES_EMPTY);
+}
+
+void call_send_with(struct call *call, const ProtobufCMessage *message, struct bytes fields)
+{
+    if (!call->finished)
+        call_pack(call, message, protobuf_c_message_get_packed_size(message), fields);
+}
+
+void call_reply(struct call *call, const ProtobufCMessage *message)
+{
+    if (call->finished)
+        return;
+    size_t size = protobuf_c_message_get_packed_size(message);
+    /* What only reads has read no more than it may. */
+    if (call->written && size > answer_bytes_max(call->front))
+        call_fail(call, failure_answer_lost);
+    else
+        call_pack(call, message, size, BYTES_EMPTY);
+    call_finish(call);
+}
+
+/* --- The end ----------------------------------------------------------------------------------*/
+
+static void call_end_with(struct call *call, enum grpc_code code, const char *text,
+                          struct bytes made)
+{
+    answer_drop(call);
+    if (!call->finished)
+        call_close(call, code);
+    call_order(call, (struct mail){.kind = ORDER_FINISH, .code = (uint8_t)code, .text = text},
+               made);
+}
+
+void call_finish(struct call *call)
+{
+    if (call->finished)
+        return;
+    if (call->answer == NULL)
+        call_end_with(call, GRPC_OK, NULL, BYTES_EMPTY);
+    else
+        call_close(call, GRPC_OK); /* the end comes behind what is kept */
+}
+
+void call_gave_all(struct call *call)
+{
+    if (call->finished)
+        call_end_with(call, GRPC_OK, NULL, BYTES_EMPTY);
+    else
+        call_drained(call);
+}
+
+void call_cut(struct call *call, struct failure failure)
+{
+    call_end_with(call, failure.code, failure.text, BYTES_EMPTY);
+    call_end(call);
+    ensure(call->held == 0);
+}
+
+void call_fail(struct call *call, struct failure failure)
+{
+    if (!call->finished)
+        call_end_with(call, failure.code, failure.text, BYTES_EMPTY);
+}
+
+void call_fail_text(struct call *call, enum grpc_code code, const char *text)
+{
+    if (!call->finished)
+        call_end_with(call, code, NULL, bytes_text(text));
+}
+
+void call_refuse(struct call *call, enum refusal refusal)
+{
+    struct failure failure = failure_of_refusal(refusal);
+    if (refusal == REFUSAL_TOO_MANY_OPS && !call_method(call)->raw &&
+        strcmp(call_method(call)->service, "synod.v1.Stream") == 0)
+        failure.text =
+            "synod: a stream may have 16384 groups: delete some; a request may name 4096 entries "
+            "or ids, 256 streams, and --max-txn-ops operations: send fewer at a time";
+    if (call_method(call)->uncoded)
+        failure.code = GRPC_UNKNOWN;
+    call_fail(call, failure);
+}
+
+/* --- The replica ------------------------------------------------------------------------------*/
+
+enum refusal call_standing(struct call *call)
+{
+    return front_corrupt(call->front) ? REFUSAL_CORRUPT : REFUSAL_NONE;
+}
+
+void call_ask(struct call *call, request_done_fn done)
+{
+    request_init(&call->request, done);
+    call->request.who = access_who(call);
+}
+
+/* Whether he may is judged when the command is applied. But it shows how large something is, if it
+ * is too large: that is only looked at for who may already. */
+static enum refusal call_admit(struct call *call, const struct command *command)
+{
+    struct front *front = call->front;
+    enum refusal refusal = front_admit(front, command, call->message_size);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    refusal = access_command(call, command);
+    if (refusal == REFUSAL_NONE && answer_too_large(front, command))
+        return REFUSAL_READS_TOO_MUCH;
+    /* Who is nobody gets no room in the log. */
+    return refusal == REFUSAL_TOKEN_INVALID || refusal == REFUSAL_USER_EMPTY ? refusal
+                                                                             : REFUSAL_NONE;
+}
+
+bool call_may_submit(struct call *call, const struct command *command)
+{
+    if (call->finished)
+        return false; /* given up while its password was hashed; the audit log is done with it */
+    audit_command(call, command);
+    enum refusal refusal = call_admit(call, command);
+    if (refusal != REFUSAL_NONE)
+        call_refuse(call, refusal);
+    return refusal == REFUSAL_NONE;
+}
+
+void call_submit(struct call *call, const struct command *command, request_done_fn done)
+{
+    if (!call_may_submit(call, command))
+        return;
+    call->written = true;
+    call_ask(call, done);
+    replica_submit(call->front->replica, &call->request, command);
+}
+
+void call_read(struct call *call, request_done_fn done)
+{
+    request_init(&call->request, done);
+    replica_read(call->front->replica, &call->request);
+}
+
+bool call_recent(const struct call *call)
+{
+    return replica_recent(call->front->replica);
+}
+
+void call_read_recent(struct call *call, request_done_fn done)
+{
+    request_init(&call->request, done);
+    replica_read_recent(call->front->replica, &call->request);
+}
+
+void call_tell_age(struct call *call)
+{
+    uint64_t age;
+    char room[24];
+    struct text text = text_of(room, sizeof room);
+    if (call->finished || !replica_age(call->front->replica, &age))
+        return;
+    text_u64(&text, (age + 999999) / 1000000);
+    call_order(call, (struct mail){.kind = ORDER_AGE}, bytes_of(room, text.size));
+}
+
+bool call_read_holds(struct call *call)
+{
+    if (replica_read_holds(call->front->replica, &call->request))
+        return true;
+    call_read(call, call->request.done);
+    return false;
+}
+
+struct call *call_done(struct request *request, enum status status)
+{
+    struct call *call = container_of(request, struct call, request);
+    /* Before a read he was judged on what was known here then. */
+    enum refusal refusal = call->written ? REFUSAL_NONE : access_method(call);
+    if (status != STATUS_OK)
+        call_fail(call, failure_of_status(status));
+    else if (refusal != REFUSAL_NONE)
+        call_refuse(call, refusal);
+    else
+        return call;
+    return NULL;
+}
+
+struct call *call_written(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = call_done(request, status);
+    if (call == NULL || result->refusal == REFUSAL_NONE)
+        return call;
+    call_refuse(call, result->refusal);
+    return NULL;
+}

@@ -1,0 +1,39 @@
+/* Failures: what a call that was not carried out is answered with. The text is part of the API:
+ * clients compare it letter by letter, and look at the code second. */
+#ifndef SYNOD_FRONT_SERVER_FAILURE_H
+#define SYNOD_FRONT_SERVER_FAILURE_H
+
+#include "base/base.h"
+#include "net/grpc_code.h"
+#include "store/store.h"
+
+struct failure {
+    enum grpc_code code;
+    const char *text; /* static */
+};
+
+/* Why the state machine refused. Not for REFUSAL_NONE. */
+struct failure failure_of_refusal(enum refusal refusal);
+/* Why the replica did not bring a request to an end. Not for STATUS_OK. */
+struct failure failure_of_status(enum status status);
+/* Code and text in one, as Go prints them. */
+void failure_print(struct failure failure, struct text *text);
+
+extern const struct failure failure_no_leader;
+extern const struct failure failure_not_leader;
+extern const struct failure failure_bad_transferee;
+extern const struct failure failure_transfer_timeout;
+extern const struct failure failure_stopped;
+extern const struct failure failure_member_urls;
+extern const struct failure failure_stale;
+extern const struct failure failure_deadline;
+extern const struct failure failure_password_too_long;
+extern const struct failure failure_no_signing_key;
+extern const struct failure failure_too_many_requests;
+/* An answer is larger than it may be; the same after a write, which stands; and one that its client
+ * did not take while others needed the room. */
+extern const struct failure failure_answer_too_large;
+extern const struct failure failure_answer_lost;
+extern const struct failure failure_not_taken;
+
+#endif

@@ -1,0 +1,320 @@
+/* No message is ever unfolded: JSON becomes the encoded form at once, and back. */
+#include "front/server/grpc/encoding.h"
+
+#include "front/server/users/token.h"
+
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define DEPTH_MAX 32u
+
+/* --- JSON into messages -----------------------------------------------------------------------*/
+
+static void put_tag(struct buffer *out, const ProtobufCFieldDescriptor *field, enum wire wire)
+{
+    buffer_varint(out, (uint64_t)field->id << 3 | wire);
+}
+
+/* Underscores and capitals do not count: "range_end" is also "rangeEnd". */
+static bool same_name(const char *a, const char *b)
+{
+    for (;; a++, b++) {
+        while (*a == '_')
+            a++;
+        while (*b == '_')
+            b++;
+        char x = *a >= 'A' && *a <= 'Z' ? (char)(*a + 32) : *a;
+        char y = *b >= 'A' && *b <= 'Z' ? (char)(*b + 32) : *b;
+        if (x != y || x == '\0')
+            return x == y;
+    }
+}
+
+static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessageDescriptor *type,
+                                                  const char *name)
+{
+    const ProtobufCFieldDescriptor *exact =
+        protobuf_c_message_descriptor_get_field_by_name(type, name);
+    for (unsigned i = 0; exact == NULL && i < type->n_fields; i++) {
+        if (same_name(type->fields[i].name, name))
+            exact = &type->fields[i];
+    }
+    return exact;
+}
+
+/* A number, or a text that is one. */
+static bool read_number(const json_t *value, uint64_t *ret_number)
+{
+    char *end = NULL;
+    *ret_number = (uint64_t)json_integer_value(value);
+    if (json_is_integer(value))
+        return true;
+    const char *text = json_string_value(value);
+    if (text == NULL || *text == '\0')
+        return false;
+    *ret_number = *text == '-' ? (uint64_t)strtoll(text, &end, 10) : strtoull(text, &end, 10);
+    return *end == '\0';
+}
+
+static bool read_enum(const json_t *value, const ProtobufCEnumDescriptor *type,
+                      uint64_t *ret_number)
+{
+    const char *name = json_string_value(value);
+    const ProtobufCEnumValue *found =
+        name == NULL ? NULL : protobuf_c_enum_descriptor_get_value_by_name(type, name);
+    if (found != NULL)
+        *ret_number = (uint64_t)found->value;
+    return found != NULL || read_number(value, ret_number);
+}
+
+/* Either alphabet, with its padding or without. */
+static bool put_base64(struct buffer *out, struct bytes text)
+{
+    while (text.size > 0 && text.data[text.size - 1] == '=')
+        text.size--;
+    size_t over = text.size % 4;
+    buffer_varint(out, text.size / 4 * 3 + (over == 0 ? 0 : over - 1));
+    return base64_decode(text, out);
+}
+
+static bool put_object(struct buffer *out, const json_t *object,
+                       const ProtobufCMessageDescriptor *type, unsigned depth, struct text *error);
+
+static bool put_message(struct buffer *out, const ProtobufCFieldDescriptor *field,
+                        const json_t *value, unsigned depth, struct text *error)
+{
+    struct buffer inner;
+    buffer_init(&inner, out->mem, out->limit);
+    bool good = put_object(&inner, value, field->descriptor, depth + 1, error);
+    put_tag(out, field, WIRE_BYTES);
+    buffer_sized(out, buffer_bytes(&inner));
+    good = good && !inner.failed;
+    buffer_release(&inner);
+    return good;
+}
+
+static bool put_text(struct buffer *out, const ProtobufCFieldDescriptor *field, const json_t *value)
+{
+    if (!json_is_string(value))
+        return false;
+    struct bytes text = bytes_of(json_string_value(value), json_string_length(value));
+    put_tag(out, field, WIRE_BYTES);
+    if (field->type == PROTOBUF_C_TYPE_BYTES)
+        return put_base64(out, text);
+    buffer_sized(out, text);
+    return true;
+}
+
+static bool put_value(struct buffer *out, const ProtobufCFieldDescriptor *field,
+                      const json_t *value, unsigned depth, struct text *error)
+{
+    uint64_t number = json_is_true(value);
+    bool good = false;
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_MESSAGE:
+        return put_message(out, field, value, depth, error);
+    case PROTOBUF_C_TYPE_STRING:
+    case PROTOBUF_C_TYPE_BYTES:
+        return put_text(out, field, value);
+    case PROTOBUF_C_TYPE_BOOL:
+        good = json_is_boolean(value);
+        break;
+    case PROTOBUF_C_TYPE_ENUM:
+        good = read_enum(value, field->descriptor, &number);
+        break;
+    case PROTOBUF_C_TYPE_INT32:
+    case PROTOBUF_C_TYPE_INT64:
+    case PROTOBUF_C_TYPE_UINT32:
+    case PROTOBUF_C_TYPE_UINT64:
+        good = read_number(value, &number);
+        break;
+    default:
+        break; /* no request has such a field */
+    }
+    put_tag(out, field, WIRE_VARINT);
+    buffer_varint(out, number);
+    return good;
+}
+
+static bool put_field(struct buffer *out, const ProtobufCFieldDescriptor *field,
+                      const json_t *value, unsigned depth, struct text *error)
+{
+    size_t i;
+    json_t *element;
+    if (field->label != PROTOBUF_C_LABEL_REPEATED)
+        return put_value(out, field, value, depth, error);
+    if (!json_is_array(value))
+        return false;
+    json_array_foreach(value, i, element)
+    {
+        if (!put_value(out, field, element, depth, error))
+            return false;
+    }
+    return true;
+}
+
+static bool put_object(struct buffer *out, const json_t *object,
+                       const ProtobufCMessageDescriptor *type, unsigned depth, struct text *error)
+{
+    const char *name;
+    json_t *value;
+    if (!json_is_object(object) || depth > DEPTH_MAX) {
+        text_add(error, "an object is expected");
+        return false;
+    }
+    json_object_foreach((json_t *)(uintptr_t)object, name, value)
+    {
+        const ProtobufCFieldDescriptor *field = find_field(type, name);
+        if (field == NULL || json_is_null(value) || put_field(out, field, value, depth, error))
+            continue;
+        if (error->size == 0) {
+            text_add(error, "invalid value for the field ");
+            text_add(error, field->name);
+        }
+        return false;
+    }
+    return true;
+}
+
+bool json_to_message(const json_t *object, const ProtobufCMessageDescriptor *type,
+                     struct buffer *out, struct text *error)
+{
+    return put_object(out, object, type, 0, error);
+}
+
+/* --- Messages into JSON -----------------------------------------------------------------------*/
+
+static void add(struct buffer *out, const char *text)
+{
+    buffer_append(out, bytes_text(text));
+}
+
+/* Texts are UTF-8, which needs no escapes but for the quote, the backslash and control characters.
+ */
+void json_quoted(struct buffer *out, struct bytes text)
+{
+    buffer_u8(out, '"');
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = text.data[i];
+        char escaped[8];
+        if (c == '"' || c == '\\')
+            buffer_u8(out, '\\');
+        if (c >= ' ') {
+            buffer_u8(out, c);
+        } else {
+            snprintf(escaped, sizeof escaped, "\\u%04x", c);
+            add(out, escaped);
+        }
+    }
+    buffer_u8(out, '"');
+}
+
+static void add_base64(struct buffer *out, struct bytes bytes)
+{
+    size_t size = (bytes.size + 2) / 3 * 4;
+    buffer_u8(out, '"');
+    uint8_t *at = buffer_extend(out, size + 1); /* and a zero, */
+    if (at != NULL) {
+        EVP_EncodeBlock(at, bytes.data, (int)bytes.size);
+        at[size] = '"'; /* which makes room for the quote */
+    }
+}
+
+static void add_number(struct buffer *out, const ProtobufCFieldDescriptor *field, uint64_t value)
+{
+    char number[32];
+    const ProtobufCEnumValue *name = NULL;
+    if (field->type == PROTOBUF_C_TYPE_ENUM)
+        name = protobuf_c_enum_descriptor_get_value(field->descriptor, (int)value);
+    if (field->type == PROTOBUF_C_TYPE_BOOL)
+        snprintf(number, sizeof number, "%s", value != 0 ? "true" : "false");
+    else if (field->type == PROTOBUF_C_TYPE_INT64)
+        snprintf(number, sizeof number, "\"%lld\"", (long long)value);
+    else if (field->type == PROTOBUF_C_TYPE_UINT64)
+        snprintf(number, sizeof number, "\"%llu\"", (unsigned long long)value);
+    else
+        snprintf(number, sizeof number, "%lld",
+                 field->type == PROTOBUF_C_TYPE_UINT32 ? (long long)value : (int)value);
+    if (name != NULL)
+        json_quoted(out, bytes_text(name->name));
+    else
+        add(out, number);
+}
+
+static bool add_packed(struct buffer *out, const ProtobufCFieldDescriptor *field,
+                       struct bytes numbers)
+{
+    struct reader r = reader_of(numbers);
+    for (const char *comma = ""; reader_left(&r) > 0 && !r.failed; comma = ",") {
+        add(out, comma);
+        add_number(out, field, read_varint(&r));
+    }
+    return !r.failed;
+}
+
+static bool add_object(struct buffer *out, struct bytes message,
+                       const ProtobufCMessageDescriptor *type, unsigned depth);
+
+static bool add_value(struct buffer *out, const ProtobufCFieldDescriptor *field,
+                      const struct field_seen *seen, unsigned depth)
+{
+    bool sized = field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING ||
+                 field->type == PROTOBUF_C_TYPE_BYTES;
+    if (!sized && seen->wire == WIRE_BYTES && field->label == PROTOBUF_C_LABEL_REPEATED)
+        return add_packed(out, field, seen->content);
+    if (seen->wire != (sized ? WIRE_BYTES : WIRE_VARINT))
+        return false;
+    if (field->type == PROTOBUF_C_TYPE_MESSAGE)
+        return add_object(out, seen->content, field->descriptor, depth + 1);
+    if (field->type == PROTOBUF_C_TYPE_STRING)
+        json_quoted(out, seen->content);
+    else if (field->type == PROTOBUF_C_TYPE_BYTES)
+        add_base64(out, seen->content);
+    else
+        add_number(out, field, seen->value);
+    return true;
+}
+
+/* Elements of a list stand one behind the other, as our messages are written. */
+static bool add_object(struct buffer *out, struct bytes message,
+                       const ProtobufCMessageDescriptor *type, unsigned depth)
+{
+    struct reader r = reader_of(message);
+    struct field_seen seen;
+    const ProtobufCFieldDescriptor *list = NULL;
+    bool good = depth <= DEPTH_MAX + 1; /* the answer to the deepest request has a header */
+    bool first = true;
+    buffer_u8(out, '{');
+    while (good && field_next(&r, &seen)) {
+        const ProtobufCFieldDescriptor *field =
+            protobuf_c_message_descriptor_get_field(type, (unsigned)seen.number);
+        bool repeated = field != NULL && field->label == PROTOBUF_C_LABEL_REPEATED;
+        bool chosen = field != NULL && (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
+        if (field == NULL || (!repeated && !chosen && seen.wire == WIRE_VARINT && seen.value == 0))
+            continue;
+        if (list != NULL && list != field)
+            buffer_u8(out, ']');
+        if (!first)
+            buffer_u8(out, ',');
+        if (list == NULL || list != field) {
+            json_quoted(out, bytes_text(field->name));
+            buffer_u8(out, ':');
+            if (repeated)
+                buffer_u8(out, '[');
+        }
+        first = false;
+        list = repeated ? field : NULL;
+        good = add_value(out, field, &seen, depth);
+    }
+    if (list != NULL)
+        buffer_u8(out, ']');
+    buffer_u8(out, '}');
+    return good && !r.failed;
+}
+
+bool message_to_json(struct bytes message, const ProtobufCMessageDescriptor *type,
+                     struct buffer *out)
+{
+    return add_object(out, message, type, 0) && !out->failed;
+}

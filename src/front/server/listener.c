@@ -1,0 +1,126 @@
+/* Listeners: from a URL to a socket that accepts. A host is an address or "localhost"; names are
+ * not looked up, so that what a member listens on never depends on a resolver. */
+#include "front/server/call.h"
+
+#define BACKLOG 1024
+
+struct front_listener {
+    struct front *front;
+    struct net_address address;
+    struct front_protocol *protocol; /* NULL: the first bytes tell */
+    bool open;
+    bool pages_only;
+    bool plain; /* is spoken there; */
+    bool tls;   /* is spoken there */
+    union net_handle handle;
+};
+
+static void on_connection(uv_stream_t *stream, int status)
+{
+    struct front_listener *listener = stream->data;
+    struct net_tls *tls = listener->tls ? listener->front->config.tls : NULL;
+    if (status == 0)
+        front_socket_accept(listener->front, stream, tls, listener->plain, listener->pages_only,
+                            listener->protocol);
+}
+
+/* The listener that an earlier URL has made at the same place: the two differ in http and https. */
+static struct front_listener *listener_there(const struct front_listener *listener)
+{
+    struct net_address wanted = listener->address;
+    for (struct front_listener *at = listener->front->listeners; at < listener; at++) {
+        wanted.tls = at->address.tls;
+        if (at->open && wanted.port != 0 && net_address_equal(&wanted, &at->address))
+            return at;
+    }
+    return NULL;
+}
+
+static const char *listener_open(struct front_listener *listener, const char *url)
+{
+    struct sockaddr_storage at;
+    const char *scheme = listener->protocol != NULL ? listener->protocol->method.name : "http";
+    const char *problem = net_address_parse_as(url, scheme, &listener->address);
+    if (problem != NULL)
+        return problem;
+    if (!net_address_numeric(&listener->address, &at))
+        return "the host must be an address or localhost";
+    if (listener->address.tls && listener->front->config.tls == NULL)
+        return "TLS needs --cert-file and --key-file, or --auto-tls";
+    struct front_listener *there = listener_there(listener);
+    if (there != NULL && there->protocol != listener->protocol)
+        return "it is in use for another protocol; choose another port";
+    if (there != NULL && there->pages_only != listener->pages_only)
+        return "it is an address for clients, who get the metrics there too";
+    if (there != NULL) {
+        there->plain |= !listener->address.tls;
+        there->tls |= listener->address.tls;
+        return NULL;
+    }
+    listener->plain = !listener->address.tls;
+    listener->tls = listener->address.tls;
+    listener->handle.any.data = listener;
+    listener->open = true;
+    listener->front->handles++;
+    int failed = net_listen(&listener->handle, listener->front->loop, &at, BACKLOG, on_connection);
+    return failed == 0 ? NULL : uv_strerror(failed);
+}
+
+enum status front_listeners_open(struct front *front, struct text *error)
+{
+    uint32_t count = front->config.listen_urls_count;
+    front->listeners = mem_zero(front->mem, (count + 1) * sizeof *front->listeners);
+    for (uint32_t i = 0; i < count; i++) {
+        const char *url = front->config.listen_urls[i];
+        front->listeners[i].front = front;
+        front->listeners[i].pages_only = i + front->config.pages_urls_count >= count;
+        if (front->config.listen_protocols != NULL)
+            front->listeners[i].protocol = front->config.listen_protocols[i];
+        const char *problem = listener_open(&front->listeners[i], url);
+        if (problem == NULL)
+            continue;
+        text_add(error, "cannot listen on ");
+        text_add(error, url);
+        text_add(error, ": ");
+        text_add(error, problem);
+        return STATUS_IO;
+    }
+    return STATUS_OK;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct front_listener *listener = handle->data;
+    front_handle_closed(listener->front);
+}
+
+void front_listeners_close(struct front *front)
+{
+    if (front->listeners == NULL)
+        return;
+    for (uint32_t i = 0; i < front->config.listen_urls_count; i++) {
+        struct front_listener *listener = &front->listeners[i];
+        if (listener->open)
+            uv_close(&listener->handle.any, on_closed);
+        listener->open = false;
+    }
+}
+
+void front_listeners_free(struct front *front)
+{
+    mem_free(front->mem, front->listeners,
+             (front->config.listen_urls_count + 1) * sizeof *front->listeners);
+}
+
+uint16_t front_port(const struct front *front, uint32_t index)
+{
+    struct sockaddr_storage at;
+    int size = sizeof at;
+    if (index >= front->config.listen_urls_count || !front->listeners[index].open ||
+        front->listeners[index].handle.any.type != UV_TCP ||
+        uv_tcp_getsockname(&front->listeners[index].handle.tcp, (struct sockaddr *)&at, &size) != 0)
+        return 0;
+    uint16_t port = at.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&at)->sin6_port
+                                             : ((struct sockaddr_in *)&at)->sin_port;
+    return ntohs(port);
+}

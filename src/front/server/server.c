@@ -1,0 +1,328 @@
+/* The front as a whole: its beginning, the end of each turn of the loop, and its end. */
+#include "front/server/call.h"
+
+#define MIB (UINT64_C(1024) * 1024)
+#define NS_PER_SECOND UINT64_C(1000000000)
+#define TURN_NS UINT64_C(4000000) /* for calls that go on before the turn ends */
+
+const struct replica_status *front_status(struct front *front)
+{
+    if (!front->standing.fresh) {
+        replica_status(front->replica, &front->standing.status);
+        front->standing.fresh = true;
+    }
+    return &front->standing.status;
+}
+
+bool front_leaderless(struct front *front)
+{
+    const struct replica_status *status = front_status(front);
+    return status->leader == 0 && status->leaderless_ns > front->config.leaderless_ns_max;
+}
+
+struct store *front_store(const struct front *front)
+{
+    return machine_store(replica_machine(front->replica));
+}
+
+void front_log(struct front *front, enum log_level level, const char *message, const char *fields)
+{
+    if (front->config.world != NULL)
+        front->config.world->ops->log(front->config.world, level, message, fields);
+}
+
+/* --- The end of a turn ------------------------------------------------------------------------*/
+
+/* Many that go on at once, each with its slice, would add up: the rest is first in the next turn.
+ */
+static void run_calls(struct front *front)
+{
+    struct list woken;
+    uint64_t end = uv_hrtime() + TURN_NS;
+    list_init(&woken);
+    list_splice(&woken, &front->woken);
+    while (!list_empty(&woken) && uv_hrtime() < end) {
+        struct call *call = container_of(woken.next, struct call, woken);
+        list_remove(&call->woken);
+        call_run_woken(call);
+    }
+    list_splice(&woken, &front->woken);
+    list_splice(&front->woken, &woken);
+}
+
+void front_turn(struct front *front)
+{
+    front->standing.fresh = false;
+    io_go_on(&front->core);
+    if (front->api_due)
+        front->api_due = front->config.api->turn(front);
+    run_calls(front);
+    passwords_go_on(front);
+    io_flush(&front->core);
+    for (uint32_t i = 0; i < front->threads_count; i++)
+        io_signal(&front->threads[i]);
+    if (list_empty(&front->woken) && !front->api_due && !io_busy(&front->core))
+        (void)uv_idle_stop(&front->core.idle);
+}
+
+static void on_leader_check(struct timer *timer)
+{
+    struct front *front = container_of(timer, struct front, leader_timer);
+    if (front_leaderless(front)) {
+        list_each (at, &front->leader_calls) {
+            call_fail(container_of(at, struct call, leader), failure_no_leader);
+        }
+    }
+    if (!list_empty(&front->leader_calls))
+        timer_set(front_timers(front), &front->leader_timer, FRONT_LEADER_CHECK_MS);
+}
+
+/* --- Other I/O threads
+ * ------------------------------------------------------------------------------*/
+
+struct io_thread *front_io_for(struct front *front)
+{
+    if (front->threads_count == 0)
+        return &front->core;
+    return &front->threads[front->thread_next++ % front->threads_count];
+}
+
+static void on_wake(uv_async_t *wake)
+{
+    struct front *front = wake->data;
+    for (uint32_t i = 0; i < front->threads_count; i++)
+        io_read_news(&front->threads[i]);
+}
+
+static void on_wake_closed(uv_handle_t *handle)
+{
+    front_handle_closed(handle->data);
+}
+
+void front_io_ended(struct front *front, struct io_thread *io)
+{
+    io->ended = true;
+    io->orders_posted = false;
+    if (--front->threads_left > 0)
+        return;
+    uv_close((uv_handle_t *)&front->wake, on_wake_closed);
+    io_check_end(&front->core);
+}
+
+static enum status front_start_threads(struct front *front, struct text *error)
+{
+    uint32_t count = front->config.threads;
+    if (count == 0)
+        return STATUS_OK;
+    (void)uv_async_init(front->loop, &front->wake, on_wake);
+    front->wake.data = front;
+    front->handles++;
+    front->threads = mem_zero(front->mem, count * sizeof *front->threads);
+    while (front->threads_count < count) {
+        struct io_thread *io = &front->threads[front->threads_count];
+        if (io_start(io, front, &front->config.threads_mem) != STATUS_OK) {
+            text_add(error, "cannot start a thread for connections: the system has no more of them;"
+                            " lower --front-threads");
+            return STATUS_NO_MEMORY;
+        }
+        front->threads_count++;
+        front->threads_left++;
+    }
+    return STATUS_OK;
+}
+
+/* --- Beginning --------------------------------------------------------------------------------*/
+
+static void default_u64(uint64_t *value, uint64_t otherwise)
+{
+    if (*value == 0)
+        *value = otherwise;
+}
+
+static void default_u32(uint32_t *value, uint32_t otherwise)
+{
+    if (*value == 0)
+        *value = otherwise;
+}
+
+/* What may wait for clients follows the memory that there is, as the quota does. */
+static uint64_t output_bytes(struct replica *replica)
+{
+    struct replica_status status;
+    replica_status(replica, &status);
+    uint64_t bytes = status.quota_bytes / 16;
+    if (status.quota_bytes == 0 || bytes > 256 * MIB)
+        return 256 * MIB;
+    return bytes < 16 * MIB ? 16 * MIB : bytes;
+}
+
+static void config_complete(struct front_config *config)
+{
+    default_u64(&config->request_bytes_max, 3 * MIB / 2);
+    default_u32(&config->txn_ops_max, 128);
+    default_u32(&config->streams_max, 65536);
+    default_u32(&config->connections_max, 16384);
+    default_u64(&config->progress_interval_ns, 600 * NS_PER_SECOND);
+    default_u64(&config->leaderless_ns_max, 3 * NS_PER_SECOND);
+    default_u64(&config->input_bytes_max, 256 * MIB);
+    default_u64(&config->output_bytes_max, output_bytes(config->replica));
+    default_u64(&config->token_ttl_s, 300);
+    default_u32(&config->bcrypt_cost, 10);
+}
+
+static void front_init_memory(struct front *front)
+{
+    arena_init(&front->arena, front->mem);
+    arena_init(&front->reply, front->mem);
+    buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
+    logins_init(&front->logins, front->mem);
+    passwords_init(&front->passwords);
+}
+
+static void api_open(struct front *front, const struct front_api *api)
+{
+    for (const struct method *row = api->methods; row->name != NULL; row++) {
+        ensure(front->methods_count < METHODS_MAX);
+        struct method *method = &front->methods[front->methods_count++];
+        *method = *row;
+        method->number = front->methods_count;
+    }
+    front->api_state = api->open(front);
+}
+
+/* Keys and values are a third longer in JSON. */
+static size_t body_bytes_max(const struct front *front)
+{
+    return (size_t)(front->config.request_bytes_max + FRONT_MESSAGE_SLACK) * 3 / 2;
+}
+
+bool front_hold(void *owner, size_t more, size_t less)
+{
+    struct front *front = owner;
+    atomic_fetch_add_explicit(&front->input_bytes, (uint64_t)more - less, memory_order_relaxed);
+    return more < less || !front_input_full(front);
+}
+
+enum status front_open(const struct front_config *config, struct text *error,
+                       struct front **ret_front)
+{
+    struct front *front = mem_zero(config->mem, sizeof *front);
+    front->config = *config;
+    config_complete(&front->config);
+    front->loop = config->loop;
+    front->replica = config->replica;
+    front->mem = config->mem;
+    front->standing.fresh = false;
+    list_init(&front->woken);
+    list_init(&front->holders);
+    list_init(&front->leader_calls);
+    timer_init(&front->leader_timer, on_leader_check);
+    front_init_memory(front);
+    if (config->api != NULL)
+        api_open(front, config->api);
+    io_open(&front->core, front, front->loop, front->mem);
+    front->handles = 1; /* that I/O thread */
+    front->http =
+        http_front_new(&(struct http_front_config){.replica = config->replica,
+                                                   .monitor = config->monitor,
+                                                   .mem = config->mem,
+                                                   .api_version = ETCD_API_VERSION,
+                                                   .owner = front,
+                                                   .metrics = front_metrics_write,
+                                                   .post = config->no_gateway ? NULL : gateway_post,
+                                                   .body_bytes_max = body_bytes_max(front),
+                                                   .hold = front_hold});
+    enum status status = front_session_setup(front);
+    if (status == STATUS_OK)
+        status = front_start_threads(front, error);
+    if (status == STATUS_OK)
+        status = front_listeners_open(front, error);
+    if (status != STATUS_OK) {
+        front_close(front, NULL, NULL);
+        return status;
+    }
+    *ret_front = front;
+    return STATUS_OK;
+}
+
+/* --- End --------------------------------------------------------------------------------------*/
+
+/* What every other I/O thread is to do. */
+static void front_order(struct front *front, enum order order)
+{
+    for (uint32_t i = 0; i < front->threads_count; i++)
+        io_order(&front->threads[i], &(struct mail){.kind = (uint8_t)order}, BYTES_EMPTY);
+}
+
+void front_stop(struct front *front)
+{
+    front_listeners_close(front);
+    io_stop(&front->core);
+    front_order(front, ORDER_STOP);
+}
+
+static void front_free(struct front *front)
+{
+    void (*closed)(void *owner) = front->closed;
+    void *owner = front->closed_owner;
+    io_release(&front->core);
+    for (uint32_t i = 0; i < front->threads_count; i++)
+        io_release(&front->threads[i]);
+    mem_free(front->mem, front->threads, front->config.threads * sizeof *front->threads);
+    if (front->config.api != NULL)
+        front->config.api->free(front);
+    front_session_teardown(front);
+    front_listeners_free(front);
+    http_front_free(front->http);
+    arena_release(&front->arena);
+    arena_release(&front->reply);
+    buffer_release(&front->posting);
+    logins_release(&front->logins);
+    mem_free(front->mem, front, sizeof *front);
+    if (closed != NULL)
+        closed(owner);
+}
+
+void front_handle_closed(struct front *front)
+{
+    ensure(front->handles > 0);
+    if (--front->handles == 0)
+        front_free(front);
+}
+
+void front_close(struct front *front, void (*closed)(void *owner), void *owner)
+{
+    front->closing = true;
+    front->closed = closed;
+    front->closed_owner = owner;
+    timer_clear(front_timers(front), &front->leader_timer);
+    front_listeners_close(front);
+    front_order(front, ORDER_CLOSE);
+    if (front->threads != NULL && front->threads_left == 0)
+        uv_close((uv_handle_t *)&front->wake, on_wake_closed);
+    io_close(&front->core);
+}
+
+static void stats_add(const struct io_stats *io, struct front_stats *stats)
+{
+    stats->connections_accepted += stat_get(&io->connections_accepted);
+    stats->connections_refused += stat_get(&io->connections_refused);
+    stats->connections_abused += stat_get(&io->connections_abused);
+    stats->calls_finished += stat_get(&io->calls_finished);
+    stats->calls_failed += stat_get(&io->calls_failed);
+    stats->bytes_received += stat_get(&io->bytes_received);
+    stats->bytes_sent += stat_get(&io->bytes_sent);
+}
+
+void front_stats(const struct front *front, struct front_stats *ret_stats)
+{
+    *ret_stats = (struct front_stats){.connections = front_connections(front),
+                                      .calls = front->calls,
+
+                                      .input_bytes = front->input_bytes,
+                                      .held_bytes = front->held_bytes,
+                                      .calls_cut = front->calls_cut};
+    stats_add(&front->core.stats, ret_stats);
+    for (uint32_t i = 0; i < front->threads_count; i++)
+        stats_add(&front->threads[i].stats, ret_stats);
+}

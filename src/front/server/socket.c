@@ -1,0 +1,446 @@
+/* All sockets of an I/O thread read into one buffer and gather what they write in one buffer; only
+ * what the system did not take at once is copied into the stream's own. So an idle connection costs
+ * its structures and nothing else. */
+#include "front/server/call.h"
+
+#define HANDSHAKE_MS 5000  /* from connecting, or from a request's first byte, to its end */
+#define IDLE_HTTP_MS 60000 /* HTTP/1.1 between requests */
+#define KEEPALIVE_S 60
+#define WRITE_STALL_MS 60000 /* the peer took nothing for so long */
+#define PROBES_MAX 16u       /* connections more, for HTTP/1.1: who asks what is wrong is heard */
+#define REFUSING_MS 10000    /* between two words about it */
+#define REJECTING_MS 1000    /* the same about those with whom TLS failed */
+
+static const uint8_t preface[3] = {'P', 'R', 'I'};
+
+static void on_timer(struct timer *timer)
+{
+    front_socket_close(container_of(timer, struct front_socket, timer));
+}
+
+static void on_http_output(void *owner)
+{
+    front_socket_touch(owner);
+}
+
+static struct front_socket *socket_new(struct io_thread *io)
+{
+    struct front_socket *socket = mem_zero(io->mem, sizeof *socket);
+    socket->io = io;
+    list_init(&socket->dirty);
+    list_push(&io->sockets, &socket->link);
+    timer_init(&socket->timer, on_timer);
+    return socket;
+}
+
+static void on_closed(struct net_stream *stream)
+{
+    struct front_socket *socket = container_of(stream, struct front_socket, stream);
+    struct io_thread *io = socket->io;
+    bool detached = stream->detached;
+    list_remove(&socket->link);
+    if (!socket->moved)
+        atomic_fetch_sub_explicit(&io->front->connections, 1, memory_order_relaxed);
+    mem_free(io->mem, socket, sizeof *socket);
+    io_check_end(io);
+    if (!detached)
+        io_handle_closed(io);
+}
+
+void front_socket_close(struct front_socket *socket)
+{
+    if (socket->closing)
+        return;
+    socket->closing = true;
+    list_remove(&socket->dirty);
+    timer_clear(&socket->io->timers, &socket->timer);
+    if (socket->session != NULL)
+        front_session_close(socket->session);
+    gateway_close(socket->gateway);
+    if (socket->http != NULL)
+        http_session_free(socket->http);
+    socket->session = NULL;
+    socket->raw = NULL;
+    socket->gateway = NULL;
+    socket->http = NULL;
+    net_stream_close(&socket->stream);
+}
+
+/* --- Receiving --------------------------------------------------------------------------------*/
+
+static void receive_http(struct front_socket *socket, struct bytes bytes)
+{
+    bool was_idle = http_session_idle(socket->http);
+    if (!http_session_receive(socket->http, bytes))
+        socket->ending = true;
+    front_socket_touch(socket);
+    if (gateway_busy(socket->gateway))
+        return;
+    /* A head may take so long to arrive, but a page may wait longer for what it shows. */
+    if (http_session_idle(socket->http) || http_session_waiting(socket->http))
+        timer_set(&socket->io->timers, &socket->timer, IDLE_HTTP_MS);
+    else if (was_idle)
+        timer_set(&socket->io->timers, &socket->timer, HANDSHAKE_MS);
+}
+
+static void receive_http2(struct front_socket *socket, struct bytes bytes)
+{
+    if (!front_session_receive(socket->session, bytes))
+        socket->ending = true;
+    front_socket_touch(socket);
+}
+
+static void receive_known(struct front_socket *socket, struct bytes bytes)
+{
+    if (bytes.size == 0 || socket->ending)
+        return;
+    if (socket->raw != NULL)
+        raw_receive(socket->raw, bytes);
+    else if (socket->session != NULL)
+        receive_http2(socket, bytes);
+    else
+        receive_http(socket, bytes);
+}
+
+static void socket_open_session(struct front_socket *socket)
+{
+    if (socket->protocol == NULL) {
+        socket->session = front_session_open(socket);
+        return;
+    }
+    socket->raw = raw_open(socket);
+    front_socket_established(socket);
+}
+
+/* Lets another I/O thread have the connection, with what was read of it; false: it stays here. */
+static bool socket_move(struct front_socket *socket, struct bytes bytes)
+{
+    struct io_thread *io = front_io_for(socket->io->front);
+    struct net_passage passage;
+    if (io == socket->io || !net_stream_leave(&socket->stream, &passage))
+        return false;
+    struct buffer *mail = &socket->io->gather;
+    buffer_clear(mail);
+    buffer_append(mail, bytes_of(&passage, sizeof passage));
+    buffer_append(mail, bytes_of(socket->sniffed, socket->sniffed_size));
+    buffer_append(mail, bytes);
+    io_order(io,
+             &(struct mail){
+                 .kind = ORDER_ADOPT, .about = socket->protocol, .size = (uint32_t)mail->size},
+             buffer_bytes(mail));
+    socket->moved = true;
+    front_socket_close(socket);
+    return true;
+}
+
+/* Somebody is turned away. */
+static void refusing(struct io_thread *io)
+{
+    struct front *front = io->front;
+    uint64_t now = uv_now(io->loop);
+    stat_add(&io->stats.connections_refused, 1);
+    if (now < front->refusing_ms)
+        return;
+    front->refusing_ms = now + REFUSING_MS;
+    char line[64];
+    struct text fields = text_of(line, sizeof line);
+    text_add(&fields, ",\"connections\":");
+    text_u64(&fields, front_connections(front));
+    front_log(front, LOG_WARN, "refusing clients: as many are connected as this member may have",
+              line);
+}
+
+/* Looks at the first bytes; what was looked at is handed on to whoever they are for. */
+static void receive_unknown(struct front_socket *socket, struct bytes bytes)
+{
+    const struct front *front = socket->io->front;
+    struct front_protocol *shared = socket->pages_only ? NULL : front->config.shared_protocol;
+    if (socket->protocol == NULL && shared != NULL && socket->sniffed_size == 0 && bytes.size > 0 &&
+        bytes.data[0] == shared->first_byte)
+        socket->protocol = shared;
+    size_t at = 0;
+    while (at < bytes.size && socket->sniffed_size + at < sizeof preface &&
+           bytes.data[at] == preface[socket->sniffed_size + at])
+        at++;
+    if (socket->sniffed_size + at < sizeof preface && at == bytes.size) {
+        memcpy(socket->sniffed + socket->sniffed_size, bytes.data, at);
+        socket->sniffed_size = (uint8_t)(socket->sniffed_size + at);
+        return;
+    }
+    if (socket->protocol != NULL || socket->sniffed_size + at == sizeof preface) {
+        if (front_connections(front) > front->config.connections_max) {
+            refusing(socket->io);
+            front_socket_close(socket);
+            return;
+        }
+        if (!socket->pages_only && socket_move(socket, bytes))
+            return;
+        socket_open_session(socket);
+    } else {
+        socket->http = http_session_new(socket->io->front->http, socket, on_http_output);
+    }
+    receive_known(socket, bytes_of(socket->sniffed, socket->sniffed_size));
+    receive_known(socket, bytes);
+}
+
+void front_socket_receive(struct front_socket *socket, struct bytes bytes)
+{
+    stat_add(&socket->io->stats.bytes_received, bytes.size);
+    if (socket->session == NULL && socket->http == NULL)
+        receive_unknown(socket, bytes);
+    else
+        receive_known(socket, bytes);
+}
+
+void front_socket_established(struct front_socket *socket)
+{
+    timer_clear(&socket->io->timers, &socket->timer);
+}
+
+static uv_buf_t on_room(struct net_stream *stream)
+{
+    struct front_socket *socket = container_of(stream, struct front_socket, stream);
+    return uv_buf_init((char *)socket->io->read_buffer, FRONT_READ_SIZE);
+}
+
+static void on_read(struct net_stream *stream, struct bytes bytes)
+{
+    front_socket_receive(container_of(stream, struct front_socket, stream), bytes);
+}
+
+/* TLS failed: he does not speak it, could not show who he is, or does not believe us. */
+static void rejecting(struct front_socket *socket, int error)
+{
+    struct front *front = socket->io->front;
+    uint64_t now = uv_now(socket->io->loop);
+    if (socket->io != &front->core || now < front->rejecting_ms)
+        return;
+    front->rejecting_ms = now + REJECTING_MS;
+    char host[64];
+    char line[512];
+    struct text peer = text_of(host, sizeof host);
+    struct text fields = text_of(line, sizeof line);
+    net_stream_peer(&socket->stream, &peer);
+    text_add(&fields, ",\"remote-addr\":\"");
+    text_add(&fields, host);
+    text_add(&fields, "\",\"error\":\"");
+    text_add(&fields, net_loop_why(&socket->io->net, error));
+    text_add(&fields, "\"");
+    front_log(front, LOG_WARN, "rejected connection on client endpoint", line);
+}
+
+static void on_lost(struct net_stream *stream, int error)
+{
+    struct front_socket *socket = container_of(stream, struct front_socket, stream);
+    if (error == UV_EPROTO)
+        rejecting(socket, error);
+    if (error != UV_EOF || socket->raw == NULL || stream->secure != NULL || socket->ending) {
+        front_socket_close(socket);
+        return;
+    }
+    front_socket_stop(socket); /* it may still listen, as netcat does */
+    timer_set(&socket->io->timers, &socket->timer, HANDSHAKE_MS);
+}
+
+void front_socket_read(struct front_socket *socket, bool on)
+{
+    if (socket->raw != NULL)
+        raw_read(socket->raw, on);
+    else if (!socket->closing && !socket->stream.writing)
+        (void)net_stream_read(&socket->stream, on);
+}
+
+/* --- Writing ----------------------------------------------------------------------------------*/
+
+void front_socket_touch(struct front_socket *socket)
+{
+    if (socket->closing || !list_empty(&socket->dirty))
+        return;
+    list_push(&socket->io->dirty, &socket->dirty);
+    io_wake(socket->io);
+}
+
+static void on_written(struct net_stream *stream)
+{
+    struct front_socket *socket = container_of(stream, struct front_socket, stream);
+    timer_clear(&socket->io->timers, &socket->timer);
+    if (socket->http != NULL && !gateway_busy(socket->gateway))
+        timer_set(&socket->io->timers, &socket->timer, IDLE_HTTP_MS);
+    else if (socket->raw != NULL && socket->ending)
+        timer_set(&socket->io->timers, &socket->timer, HANDSHAKE_MS);
+    front_socket_read(socket, !socket->io->waiting);
+    front_socket_touch(socket);
+}
+
+/* If the system takes only a part, nothing more is asked for until the rest is gone. */
+static bool socket_write(struct front_socket *socket, struct bytes bytes)
+{
+    uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.size);
+    stat_add(&socket->io->stats.bytes_sent, bytes.size);
+    int waits = net_stream_write(&socket->stream, &buf, 1, true);
+    if (waits > 0) {
+        (void)net_stream_read(&socket->stream, false);
+        timer_set(&socket->io->timers, &socket->timer, WRITE_STALL_MS);
+    }
+    return waits >= 0;
+}
+
+/* Fills io->gather; false: the connection is of no use any more. */
+static bool socket_produce(struct front_socket *socket)
+{
+    struct buffer *gather = &socket->io->gather;
+    buffer_clear(gather);
+    if (socket->raw != NULL)
+        raw_produce(socket->raw);
+    else if (socket->session != NULL)
+        return front_session_produce(socket->session);
+    if (socket->gateway != NULL)
+        gateway_produce(socket->gateway);
+    if (socket->http != NULL) {
+        struct buffer *output = http_session_output(socket->http);
+        buffer_append(gather, buffer_bytes(output));
+        buffer_release(output);
+    }
+    return true;
+}
+
+static bool socket_done(const struct front_socket *socket)
+{
+    if (socket->raw != NULL)
+        return socket->raw->finished;
+    if (socket->session != NULL)
+        return front_session_done(socket->session);
+    if (socket->http != NULL && http_session_waiting(socket->http))
+        return false;
+    return socket->ending || (socket->http != NULL && http_session_ended(socket->http));
+}
+
+void front_socket_flush(struct front_socket *socket)
+{
+    if (socket->raw != NULL && socket->raw->code != GRPC_OK) {
+        front_socket_close(socket); /* which frees one without a descriptor at once */
+        return;
+    }
+    if (socket->stream.writing || socket->closing)
+        return;
+    bool alive = socket_produce(socket);
+    struct bytes bytes = buffer_bytes(&socket->io->gather);
+    if (bytes.size > 0 && !socket_write(socket, bytes))
+        alive = false;
+    if (!alive || (!socket->stream.writing && socket_done(socket)))
+        front_socket_close(socket);
+    else if (socket->raw != NULL)
+        front_socket_read(socket, !socket->io->waiting);
+    else if (bytes.size >= FRONT_GATHER_SIZE)
+        front_socket_touch(socket); /* there may be more */
+}
+
+/* --- Beginning and end ------------------------------------------------------------------------*/
+
+static const struct net_events events = {
+    .room = on_room, .read = on_read, .written = on_written, .lost = on_lost, .closed = on_closed};
+
+struct refused {
+    struct net_stream stream;
+    struct io_thread *io;
+};
+
+static void on_refused(struct net_stream *stream)
+{
+    struct refused *refused = container_of(stream, struct refused, stream);
+    struct io_thread *io = refused->io;
+    mem_free(io->mem, refused, sizeof *refused);
+    io_handle_closed(io);
+}
+
+/* A connection too many: taken out of the kernel's queue and closed without a word, so that its
+ * client can try another member at once. */
+static void socket_refuse(struct io_thread *io, uv_stream_t *listener)
+{
+    static const struct net_events refused_events = {.closed = on_refused};
+    struct refused *refused = mem_zero(io->mem, sizeof *refused);
+    refused->io = io;
+    io_handle_opened(io);
+    if (!io->stopping)
+        refusing(io);
+    (void)net_stream_accept(&refused->stream, &io->net, listener, &refused_events);
+    net_stream_close(&refused->stream);
+}
+
+void front_socket_accept(struct front *front, uv_stream_t *listener, struct net_tls *tls,
+                         bool plain_too, bool pages_only, struct front_protocol *protocol)
+{
+    struct io_thread *io = &front->core;
+    uint32_t probes = protocol == NULL ? PROBES_MAX : 0;
+    if (io->stopping || front_connections(front) >= front->config.connections_max + probes) {
+        socket_refuse(io, listener);
+        return;
+    }
+    struct front_socket *socket = socket_new(io);
+    atomic_fetch_add_explicit(&front->connections, 1, memory_order_relaxed);
+    socket->pages_only = pages_only;
+    socket->protocol = protocol;
+    stat_add(&io->stats.connections_accepted, 1);
+    io_handle_opened(io);
+    int error = net_stream_accept(&socket->stream, &io->net, listener, &events);
+    if (tls != NULL)
+        net_stream_secure(&socket->stream, tls, plain_too);
+    if (error != 0 || net_stream_read(&socket->stream, true) != 0) {
+        front_socket_close(socket);
+        return;
+    }
+    net_stream_tune(&socket->stream, KEEPALIVE_S);
+    if (protocol == NULL || !protocol->pooled || tls != NULL)
+        timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
+    if (protocol != NULL && protocol->counts && tls == NULL && !socket_move(socket, BYTES_EMPTY)) {
+        socket_open_session(socket);
+        raw_receive(socket->raw, BYTES_EMPTY);
+    }
+}
+
+void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
+                        struct front_protocol *protocol, struct bytes bytes)
+{
+    struct front_socket *socket = socket_new(io);
+    io_handle_opened(io);
+    if (net_stream_enter(&socket->stream, &io->net, passage, &events) != 0) {
+        front_socket_close(socket);
+        return;
+    }
+    timer_set(&io->timers, &socket->timer, HANDSHAKE_MS);
+    socket->protocol = protocol;
+    socket_open_session(socket);
+    if (socket->raw != NULL && bytes.size == 0)
+        raw_receive(socket->raw, bytes);
+    receive_known(socket, bytes); /* counted where they were read */
+    if (!io->waiting && net_stream_read(&socket->stream, true) != 0)
+        front_socket_close(socket);
+    else if (io->stopping)
+        front_socket_stop(socket);
+}
+
+struct front_socket *front_socket_detached(struct io_thread *io)
+{
+    struct front_socket *socket = socket_new(io);
+    atomic_fetch_add_explicit(&io->front->connections, 1, memory_order_relaxed);
+    net_stream_detached(&socket->stream, &io->net, &events);
+    return socket;
+}
+
+void front_socket_take(struct front_socket *socket, struct buffer *into)
+{
+    net_stream_take(&socket->stream, into);
+    front_socket_touch(socket);
+}
+
+void front_socket_stop(struct front_socket *socket)
+{
+    if (socket->closing)
+        return;
+    if (socket->session != NULL && socket->raw == NULL)
+        front_session_stop(socket->session);
+    else
+        socket->ending = true;
+    gateway_stop(socket->gateway);
+    front_socket_touch(socket);
+}

@@ -1,0 +1,140 @@
+/* Access: the calls' side of service/users/authorize.h. */
+#include "front/server/call.h"
+
+static const struct users *call_users(const struct call *call)
+{
+    return machine_users(replica_machine(call->front->replica));
+}
+
+/* --- Who --------------------------------------------------------------------------------------*/
+
+/* Somebody who is that user no more has to show another token. */
+static enum refusal identify_token(struct call *call, struct bytes token)
+{
+    struct front *front = call->front;
+    const struct users *users = call_users(call);
+    struct login *login = login_open(front, token);
+    if (login == NULL)
+        return REFUSAL_TOKEN_INVALID; /* what he was given before stays his */
+    if (call->login != NULL)
+        login_drop(&front->logins, call->login);
+    call->login = login;
+    call->who = login->who;
+    const struct user *user = users_find(users, login->who.name);
+    return user == NULL || login->who.revision < user->since ? REFUSAL_TOKEN_INVALID : REFUSAL_NONE;
+}
+
+/* Who the call comes from: by its token, or else by the client's certificate. */
+static enum refusal identify(struct call *call)
+{
+    const struct users *users = call_users(call);
+    struct bytes token = buffer_bytes(&call->stream.token);
+    struct bytes certified = call->stream.session->certified;
+    if (call->proved)
+        return REFUSAL_NONE;
+    if (token.size > 0)
+        return identify_token(call, token);
+    call->who = (struct principal){BYTES_EMPTY, 0};
+    /* A certificate proves it again each time. */
+    if (certified.size > 0)
+        call->who = (struct principal){certified, users->revision};
+    return REFUSAL_NONE;
+}
+
+const struct principal *access_who(const struct call *call)
+{
+    return call_users(call)->enabled ? &call->who : NULL;
+}
+
+/* --- What -------------------------------------------------------------------------------------*/
+
+/* What the rules are asked on. False: nobody has to be anybody. */
+static bool guarded(struct call *call, struct authority *ret_authority)
+{
+    struct front *front = call->front;
+    const struct users *users = call_users(call);
+    if (!users->enabled)
+        return false;
+    arena_reset(&front->reply);
+    *ret_authority =
+        (struct authority){.users = users, .store = front_store(front), .arena = &front->reply};
+    return true;
+}
+
+enum refusal access_command(struct call *call, const struct command *command)
+{
+    struct authority authority;
+    if (!guarded(call, &authority))
+        return REFUSAL_NONE;
+    enum refusal refusal = identify(call);
+    struct command asked = *command;
+    asked.who = &call->who;
+    return refusal == REFUSAL_NONE ? authorize_command(&authority, &asked) : refusal;
+}
+
+enum refusal access_range_still(struct call *call, const struct key_range *range)
+{
+    struct authority authority;
+    if (!guarded(call, &authority))
+        return REFUSAL_NONE;
+    return authorize_range(&authority, &call->who, range, PERMISSION_READ);
+}
+
+enum refusal access_range(struct call *call, const struct key_range *range)
+{
+    struct authority authority;
+    if (!guarded(call, &authority))
+        return REFUSAL_NONE;
+    enum refusal refusal = identify(call);
+    return refusal == REFUSAL_NONE ? access_range_still(call, range) : refusal;
+}
+
+enum refusal access_lease(struct call *call, int64_t id, enum permission_kind kind)
+{
+    struct authority authority;
+    if (!guarded(call, &authority))
+        return REFUSAL_NONE;
+    enum refusal refusal = identify(call);
+    return refusal == REFUSAL_NONE ? authorize_lease(&authority, &call->who, id, kind) : refusal;
+}
+
+enum refusal access_any_user(struct call *call)
+{
+    struct authority authority;
+    if (!guarded(call, &authority))
+        return REFUSAL_NONE;
+    enum refusal refusal = identify(call);
+    return refusal == REFUSAL_NONE ? authorize_user(&authority, &call->who) : refusal;
+}
+
+static enum refusal access_root(struct call *call)
+{
+    struct authority authority;
+    if (!guarded(call, &authority))
+        return REFUSAL_NONE;
+    enum refusal refusal = identify(call);
+    return refusal == REFUSAL_NONE ? authorize_root(&authority, &call->who) : refusal;
+}
+
+enum refusal access_method(struct call *call)
+{
+    enum access access = call_method(call)->access;
+    if (access == ACCESS_ANYBODY || access == ACCESS_ASKED)
+        return REFUSAL_NONE;
+    return access == ACCESS_USER ? access_any_user(call) : access_root(call);
+}
+
+enum refusal access_user(struct call *call, struct bytes name)
+{
+    enum refusal refusal = access_root(call);
+    return refusal == REFUSAL_DENIED && bytes_equal(call->who.name, name) ? REFUSAL_NONE : refusal;
+}
+
+enum refusal access_role(struct call *call, struct bytes role)
+{
+    enum refusal refusal = access_root(call);
+    if (refusal != REFUSAL_DENIED)
+        return refusal;
+    const struct user *user = users_find(call_users(call), call->who.name);
+    return user != NULL && user_has_role(user, role) ? REFUSAL_NONE : REFUSAL_DENIED;
+}

@@ -1,0 +1,64 @@
+/* What a change is about is written down when it is asked for, because the request is gone when the
+ * outcome is known. */
+#include "front/server/call.h"
+
+#include "service/service.h"
+
+#define FIELDS_MAX 2816
+
+void audit_command(struct call *call, const struct command *command)
+{
+    char room[FIELDS_MAX];
+    struct text fields = text_of(room, sizeof room);
+    const struct command_type *type = command_type(command->kind);
+    enum audit_mode mode = call->front->config.audit;
+    if (mode == AUDIT_NONE || (mode == AUDIT_ADMIN && type->data))
+        return;
+    if (type->describe != NULL)
+        type->describe(&fields, command);
+    audit_fields(call, &fields);
+}
+
+void audit_fields(struct call *call, const struct text *fields)
+{
+    struct front *front = call->front;
+    if (front->config.audit == AUDIT_NONE || call->audit != NULL)
+        return;
+    /* Half a field is none, and half a line no JSON. */
+    size_t size = fields->truncated ? 0 : fields->size;
+    call->audit = mem_alloc(front->mem, size + 1);
+    memcpy(call->audit, fields->data, size);
+    call->audit[size] = '\0';
+}
+
+void audit_end(struct call *call, enum grpc_code code)
+{
+    struct front *front = call->front;
+    const struct method *method = call_method(call);
+    char room[FIELDS_MAX + 512];
+    struct text line = text_of(room, sizeof room);
+    if (front->config.audit == AUDIT_NONE || (call->audit == NULL && method->access != ACCESS_ROOT))
+        return;
+    describe_text(&line, "user", call->who.name);
+    describe_text(&line, "from", bytes_text(call->stream.session->remote));
+    describe_text(&line, "method", bytes_text(method->name));
+    if (call->audit != NULL) {
+        text_add(&line, call->audit);
+        mem_free(front->mem, call->audit, strlen(call->audit) + 1);
+        call->audit = NULL;
+    }
+    /* A change is not called back when its client leaves, or nobody waits for it any longer. */
+    bool open = code == GRPC_CANCELED || code == GRPC_DEADLINE_EXCEEDED || code == GRPC_UNAVAILABLE;
+    describe_text(&line, "outcome", bytes_text(open ? "InDoubt" : grpc_code_name(code)));
+    front_log(front, LOG_INFO, "audit", room);
+}
+
+void audit_raw(struct call *call, const char *command, struct bytes name, enum grpc_code code)
+{
+    char room[FIELDS_MAX];
+    struct text fields = text_of(room, sizeof room);
+    describe_text(&fields, "command", bytes_text(command));
+    describe_text(&fields, "name", name);
+    audit_fields(call, &fields);
+    audit_end(call, code);
+}

@@ -1,0 +1,365 @@
+/* A token is three pieces of base64 with dots between: what it is signed with, the claims, and the
+ * signature of both. OpenSSL does the signing; two things are its own business here: signatures on
+ * elliptic curves are two plain numbers in a token, and keys may be secrets.
+ *
+ * Invariant: a token is only taken if it names our method. So none can choose a weaker one. */
+#include "front/server/users/token.h"
+
+#include "front/server/grpc/encoding.h"
+
+#include <jansson.h>
+#include <openssl/bio.h>
+#include <openssl/crypto.h>
+#include <openssl/ecdsa.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/rsa.h>
+#include <stdlib.h>
+
+#define SIGNATURE_MAX 2048
+#define SECRET_MAX 65536
+#define HMAC_KEY "HMAC"
+
+struct method {
+    const char *name;
+    const char *digest; /* NULL: the method has its own */
+    const char *key;    /* what kind of */
+    bool pss;
+    int number_size; /* of a signature that is two numbers; 0: it is none */
+};
+
+static const struct method methods[] = {
+    {"HS256", "SHA256", HMAC_KEY, false, 0}, {"HS384", "SHA384", HMAC_KEY, false, 0},
+    {"HS512", "SHA512", HMAC_KEY, false, 0}, {"RS256", "SHA256", "RSA", false, 0},
+    {"RS384", "SHA384", "RSA", false, 0},    {"RS512", "SHA512", "RSA", false, 0},
+    {"PS256", "SHA256", "RSA", true, 0},     {"PS384", "SHA384", "RSA", true, 0},
+    {"PS512", "SHA512", "RSA", true, 0},     {"ES256", "SHA256", "EC", false, 32},
+    {"ES384", "SHA384", "EC", false, 48},    {"ES512", "SHA512", "EC", false, 66},
+    {"EdDSA", NULL, "ED25519", false, 0},
+};
+
+struct jwt {
+    const struct method *method;
+    EVP_PKEY *key;
+    bool signs; /* it is a private one, or a secret */
+    uint64_t ttl_s;
+};
+
+/* --- Keys -------------------------------------------------------------------------------------*/
+
+static const struct method *method_of(const char *name)
+{
+    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
+        if (strcmp(methods[i].name, name) == 0)
+            return &methods[i];
+    }
+    return NULL;
+}
+
+/* Whoever has the key of such a method can sign as well as check. */
+static bool is_secret(const struct method *method)
+{
+    return strcmp(method->key, HMAC_KEY) == 0;
+}
+
+static EVP_PKEY *read_secret(BIO *file)
+{
+    uint8_t secret[SECRET_MAX];
+    int size = BIO_read(file, secret, sizeof secret);
+    EVP_PKEY *key =
+        size <= 0 ? NULL : EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, NULL, secret, (size_t)size);
+    OPENSSL_cleanse(secret, sizeof secret);
+    return key;
+}
+
+static EVP_PKEY *read_key(const struct method *method, const char *path, bool private,
+                          struct text *error)
+{
+    BIO *file = BIO_new_file(path, "r");
+    EVP_PKEY *key = NULL;
+    if (file != NULL && is_secret(method))
+        key = read_secret(file);
+    else if (file != NULL && private)
+        key = PEM_read_bio_PrivateKey(file, NULL, NULL, NULL);
+    else if (file != NULL)
+        key = PEM_read_bio_PUBKEY(file, NULL, NULL, NULL);
+    if (key != NULL && !is_secret(method) && EVP_PKEY_is_a(key, method->key) != 1) {
+        EVP_PKEY_free(key);
+        key = NULL;
+    }
+    if (key == NULL) {
+        text_add(error, file == NULL ? "cannot read " : "there is no key for ");
+        text_add(error, file == NULL ? "" : method->name);
+        text_add(error, file == NULL ? "" : " in ");
+        text_add(error, path);
+    }
+    BIO_free(file);
+    return key;
+}
+
+/* Both, if there are both, belong together. */
+static bool open_keys(struct jwt *jwt, const struct jwt_config *config, struct text *error)
+{
+    if (config->private_file != NULL) {
+        jwt->key = read_key(jwt->method, config->private_file, true, error);
+        jwt->signs = true;
+        if (jwt->key == NULL)
+            return false;
+    }
+    if (config->public_file == NULL || is_secret(jwt->method)) {
+        if (jwt->key == NULL)
+            text_add(error, "there is no key: give priv-key=FILE");
+        return jwt->key != NULL;
+    }
+    EVP_PKEY *public = read_key(jwt->method, config->public_file, false, error);
+    if (public == NULL)
+        return false;
+    bool fits = jwt->key == NULL || EVP_PKEY_eq(jwt->key, public) == 1;
+    if (!fits)
+        text_add(error, "pub-key and priv-key are not of the same pair");
+    if (jwt->key == NULL)
+        jwt->key = public;
+    else
+        EVP_PKEY_free(public);
+    return fits;
+}
+
+struct jwt *jwt_open(const struct jwt_config *config, struct text *error)
+{
+    const struct method *method = method_of(config->method);
+    if (method == NULL) {
+        text_add(error, "there is no sign-method \"");
+        text_add(error, config->method);
+        text_add(error, "\": use one of");
+        for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
+            text_add(error, " ");
+            text_add(error, methods[i].name);
+        }
+        return NULL;
+    }
+    struct jwt *jwt = calloc(1, sizeof *jwt);
+    if (jwt == NULL)
+        return NULL;
+    jwt->method = method;
+    jwt->ttl_s = config->ttl_s;
+    if (open_keys(jwt, config, error))
+        return jwt;
+    jwt_close(jwt);
+    return NULL;
+}
+
+void jwt_close(struct jwt *jwt)
+{
+    if (jwt == NULL)
+        return;
+    EVP_PKEY_free(jwt->key);
+    free(jwt);
+}
+
+/* --- Signatures -------------------------------------------------------------------------------*/
+
+static bool set_padding(const struct jwt *jwt, EVP_PKEY_CTX *key, bool signs)
+{
+    if (!jwt->method->pss)
+        return true;
+    int salt = signs ? RSA_PSS_SALTLEN_DIGEST : RSA_PSS_SALTLEN_AUTO;
+    return EVP_PKEY_CTX_set_rsa_padding(key, RSA_PKCS1_PSS_PADDING) == 1 &&
+           EVP_PKEY_CTX_set_rsa_pss_saltlen(key, salt) == 1;
+}
+
+/* From ASN.1 to the two numbers. */
+static size_t plain_numbers(const struct jwt *jwt, uint8_t signature[SIGNATURE_MAX], size_t size)
+{
+    const uint8_t *at = signature;
+    int number = jwt->method->number_size;
+    ECDSA_SIG *numbers = d2i_ECDSA_SIG(NULL, &at, (long)size);
+    if (numbers == NULL)
+        return 0;
+    bool done = BN_bn2binpad(ECDSA_SIG_get0_r(numbers), signature, number) == number &&
+                BN_bn2binpad(ECDSA_SIG_get0_s(numbers), signature + number, number) == number;
+    ECDSA_SIG_free(numbers);
+    return done ? 2 * (size_t)number : 0;
+}
+
+/* And back. */
+static size_t asn1_numbers(const struct jwt *jwt, struct bytes plain,
+                           uint8_t signature[SIGNATURE_MAX])
+{
+    int number = jwt->method->number_size;
+    ECDSA_SIG *numbers = ECDSA_SIG_new();
+    if (numbers == NULL || plain.size != 2 * (size_t)number) {
+        ECDSA_SIG_free(numbers);
+        return 0;
+    }
+    uint8_t *at = signature;
+    int size = -1;
+    BIGNUM *r = BN_bin2bn(plain.data, number, NULL);
+    BIGNUM *s = BN_bin2bn(plain.data + number, number, NULL);
+    if (ECDSA_SIG_set0(numbers, r, s) == 1) {
+        size = i2d_ECDSA_SIG(numbers, &at);
+    } else {
+        BN_free(r);
+        BN_free(s);
+    }
+    ECDSA_SIG_free(numbers);
+    return size < 0 ? 0 : (size_t)size;
+}
+
+/* Returns the size; 0: it could not be made. */
+static size_t sign(const struct jwt *jwt, struct bytes content, uint8_t signature[SIGNATURE_MAX])
+{
+    size_t size = SIGNATURE_MAX;
+    EVP_PKEY_CTX *key;
+    EVP_MD_CTX *work = EVP_MD_CTX_new();
+    bool done =
+        work != NULL &&
+        EVP_DigestSignInit_ex(work, &key, jwt->method->digest, NULL, NULL, jwt->key, NULL) == 1 &&
+        set_padding(jwt, key, true) &&
+        EVP_DigestSign(work, signature, &size, content.data, content.size) == 1;
+    EVP_MD_CTX_free(work);
+    if (!done)
+        return 0;
+    return jwt->method->number_size == 0 ? size : plain_numbers(jwt, signature, size);
+}
+
+static bool verify(const struct jwt *jwt, struct bytes content, struct bytes signature)
+{
+    uint8_t own[SIGNATURE_MAX];
+    if (is_secret(jwt->method)) {
+        size_t size = sign(jwt, content, own);
+        return size > 0 && size == signature.size && CRYPTO_memcmp(own, signature.data, size) == 0;
+    }
+    if (jwt->method->number_size != 0)
+        signature = bytes_of(own, asn1_numbers(jwt, signature, own));
+    EVP_PKEY_CTX *key;
+    EVP_MD_CTX *work = EVP_MD_CTX_new();
+    bool good =
+        work != NULL && signature.size > 0 &&
+        EVP_DigestVerifyInit_ex(work, &key, jwt->method->digest, NULL, NULL, jwt->key, NULL) == 1 &&
+        set_padding(jwt, key, false) &&
+        EVP_DigestVerify(work, signature.data, signature.size, content.data, content.size) == 1;
+    EVP_MD_CTX_free(work);
+    return good;
+}
+
+/* --- Tokens -----------------------------------------------------------------------------------*/
+
+static void add_number(struct buffer *json, const char *name, uint64_t value)
+{
+    char room[48];
+    struct text text = text_of(room, sizeof room);
+    text_add(&text, name);
+    text_u64(&text, value);
+    buffer_append(json, bytes_text(room));
+}
+
+bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s,
+              struct buffer *text)
+{
+    struct buffer json;
+    uint8_t signature[SIGNATURE_MAX];
+    size_t begin = text->size;
+    if (!jwt->signs)
+        return false;
+    buffer_init(&json, text->mem, INT32_MAX);
+    buffer_append(&json, bytes_text("{\"alg\":\""));
+    buffer_append(&json, bytes_text(jwt->method->name));
+    buffer_append(&json, bytes_text("\",\"typ\":\"JWT\"}"));
+    base64url_encode(buffer_bytes(&json), text);
+    buffer_clear(&json);
+    add_number(&json, "{\"exp\":", now_s + jwt->ttl_s);
+    add_number(&json, ",\"revision\":", who->revision);
+    buffer_append(&json, bytes_text(",\"username\":"));
+    json_quoted(&json, who->name);
+    buffer_u8(&json, '}');
+    buffer_u8(text, '.');
+    base64url_encode(buffer_bytes(&json), text);
+    buffer_release(&json);
+    size_t size = sign(jwt, bytes_of(text->data + begin, text->size - begin), signature);
+    buffer_u8(text, '.');
+    base64url_encode(bytes_of(signature, size), text);
+    return size > 0;
+}
+
+/* Where the next dot is; the size if there is none. */
+static size_t dot(struct bytes text)
+{
+    const uint8_t *found = text.size == 0 ? NULL : memchr(text.data, '.', text.size);
+    return found == NULL ? text.size : (size_t)(found - text.data);
+}
+
+static struct bytes decode(struct bytes piece, struct buffer *room)
+{
+    size_t begin = room->size;
+    if (!base64url_decode(piece, room))
+        return BYTES_EMPTY;
+    return bytes_of(room->data + begin, room->size - begin);
+}
+
+static json_t *load(struct bytes json)
+{
+    return json.size == 0 ? NULL : json_loadb((const char *)json.data, json.size, 0, NULL);
+}
+
+/* `missing` if it is not there, -1 if it is no number. */
+static double number_of(const json_t *object, const char *name, double missing)
+{
+    const json_t *value = json_object_get(object, name);
+    if (value == NULL)
+        return missing;
+    return json_is_number(value) ? json_number_value(value) : -1;
+}
+
+/* The name is copied into the room. */
+static bool read_claims(const json_t *claims, uint64_t now_s, struct buffer *room,
+                        struct jwt_claims *ret_claims)
+{
+    const json_t *name = json_object_get(claims, "username");
+    double revision = number_of(claims, "revision", -1);
+    double end = number_of(claims, "exp", 1e18);
+    double begin = number_of(claims, "nbf", 0);
+    double now = (double)now_s;
+    size_t at = room->size;
+    if (!json_is_string(name) || !(revision >= 0 && revision < 1e18) || !(end > now) ||
+        !(begin >= 0 && begin <= now))
+        return false;
+    buffer_append(room, bytes_of(json_string_value(name), json_string_length(name)));
+    ret_claims->who =
+        (struct principal){bytes_of(room->data + at, room->size - at), (uint64_t)revision};
+    ret_claims->expires_s = end < 1e18 ? (uint64_t)end : UINT64_MAX;
+    return !room->failed;
+}
+
+static bool names_method(const struct jwt *jwt, struct bytes json)
+{
+    json_t *head = load(json);
+    const char *method = json_string_value(json_object_get(head, "alg"));
+    bool same = method != NULL && strcmp(method, jwt->method->name) == 0;
+    json_decref(head);
+    return same;
+}
+
+bool jwt_verify(const struct jwt *jwt, struct bytes text, uint64_t now_s, struct buffer *room,
+                struct jwt_claims *ret_claims)
+{
+    size_t head = dot(text);
+    size_t claims =
+        head < text.size ? dot(bytes_of(text.data + head + 1, text.size - head - 1)) : 0;
+    size_t signed_size = head + 1 + claims;
+    if (signed_size >= text.size)
+        return false;
+    /* Whatever is decoded is smaller than the text: nothing moves what was read before. */
+    buffer_clear(room);
+    (void)buffer_extend(room, 4 * text.size + 64);
+    buffer_clear(room);
+    if (!names_method(jwt, decode(bytes_of(text.data, head), room)))
+        return false;
+    struct bytes signature =
+        decode(bytes_of(text.data + signed_size + 1, text.size - signed_size - 1), room);
+    if (!verify(jwt, bytes_of(text.data, signed_size), signature))
+        return false;
+    json_t *said = load(decode(bytes_of(text.data + head + 1, claims), room));
+    bool good = read_claims(said, now_s, room, ret_claims);
+    json_decref(said);
+    return good;
+}

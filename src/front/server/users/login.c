@@ -1,0 +1,149 @@
+/* Logins: tokens that were checked, in the order of their last use. */
+#include "front/server/call.h"
+
+#include <openssl/crypto.h>
+#include <time.h>
+
+#define LOGINS_MAX 65536U
+#define MS_PER_SECOND 1000U
+#define LIFE_MAX_S (UINT64_C(1) << 40)
+
+static uint64_t wall_s(void)
+{
+    return (uint64_t)time(NULL);
+}
+
+void logins_init(struct logins *logins, struct mem *mem)
+{
+    logins->mem = mem;
+    map_init(&logins->known, mem);
+    list_init(&logins->used);
+    buffer_init(&logins->room, mem, INT32_MAX);
+}
+
+static size_t login_size(const struct login *login)
+{
+    return sizeof *login + login->token_size + login->who.name.size;
+}
+
+void login_drop(struct logins *logins, struct login *login)
+{
+    ensure(login->holds > 0);
+    if (--login->holds > 0)
+        return;
+    OPENSSL_cleanse(login->bytes, login->token_size);
+    mem_free(logins->mem, login, login_size(login));
+}
+
+static void login_forget(struct logins *logins, struct login *login)
+{
+    (void)map_take(&logins->known, login->key);
+    list_remove(&login->used);
+    login_drop(logins, login);
+}
+
+static struct login *login_oldest(struct logins *logins)
+{
+    return container_of(logins->used.next, struct login, used);
+}
+
+void logins_release(struct logins *logins)
+{
+    while (!list_empty(&logins->used))
+        login_forget(logins, login_oldest(logins));
+    map_release(&logins->known);
+    buffer_release(&logins->room);
+}
+
+static struct login *login_add(struct logins *logins, uint64_t key, struct bytes token,
+                               const struct principal *who)
+{
+    struct login *login = mem_alloc(logins->mem, sizeof *login + token.size + who->name.size);
+    *login = (struct login){.key = key, .holds = 1, .token_size = token.size};
+    memcpy(login->bytes, token.data, token.size);
+    if (who->name.size > 0)
+        memcpy(login->bytes + token.size, who->name.data, who->name.size);
+    login->who.name = bytes_of(login->bytes + token.size, who->name.size);
+    login->who.revision = who->revision;
+    map_put(&logins->known, key, login);
+    list_push(&logins->used, &login->used);
+    return login;
+}
+
+/* Checks a token that is not known here. */
+static bool token_read(struct front *front, struct bytes token, struct principal *ret_who,
+                       uint64_t *ret_left_s)
+{
+    const struct users *users = machine_users(replica_machine(front->replica));
+    struct buffer *room = &front->logins.room;
+    uint64_t now = wall_s();
+    if (front->config.jwt != NULL) {
+        struct jwt_claims claims = {0};
+        bool good = jwt_verify(front->config.jwt, token, now, room, &claims);
+        *ret_who = claims.who;
+        *ret_left_s = good ? claims.expires_s - now : 0;
+        return good;
+    }
+    struct token_claims claims = {0};
+    bool good = token_verify(users->secret, token, room, &claims);
+    *ret_who = claims.who;
+    *ret_left_s = front->config.token_ttl_s;
+    return good && claims.issued_s + front->config.token_ttl_s > now;
+}
+
+static struct login *login_check(struct front *front, uint64_t key, struct bytes token)
+{
+    struct logins *logins = &front->logins;
+    struct principal who = {BYTES_EMPTY, 0};
+    uint64_t left_s = 0;
+    uint64_t now = uv_now(front->loop);
+    if (!token_read(front, token, &who, &left_s))
+        return NULL;
+    while (!list_empty(&logins->used) &&
+           (logins->known.count >= LOGINS_MAX || login_oldest(logins)->until_ms <= now))
+        login_forget(logins, login_oldest(logins));
+    struct login *login = login_add(logins, key, token, &who);
+    login->ends = front->config.jwt != NULL;
+    login->until_ms = left_s > LIFE_MAX_S ? UINT64_MAX : now + left_s * MS_PER_SECOND;
+    return login;
+}
+
+struct login *login_open(struct front *front, struct bytes token)
+{
+    struct logins *logins = &front->logins;
+    uint64_t now = uv_now(front->loop);
+    uint64_t key = hash_bytes((uint64_t)(uintptr_t)front, token);
+    struct login *login = map_get(&logins->known, key);
+    bool same = login != NULL && login->token_size == token.size &&
+                CRYPTO_memcmp(login->bytes, token.data, token.size) == 0;
+    if (login != NULL && (!same || login->until_ms <= now)) {
+        login_forget(logins, login);
+        login = NULL;
+    }
+    if (login == NULL)
+        login = login_check(front, key, token);
+    if (login == NULL)
+        return NULL;
+    if (!login->ends)
+        login->until_ms = now + front->config.token_ttl_s * MS_PER_SECOND;
+    list_remove(&login->used);
+    list_push(&logins->used, &login->used);
+    login->holds++;
+    return login;
+}
+
+bool login_needs_secret(const struct front *front)
+{
+    return front->config.jwt == NULL &&
+           machine_users(replica_machine(front->replica))->secret.size == 0;
+}
+
+bool login_issue(struct front *front, const struct principal *who, struct buffer *text)
+{
+    const struct users *users = machine_users(replica_machine(front->replica));
+    struct token_claims claims = {*who, wall_s()};
+    if (front->config.jwt != NULL)
+        return jwt_sign(front->config.jwt, who, claims.issued_s, text);
+    token_sign(users->secret, &claims, text);
+    return true;
+}

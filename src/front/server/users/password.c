@@ -1,0 +1,195 @@
+/* Passwords: the work is done by the loop's pool of threads. A hash that Go has made begins with
+ * "$2a$", which means another algorithm here for some passwords: "$2b$" is the one that it used. */
+#include "front/server/call.h"
+
+#include <crypt.h>
+#include <openssl/crypto.h>
+#include <openssl/rand.h>
+
+#define WAITING_MAX 1024U
+#define WAITING_OF_HOST_MAX 256U
+#define WAITING_OF_CONNECTION_MAX 128U
+#define RUNNING_MAX 4U
+#define SALT_SIZE 16
+#define PREFIX_SIZE ((size_t)4) /* "$2b$" */
+
+struct password_job {
+    struct list waiting;
+    uv_work_t work;
+    struct front *front;
+    struct call *call; /* NULL: nobody wants to know any more */
+    password_done_fn done;
+    uint32_t turn; /* those that wait are in this order */
+    unsigned cost;
+    bool compares;
+    bool good;
+    char password[PASSWORD_MAX + 1];
+    char hash[PASSWORD_HASH_SIZE + 1];
+};
+
+void passwords_init(struct passwords *passwords)
+{
+    list_init(&passwords->waiting);
+    passwords->waiting_count = 0;
+    passwords->running = 0;
+}
+
+/* --- On a thread of the pool ------------------------------------------------------------------*/
+
+static void on_work(uv_work_t *work)
+{
+    struct password_job *job = container_of(work, struct password_job, work);
+    struct crypt_data data = {.initialized = 0};
+    char setting[CRYPT_GENSALT_OUTPUT_SIZE];
+    char salt[SALT_SIZE];
+    if (job->compares) {
+        memcpy(setting, job->hash, sizeof job->hash);
+        setting[2] = 'b';
+    } else if (RAND_bytes((unsigned char *)salt, SALT_SIZE) != 1 ||
+               crypt_gensalt_rn("$2b$", job->cost, salt, SALT_SIZE, setting, sizeof setting) ==
+                   NULL) {
+        return;
+    }
+    const char *hash = crypt_r(job->password, setting, &data);
+    job->good = hash != NULL && strlen(hash) == PASSWORD_HASH_SIZE;
+    if (job->good && job->compares)
+        job->good = CRYPTO_memcmp(hash + PREFIX_SIZE, job->hash + PREFIX_SIZE,
+                                  PASSWORD_HASH_SIZE - PREFIX_SIZE) == 0;
+    else if (job->good)
+        memcpy(job->hash, hash, sizeof job->hash);
+    OPENSSL_cleanse(&data, sizeof data);
+}
+
+/* --- On the core ------------------------------------------------------------------------------*/
+
+static void job_free(struct password_job *job)
+{
+    struct mem *mem = job->front->mem;
+    OPENSSL_cleanse(job, sizeof *job);
+    mem_free(mem, job, sizeof *job);
+}
+
+static void on_worked(uv_work_t *work, int cancelled)
+{
+    struct password_job *job = container_of(work, struct password_job, work);
+    struct front *front = job->front;
+    (void)cancelled; /* nobody does that */
+    front->passwords.running--;
+    if (job->call != NULL)
+        job->done(job->call, job->good ? job->hash : NULL);
+    job_free(job);
+    front_wake(front);
+    front_handle_closed(front);
+}
+
+/* Half of the processors are left to everybody else. */
+static unsigned running_max(void)
+{
+    unsigned half = uv_available_parallelism() / 2;
+    return half < 1 ? 1 : half < RUNNING_MAX ? half : RUNNING_MAX;
+}
+
+void passwords_go_on(struct front *front)
+{
+    struct passwords *passwords = &front->passwords;
+    while (!list_empty(&passwords->waiting) && passwords->running < running_max()) {
+        struct password_job *job =
+            container_of(passwords->waiting.next, struct password_job, waiting);
+        list_remove(&job->waiting);
+        passwords->waiting_count--;
+        passwords->running++;
+        front->handles++;
+        (void)uv_queue_work(front->loop, &job->work, on_work, on_worked);
+    }
+}
+
+/* The more of its connection wait already, and then of its host, the later it is a call's turn.
+ * False: too many. */
+static bool turn_of(struct passwords *passwords, const struct call *call, uint32_t *ret_turn)
+{
+    const struct front_session *own = call->stream.session;
+    uint32_t of_connection = 0;
+    uint32_t of_host = 0;
+    list_each (at, &passwords->waiting) {
+        const struct front_session *other =
+            container_of(at, struct password_job, waiting)->call->stream.session;
+        of_connection += other == own;
+        of_host += strcmp(other->remote, own->remote) == 0;
+    }
+    *ret_turn = of_connection * WAITING_OF_HOST_MAX + of_host;
+    return passwords->waiting_count < WAITING_MAX && of_host < WAITING_OF_HOST_MAX &&
+           of_connection < WAITING_OF_CONNECTION_MAX;
+}
+
+static struct password_job *job_begin(struct call *call, const char *password,
+                                      password_done_fn done)
+{
+    struct front *front = call->front;
+    struct passwords *passwords = &front->passwords;
+    uint32_t turn;
+    if (!turn_of(passwords, call, &turn))
+        return NULL;
+    struct password_job *job = mem_zero(front->mem, sizeof *job);
+    job->front = front;
+    job->call = call;
+    job->done = done;
+    job->cost = front->config.bcrypt_cost;
+    memcpy(job->password, password, strnlen(password, PASSWORD_MAX));
+    job->turn = turn;
+    struct list *later = passwords->waiting.next;
+    while (later != &passwords->waiting &&
+           container_of(later, struct password_job, waiting)->turn <= turn)
+        later = later->next;
+    list_push(later, &job->waiting); /* in front of it */
+    passwords->waiting_count++;
+    front_wake(front); /* it begins when the turn ends */
+    return job;
+}
+
+struct password_job *password_hash(struct call *call, const char *password, password_done_fn done)
+{
+    return job_begin(call, password, done);
+}
+
+struct password_job *password_compare(struct call *call, const char *password, struct bytes hash,
+                                      password_done_fn done)
+{
+    struct password_job *job = job_begin(call, password, done);
+    if (job == NULL)
+        return NULL;
+    job->compares = true;
+    if (hash.size == PASSWORD_HASH_SIZE) {
+        memcpy(job->hash, hash.data, hash.size);
+    } else {
+        memset(job->hash, '.', PASSWORD_HASH_SIZE);
+        memcpy(job->hash, "$2b$", PREFIX_SIZE);
+        job->hash[4] = (char)('0' + job->cost / 10);
+        job->hash[5] = (char)('0' + job->cost % 10);
+        job->hash[6] = '$';
+    }
+    return job;
+}
+
+struct password_job *password_compare_user(struct call *call, const struct user *user,
+                                           struct bytes password, password_done_fn done)
+{
+    char room[PASSWORD_MAX + 1];
+    struct text text = text_of(room, sizeof room);
+    text_bytes(&text, password);
+    /* Cut at a NUL byte or at the limit, it would be another password. */
+    bool possible = user != NULL && strlen(room) == password.size;
+    struct password_job *job =
+        password_compare(call, room, possible ? user->password : BYTES_EMPTY, done);
+    OPENSSL_cleanse(room, sizeof room);
+    return job;
+}
+
+void password_cancel(struct password_job *job)
+{
+    job->call = NULL;
+    if (list_empty(&job->waiting))
+        return;
+    list_remove(&job->waiting);
+    job->front->passwords.waiting_count--;
+    job_free(job);
+}

@@ -1,0 +1,31 @@
+/* gRPC's status codes, and their names as Go prints them and metrics use them. */
+#ifndef SYNOD_NET_GRPC_CODE_H
+#define SYNOD_NET_GRPC_CODE_H
+
+enum grpc_code {
+    GRPC_OK = 0,
+    GRPC_CANCELED = 1,
+    GRPC_UNKNOWN = 2,
+    GRPC_INVALID_ARGUMENT = 3,
+    GRPC_DEADLINE_EXCEEDED = 4,
+    GRPC_NOT_FOUND = 5,
+    GRPC_PERMISSION_DENIED = 7,
+    GRPC_RESOURCE_EXHAUSTED = 8,
+    GRPC_FAILED_PRECONDITION = 9,
+    GRPC_ABORTED = 10,
+    GRPC_OUT_OF_RANGE = 11,
+    GRPC_UNIMPLEMENTED = 12,
+    GRPC_INTERNAL = 13,
+    GRPC_UNAVAILABLE = 14,
+    GRPC_DATA_LOSS = 15,
+    GRPC_UNAUTHENTICATED = 16,
+};
+#define GRPC_CODES 17
+
+/* "DeadlineExceeded" and so on; "Unknown" for what is no code. Static storage. */
+const char *grpc_code_name(unsigned code);
+
+/* With GRPC_UNKNOWN, how synod.v1 begins to say that a write may have been done. */
+#define GRPC_OUTCOME_UNKNOWN "synod: outcome unknown"
+
+#endif
