@@ -97,7 +97,7 @@ static void call_headers(const struct front *front, struct buffer *out, uint8_t 
     struct buffer block;
     const struct method *method = &front->methods[choice % front->methods_count];
     buffer_init(&block, fake_mem(), 4096);
-    (void)snprintf(path, sizeof path, "/%s/%s", method->service, method->name);
+    (void)snprintf(path, sizeof path, "/%s/%s", method->service->type->name, method->name);
     hpack_field(&block, ":method", "POST");
     hpack_field(&block, ":scheme", "http");
     hpack_field(&block, ":path", path);

@@ -5,7 +5,7 @@
  * Invariant: the directory gets its name when all of it is on the disk. */
 #include "cli/backup/restore.h"
 
-#include "front/etcd/database_users.h"
+#include "front/etcd/database.h"
 #include "journal/snapshot.h"
 #include "service/service.h"
 #include "world/mem_system.h"

@@ -1,9 +1,7 @@
 /* The Auth service: users, roles, and proving to be one of them. What changes something is a write
  * like others, and the machine judges who may. Passwords are hashed before that, and compared, off
  * this thread (password.h). */
-#include "front/etcd/handlers.h"
-#include "front/etcd/message.h"
-#include "front/server/call.h"
+#include "front/etcd/handler.h"
 
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
@@ -13,33 +11,16 @@ struct password_call {
     struct password_job *job;
     struct users_change change; /* to be made with the hash */
     uint64_t revision;          /* of the users when the password was compared */
-    struct bytes password;      /* it, and the name, follow */
+    size_t password_size;       /* it, and the name, follow */
     char texts[];
 };
 
-static const struct users *call_users(const struct call *call)
-{
-    return machine_users(replica_machine(call->front->replica));
-}
-
 /* --- Changes ----------------------------------------------------------------------------------*/
-
-/* All answers that have only a header are the same on the wire. */
-static void on_changed(struct request *request, enum status status, const struct result *result)
-{
-    struct call *call = call_written(request, status, result);
-    if (call == NULL)
-        return;
-    Etcdserverpb__AuthEnableResponse reply = ETCDSERVERPB__AUTH_ENABLE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
-    reply.header = &header;
-    call_reply(call, &reply.base);
-}
 
 static void change_users(struct call *call, const struct users_change *change)
 {
     struct command command = {.kind = COMMAND_USERS, .users = *change};
-    call_submit(call, &command, on_changed);
+    call_submit(call, &command, reply_done);
 }
 
 static void change_names(struct call *call, enum users_verb verb, const char *name,
@@ -49,86 +30,67 @@ static void change_names(struct call *call, enum users_verb verb, const char *na
                            .verb = verb, .name = bytes_text(name), .value = bytes_text(value)});
 }
 
-void call_auth_enable(struct call *call, struct bytes message)
+static void call_auth_enable(struct call *call, struct bytes message)
 {
     (void)message;
     change_names(call, USERS_ENABLE, "", "");
 }
 
-void call_auth_disable(struct call *call, struct bytes message)
+static void call_auth_disable(struct call *call, struct bytes message)
 {
     (void)message;
     change_names(call, USERS_DISABLE, "", "");
 }
 
-void call_user_delete(struct call *call, struct bytes message)
+static void call_user_delete(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthUserDeleteRequest *request =
-        call_decode(call, &etcdserverpb__auth_user_delete_request__descriptor, message);
-    if (request != NULL)
-        change_names(call, USERS_DELETE, request->name, "");
+    const Etcdserverpb__AuthUserDeleteRequest *request = message;
+    change_names(call, USERS_DELETE, request->name, "");
 }
 
-void call_user_grant_role(struct call *call, struct bytes message)
+static void call_user_grant_role(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthUserGrantRoleRequest *request =
-        call_decode(call, &etcdserverpb__auth_user_grant_role_request__descriptor, message);
-    if (request != NULL)
-        change_names(call, USERS_GRANT, request->user, request->role);
+    const Etcdserverpb__AuthUserGrantRoleRequest *request = message;
+    change_names(call, USERS_GRANT, request->user, request->role);
 }
 
-void call_user_revoke_role(struct call *call, struct bytes message)
+static void call_user_revoke_role(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthUserRevokeRoleRequest *request =
-        call_decode(call, &etcdserverpb__auth_user_revoke_role_request__descriptor, message);
-    if (request != NULL)
-        change_names(call, USERS_REVOKE, request->name, request->role);
+    const Etcdserverpb__AuthUserRevokeRoleRequest *request = message;
+    change_names(call, USERS_REVOKE, request->name, request->role);
 }
 
-void call_role_add(struct call *call, struct bytes message)
+static void call_role_add(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthRoleAddRequest *request =
-        call_decode(call, &etcdserverpb__auth_role_add_request__descriptor, message);
-    if (request != NULL)
-        change_names(call, ROLES_ADD, request->name, "");
+    const Etcdserverpb__AuthRoleAddRequest *request = message;
+    change_names(call, ROLES_ADD, request->name, "");
 }
 
-void call_role_delete(struct call *call, struct bytes message)
+static void call_role_delete(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthRoleDeleteRequest *request =
-        call_decode(call, &etcdserverpb__auth_role_delete_request__descriptor, message);
-    if (request != NULL)
-        change_names(call, ROLES_DELETE, request->role, "");
+    const Etcdserverpb__AuthRoleDeleteRequest *request = message;
+    change_names(call, ROLES_DELETE, request->role, "");
 }
 
-void call_role_grant_permission(struct call *call, struct bytes message)
+static void call_role_grant_permission(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthRoleGrantPermissionRequest *request =
-        call_decode(call, &etcdserverpb__auth_role_grant_permission_request__descriptor, message);
-    if (request == NULL)
-        return;
-    const Authpb__Permission *permission = request->perm;
-    if (permission == NULL) {
+    const Etcdserverpb__AuthRoleGrantPermissionRequest *request = message;
+    if (request->perm == NULL)
         call_refuse(call, REFUSAL_PERMISSION_NOT_GIVEN);
-        return;
-    }
-    change_users(call, &(struct users_change){.verb = ROLES_GRANT,
-                                              .name = bytes_text(request->name),
-                                              .permission = {{message_bytes(permission->key),
-                                                              message_bytes(permission->range_end)},
-                                                             (uint32_t)permission->permtype}});
+    else
+        change_users(call, &(struct users_change){.verb = ROLES_GRANT,
+                                                  .name = bytes_text(request->name),
+                                                  .permission = convert_permission(request->perm)});
 }
 
-void call_role_revoke_permission(struct call *call, struct bytes message)
+static void call_role_revoke_permission(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthRoleRevokePermissionRequest *request =
-        call_decode(call, &etcdserverpb__auth_role_revoke_permission_request__descriptor, message);
-    if (request != NULL)
-        change_users(
-            call, &(struct users_change){.verb = ROLES_REVOKE,
-                                         .name = bytes_text(request->role),
-                                         .permission.range = {message_bytes(request->key),
-                                                              message_bytes(request->range_end)}});
+    const Etcdserverpb__AuthRoleRevokePermissionRequest *request = message;
+    change_users(call,
+                 &(struct users_change){.verb = ROLES_REVOKE,
+                                        .name = bytes_text(request->role),
+                                        .permission.range = {message_bytes(request->key),
+                                                             message_bytes(request->range_end)}});
 }
 
 /* --- Passwords --------------------------------------------------------------------------------*/
@@ -142,20 +104,15 @@ static struct password_call *password_keep(struct call *call, const char *name,
     struct password_call *state = call_state(call, sizeof *state + size + 1 + name_size);
     memcpy(state->texts, password, size + 1);
     memcpy(state->texts + size + 1, name, name_size);
-    state->password = bytes_of(state->texts, size);
+    state->password_size = size;
     state->change.name = bytes_of(state->texts + size + 1, name_size);
     return state;
 }
 
-static void password_forget(struct password_call *state)
-{
-    OPENSSL_cleanse(state->texts, state->password.size);
-}
-
-void call_password_over(struct call *call)
+static void call_password_over(struct call *call)
 {
     struct password_call *state = call->state;
-    password_forget(state);
+    OPENSSL_cleanse(state->texts, state->password_size);
     if (state->job != NULL)
         password_cancel(state->job);
 }
@@ -184,21 +141,17 @@ static void on_hashed(struct call *call, const char *hash)
 static void change_password(struct call *call, enum users_verb verb, const char *name,
                             const char *password)
 {
-    if (strlen(password) > PASSWORD_MAX) {
-        call_fail(call, failure_password_too_long);
+    if (!call_demands(call, strlen(password) <= PASSWORD_MAX,
+                      "synod: a password has 72 bytes at most: take a shorter one"))
         return;
-    }
     struct password_call *state = password_keep(call, name, password);
     state->change.verb = verb;
     password_wait(call, password_hash(call, password, on_hashed));
 }
 
-void call_user_add(struct call *call, struct bytes message)
+static void call_user_add(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthUserAddRequest *request =
-        call_decode(call, &etcdserverpb__auth_user_add_request__descriptor, message);
-    if (request == NULL)
-        return;
+    const Etcdserverpb__AuthUserAddRequest *request = message;
     if (request->options == NULL || !request->options->no_password) {
         change_password(call, USERS_ADD, request->name, request->password);
         return;
@@ -209,12 +162,9 @@ void call_user_add(struct call *call, struct bytes message)
 }
 
 /* With an empty one he cannot prove who he is by any password. */
-void call_user_change_password(struct call *call, struct bytes message)
+static void call_user_change_password(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthUserChangePasswordRequest *request =
-        call_decode(call, &etcdserverpb__auth_user_change_password_request__descriptor, message);
-    if (request == NULL)
-        return;
+    const Etcdserverpb__AuthUserChangePasswordRequest *request = message;
     if (request->password[0] == '\0')
         change_names(call, USERS_PASSWORD, request->name, "");
     else
@@ -225,14 +175,13 @@ void call_user_change_password(struct call *call, struct bytes message)
 
 static void authenticate(struct call *call);
 
-/* Tokens are signed with a secret that the first member that needs it gives the cluster. */
-static void on_secret(struct request *request, enum status status, const struct result *result)
+static void on_secret(struct call *call, const struct result *result)
 {
-    struct call *call = call_written(request, status, result);
-    if (call != NULL)
-        authenticate(call);
+    (void)result;
+    authenticate(call);
 }
 
+/* Tokens are signed with a secret that the first member that needs it gives the cluster. */
 static void secret_make(struct call *call)
 {
     uint8_t secret[TOKEN_SECRET_SIZE];
@@ -242,7 +191,7 @@ static void secret_make(struct call *call)
         return;
     }
     command.users.value = bytes_of(secret, sizeof secret);
-    request_init(&call->request, on_secret);
+    call_when_applied(call, on_secret)->who = NULL;
     replica_submit(call->front->replica, &call->request, &command);
     OPENSSL_cleanse(secret, sizeof secret);
 }
@@ -255,14 +204,10 @@ static void token_reply(struct call *call)
     struct buffer text;
     buffer_init(&text, front->mem, INT32_MAX);
     if (!login_issue(front, &who, &text))
-        call_fail(call, failure_no_signing_key);
+        call_fail_text(call, GRPC_UNKNOWN, "auth: token signing attempted with verify-only key");
     Etcdserverpb__AuthenticateResponse reply = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(front);
-    arena_reset(&front->reply);
-    reply.header = &header;
-    reply.token = message_text(&front->reply, buffer_bytes(&text));
-    call_reply(call, &reply.base);
-    arena_reset(&front->reply);
+    reply.token = message_text(&front->arena, buffer_bytes(&text));
+    reply_now(call, &reply.base);
     buffer_release(&text);
 }
 
@@ -270,7 +215,7 @@ static void token_reply(struct call *call)
 static void on_compared(struct call *call, const char *hash)
 {
     struct password_call *state = call->state;
-    const struct user *user = users_find(call_users(call), state->change.name);
+    const struct user *user = users_find(front_users(call->front), state->change.name);
     state->job = NULL;
     if (user != NULL && user->since > state->revision)
         authenticate(call);
@@ -283,7 +228,7 @@ static void on_compared(struct call *call, const char *hash)
 static void authenticate(struct call *call)
 {
     struct password_call *state = call->state;
-    const struct users *users = call_users(call);
+    const struct users *users = front_users(call->front);
     const struct user *user = users_find(users, state->change.name);
     if (!users->enabled) {
         call_refuse(call, REFUSAL_USERS_DISABLED);
@@ -299,191 +244,116 @@ static void authenticate(struct call *call)
     }
 }
 
-static void on_users_fresh(struct request *request, enum status status, const struct result *result)
+static void on_users_fresh(struct call *call)
 {
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call != NULL && call_read_holds(call))
+    if (call_read_holds(call))
         authenticate(call);
 }
 
-void call_authenticate(struct call *call, struct bytes message)
+static void call_authenticate(struct call *call, const void *message)
 {
-    const Etcdserverpb__AuthenticateRequest *request =
-        call_decode(call, &etcdserverpb__authenticate_request__descriptor, message);
-    if (request == NULL)
-        return;
+    const Etcdserverpb__AuthenticateRequest *request = message;
     char room[400];
     struct text fields = text_of(room, sizeof room);
     text_add(&fields, ",\"name\":");
     text_json(&fields, bytes_text(request->name));
     audit_fields(call, &fields);
     (void)password_keep(call, request->name, request->password);
-    call_read(call, on_users_fresh);
+    call_when_fresh(call, on_users_fresh);
 }
 
 /* --- Questions --------------------------------------------------------------------------------*/
 
-/* Keeps what is asked about, and asks when the local state is fresh. */
-static void question_ask(struct call *call, const char *name, request_done_fn done)
-{
-    size_t size = strlen(name) + 1;
-    memcpy(call_state(call, size), name, size);
-    call_read(call, done);
-}
-
-/* Answers, if what was read is still what it has to be. */
-static void question_answer(struct call *call, const ProtobufCMessage *reply)
-{
-    if (call_read_holds(call))
-        call_reply(call, reply);
-    arena_reset(&call->front->reply);
-}
-
-/* The names of things that begin with them. */
-static char **names_of(struct arena *arena, const void *things, uint32_t count, size_t size)
-{
-    char **names = arena_alloc(arena, count * sizeof *names);
-    for (uint32_t i = 0; i < count; i++)
-        names[i] = message_text(
-            arena, *(const struct bytes *)(const void *)((const uint8_t *)things + i * size));
-    return names;
-}
-
-static void on_status_fresh(struct request *request, enum status status,
-                            const struct result *result)
-{
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL)
-        return;
-    Etcdserverpb__AuthStatusResponse reply = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
-    reply.header = &header;
-    reply.enabled = call_users(call)->enabled;
-    reply.authrevision = call_users(call)->revision;
-    question_answer(call, &reply.base);
-}
-
-void call_auth_status(struct call *call, struct bytes message)
+static void call_auth_status(struct call *call, struct bytes message)
 {
     (void)message;
-    call_read(call, on_status_fresh);
+    Etcdserverpb__AuthStatusResponse reply = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
+    reply.enabled = front_users(call->front)->enabled;
+    reply.authrevision = front_users(call->front)->revision;
+    reply_now(call, &reply.base);
 }
 
-/* Lists of names are the same on the wire: of users, of roles, and of the roles of a user. */
-static void names_answer(struct call *call, const void *things, uint32_t count, size_t size)
+/* Lists of names are the same on the wire: of users, of roles, and of the roles of a user. Each of
+ * the things begins with its name. */
+static void reply_names(struct call *call, const void *things, uint32_t count, size_t size)
 {
     Etcdserverpb__AuthRoleListResponse reply = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
-    reply.header = &header;
     reply.n_roles = count;
-    reply.roles = names_of(&call->front->reply, things, count, size);
-    question_answer(call, &reply.base);
+    reply.roles = arena_alloc(&call->front->arena, count * sizeof *reply.roles);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct bytes *name = (const void *)((const uint8_t *)things + i * size);
+        reply.roles[i] = message_text(&call->front->arena, *name);
+    }
+    reply_now(call, &reply.base);
 }
 
-static void on_users_listed(struct request *request, enum status status,
-                            const struct result *result)
-{
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL)
-        return;
-    const struct users *users = call_users(call);
-    names_answer(call, users->users, users->users_count, sizeof *users->users);
-}
-
-void call_user_list(struct call *call, struct bytes message)
+static void call_user_list(struct call *call, struct bytes message)
 {
     (void)message;
-    call_read(call, on_users_listed);
+    const struct users *users = front_users(call->front);
+    reply_names(call, users->users, users->users_count, sizeof *users->users);
 }
 
-static void on_roles_listed(struct request *request, enum status status,
-                            const struct result *result)
-{
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL)
-        return;
-    const struct users *users = call_users(call);
-    names_answer(call, users->roles, users->roles_count, sizeof *users->roles);
-}
-
-void call_role_list(struct call *call, struct bytes message)
+static void call_role_list(struct call *call, struct bytes message)
 {
     (void)message;
-    call_read(call, on_roles_listed);
+    const struct users *users = front_users(call->front);
+    reply_names(call, users->roles, users->roles_count, sizeof *users->roles);
 }
 
-static void on_user_got(struct request *request, enum status status, const struct result *result)
+static void call_user_get(struct call *call, const void *message)
 {
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL)
+    const Etcdserverpb__AuthUserGetRequest *request = message;
+    const struct user *user = users_find(front_users(call->front), bytes_text(request->name));
+    if (!call_passes(call, access_user(call, bytes_text(request->name))))
         return;
-    struct bytes name = bytes_text(call->state);
-    const struct user *user = users_find(call_users(call), name);
-    enum refusal refusal = access_user(call, name);
-    if (refusal == REFUSAL_NONE && user == NULL)
-        refusal = REFUSAL_USER_NOT_FOUND;
-    if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
+    if (user == NULL)
+        call_refuse(call, REFUSAL_USER_NOT_FOUND);
     else
-        names_answer(call, user->roles, user->roles_count, sizeof *user->roles);
+        reply_names(call, user->roles, user->roles_count, sizeof *user->roles);
 }
 
-void call_user_get(struct call *call, struct bytes message)
-{
-    const Etcdserverpb__AuthUserGetRequest *request =
-        call_decode(call, &etcdserverpb__auth_user_get_request__descriptor, message);
-    if (request != NULL)
-        question_ask(call, request->name, on_user_got);
-}
-
-static void role_answer(struct call *call, const struct user_role *role)
+static void call_role_get(struct call *call, const void *message)
 {
     static const struct permission all = {{{NULL, 0}, {(const uint8_t *)"", 1}}, PERMISSION_BOTH};
-    struct arena *arena = &call->front->reply;
-    bool root = bytes_equal(role->name, bytes_text(ROOT));
-    const struct permission *permissions = root ? &all : role->permissions;
-    uint32_t count = root ? 1 : role->permissions_count;
-    Etcdserverpb__AuthRoleGetResponse reply = ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
-    reply.header = &header;
-    reply.n_perm = count;
-    reply.perm = arena_alloc(arena, count * sizeof *reply.perm);
-    for (uint32_t i = 0; i < count; i++) {
-        reply.perm[i] = arena_alloc(arena, sizeof **reply.perm);
-        authpb__permission__init(reply.perm[i]);
-        reply.perm[i]->permtype = (Authpb__Permission__Type)permissions[i].kind;
-        reply.perm[i]->key = message_data(permissions[i].range.key);
-        reply.perm[i]->range_end = message_data(permissions[i].range.end);
-    }
-    question_answer(call, &reply.base);
-}
-
-static void on_role_got(struct request *request, enum status status, const struct result *result)
-{
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL)
+    const Etcdserverpb__AuthRoleGetRequest *request = message;
+    const struct user_role *role = users_role(front_users(call->front), bytes_text(request->role));
+    if (!call_passes(call, access_role(call, bytes_text(request->role))))
         return;
-    struct bytes name = bytes_text(call->state);
-    const struct user_role *role = users_role(call_users(call), name);
-    enum refusal refusal = access_role(call, name);
-    if (refusal == REFUSAL_NONE && role == NULL)
-        refusal = REFUSAL_ROLE_NOT_FOUND;
-    if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
-    else
-        role_answer(call, role);
+    if (role == NULL) {
+        call_refuse(call, REFUSAL_ROLE_NOT_FOUND);
+        return;
+    }
+    bool root = strcmp(request->role, ROOT) == 0;
+    Etcdserverpb__AuthRoleGetResponse reply = ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
+    reply.n_perm = root ? 1 : role->permissions_count;
+    reply.perm =
+        message_permissions(&call->front->arena, root ? &all : role->permissions, reply.n_perm);
+    reply_now(call, &reply.base);
 }
 
-void call_role_get(struct call *call, struct bytes message)
-{
-    const Etcdserverpb__AuthRoleGetRequest *request =
-        call_decode(call, &etcdserverpb__auth_role_get_request__descriptor, message);
-    if (request != NULL)
-        question_ask(call, request->role, on_role_got);
-}
+const struct method auth_methods[] = {
+    {"Authenticate", "/v3/auth/authenticate", ACCESS_ANYBODY, .request = call_authenticate,
+     .over = call_password_over},
+    {"AuthStatus", "/v3/auth/status", ACCESS_ANYBODY, .fresh = true, .message = call_auth_status},
+    {"AuthEnable", "/v3/auth/enable", ACCESS_ASKED, .message = call_auth_enable},
+    {"AuthDisable", "/v3/auth/disable", ACCESS_ASKED, .message = call_auth_disable},
+    {"UserAdd", "/v3/auth/user/add", ACCESS_ROOT, .request = call_user_add,
+     .over = call_password_over},
+    {"UserGet", "/v3/auth/user/get", ACCESS_ASKED, .fresh = true, .request = call_user_get},
+    {"UserList", "/v3/auth/user/list", ACCESS_ROOT, .fresh = true, .message = call_user_list},
+    {"UserDelete", "/v3/auth/user/delete", ACCESS_ASKED, .request = call_user_delete},
+    {"UserChangePassword", "/v3/auth/user/changepw", ACCESS_ROOT,
+     .request = call_user_change_password, .over = call_password_over},
+    {"UserGrantRole", "/v3/auth/user/grant", ACCESS_ASKED, .request = call_user_grant_role},
+    {"UserRevokeRole", "/v3/auth/user/revoke", ACCESS_ASKED, .request = call_user_revoke_role},
+    {"RoleAdd", "/v3/auth/role/add", ACCESS_ROOT, .request = call_role_add},
+    {"RoleGet", "/v3/auth/role/get", ACCESS_ASKED, .fresh = true, .request = call_role_get},
+    {"RoleList", "/v3/auth/role/list", ACCESS_ROOT, .fresh = true, .message = call_role_list},
+    {"RoleDelete", "/v3/auth/role/delete", ACCESS_ASKED, .request = call_role_delete},
+    {"RoleGrantPermission", "/v3/auth/role/grant", ACCESS_ROOT,
+     .request = call_role_grant_permission},
+    {"RoleRevokePermission", "/v3/auth/role/revoke", ACCESS_ASKED,
+     .request = call_role_revoke_permission},
+    {NULL},
+};

@@ -3,14 +3,15 @@
  *
  * A change is answered when a read that was asked for after it has been: then the members agree in
  * their new form. */
-#include "front/etcd/handlers.h"
-#include "front/etcd/message.h"
-#include "front/server/call.h"
+#include "front/etcd/handler.h"
 
 #include <stdlib.h>
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define DIGITS "0123456789"
+
+static const struct failure bad_urls = {GRPC_INVALID_ARGUMENT,
+                                        "etcdserver: given member URLs are invalid"};
 
 /* The change that a call has asked for. */
 struct membership {
@@ -20,26 +21,17 @@ struct membership {
 
 /* --- Answers ----------------------------------------------------------------------------------*/
 
-static char **member_urls(struct arena *arena, const struct bytes *urls, uint32_t count)
-{
-    char **texts = arena_alloc(arena, count * sizeof *texts);
-    for (uint32_t i = 0; i < count; i++)
-        texts[i] = message_text(arena, urls[i]);
-    return texts;
-}
-
 static Etcdserverpb__Member *member_message(struct front *front,
                                             const struct command_member *member)
 {
-    struct arena *arena = &front->reply;
-    Etcdserverpb__Member *message = arena_alloc(arena, sizeof *message);
-    etcdserverpb__member__init(message);
+    struct arena *arena = &front->arena;
+    Etcdserverpb__Member *message = message_new(arena, &etcdserverpb__member__descriptor);
     message->id = member->id;
     message->name = message_text(arena, member->name);
     message->n_peerurls = member->peer_urls_count;
-    message->peerurls = member_urls(arena, member->peer_urls, member->peer_urls_count);
+    message->peerurls = message_texts(arena, member->peer_urls, member->peer_urls_count);
     message->n_clienturls = member->client_urls_count;
-    message->clienturls = member_urls(arena, member->client_urls, member->client_urls_count);
+    message->clienturls = message_texts(arena, member->client_urls, member->client_urls_count);
     message->islearner = replica_learns(front->replica, member->id);
     message->synod_rank = replica_rank(front->replica, member->id) - RANK_USUAL;
     return message;
@@ -55,8 +47,8 @@ static int compare_members(const void *a, const void *b)
 static Etcdserverpb__Member **members_message(struct front *front, size_t *ret_count)
 {
     uint32_t count;
-    struct command_member *members = replica_members(front->replica, &front->reply, &count);
-    Etcdserverpb__Member **messages = arena_alloc(&front->reply, count * sizeof *messages);
+    struct command_member *members = replica_members(front->replica, &front->arena, &count);
+    Etcdserverpb__Member **messages = arena_alloc(&front->arena, count * sizeof *messages);
     for (uint32_t i = 0; i < count; i++)
         messages[i] = member_message(front, &members[i]);
     qsort(messages, count, sizeof *messages, compare_members);
@@ -69,22 +61,16 @@ static void members_reply(struct call *call)
 {
     struct front *front = call->front;
     Etcdserverpb__MemberListResponse reply = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header(front, 0);
-    arena_reset(&front->reply);
-    reply.header = &header;
     reply.members = members_message(front, &reply.n_members);
-    call_reply(call, &reply.base);
-    arena_reset(&front->reply);
+    reply_at(call, &reply.base, 0);
 }
 
-static void added_reply(struct call *call, const struct membership *change)
+static void added_reply(struct call *call)
 {
+    const struct membership *change = call->state;
     struct front *front = call->front;
     Etcdserverpb__MemberAddResponse reply = ETCDSERVERPB__MEMBER_ADD_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header(front, 0);
     Etcdserverpb__Member added = ETCDSERVERPB__MEMBER__INIT;
-    arena_reset(&front->reply);
-    reply.header = &header;
     reply.members = members_message(front, &reply.n_members);
     added.id = change->id;
     for (size_t i = 0; i < reply.n_members; i++) {
@@ -94,27 +80,14 @@ static void added_reply(struct call *call, const struct membership *change)
     /* What was asked for: one that is to vote may have to catch up first, and learn until then. */
     added.islearner = change->verb == MEMBER_ADD_LEARNER;
     reply.member = &added;
-    call_reply(call, &reply.base);
-    arena_reset(&front->reply);
+    reply_at(call, &reply.base, 0);
 }
 
-static void on_members_fresh(struct request *request, enum status status,
-                             const struct result *result)
+static void call_member_list(struct call *call, const void *message)
 {
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call != NULL)
-        members_reply(call);
-}
-
-void call_member_list(struct call *call, struct bytes message)
-{
-    const Etcdserverpb__MemberListRequest *request =
-        call_decode(call, &etcdserverpb__member_list_request__descriptor, message);
-    if (request == NULL)
-        return;
+    const Etcdserverpb__MemberListRequest *request = message;
     if (request->linearizable)
-        call_read(call, on_members_fresh);
+        call_when_fresh(call, members_reply);
     else
         members_reply(call);
 }
@@ -177,20 +150,6 @@ static bool read_urls(char *const *texts, size_t count, struct bytes urls[ADDRES
 
 /* --- Changes ----------------------------------------------------------------------------------*/
 
-static void on_change_fresh(struct request *request, enum status status,
-                            const struct result *result)
-{
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL)
-        return;
-    const struct membership *change = call->state;
-    if (change->verb == MEMBER_ADD || change->verb == MEMBER_ADD_LEARNER)
-        added_reply(call, change);
-    else
-        members_reply(call);
-}
-
 /* It is in the log. A read shows that the members agree in their new form; a member that has
  * removed itself has no part in that, and nothing to read any more. */
 static void on_change_chosen(struct request *request, enum status status,
@@ -198,17 +157,16 @@ static void on_change_chosen(struct request *request, enum status status,
 {
     struct call *call = container_of(request, struct call, request);
     struct membership *change = call->state;
-    if (status == STATUS_INVALID) {
-        call_fail(call, failure_member_urls);
-    } else if (status != STATUS_OK) {
-        call_fail(call, failure_of_status(status));
+    bool adds = change->verb == MEMBER_ADD || change->verb == MEMBER_ADD_LEARNER;
+    if (status != STATUS_OK) {
+        call_fail(call, status == STATUS_INVALID ? bad_urls : failure_of_status(status));
     } else if (result->refusal != REFUSAL_NONE) {
         call_refuse(call, result->refusal);
     } else if (change->verb == MEMBER_REMOVE && change->id == front_status(call->front)->member) {
         members_reply(call);
     } else {
         change->id = result->member.id;
-        call_read(call, on_change_fresh);
+        call_when_fresh(call, adds ? added_reply : members_reply);
     }
 }
 
@@ -244,40 +202,44 @@ static void change_addresses(struct call *call, enum member_verb verb, uint64_t 
                                                      .peer_urls = urls,
                                                      .peer_urls_count = (uint32_t)count});
     else
-        call_fail(call, failure_member_urls);
+        call_fail(call, bad_urls);
 }
 
-void call_member_add(struct call *call, struct bytes message)
+static void call_member_add(struct call *call, const void *message)
 {
-    const Etcdserverpb__MemberAddRequest *request =
-        call_decode(call, &etcdserverpb__member_add_request__descriptor, message);
-    if (request != NULL)
-        change_addresses(call, request->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD, 0,
-                         request->peerurls, request->n_peerurls);
+    const Etcdserverpb__MemberAddRequest *request = message;
+    change_addresses(call, request->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD, 0,
+                     request->peerurls, request->n_peerurls);
 }
 
-void call_member_update(struct call *call, struct bytes message)
+static void call_member_update(struct call *call, const void *message)
 {
-    const Etcdserverpb__MemberUpdateRequest *request =
-        call_decode(call, &etcdserverpb__member_update_request__descriptor, message);
-    if (request != NULL)
-        change_addresses(call, MEMBER_UPDATE, request->id, request->peerurls, request->n_peerurls);
+    const Etcdserverpb__MemberUpdateRequest *request = message;
+    change_addresses(call, MEMBER_UPDATE, request->id, request->peerurls, request->n_peerurls);
 }
 
 /* Whether enough of the others are there is judged now, and it may be carried out later. But it is
  * only asked for while something can be decided, as all changes are (method.h: fresh). */
-void call_member_remove(struct call *call, struct bytes message)
+static void call_member_remove(struct call *call, const void *message)
 {
-    const Etcdserverpb__MemberRemoveRequest *request =
-        call_decode(call, &etcdserverpb__member_remove_request__descriptor, message);
-    if (request != NULL)
-        change_members(call, &(struct member_change){.verb = MEMBER_REMOVE, .id = request->id});
+    const Etcdserverpb__MemberRemoveRequest *request = message;
+    change_members(call, &(struct member_change){.verb = MEMBER_REMOVE, .id = request->id});
 }
 
-void call_member_promote(struct call *call, struct bytes message)
+static void call_member_promote(struct call *call, const void *message)
 {
-    const Etcdserverpb__MemberPromoteRequest *request =
-        call_decode(call, &etcdserverpb__member_promote_request__descriptor, message);
-    if (request != NULL)
-        change_members(call, &(struct member_change){.verb = MEMBER_PROMOTE, .id = request->id});
+    const Etcdserverpb__MemberPromoteRequest *request = message;
+    change_members(call, &(struct member_change){.verb = MEMBER_PROMOTE, .id = request->id});
 }
+
+const struct method cluster_methods[] = {
+    {"MemberList", "/v3/cluster/member/list", ACCESS_USER, .request = call_member_list},
+    {"MemberAdd", "/v3/cluster/member/add", ACCESS_ROOT, .fresh = true, .request = call_member_add},
+    {"MemberRemove", "/v3/cluster/member/remove", ACCESS_ROOT, .fresh = true,
+     .request = call_member_remove},
+    {"MemberUpdate", "/v3/cluster/member/update", ACCESS_ROOT, .fresh = true,
+     .request = call_member_update},
+    {"MemberPromote", "/v3/cluster/member/promote", ACCESS_ROOT, .fresh = true,
+     .request = call_member_promote},
+    {NULL},
+};

@@ -1,8 +1,7 @@
-/* Requests into commands, results into answers. A request is read where it lies, without the
+/* Requests into commands. A request is read where it lies, without the
  * library: what comes out points into the message, and a few bytes that stand for a large structure
  * are noticed before anything is made of them. */
-#include "front/etcd/convert.h"
-#include "front/server/call.h"
+#include "front/etcd/handler.h"
 
 /* Of all that one transaction is unfolded to. */
 #define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
@@ -253,98 +252,14 @@ enum status convert_txn(struct bytes message, uint32_t ops_max, struct arena *ar
     return txn_read(&u, message, 1, ret_command);
 }
 
-/* --- Results ----------------------------------------------------------------------------------*/
-
-void convert_range_result(const struct range_result *result, struct arena *arena,
-                          Etcdserverpb__RangeResponse *ret_reply)
+struct permission convert_permission(const Authpb__Permission *message)
 {
-    etcdserverpb__range_response__init(ret_reply);
-    ret_reply->n_kvs = result->kvs_count;
-    ret_reply->kvs = message_kvs(arena, result->kvs, result->kvs_count);
-    ret_reply->more = result->more;
-    ret_reply->count = result->count;
+    return (struct permission){{message_bytes(message->key), message_bytes(message->range_end)},
+                               (uint32_t)message->permtype};
 }
 
-void convert_put_result(const struct result *result, struct arena *arena,
-                        Etcdserverpb__PutResponse *ret_reply)
+bool range_is_empty(const struct key_range *range)
 {
-    etcdserverpb__put_response__init(ret_reply);
-    if (!result->put.has_previous)
-        return;
-    ret_reply->prev_kv = arena_alloc(arena, sizeof *ret_reply->prev_kv);
-    message_kv(ret_reply->prev_kv, &result->put.previous);
-}
-
-void convert_delete_result(const struct result *result, struct arena *arena,
-                           Etcdserverpb__DeleteRangeResponse *ret_reply)
-{
-    etcdserverpb__delete_range_response__init(ret_reply);
-    ret_reply->deleted = result->delete.deleted;
-    if (result->delete.previous == NULL)
-        return;
-    ret_reply->n_prev_kvs = result->delete.previous_count;
-    ret_reply->prev_kvs =
-        message_kvs(arena, result->delete.previous, result->delete.previous_count);
-}
-
-/* Inside a transaction a header has the revision and nothing else; it is never absent. */
-static Etcdserverpb__ResponseHeader *inner_header(struct arena *arena, int64_t revision)
-{
-    Etcdserverpb__ResponseHeader *header = arena_alloc(arena, sizeof *header);
-    etcdserverpb__response_header__init(header);
-    header->revision = revision;
-    return header;
-}
-
-static void convert_operation_range(const struct result *result, struct arena *arena,
-                                    Etcdserverpb__ResponseOp *op)
-{
-    op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
-    op->response_range = arena_alloc(arena, sizeof *op->response_range);
-    convert_range_result(&result->range, arena, op->response_range);
-    op->response_range->header = inner_header(arena, result->revision);
-}
-
-static void convert_operation_result(const struct result *result, struct arena *arena,
-                                     Etcdserverpb__ResponseOp *op)
-{
-    etcdserverpb__response_op__init(op);
-    switch (result->kind) {
-    case COMMAND_RANGE:
-        convert_operation_range(result, arena, op);
-        break;
-    case COMMAND_PUT:
-        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
-        op->response_put = arena_alloc(arena, sizeof *op->response_put);
-        convert_put_result(result, arena, op->response_put);
-        op->response_put->header = inner_header(arena, result->revision);
-        break;
-    case COMMAND_DELETE:
-        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
-        op->response_delete_range = arena_alloc(arena, sizeof *op->response_delete_range);
-        convert_delete_result(result, arena, op->response_delete_range);
-        op->response_delete_range->header = inner_header(arena, result->revision);
-        break;
-    default:
-        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN;
-        op->response_txn = arena_alloc(arena, sizeof *op->response_txn);
-        convert_txn_result(result, arena, op->response_txn);
-        op->response_txn->header = inner_header(arena, 0);
-        break;
-    }
-}
-
-void convert_txn_result(const struct result *result, struct arena *arena,
-                        Etcdserverpb__TxnResponse *ret_reply)
-{
-    size_t count = result->txn.count;
-    etcdserverpb__txn_response__init(ret_reply);
-    ret_reply->succeeded = result->txn.succeeded;
-    ret_reply->n_responses = count;
-    ret_reply->responses = arena_alloc(arena, count * sizeof(void *));
-    Etcdserverpb__ResponseOp *operations = arena_alloc(arena, count * sizeof *operations);
-    for (size_t i = 0; i < count; i++) {
-        convert_operation_result(&result->txn.operations[i], arena, &operations[i]);
-        ret_reply->responses[i] = &operations[i];
-    }
+    bool open_end = range->end.size == 1 && range->end.data[0] == 0;
+    return range->end.size > 0 && !open_end && bytes_compare(range->key, range->end) >= 0;
 }

@@ -1,11 +1,12 @@
 /* Reading an etcd's database. Bytes are doubted twice: pages by bolt, and what they say by the
  * store, which takes no history that could not have grown by itself. */
 #include "front/etcd/database.h"
-#include "front/etcd/convert.h"
+#include "front/etcd/handler.h"
 
 #include <openssl/evp.h>
 
-#define REVISION_SIZE 17u
+/* More changes of users than a cluster makes after its backup. */
+#define REVISION_LEAP UINT64_C(1000000000)
 #define COMPACTION_SLICE 65536u
 
 /* A backup is pages, and 32 bytes more: their SHA-256. */
@@ -202,4 +203,105 @@ enum status database_extras(const struct database *database, struct machine *mac
     else if (status != STATUS_OK || pairs.failed)
         status = damaged(error, DATABASE_EXTRAS);
     return status;
+}
+
+/* --- Its users ---------------------------------------------------------------------------------*/
+
+/* They are made by the changes that made them in etcd, so they are such as can be. */
+static bool apply(struct users *users, struct users_change change)
+{
+    return users_change_check(&change) == REFUSAL_NONE &&
+           users_apply(users, &change) == REFUSAL_NONE;
+}
+
+static bool read_role(struct users *users, struct arena *arena, struct bytes value)
+{
+    const Authpb__Role *role = message_unfold(arena, &authpb__role__descriptor, value);
+    if (role == NULL ||
+        !apply(users, (struct users_change){.verb = ROLES_ADD, .name = message_bytes(role->name)}))
+        return false;
+    for (size_t i = 0; i < role->n_keypermission; i++) {
+        struct permission permission = convert_permission(role->keypermission[i]);
+        /* etcd 3.4 keeps permissions for empty ranges, which allow nothing. */
+        if (!range_is_empty(&permission.range) &&
+            !apply(users, (struct users_change){.verb = ROLES_GRANT,
+                                                .name = message_bytes(role->name),
+                                                .permission = permission}))
+            return false;
+    }
+    return true;
+}
+
+static bool read_user(struct users *users, struct arena *arena, struct bytes value)
+{
+    const Authpb__User *user = message_unfold(arena, &authpb__user__descriptor, value);
+    if (user == NULL)
+        return false;
+    struct users_change add = {.verb = USERS_ADD,
+                               .passwordless = user->options != NULL && user->options->no_password,
+                               .name = message_bytes(user->name),
+                               .value = message_bytes(user->password)};
+    bool good = apply(users, add);
+    for (size_t i = 0; good && i < user->n_roles; i++)
+        good = apply(users, (struct users_change){.verb = USERS_GRANT,
+                                                  .name = message_bytes(user->name),
+                                                  .value = bytes_text(user->roles[i])});
+    return good;
+}
+
+/* Files of older etcds have no such bucket before it is used. */
+static bool each(const struct database *database, const char *bucket, struct users *users,
+                 bool (*read)(struct users *users, struct arena *arena, struct bytes value))
+{
+    struct bolt_cursor pairs;
+    struct bytes key;
+    struct bytes value;
+    struct arena arena;
+    if (!bolt_bucket(&database->file, bucket, &pairs))
+        return !pairs.failed;
+    arena_init(&arena, users->mem);
+    bool good = true;
+    while (good && bolt_next(&pairs, &key, &value)) {
+        good = read(users, &arena, value);
+        arena_reset(&arena);
+    }
+    arena_release(&arena);
+    return good && !pairs.failed;
+}
+
+/* Whether users are asked who they are, and how often users have changed. */
+static bool read_auth(const struct database *database, struct users *users)
+{
+    struct bolt_cursor pairs;
+    struct bytes key;
+    struct bytes value;
+    bool enabled = false;
+    uint64_t revision = 0;
+    if (!bolt_bucket(&database->file, "auth", &pairs))
+        return !pairs.failed;
+    while (bolt_next(&pairs, &key, &value)) {
+        if (bytes_equal(key, bytes_text("authEnabled")))
+            enabled = value.size != 1 || value.data[0] != 0; /* in doubt, they are */
+        if (bytes_equal(key, bytes_text("authRevision")) && value.size == 8)
+            revision = load_be64(value.data);
+    }
+    bool good = !enabled || apply(users, (struct users_change){.verb = USERS_ENABLE});
+    if (revision > users->revision)
+        users->revision = revision;
+    /* A file does not say since when each is who he is. So a token that was given for another state
+     * of users is worth nothing, be that an earlier one or a later one. */
+    if (users->users_count > 0)
+        good &= !__builtin_add_overflow(users->revision, REVISION_LEAP, &users->revision);
+    for (uint32_t i = 0; i < users->users_count; i++)
+        users->users[i].since = users->revision;
+    return good && !pairs.failed;
+}
+
+enum status database_users(const struct database *database, struct users *users, struct text *error)
+{
+    if (each(database, "authRoles", users, read_role) &&
+        each(database, "authUsers", users, read_user) && read_auth(database, users))
+        return STATUS_OK;
+    text_add(error, "is damaged in its users or roles");
+    return STATUS_CORRUPT;
 }

@@ -1,5 +1,5 @@
-/* Database: the file of an etcd, read: one that it made, or a backup of Synod (backup.h), with its
- * checksum at the end or without. src/bolt/README.md says what is in it. */
+/* Database: the file of an etcd, read: one that it made, or a backup of Synod (snapshot.c), with
+ * its checksum at the end or without. src/bolt/README.md says what is in it. */
 #ifndef SYNOD_FRONT_ETCD_DATABASE_H
 #define SYNOD_FRONT_ETCD_DATABASE_H
 
@@ -7,6 +7,9 @@
 #include "service/service.h"
 
 #define DATABASE_SUM_SIZE 32u
+/* A revision as a key: u64, '_', u64, both big-endian; 't' behind them says that it is a deletion.
+ */
+#define REVISION_SIZE 17u
 /* The bucket of what etcd does not have, and passes over. */
 #define DATABASE_EXTRAS "synod"
 
@@ -42,5 +45,8 @@ enum status database_restore(const struct database *database, const struct datab
 /* Streams and the log's clock, if it has any, into a machine that has applied nothing yet. */
 enum status database_extras(const struct database *database, struct machine *machine,
                             struct text *error) MUST_CHECK;
+/* Users and roles, into users that are new. */
+enum status database_users(const struct database *database, struct users *users,
+                           struct text *error) MUST_CHECK;
 
 #endif

@@ -1,10 +1,6 @@
 /* grpc.health.v1: the one service "" is healthy while this member serves. A watch is told at once
  * and then at every change. */
-#include "front/etcd/handlers.h"
-#include "front/etcd/message.h"
-#include "front/server/call.h"
-
-#include <health.pb-c.h>
+#include "front/etcd/handler.h"
 
 #define WATCH_CHECK_MS 500
 
@@ -25,17 +21,9 @@ static serving health_now(struct front *front)
     return front_status(front)->serving && !front_corrupt(front) ? SERVING : NOT_SERVING;
 }
 
-static const Grpc__Health__V1__HealthCheckRequest *health_request(struct call *call,
-                                                                  struct bytes message)
+static void call_health_check(struct call *call, const void *message)
 {
-    return call_decode(call, &grpc__health__v1__health_check_request__descriptor, message);
-}
-
-void call_health_check(struct call *call, struct bytes message)
-{
-    const Grpc__Health__V1__HealthCheckRequest *request = health_request(call, message);
-    if (request == NULL)
-        return;
+    const Grpc__Health__V1__HealthCheckRequest *request = message;
     if (request->service[0] != '\0') {
         call_fail_text(call, GRPC_NOT_FOUND, "unknown service");
         return;
@@ -50,7 +38,7 @@ static void health_tell(struct health_watch *watch, serving status)
     Grpc__Health__V1__HealthCheckResponse reply = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
     reply.status = status;
     watch->told = status;
-    call_send(watch->call, &reply.base);
+    call_send(watch->call, &reply.base, BYTES_EMPTY);
 }
 
 static void on_check(struct timer *timer)
@@ -63,11 +51,9 @@ static void on_check(struct timer *timer)
     timer_set(front_timers(front), &watch->timer, WATCH_CHECK_MS);
 }
 
-void call_health_watch(struct call *call, struct bytes message)
+static void call_health_watch(struct call *call, const void *message)
 {
-    const Grpc__Health__V1__HealthCheckRequest *request = health_request(call, message);
-    if (request == NULL || call->state != NULL)
-        return;
+    const Grpc__Health__V1__HealthCheckRequest *request = message;
     struct health_watch *watch = call_state(call, sizeof *watch);
     watch->call = call;
     timer_init(&watch->timer, on_check);
@@ -79,15 +65,15 @@ void call_health_watch(struct call *call, struct bytes message)
     timer_set(front_timers(call->front), &watch->timer, WATCH_CHECK_MS);
 }
 
-/* The client has asked; it goes on listening. */
-void call_health_watch_half_closed(struct call *call)
-{
-    if (call->state == NULL)
-        call_fail_text(call, GRPC_INTERNAL, "the request ended before its message");
-}
-
-void call_health_watch_over(struct call *call)
+static void call_health_watch_over(struct call *call)
 {
     struct health_watch *watch = call->state;
     timer_clear(front_timers(call->front), &watch->timer);
 }
+
+const struct method health_methods[] = {
+    {"Check", NULL, ACCESS_ANYBODY, .request = call_health_check},
+    {"Watch", NULL, ACCESS_ANYBODY, .stream = true, .request = call_health_watch,
+     .over = call_health_watch_over},
+    {NULL},
+};

@@ -1,53 +1,37 @@
 /* The Maintenance service but for the snapshot: what operators ask a single member. Nearly all of
  * it is answered from local state. */
-#include "front/etcd/handlers.h"
-#include "front/etcd/message.h"
-#include "front/server/call.h"
-#include "store/store.h"
+#include "front/etcd/handler.h"
 
 #define HASH_SLICE ((uint64_t)1024 * 1024)              /* some two thousand small keys */
 #define QUOTA_DEFAULT (INT64_C(2) * 1024 * 1024 * 1024) /* what etcd shows when none is set */
 
 /* --- Status -----------------------------------------------------------------------------------*/
 
-static const char *alarm_name(enum alarm_kind kind)
-{
-    return kind == ALARM_NO_SPACE ? "NOSPACE" : kind == ALARM_CORRUPT ? "CORRUPT" : "NONE";
-}
-
-static char *alarm_text(struct arena *arena, const struct alarm *alarm)
-{
-    char room[80];
-    struct text text = text_of(room, sizeof room);
-    text_add(&text, "memberID:");
-    text_u64(&text, alarm->member);
-    text_add(&text, " alarm:");
-    text_add(&text, alarm_name(alarm->kind));
-    text_add(&text, " ");
-    return message_text(arena, bytes_of(room, text.size));
-}
-
 static void status_errors(struct front *front, Etcdserverpb__StatusResponse *reply)
 {
     uint32_t count;
-    const struct alarm *alarms = machine_alarms(replica_machine(front->replica), &count);
-    reply->errors = arena_alloc(&front->reply, (count + 3) * sizeof(char *));
+    const struct alarm *alarms = machine_alarms(front_machine(front), &count);
+    struct bytes *errors = arena_alloc(&front->arena, (count + 3) * sizeof *errors);
     if (reply->leader == 0)
-        reply->errors[reply->n_errors++] =
-            message_text(&front->reply, bytes_text("etcdserver: no leader"));
+        errors[reply->n_errors++] = bytes_text(failure_no_leader.text);
     /* A learner is in good order without one. */
     if (!front_status(front)->votes && !replica_learns(front->replica, front_status(front)->member))
-        reply->errors[reply->n_errors++] = message_text(
-            &front->reply, bytes_text("synod: this member has no vote yet; its log says why"));
+        errors[reply->n_errors++] =
+            bytes_text("synod: this member has no vote yet; its log says why");
     if (!replica_recent(front->replica))
-        reply->errors[reply->n_errors++] =
-            message_text(&front->reply, bytes_text("synod: what this member has may be older than "
-                                                   "its --max-staleness allows"));
-    for (uint32_t i = 0; i < count; i++)
-        reply->errors[reply->n_errors++] = alarm_text(&front->reply, &alarms[i]);
+        errors[reply->n_errors++] =
+            bytes_text("synod: what this member has may be older than its --max-staleness allows");
+    for (uint32_t i = 0; i < count; i++) {
+        char text[80];
+        const char *other = alarms[i].kind == ALARM_CORRUPT ? "CORRUPT" : "NONE";
+        snprintf(text, sizeof text, "memberID:%" PRIu64 " alarm:%s ", alarms[i].member,
+                 alarms[i].kind == ALARM_NO_SPACE ? "NOSPACE" : other);
+        errors[reply->n_errors++] = arena_copy(&front->arena, bytes_text(text));
+    }
+    reply->errors = message_texts(&front->arena, errors, reply->n_errors);
 }
 
-void call_status(struct call *call, struct bytes message)
+static void call_status(struct call *call, struct bytes message)
 {
     (void)message;
     struct front *front = call->front;
@@ -55,13 +39,11 @@ void call_status(struct call *call, struct bytes message)
     const struct store *store = front_store(front);
     static char version[] = ETCD_API_VERSION;
     Etcdserverpb__StatusResponse reply = ETCDSERVERPB__STATUS_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(front);
     Etcdserverpb__DowngradeInfo downgrade = ETCDSERVERPB__DOWNGRADE_INFO__INIT;
-    reply.header = &header;
     reply.version = version;
     reply.storageversion = version;
     reply.downgradeinfo = &downgrade;
-    uint64_t keyspaces = machine_keyspaces_size(replica_machine(front->replica));
+    uint64_t keyspaces = machine_keyspaces_size(front_machine(front));
     reply.dbsize = (int64_t)(store_size(store) + keyspaces);
     reply.dbsizeinuse = reply.dbsize; /* the difference is what a defragmentation would free */
     reply.dbsizequota = status->quota_bytes == 0 ? QUOTA_DEFAULT : (int64_t)status->quota_bytes;
@@ -70,84 +52,48 @@ void call_status(struct call *call, struct bytes message)
     reply.raftappliedindex = status->slot_applied;
     reply.raftterm = status->term;
     reply.islearner = !status->votes;
-    arena_reset(&front->reply);
     status_errors(front, &reply);
     call_tell_age(call);
-    call_reply(call, &reply.base);
-    arena_reset(&front->reply);
+    reply_now(call, &reply.base);
 }
 
 /* --- Alarm ------------------------------------------------------------------------------------*/
 
-/* Answers with the alarms that match; `kind` NONE and `member` 0 match all. */
-static void alarm_list(struct front *front, uint64_t member, enum alarm_kind kind,
-                       Etcdserverpb__AlarmResponse *reply)
-{
-    uint32_t count;
-    const struct alarm *alarms = machine_alarms(replica_machine(front->replica), &count);
-    arena_reset(&front->reply);
-    reply->alarms = arena_alloc(&front->reply, count * sizeof(void *));
-    for (uint32_t i = 0; i < count; i++) {
-        if ((member != 0 && alarms[i].member != member) ||
-            (kind != ALARM_NONE && alarms[i].kind != kind))
-            continue;
-        Etcdserverpb__AlarmMember *alarm = arena_alloc(&front->reply, sizeof *alarm);
-        etcdserverpb__alarm_member__init(alarm);
-        alarm->memberid = alarms[i].member;
-        alarm->alarm = (Etcdserverpb__AlarmType)alarms[i].kind;
-        reply->alarms[reply->n_alarms++] = alarm;
-    }
-}
-
-static void alarm_reply(struct call *call, Etcdserverpb__AlarmResponse *reply)
-{
-    struct front *front = call->front;
-    Etcdserverpb__ResponseHeader header = message_header_now(front);
-    reply->header = &header;
-    call_reply(call, &reply->base);
-    reply->header = NULL;
-    arena_reset(&front->reply);
-}
-
-struct alarm_change {
+struct alarm_call {
     bool activate;
     bool existed; /* it was there before it was lowered */
     struct alarm alarm;
 };
 
-static void on_alarm_changed(struct request *request, enum status status,
-                             const struct result *result)
+/* Answers with those that match what was asked for; there, NONE and 0 match all. */
+static void reply_alarms(struct call *call, const struct alarm *alarms, uint32_t count)
 {
-    struct call *call = call_written(request, status, result);
-    if (call == NULL)
-        return;
-    const struct alarm_change *change = call->state;
+    const struct alarm *asked = &((const struct alarm_call *)call->state)->alarm;
     Etcdserverpb__AlarmResponse reply = ETCDSERVERPB__ALARM_RESPONSE__INIT;
-    Etcdserverpb__AlarmMember member = ETCDSERVERPB__ALARM_MEMBER__INIT;
-    Etcdserverpb__AlarmMember *members[] = {&member};
-    member.memberid = change->alarm.member;
-    member.alarm = (Etcdserverpb__AlarmType)change->alarm.kind;
-    reply.alarms = members;
-    reply.n_alarms = (change->activate && change->alarm.kind != ALARM_NONE) || change->existed;
-    alarm_reply(call, &reply);
+    reply.alarms =
+        message_list(&call->front->arena, &etcdserverpb__alarm_member__descriptor, count);
+    for (uint32_t i = 0; i < count; i++) {
+        if ((asked->member != 0 && alarms[i].member != asked->member) ||
+            (asked->kind != ALARM_NONE && alarms[i].kind != asked->kind))
+            continue;
+        reply.alarms[reply.n_alarms]->memberid = alarms[i].member;
+        reply.alarms[reply.n_alarms++]->alarm = (Etcdserverpb__AlarmType)alarms[i].kind;
+    }
+    reply_now(call, &reply.base);
 }
 
-static bool alarm_exists(struct front *front, const struct alarm *alarm)
+static void on_alarm_changed(struct call *call, const struct result *result)
 {
-    uint32_t count;
-    const struct alarm *alarms = machine_alarms(replica_machine(front->replica), &count);
-    for (uint32_t i = 0; i < count; i++) {
-        if (alarms[i].member == alarm->member && alarms[i].kind == alarm->kind)
-            return true;
-    }
-    return false;
+    (void)result;
+    const struct alarm_call *change = call->state;
+    bool shown = (change->activate && change->alarm.kind != ALARM_NONE) || change->existed;
+    reply_alarms(call, &change->alarm, shown ? 1 : 0);
 }
 
 static bool is_member(struct front *front, uint64_t id)
 {
     uint32_t count;
-    arena_reset(&front->reply);
-    const struct command_member *members = replica_members(front->replica, &front->reply, &count);
+    const struct command_member *members = replica_members(front->replica, &front->arena, &count);
     for (uint32_t i = 0; i < count; i++) {
         if (members[i].id == id)
             return true;
@@ -156,21 +102,18 @@ static bool is_member(struct front *front, uint64_t id)
 }
 
 /* Members raise alarms by themselves, so the machine takes such a command without a sender. Whether
- * a client has to name one is judged on a fresh state, as for the methods that method.h marks so.
- */
-static void on_alarm_fresh(struct request *request, enum status status, const struct result *result)
+ * a client has to name one is judged on a fresh state, as for the methods that are marked so. */
+static void on_alarm_fresh(struct call *call)
 {
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL || !call_read_holds(call))
+    if (!call_read_holds(call))
         return;
     struct front *front = call->front;
-    struct alarm_change *change = call->state;
+    struct alarm_call *change = call->state;
     uint64_t id = change->alarm.member;
     struct command command = {
         .kind = COMMAND_ALARM,
         .alarm = {.activate = change->activate, .member = id, .alarm = change->alarm.kind}};
-    change->existed = alarm_exists(front, &change->alarm);
+    change->existed = front_has_alarm(front, id, change->alarm.kind);
     /* Every alarm is kept, and shown in every status: there must not be one for each number. */
     if (change->activate && id != 0 && !is_member(front, id))
         call_refuse(call, REFUSAL_MEMBER_NOT_FOUND);
@@ -178,107 +121,64 @@ static void on_alarm_fresh(struct request *request, enum status status, const st
         call_submit(call, &command, on_alarm_changed);
 }
 
-static void alarm_change(struct call *call, const Etcdserverpb__AlarmRequest *request)
+static void call_alarm(struct call *call, const void *message)
 {
-    struct alarm_change *change = call_state(call, sizeof *change);
-    change->activate = request->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
-    change->alarm =
-        (struct alarm){.member = request->memberid, .kind = (enum alarm_kind)request->alarm};
-    call_read(call, on_alarm_fresh);
+    const Etcdserverpb__AlarmRequest *request = message;
+    bool known = (unsigned)request->alarm <= ALARM_CORRUPT &&
+                 (unsigned)request->action <= ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    if (!call_demands(call, known, "etcdserver: invalid alarm"))
+        return;
+    uint32_t count;
+    const struct alarm *alarms = machine_alarms(front_machine(call->front), &count);
+    struct alarm_call *asked = call_state(call, sizeof *asked);
+    asked->activate = request->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    asked->alarm.member = request->memberid;
+    asked->alarm.kind = (enum alarm_kind)request->alarm;
+    if (request->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET)
+        reply_alarms(call, alarms, count);
+    else
+        call_when_fresh(call, on_alarm_fresh);
 }
 
-void call_alarm(struct call *call, struct bytes message)
+/* --- Hashes ------------------------------------------------------------------------------------*/
+
+/* The answer to Hash is the beginning of that to HashKV. */
+static void call_hash_woken(struct call *call)
 {
-    const Etcdserverpb__AlarmRequest *request =
-        call_decode(call, &etcdserverpb__alarm_request__descriptor, message);
-    if (request == NULL)
+    struct store_hasher *hasher = call->state;
+    Etcdserverpb__HashKVResponse reply = ETCDSERVERPB__HASH_KVRESPONSE__INIT;
+    if (!call_passes(call, store_hash_next(front_store(call->front), hasher, HASH_SLICE)))
         return;
-    if ((unsigned)request->alarm > ALARM_CORRUPT ||
-        (unsigned)request->action > ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE) {
-        call_fail_text(call, GRPC_INVALID_ARGUMENT, "etcdserver: invalid alarm");
-        return;
-    }
-    if (request->action != ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET) {
-        alarm_change(call, request);
-        return;
-    }
-    Etcdserverpb__AlarmResponse reply = ETCDSERVERPB__ALARM_RESPONSE__INIT;
-    alarm_list(call->front, request->memberid, (enum alarm_kind)request->alarm, &reply);
-    alarm_reply(call, &reply);
-}
-
-/* --- Hashes -----------------------------------------------------------------------------------*/
-
-struct hashing {
-    bool kv; /* HashKV, not Hash */
-    struct store_hasher hasher;
-};
-
-static void hash_reply(struct call *call, const struct hashing *hashing)
-{
-    const struct store_hasher *hasher = &hashing->hasher;
-    Etcdserverpb__ResponseHeader header = message_header_now(call->front);
-    header.revision = hasher->newest;
-    if (hashing->kv) {
-        Etcdserverpb__HashKVResponse reply = ETCDSERVERPB__HASH_KVRESPONSE__INIT;
-        reply.header = &header;
-        reply.hash = hasher->crc;
+    reply.hash = hasher->crc;
+    if (call_method(call)->types->output == reply.base.descriptor) {
         reply.hash_revision = hasher->revision;
         /* Before the first compaction etcd says -1. */
         reply.compact_revision = hasher->compacted > 0 ? hasher->compacted : -1;
-        call_reply(call, &reply.base);
-    } else {
-        Etcdserverpb__HashResponse reply = ETCDSERVERPB__HASH_RESPONSE__INIT;
-        reply.header = &header;
-        reply.hash = hasher->crc;
-        call_reply(call, &reply.base);
     }
-}
-
-void call_hash_woken(struct call *call)
-{
-    struct hashing *hashing = call->state;
-    if (hashing == NULL)
-        return;
-    enum refusal refusal = store_hash_next(front_store(call->front), &hashing->hasher, HASH_SLICE);
-    if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
-    else if (hashing->hasher.done)
-        hash_reply(call, hashing);
+    if (hasher->done)
+        reply_at(call, &reply.base, hasher->newest);
     else
         call_wake(call);
 }
 
-static void hash_begin(struct call *call, bool kv, int64_t revision)
+static void call_hash_kv(struct call *call, const void *message)
 {
-    struct front *front = call->front;
-    struct hashing *hashing = call_state(call, sizeof *hashing);
-    hashing->kv = kv;
-    enum refusal refusal = store_hash_begin(front_store(front), revision, &hashing->hasher);
-    if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
-    else
+    const Etcdserverpb__HashKVRequest *request = message;
+    struct store_hasher *hasher = call_state(call, sizeof *hasher);
+    if (call_passes(call, store_hash_begin(front_store(call->front), request->revision, hasher)))
         call_hash_woken(call);
 }
 
-void call_hash(struct call *call, struct bytes message)
+static void call_hash(struct call *call, struct bytes message)
 {
     (void)message;
-    hash_begin(call, false, 0);
-}
-
-void call_hash_kv(struct call *call, struct bytes message)
-{
-    const Etcdserverpb__HashKVRequest *request =
-        call_decode(call, &etcdserverpb__hash_kvrequest__descriptor, message);
-    if (request != NULL)
-        hash_begin(call, true, request->revision);
+    call_hash_kv(call, &(Etcdserverpb__HashKVRequest){.revision = 0});
 }
 
 /* --- Defragment and MoveLeader, which have no header in their answers --------------------------*/
 
 /* There is no file with holes in it: memory is given back as compaction goes along. */
-void call_defragment(struct call *call, struct bytes message)
+static void call_defragment(struct call *call, struct bytes message)
 {
     (void)message;
     Etcdserverpb__DefragmentResponse reply = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
@@ -293,20 +193,18 @@ static void on_transferred(struct request *request, enum status status, const st
     if (status == STATUS_OK)
         call_reply(call, &reply.base);
     else if (status == STATUS_NOT_FOUND)
-        call_fail(call, failure_bad_transferee);
+        call_fail_text(call, GRPC_FAILED_PRECONDITION, "etcdserver: bad leader transferee");
     else if (status == STATUS_TIMEOUT)
-        call_fail(call, failure_transfer_timeout);
+        call_fail_text(call, GRPC_UNKNOWN,
+                       "etcdserver: request timed out, leader transfer took too long");
     else
         call_fail(call, failure_of_status(status));
 }
 
-void call_move_leader(struct call *call, struct bytes message)
+static void call_move_leader(struct call *call, const void *message)
 {
     struct front *front = call->front;
-    const Etcdserverpb__MoveLeaderRequest *request =
-        call_decode(call, &etcdserverpb__move_leader_request__descriptor, message);
-    if (request == NULL)
-        return;
+    const Etcdserverpb__MoveLeaderRequest *request = message;
     if (!front_status(front)->leading) {
         call_fail(call, failure_not_leader);
         return;
@@ -314,3 +212,14 @@ void call_move_leader(struct call *call, struct bytes message)
     call_ask(call, on_transferred);
     replica_transfer(front->replica, &call->request, request->targetid);
 }
+
+const struct method maintenance_methods[] = {
+    {"Status", "/v3/maintenance/status", ACCESS_USER, .message = call_status},
+    {"Alarm", "/v3/maintenance/alarm", ACCESS_USER, .request = call_alarm},
+    {"Hash", "/v3/maintenance/hash", ACCESS_ROOT, .message = call_hash, .woken = call_hash_woken},
+    {"HashKV", "/v3/maintenance/hashkv", ACCESS_ROOT, .request = call_hash_kv,
+     .woken = call_hash_woken},
+    {"Defragment", "/v3/maintenance/defragment", ACCESS_ROOT, .message = call_defragment},
+    {"MoveLeader", "/v3/maintenance/transfer-leadership", ACCESS_ROOT, .request = call_move_leader},
+    {NULL},
+};

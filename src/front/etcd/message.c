@@ -1,21 +1,28 @@
-/* protobuf-c over an arena. Decoding stops at a budget: a few bytes of a message can stand for a
- * large structure, and a hostile one consists of nothing else. */
-#include "front/etcd/message.h"
+/* Results into messages, and sending them with their headers. */
+#include "front/etcd/handler.h"
 
-Etcdserverpb__ResponseHeader message_header(struct front *front, int64_t revision)
+void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type)
 {
-    const struct replica_status *status = front_status(front);
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    header.cluster_id = status->cluster;
-    header.member_id = status->member;
-    header.raft_term = status->term;
-    header.revision = revision;
-    return header;
+    void *message = arena_alloc(arena, type->sizeof_message);
+    type->message_init(message);
+    return message;
 }
 
-Etcdserverpb__ResponseHeader message_header_now(struct front *front)
+void *message_list(struct arena *arena, const ProtobufCMessageDescriptor *type, size_t count)
 {
-    return message_header(front, store_revision(front_store(front)));
+    void **list = arena_alloc(arena, count * sizeof *list);
+    uint8_t *messages = arena_alloc(arena, count * type->sizeof_message);
+    for (size_t i = 0; i < count; i++) {
+        list[i] = messages + i * type->sizeof_message;
+        type->message_init(list[i]);
+    }
+    return list;
+}
+
+struct bytes message_pack(struct arena *arena, const ProtobufCMessage *message)
+{
+    uint8_t *at = arena_alloc(arena, protobuf_c_message_get_packed_size(message));
+    return bytes_of(at, protobuf_c_message_pack(message, at));
 }
 
 void message_kv(Mvccpb__KeyValue *into, const struct kv *kv)
@@ -47,4 +54,126 @@ char *message_text(struct arena *arena, struct bytes text)
         memcpy(at, text.data, text.size);
     at[text.size] = '\0';
     return at;
+}
+
+char **message_texts(struct arena *arena, const struct bytes *texts, size_t count)
+{
+    char **list = arena_alloc(arena, count * sizeof *list);
+    for (size_t i = 0; i < count; i++)
+        list[i] = message_text(arena, texts[i]);
+    return list;
+}
+
+Authpb__Permission **message_permissions(struct arena *arena, const struct permission *all,
+                                         size_t count)
+{
+    Authpb__Permission **list = message_list(arena, &authpb__permission__descriptor, count);
+    for (size_t i = 0; i < count; i++) {
+        list[i]->permtype = (Authpb__Permission__Type)all[i].kind;
+        list[i]->key = message_data(all[i].range.key);
+        list[i]->range_end = message_data(all[i].range.end);
+    }
+    return list;
+}
+
+/* --- Headers -----------------------------------------------------------------------------------*/
+
+/* In every answer that has one, it is the first field. */
+static Etcdserverpb__ResponseHeader **header_of(ProtobufCMessage *message)
+{
+    const ProtobufCFieldDescriptor *first = message->descriptor->fields;
+    ensure(first->descriptor == &etcdserverpb__response_header__descriptor);
+    return (void *)((uint8_t *)message + first->offset);
+}
+
+ProtobufCMessage *with_header(struct call *call, ProtobufCMessage *message, int64_t revision)
+{
+    const struct replica_status *status = front_status(call->front);
+    Etcdserverpb__ResponseHeader *header = &etcd_of(call->front)->header;
+    header->cluster_id = status->cluster;
+    header->member_id = status->member;
+    header->raft_term = status->term;
+    header->revision = revision;
+    *header_of(message) = header;
+    return message;
+}
+
+void send_at(struct call *call, ProtobufCMessage *message, int64_t revision)
+{
+    call_send(call, with_header(call, message, revision), BYTES_EMPTY);
+}
+
+void reply_at(struct call *call, ProtobufCMessage *message, int64_t revision)
+{
+    call_reply(call, with_header(call, message, revision));
+}
+
+void reply_now(struct call *call, ProtobufCMessage *message)
+{
+    reply_at(call, message, revision_now(call));
+}
+
+void reply_done(struct call *call, const struct result *result)
+{
+    (void)result;
+    reply_now(call, message_new(&call->front->arena, call_method(call)->types->output));
+}
+
+/* --- Results -----------------------------------------------------------------------------------*/
+
+/* Fills in the one of its four messages that the result is. */
+static ProtobufCMessage *operation_fill(struct arena *arena, const struct result *result,
+                                        Etcdserverpb__ResponseOp *op)
+{
+    switch (result->kind) {
+    case COMMAND_RANGE:
+        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
+        op->response_range = message_new(arena, &etcdserverpb__range_response__descriptor);
+        op->response_range->n_kvs = result->range.kvs_count;
+        op->response_range->kvs = message_kvs(arena, result->range.kvs, result->range.kvs_count);
+        op->response_range->more = result->range.more;
+        op->response_range->count = result->range.count;
+        return &op->response_range->base;
+    case COMMAND_PUT:
+        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
+        op->response_put = message_new(arena, &etcdserverpb__put_response__descriptor);
+        if (result->put.has_previous)
+            op->response_put->prev_kv = message_kvs(arena, &result->put.previous, 1)[0];
+        return &op->response_put->base;
+    case COMMAND_DELETE:
+        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
+        Etcdserverpb__DeleteRangeResponse *reply = op->response_delete_range =
+            message_new(arena, &etcdserverpb__delete_range_response__descriptor);
+        reply->deleted = result->delete.deleted;
+        reply->n_prev_kvs = result->delete.previous != NULL ? result->delete.previous_count : 0;
+        reply->prev_kvs = message_kvs(arena, result->delete.previous, reply->n_prev_kvs);
+        return &reply->base;
+    default:
+        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN;
+        op->response_txn = message_txn(arena, result);
+        return &op->response_txn->base;
+    }
+}
+
+Etcdserverpb__TxnResponse *message_txn(struct arena *arena, const struct result *result)
+{
+    Etcdserverpb__TxnResponse *txn = message_new(arena, &etcdserverpb__txn_response__descriptor);
+    txn->succeeded = result->txn.succeeded;
+    txn->n_responses = result->txn.count;
+    txn->responses = message_list(arena, &etcdserverpb__response_op__descriptor, txn->n_responses);
+    for (size_t i = 0; i < txn->n_responses; i++) {
+        const struct result *inner = &result->txn.operations[i];
+        /* Inside a transaction a header has the revision and nothing else; it is never absent. */
+        Etcdserverpb__ResponseHeader *header =
+            message_new(arena, &etcdserverpb__response_header__descriptor);
+        header->revision = inner->kind == COMMAND_TXN ? 0 : inner->revision;
+        *header_of(operation_fill(arena, inner, txn->responses[i])) = header;
+    }
+    return txn;
+}
+
+ProtobufCMessage *message_result(struct arena *arena, const struct result *result)
+{
+    Etcdserverpb__ResponseOp unused;
+    return operation_fill(arena, result, &unused);
 }

@@ -9,10 +9,7 @@
  *
  * Invariant: of an answer that was begun, exactly as many bytes follow as were measured, or
  * the call fails. */
-#include "front/etcd/convert.h"
-#include "front/etcd/handlers.h"
-#include "front/server/call.h"
-#include "store/store.h"
+#include "front/etcd/handler.h"
 
 /* Budget of an answer that is made at once (store_range_within): some hundred keys. */
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)
@@ -32,7 +29,6 @@ enum range_phase {
 /* A read that is not answered at once; its keys follow it in memory. */
 struct range {
     enum range_phase phase;
-    bool stream;
     struct range_query query;
     struct range_walk walk;
     struct buffer from;        /* the walk's place */
@@ -49,39 +45,20 @@ struct slice {
     uint64_t size;
 };
 
-static enum refusal query_check(struct call *call, const struct range_query *query)
-{
-    if (query->range.key.size == 0)
-        return REFUSAL_KEY_EMPTY;
-    if ((unsigned)query->order > SORT_DESCEND || (unsigned)query->target > SORT_VALUE)
-        return REFUSAL_INVALID_SORT;
-    return call_standing(call);
-}
-
-static struct range *range_keep(struct call *call, const struct range_query *query, bool stream)
+static struct range *range_keep(struct call *call, const struct range_query *query)
 {
     struct bytes key = query->range.key;
     struct bytes end = query->range.end;
     struct range *range = call_state(call, sizeof *range + key.size + end.size);
-    range->stream = stream;
     range->query = *query;
-    memcpy(range->keys, key.data, key.size);
-    if (end.size > 0)
-        memcpy(range->keys + key.size, end.data, end.size);
-    range->query.range.key = bytes_of(range->keys, key.size);
-    range->query.range.end = bytes_of(range->keys + key.size, end.size);
+    struct writer keys = writer_of(range->keys, key.size + end.size);
+    range->query.range.key = write_copy(&keys, key);
+    range->query.range.end = write_copy(&keys, end);
     buffer_init(&range->from, call->front->mem, INT32_MAX);
     return range;
 }
 
 /* --- Slices -----------------------------------------------------------------------------------*/
-
-static size_t pair_size(const struct kv *kv)
-{
-    Mvccpb__KeyValue message;
-    message_kv(&message, kv);
-    return protobuf_c_message_get_packed_size(&message.base);
-}
 
 /* The next pairs, measured, in the front's arena for replies. */
 static enum refusal slice_take(struct front *front, struct range *range, uint64_t bytes_max,
@@ -89,18 +66,20 @@ static enum refusal slice_take(struct front *front, struct range *range, uint64_
 {
     struct store *store = front_store(front);
     enum refusal refusal;
-    arena_reset(&front->reply);
+    arena_reset(&front->slice);
     if (range->order == NULL) {
-        refusal = range_walk_next(store, &range->walk, &front->reply, SLICE_KEYS, bytes_max,
+        refusal = range_walk_next(store, &range->walk, &front->slice, SLICE_KEYS, bytes_max,
                                   &ret_slice->kvs, &ret_slice->count);
     } else {
-        refusal = range_order_next(store, range->order, &range->at, &front->reply, SLICE_KEYS,
+        refusal = range_order_next(store, range->order, &range->at, &front->slice, SLICE_KEYS,
                                    bytes_max, &ret_slice->kvs, &ret_slice->count);
         range->walk.done = range->at == range->order->count;
     }
     ret_slice->size = 0;
     for (uint32_t i = 0; refusal == REFUSAL_NONE && i < ret_slice->count; i++) {
-        size_t packed = pair_size(&ret_slice->kvs[i]);
+        Mvccpb__KeyValue message;
+        message_kv(&message, &ret_slice->kvs[i]);
+        size_t packed = protobuf_c_message_get_packed_size(&message.base);
         ret_slice->size += 1 + varint_size(packed) + packed;
     }
     return refusal;
@@ -113,12 +92,10 @@ static void slice_write(struct call *call, const struct slice *slice)
     if (at == NULL)
         return;
     for (uint32_t i = 0; i < slice->count; i++) {
-        struct writer head = writer_of(at, 1 + VARINT_SIZE_MAX);
-        write_varint(&head, KVS_TAG);
-        write_varint(&head, pair_size(&slice->kvs[i]));
         Mvccpb__KeyValue message;
         message_kv(&message, &slice->kvs[i]);
-        at += writer_size(&head);
+        *at++ = KVS_TAG;
+        at += store_varint(at, protobuf_c_message_get_packed_size(&message.base));
         at += protobuf_c_message_pack(&message.base, at);
     }
     call_push(call);
@@ -134,14 +111,11 @@ static struct bytes range_edge(struct call *call, const struct range *range, boo
 {
     struct front *front = call->front;
     Etcdserverpb__RangeResponse reply = ETCDSERVERPB__RANGE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader head = message_header_now(front);
-    if (range->query.revision <= 0)
-        head.revision = range->walk.query.revision;
-    reply.header = header ? &head : NULL;
+    int64_t revision = range->query.revision <= 0 ? range->walk.query.revision : revision_now(call);
     reply.more = count && range->walk.more;
     reply.count = count ? range->walk.count : 0;
-    uint8_t *at = arena_alloc(&front->reply, protobuf_c_message_get_packed_size(&reply.base));
-    return bytes_of(at, protobuf_c_message_pack(&reply.base, at));
+    return message_pack(&front->slice,
+                        header ? with_header(call, &reply.base, revision) : &reply.base);
 }
 
 /* Measured: begins the message, and goes back to the first pair to write them. */
@@ -160,9 +134,7 @@ static void range_begin_message(struct call *call, struct range *range)
     struct range_query query = range->query;
     query.revision = range->walk.query.revision;
     int64_t count = range->walk.count;
-    enum refusal refusal = range_walk_begin(front_store(call->front), &query, &range->walk);
-    if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
+    (void)call_passes(call, range_walk_begin(front_store(call->front), &query, &range->walk));
     range->walk.count = count;
     range->walk.counted = true; /* so that it ends where the limit does */
 }
@@ -199,26 +171,16 @@ static void range_stream_slice(struct call *call, struct range *range, const str
         call_finish(call);
 }
 
-/* The place of a walk is borrowed from the store only until the turn ends. */
-static void range_keep_place(struct range *range)
-{
-    buffer_clear(&range->from);
-    buffer_append(&range->from, range->walk.from);
-    range->walk.from = buffer_bytes(&range->from);
-}
-
 /* What a sorted range holds grows with its keys. */
 static void range_sort_slice(struct call *call, struct range *range)
 {
     struct front *front = call->front;
     struct range_order *order = range->order;
     size_t size = range_order_size(order);
-    arena_reset(&front->reply);
-    enum refusal refusal = range_order_go_on(front_store(front), order, &front->reply, SLICE_KEYS);
+    arena_reset(&front->slice);
+    enum refusal refusal = range_order_go_on(front_store(front), order, &front->slice, SLICE_KEYS);
     call_hold(call, range_order_size(order), size);
-    if (refusal != REFUSAL_NONE) {
-        call_refuse(call, refusal);
-    } else if (order->ready) {
+    if (call_passes(call, refusal) && order->ready) {
         range->walk.query.revision = order->query.revision;
         range->walk.more = order->more;
         range->walk.count = range_order_keys(order);
@@ -234,13 +196,13 @@ static void range_go_on(struct call *call, struct range *range)
         range_sort_slice(call, range);
         return;
     }
-    enum refusal refusal =
-        slice_take(call->front, range, measuring ? UINT64_MAX : ANSWER_PIECE, &slice);
-    if (refusal != REFUSAL_NONE) {
-        call_refuse(call, refusal);
+    if (!call_passes(call,
+                     slice_take(call->front, range, measuring ? UINT64_MAX : ANSWER_PIECE, &slice)))
         return;
-    }
-    range_keep_place(range);
+    /* The place of a walk is borrowed from the store only until the turn ends. */
+    buffer_clear(&range->from);
+    buffer_append(&range->from, range->walk.from);
+    range->walk.from = buffer_bytes(&range->from);
     if (measuring)
         range->size += slice.size;
     else if (range->phase == RANGE_STREAMING)
@@ -251,10 +213,10 @@ static void range_go_on(struct call *call, struct range *range)
         range_begin_message(call, range);
 }
 
-void call_range_woken(struct call *call)
+static void call_range_woken(struct call *call)
 {
     struct range *range = call->state;
-    if (range == NULL || range->phase == RANGE_WAITING)
+    if (range->phase == RANGE_WAITING)
         return;
     for (unsigned i = 0; i < SLICES_PER_TURN; i++) {
         if (call->finished || !call_has_room(call))
@@ -264,7 +226,7 @@ void call_range_woken(struct call *call)
     call_wake(call);
 }
 
-void call_range_over(struct call *call)
+static void call_range_over(struct call *call)
 {
     struct range *range = call->state;
     buffer_release(&range->from);
@@ -282,130 +244,98 @@ static void range_walk(struct call *call, struct range *range)
     enum refusal refusal;
     if (range_walk_possible(&range->query)) {
         refusal = range_walk_begin(store, &range->query, &range->walk);
-        range->phase = range->stream ? RANGE_STREAMING : RANGE_MEASURING;
+        range->phase = call_method(call)->stream ? RANGE_STREAMING : RANGE_MEASURING;
     } else {
         range->order = mem_zero(front->mem, sizeof *range->order);
         refusal = range_order_begin(store, &range->query, front->mem, range->order);
         range->phase = RANGE_SORTING;
     }
-    if (refusal == REFUSAL_NONE)
+    if (call_passes(call, refusal))
         call_wake(call);
-    else
-        call_refuse(call, refusal);
 }
 
 /* --- At once ----------------------------------------------------------------------------------*/
 
-static void range_reply(struct call *call, const struct range_result *result)
+void when_readable(struct call *call, bool serializable, call_then_fn then)
 {
-    struct front *front = call->front;
-    Etcdserverpb__RangeResponse reply;
-    convert_range_result(result, &front->reply, &reply);
-    Etcdserverpb__ResponseHeader header = message_header_now(front);
-    reply.header = &header;
-    call_reply(call, &reply.base);
-    arena_reset(&front->reply);
+    if (!serializable)
+        call_when_fresh(call, then);
+    else if (call_recent(call))
+        then(call);
+    else
+        replica_read_recent(call->front->replica, call_then(call, then));
 }
 
-/* The local state may be read. `range` NULL: nothing was kept of the request yet. */
-static void range_answer(struct call *call, const struct range_query *query, struct range *range)
+bool read_stands(struct call *call, bool serializable)
+{
+    uint64_t *reads = etcd_of(call->front)->reads;
+    if (!call_read_holds(call))
+        return false;
+    if (serializable)
+        reads[call_tell_age(call) ? READ_BOUNDED : READ_SERIALIZABLE]++;
+    else
+        reads[call->request.until == UINT64_MAX ? READ_BY_QUORUM : READ_BY_LEASE]++;
+    return true;
+}
+
+static void range_answer(struct call *call, const struct range_query *query)
 {
     struct front *front = call->front;
-    struct range_result result;
+    struct result result = {.kind = COMMAND_RANGE};
     uint64_t budget = AT_ONCE;
     enum refusal refusal = access_range(call, &query->range);
-    arena_reset(&front->reply);
-    if (refusal == REFUSAL_NONE)
+    if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_room(call)))
         refusal = REFUSAL_READS_TOO_MUCH;
-    if (refusal == REFUSAL_READS_TOO_MUCH && call_room(call) && (range == NULL || !range->stream))
-        refusal = store_range_within(front_store(front), query, &front->reply, &budget, &result);
-    if (!call_read_holds(call))
-        return;
-    call_has_read(call, query->serializable);
     if (refusal == REFUSAL_NONE)
-        range_reply(call, &result);
-    else if (refusal == REFUSAL_READS_TOO_MUCH)
-        range_walk(call, range == NULL ? range_keep(call, query, false) : range);
-    else
-        call_refuse(call, refusal);
+        refusal =
+            store_range_within(front_store(front), query, &front->arena, &budget, &result.range);
+    if (!read_stands(call, query->serializable))
+        return;
+    if (refusal == REFUSAL_READS_TOO_MUCH)
+        range_walk(call, call->state != NULL ? call->state : range_keep(call, query));
+    else if (call_passes(call, refusal))
+        reply_now(call, message_result(&front->arena, &result));
 }
 
-/* --- Requests ---------------------------------------------------------------------------------*/
-
-static void on_range_read(struct request *request, enum status status, const struct result *result)
+static void on_readable(struct call *call)
 {
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call == NULL)
-        return;
-    struct range *range = call->state;
+    const struct range *range = call->state;
     ensure(range != NULL);
-    range_answer(call, &range->query, range);
+    range_answer(call, &range->query);
 }
 
-/* Until the local state is as fresh as was asked for. */
-static void range_wait(struct call *call, const struct range *range)
+static enum refusal query_check(struct call *call, const struct range_query *query)
 {
-    if (range->query.serializable)
-        call_read_recent(call, on_range_read);
-    else
-        call_read(call, on_range_read);
+    bool by_key =
+        query->order == SORT_NONE || (query->order == SORT_ASCEND && query->target == SORT_KEY);
+    if (query->range.key.size == 0)
+        return REFUSAL_KEY_EMPTY;
+    if ((unsigned)query->order > SORT_DESCEND || (unsigned)query->target > SORT_VALUE ||
+        (call_method(call)->stream && !by_key))
+        return REFUSAL_INVALID_SORT;
+    return call_standing(call);
 }
 
-static bool range_request(struct call *call, struct bytes message, struct range_query *ret_query)
-{
-    if (!call_understands(call, convert_range(message, ret_query)))
-        return false;
-    enum refusal refusal = query_check(call, ret_query);
-    if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
-    return refusal == REFUSAL_NONE;
-}
-
-void call_range(struct call *call, struct bytes message)
+static void call_range(struct call *call, struct bytes message)
 {
     struct range_query query;
-    if (!range_request(call, message, &query))
+    if (!call_understands(call, convert_range(message, &query)) ||
+        !call_passes(call, query_check(call, &query)))
         return;
-    if (query.serializable && call_recent(call))
-        range_answer(call, &query, NULL);
-    else
-        range_wait(call, range_keep(call, &query, false));
-}
-
-void call_range_stream(struct call *call, struct bytes message)
-{
-    struct range_query query;
-    if (call->state != NULL || !range_request(call, message, &query))
-        return;
-    if (query.order != SORT_NONE && (query.order != SORT_ASCEND || query.target != SORT_KEY)) {
-        call_refuse(call, REFUSAL_INVALID_SORT);
-        return;
-    }
-    struct range *range = range_keep(call, &query, true);
-    range->query.target = SORT_KEY;
-    if (query.serializable && call_recent(call))
-        range_answer(call, &range->query, range);
-    else
-        range_wait(call, range);
-}
-
-/* The client has asked; what it waits for is still to come. */
-void call_range_half_closed(struct call *call)
-{
-    if (call->state == NULL)
-        call_fail_text(call, GRPC_INTERNAL, "the request ended before its message");
-}
-
-void call_has_read(struct call *call, bool serializable)
-{
-    struct front *front = call->front;
-    uint64_t age;
-    if (serializable) {
-        etcd_of(front)
-            ->reads[replica_age(front->replica, &age) ? READ_BOUNDED : READ_SERIALIZABLE]++;
-        call_tell_age(call);
+    if (call_method(call)->stream)
+        query.target = SORT_KEY;
+    if (query.serializable && call_recent(call)) {
+        range_answer(call, &query); /* usually without keeping anything */
     } else {
-        etcd_of(front)->reads[call->request.until == UINT64_MAX ? READ_BY_QUORUM : READ_BY_LEASE]++;
+        (void)range_keep(call, &query);
+        when_readable(call, query.serializable, on_readable);
     }
 }
+
+const struct method range_methods[] = {
+    {"Range", "/v3/kv/range", ACCESS_ASKED, .message = call_range, .woken = call_range_woken,
+     .over = call_range_over},
+    {"RangeStream", NULL, ACCESS_ASKED, .stream = true, .message = call_range,
+     .woken = call_range_woken, .over = call_range_over},
+    {NULL},
+};

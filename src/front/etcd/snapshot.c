@@ -1,133 +1,503 @@
-/* Maintenance.Snapshot: the whole state as a stream of blobs, made piece by piece at the pace at
- * which the client takes them: the database file of an etcd (backup.h), and its SHA-256.
+/* Maintenance.Snapshot: the whole state as the database file of an etcd (src/bolt/README.md), and
+ * its SHA-256, made piece by piece at the pace at which the client takes it.
  *
- * Invariant: while a snapshot is under way, compaction waits for it; so a client that stops
- * taking it is cut off. */
-#include "front/etcd/backup.h"
-#include "front/etcd/handlers.h"
-#include "front/etcd/message.h"
-#include "front/server/call.h"
+ * The file is made in order and never seeks. The small buckets are written first, into memory; then
+ * what etcd does not have, whose size is known; then the history, which is walked twice: to count
+ * its pages and to write exactly those.
+ *
+ * While a snapshot is under way, compaction waits for it; so a client that stops taking it is cut
+ * off. */
+#include "front/etcd/database.h"
+#include "front/etcd/handler.h"
 
 #include <openssl/evp.h>
+#include <stdlib.h>
 
 #define SNAPSHOTS_MAX 4U
 #define STALL_MS 60000
 #define BLOB_SIZE ((size_t)32 * 1024)
-#define SUM_SIZE 32U
 #define PIECES_PER_TURN 4U
+#define PIECE_BYTES ((size_t)128 * 1024)
+#define PIECE_CHANGES 4096u
+#define EXTRAS_PIECE (16 * BOLT_PAGE - 64) /* with its heads and its key it fills these pages */
+#define EXTRAS_KEY_SIZE 8u
 
-struct snapshot {
-    struct call *call;
-    struct timer stall;
-    struct backup *backup;
-    EVP_MD_CTX *sum;
-    struct buffer slice;
-    uint64_t size; /* given out so far */
+enum phase {
+    PHASE_COUNTING,
+    PHASE_EXTRAS,
+    PHASE_WRITING,
 };
 
-static void on_stall(struct timer *timer)
+enum backup_state {
+    BACKUP_GOES_ON, /* a piece was appended, or none yet */
+    BACKUP_WHOLE,   /* that was the last */
+    BACKUP_LOST,    /* another member's snapshot took the place of the state, or memory is short */
+};
+
+struct backup {
+    struct call *call;
+    struct timer stall;
+    EVP_MD_CTX *sum;
+    struct buffer piece; /* of the file, on its way to the client */
+    uint64_t left;       /* of the file, once it is counted */
+    struct front *front;
+    struct store_saver *saver;
+    enum phase phase;
+    struct buffer small; /* the pages of all buckets but that of the keys */
+    struct bolt_bucket buckets[16];
+    uint32_t buckets_count;
+    uint64_t next; /* page behind them */
+    struct bolt_size keys;
+    struct bolt_tree tree;
+    int64_t last;                 /* revision with a change, of this walk */
+    struct machine_saver *extras; /* NULL: there are none */
+    uint64_t extras_size;
+    uint64_t extras_written;
+    uint64_t extras_page;    /* their first */
+    struct buffer unwritten; /* of them: less than a piece */
+};
+
+struct pair {
+    struct bytes key;
+    struct bytes value;
+};
+
+struct pairs {
+    struct arena *arena;
+    struct pair *all;
+    size_t count;
+};
+
+/* --- Small buckets ----------------------------------------------------------------------------*/
+
+static void revision_key(uint8_t *at, int64_t main, uint32_t sub)
 {
-    struct snapshot *snapshot = container_of(timer, struct snapshot, stall);
-    call_fail(snapshot->call, (struct failure){GRPC_UNAVAILABLE, "etcdserver: request timed out"});
+    store_be64(at, (uint64_t)main);
+    at[8] = '_';
+    store_be64(at + 9, sub);
 }
 
-static void snapshot_send(struct snapshot *snapshot, struct bytes blob, uint64_t left)
+static void pairs_add(struct pairs *pairs, struct bytes key, struct bytes value)
+{
+    pairs->all = arena_more(pairs->arena, pairs->all, pairs->count, sizeof *pairs->all);
+    struct pair *pair = &pairs->all[pairs->count++];
+    pair->key = arena_copy(pairs->arena, key);
+    pair->value = arena_copy(pairs->arena, value);
+}
+
+static void alarm_pairs(struct backup *backup, struct pairs *pairs)
+{
+    uint32_t count;
+    const struct alarm *alarms = machine_alarms(front_machine(backup->front), &count);
+    for (uint32_t i = 0; i < count; i++) {
+        Etcdserverpb__AlarmMember alarm = ETCDSERVERPB__ALARM_MEMBER__INIT;
+        alarm.memberid = alarms[i].member;
+        alarm.alarm = (Etcdserverpb__AlarmType)alarms[i].kind;
+        pairs_add(pairs, message_pack(pairs->arena, &alarm.base), BYTES_EMPTY);
+    }
+}
+
+/* leasepb.Lease: the id, and the time to live that it was granted. */
+static void lease_pairs(struct backup *backup, struct pairs *pairs)
+{
+    uint64_t count;
+    const struct lease_info *leases = store_save_leases(backup->saver, &count);
+    for (uint64_t i = 0; i < count; i++) {
+        uint8_t id[8];
+        uint8_t room[2 * (1 + VARINT_SIZE_MAX)];
+        struct writer w = writer_of(room, sizeof room);
+        store_be64(id, (uint64_t)leases[i].id);
+        write_u8(&w, 1 << 3);
+        write_varint(&w, (uint64_t)leases[i].id);
+        write_u8(&w, 2 << 3);
+        write_varint(&w, (uint64_t)leases[i].ttl);
+        pairs_add(pairs, bytes_of(id, sizeof id), writer_bytes(&w));
+    }
+}
+
+static void json_urls(struct buffer *out, const char *name, const struct bytes *urls,
+                      uint32_t count)
+{
+    buffer_append(out, bytes_text(name));
+    for (uint32_t i = 0; i < count; i++) {
+        if (i > 0)
+            buffer_u8(out, ',');
+        json_quoted(out, urls[i]);
+    }
+    buffer_u8(out, ']');
+}
+
+static void member_pairs(struct backup *backup, struct pairs *pairs)
+{
+    uint32_t count;
+    const struct command_member *members = machine_members(front_machine(backup->front), &count);
+    struct buffer json;
+    buffer_init(&json, backup->front->mem, INT32_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        char id[17];
+        char head[48];
+        snprintf(id, sizeof id, "%" PRIx64, members[i].id);
+        snprintf(head, sizeof head, "{\"id\":%" PRIu64, members[i].id);
+        buffer_clear(&json);
+        buffer_append(&json, bytes_text(head));
+        json_urls(&json, ",\"peerURLs\":[", members[i].peer_urls, members[i].peer_urls_count);
+        buffer_append(&json, bytes_text(",\"name\":"));
+        json_quoted(&json, members[i].name);
+        json_urls(&json, ",\"clientURLs\":[", members[i].client_urls, members[i].client_urls_count);
+        buffer_u8(&json, '}');
+        pairs_add(pairs, bytes_text(id), buffer_bytes(&json));
+    }
+    buffer_release(&json);
+}
+
+/* Where the log stood, and how far the history is compacted. */
+static void meta_pairs(struct backup *backup, struct pairs *pairs)
+{
+    struct replica_status status;
+    uint8_t number[8];
+    uint8_t revision[REVISION_SIZE];
+    int64_t compacted;
+    replica_status(backup->front->replica, &status);
+    (void)store_save_revision(backup->saver, &compacted);
+    pairs_add(pairs, bytes_text("confState"), bytes_text("{\"auto_leave\":false}"));
+    store_be64(number, machine_slot(front_machine(backup->front)));
+    pairs_add(pairs, bytes_text("consistent_index"), bytes_of(number, sizeof number));
+    store_be64(number, status.term);
+    pairs_add(pairs, bytes_text("term"), bytes_of(number, sizeof number));
+    if (compacted == 0)
+        return;
+    revision_key(revision, compacted, 0);
+    pairs_add(pairs, bytes_text("finishedCompactRev"), bytes_of(revision, sizeof revision));
+    pairs_add(pairs, bytes_text("scheduledCompactRev"), bytes_of(revision, sizeof revision));
+}
+
+static void auth_pairs(struct backup *backup, struct pairs *pairs)
+{
+    const struct users *users = front_users(backup->front);
+    uint8_t revision[8];
+    store_be64(revision, users->revision);
+    pairs_add(pairs, bytes_text("authEnabled"), bytes_of(users->enabled ? "\1" : "\0", 1));
+    pairs_add(pairs, bytes_text("authRevision"), bytes_of(revision, sizeof revision));
+}
+
+static void user_pairs(struct backup *backup, struct pairs *pairs)
+{
+    const struct users *users = front_users(backup->front);
+    for (uint32_t i = 0; i < users->users_count; i++) {
+        const struct user *user = &users->users[i];
+        Authpb__User message = AUTHPB__USER__INIT;
+        message.name = message_data(user->name);
+        message.password = message_data(user->password);
+        message.options = message_new(pairs->arena, &authpb__user_add_options__descriptor);
+        message.options->no_password = user->passwordless;
+        message.n_roles = user->roles_count;
+        message.roles = message_texts(pairs->arena, user->roles, user->roles_count);
+        pairs_add(pairs, user->name, message_pack(pairs->arena, &message.base));
+    }
+}
+
+static void role_pairs(struct backup *backup, struct pairs *pairs)
+{
+    const struct users *users = front_users(backup->front);
+    for (uint32_t i = 0; i < users->roles_count; i++) {
+        const struct user_role *role = &users->roles[i];
+        Authpb__Role message = AUTHPB__ROLE__INIT;
+        message.name = message_data(role->name);
+        message.n_keypermission = role->permissions_count;
+        message.keypermission =
+            message_permissions(pairs->arena, role->permissions, role->permissions_count);
+        pairs_add(pairs, role->name, message_pack(pairs->arena, &message.base));
+    }
+}
+
+static const struct {
+    const char *name;
+    void (*pairs)(struct backup *backup, struct pairs *pairs); /* NULL: etcd wants it, and empty */
+} buckets[] = {
+    {"alarm", alarm_pairs},    {"auth", auth_pairs},      {"authRoles", role_pairs},
+    {"authUsers", user_pairs}, {"cluster", NULL},         {"key", NULL},
+    {"lease", lease_pairs},    {"members", member_pairs}, {"members_removed", NULL},
+    {"meta", meta_pairs},
+};
+
+static int compare_pairs(const void *a, const void *b)
+{
+    const struct pair *x = a;
+    const struct pair *y = b;
+    return bytes_compare(x->key, y->key);
+}
+
+static uint64_t write_small(struct backup *backup, const struct pairs *pairs)
+{
+    struct bolt_tree tree;
+    uint64_t root = 0;
+    bolt_tree_begin(&tree, backup->front->mem, &backup->small, backup->next, 0);
+    for (size_t i = 0; i < pairs->count; i++)
+        bolt_tree_put(&tree, pairs->all[i].key, pairs->all[i].value);
+    if (!bolt_tree_end(&tree, &root))
+        backup->small.failed = true;
+    backup->next = tree.next;
+    bolt_tree_release(&tree);
+    return root;
+}
+
+static void write_buckets(struct backup *backup)
+{
+    backup->next = BOLT_HEAD_PAGES;
+    backup->buckets_count = sizeof buckets / sizeof *buckets;
+    for (uint32_t i = 0; i < backup->buckets_count; i++) {
+        struct pairs pairs = {.arena = &backup->front->slice};
+        backup->buckets[i].name = buckets[i].name;
+        if (strcmp(buckets[i].name, "key") == 0)
+            continue;
+        arena_reset(&backup->front->slice);
+        if (buckets[i].pairs != NULL)
+            buckets[i].pairs(backup, &pairs);
+        if (pairs.count > 1)
+            qsort(pairs.all, pairs.count, sizeof *pairs.all, compare_pairs);
+        backup->buckets[i].root = write_small(backup, &pairs);
+    }
+    arena_reset(&backup->front->slice);
+}
+
+/* --- Keys -------------------------------------------------------------------------------------*/
+
+/* Counts it in the first walk, and writes it in the second. */
+static void add_change(struct backup *backup, const struct store_change *change)
+{
+    uint8_t key[REVISION_SIZE + 1] = {[REVISION_SIZE] = 't'};
+    Mvccpb__KeyValue message;
+    message_kv(&message, &change->kv);
+    if (change->deletion || change->kv.key.size == 0)
+        message.mod_revision = 0; /* etcd has only the key of what is gone */
+    size_t size = protobuf_c_message_get_packed_size(&message.base);
+    backup->last = change->kv.mod_revision;
+    if (backup->phase == PHASE_COUNTING) {
+        bolt_count(&backup->keys, REVISION_SIZE + change->deletion, size);
+        return;
+    }
+    revision_key(key, change->kv.mod_revision, change->sub);
+    uint8_t *at =
+        bolt_tree_add(&backup->tree, bytes_of(key, REVISION_SIZE + change->deletion), size);
+    if (at != NULL)
+        protobuf_c_message_pack(&message.base, at);
+}
+
+/* A revision that was raised by hand has no change. In etcd's database one of nothing stands for
+ * it, for there the last one is the revision. */
+static void end_walk(struct backup *backup)
+{
+    int64_t compacted;
+    int64_t revision = store_save_revision(backup->saver, &compacted);
+    if (revision > compacted && revision > backup->last && revision > 1)
+        add_change(backup, &(struct store_change){.kv.mod_revision = revision});
+    backup->last = 0;
+}
+
+static void begin_keys(struct backup *backup, struct buffer *out)
+{
+    bolt_tree_begin(&backup->tree, backup->front->mem, out, backup->next, REVISION_SIZE);
+    store_save_again(backup->saver);
+    backup->phase = PHASE_WRITING;
+}
+
+static void counted(struct backup *backup, struct buffer *out)
+{
+    end_walk(backup);
+    uint64_t pages = backup->next + bolt_pages(&backup->keys, REVISION_SIZE);
+    for (uint32_t i = 0; i < backup->buckets_count; i++) {
+        if (backup->buckets[i].root == 0)
+            backup->buckets[i].root = backup->next + bolt_root(&backup->keys, REVISION_SIZE);
+    }
+    backup->left = pages * BOLT_PAGE;
+    bolt_head(out, backup->front->mem, backup->buckets, backup->buckets_count, pages);
+    buffer_append(out, buffer_bytes(&backup->small));
+    buffer_release(&backup->small);
+    backup->phase = PHASE_EXTRAS;
+    if (backup->extras != NULL)
+        bolt_tree_begin(&backup->tree, backup->front->mem, out, backup->extras_page,
+                        EXTRAS_KEY_SIZE);
+    else
+        begin_keys(backup, out);
+}
+
+static enum backup_state written(struct backup *backup)
+{
+    uint64_t root;
+    end_walk(backup);
+    if (!bolt_tree_end(&backup->tree, &root))
+        return BACKUP_LOST;
+    ensure(root == backup->next + bolt_root(&backup->keys, REVISION_SIZE));
+    return BACKUP_WHOLE;
+}
+
+/* --- What etcd does not have ------------------------------------------------------------------*/
+
+/* The machine's records are cut into pieces of one size, each under its offset: so their pages are
+ * known without a first walk, for which every old row would have to be kept. */
+static size_t piece_at(const struct backup *backup, uint64_t offset)
+{
+    uint64_t left = backup->extras_size - offset;
+    return left < EXTRAS_PIECE ? (size_t)left : EXTRAS_PIECE;
+}
+
+static void count_extras(struct backup *backup)
+{
+    struct bolt_size size = {0};
+    for (uint64_t at = 0; at < backup->extras_size; at += EXTRAS_PIECE)
+        bolt_count(&size, EXTRAS_KEY_SIZE, piece_at(backup, at));
+    backup->extras_page = backup->next;
+    backup->next += bolt_pages(&size, EXTRAS_KEY_SIZE);
+    backup->buckets[backup->buckets_count++] = (struct bolt_bucket){
+        DATABASE_EXTRAS, backup->extras_page + bolt_root(&size, EXTRAS_KEY_SIZE)};
+}
+
+static enum backup_state write_extras(struct backup *backup, struct buffer *out)
+{
+    struct buffer *unwritten = &backup->unwritten;
+    bool more = machine_save_next(backup->extras, unwritten);
+    size_t used = 0;
+    size_t size;
+    uint64_t root;
+    while ((size = piece_at(backup, backup->extras_written)) > 0 &&
+           size <= unwritten->size - used) {
+        uint8_t key[EXTRAS_KEY_SIZE];
+        store_be64(key, backup->extras_written);
+        bolt_tree_put(&backup->tree, bytes_of(key, sizeof key),
+                      bytes_of(unwritten->data + used, size));
+        backup->extras_written += size;
+        used += size;
+    }
+    buffer_consume(unwritten, used);
+    if (more)
+        return BACKUP_GOES_ON;
+    if (!bolt_tree_end(&backup->tree, &root))
+        return BACKUP_LOST;
+    ensure(size == 0 && unwritten->size == 0 && backup->tree.next == backup->next);
+    bolt_tree_release(&backup->tree);
+    begin_keys(backup, out);
+    return BACKUP_GOES_ON;
+}
+
+/* --- The whole --------------------------------------------------------------------------------*/
+
+/* Appends some 128 KiB, or does as much work before. */
+static enum backup_state backup_next(struct backup *backup, struct buffer *out)
+{
+    struct store_change change;
+    size_t size = out->size;
+    if (store_save_lost(backup->saver) || backup->small.failed || out->failed)
+        return BACKUP_LOST;
+    if (!store_save_ready(backup->saver))
+        return BACKUP_GOES_ON;
+    for (uint32_t i = 0; i < PIECE_CHANGES && out->size - size < PIECE_BYTES; i++) {
+        if (backup->phase == PHASE_EXTRAS)
+            return write_extras(backup, out);
+        if (store_save_change(backup->saver, &change))
+            add_change(backup, &change);
+        else if (backup->phase == PHASE_COUNTING)
+            counted(backup, out);
+        else
+            return written(backup);
+    }
+    return BACKUP_GOES_ON;
+}
+
+static void send_blob(struct call *call, struct bytes blob, uint64_t left)
 {
     Etcdserverpb__SnapshotResponse reply = ETCDSERVERPB__SNAPSHOT_RESPONSE__INIT;
     static char version[] = ETCD_API_VERSION;
     reply.remaining_bytes = left;
     reply.blob = message_data(blob);
     reply.version = version;
-    call_send(snapshot->call, &reply.base);
+    call_send(call, &reply.base, BYTES_EMPTY);
 }
 
-static void snapshot_send_slice(struct snapshot *snapshot)
+static void send_piece(struct backup *backup, bool last)
 {
-    struct bytes slice = buffer_bytes(&snapshot->slice);
-    uint64_t whole = backup_size(snapshot->backup);
-    (void)EVP_DigestUpdate(snapshot->sum, slice.data, slice.size);
-    for (size_t at = 0; at < slice.size; at += BLOB_SIZE) {
-        size_t size = slice.size - at < BLOB_SIZE ? slice.size - at : BLOB_SIZE;
-        snapshot->size += size;
-        /* What remains is the checksum, at least. */
-        snapshot_send(snapshot, bytes_of(slice.data + at, size), whole - snapshot->size + SUM_SIZE);
+    struct bytes piece = buffer_bytes(&backup->piece);
+    uint8_t sum[DATABASE_SUM_SIZE];
+    (void)EVP_DigestUpdate(backup->sum, piece.data, piece.size);
+    for (size_t at = 0; at < piece.size; at += BLOB_SIZE) {
+        size_t size = piece.size - at < BLOB_SIZE ? piece.size - at : BLOB_SIZE;
+        backup->left -= size;
+        send_blob(backup->call, bytes_of(piece.data + at, size), backup->left + sizeof sum);
     }
-    buffer_clear(&snapshot->slice);
-}
-
-static void snapshot_end(struct snapshot *snapshot)
-{
-    uint8_t sum[EVP_MAX_MD_SIZE];
-    unsigned size = 0;
-    (void)EVP_DigestFinal_ex(snapshot->sum, sum, &size);
-    snapshot_send(snapshot, bytes_of(sum, size), 0);
-    call_finish(snapshot->call);
+    buffer_clear(&backup->piece);
+    if (last) {
+        (void)EVP_DigestFinal_ex(backup->sum, sum, NULL);
+        send_blob(backup->call, bytes_of(sum, sizeof sum), 0);
+        call_finish(backup->call);
+    }
 }
 
 /* Makes pieces until enough output waits. */
-void call_snapshot_woken(struct call *call)
+static void call_snapshot_woken(struct call *call)
 {
-    struct snapshot *snapshot = call->state;
-    if (snapshot == NULL)
-        return;
+    struct backup *backup = call->state;
     for (unsigned i = 0; i < PIECES_PER_TURN && !call->finished && call_has_room(call); i++) {
-        enum backup_state state = backup_next(snapshot->backup, &snapshot->slice);
-        if (state == BACKUP_LOST) {
+        enum backup_state state = backup_next(backup, &backup->piece);
+        if (state == BACKUP_LOST)
             call_fail_text(call, GRPC_UNAVAILABLE,
                            "etcdserver: the state was replaced while it was read: try again");
-            return;
-        }
-        snapshot_send_slice(snapshot);
-        if (state == BACKUP_WHOLE) {
-            snapshot_end(snapshot);
-            return;
-        }
+        else
+            send_piece(backup, state == BACKUP_WHOLE);
     }
-    timer_set(front_timers(call->front), &snapshot->stall, STALL_MS);
+    timer_set(front_timers(call->front), &backup->stall, STALL_MS);
     if (!call->finished && call_has_room(call))
         call_wake(call);
 }
 
-void call_snapshot_over(struct call *call)
+static void on_stall(struct timer *timer)
 {
-    struct snapshot *snapshot = call->state;
-    struct front *front = call->front;
-    timer_clear(front_timers(front), &snapshot->stall);
-    backup_end(snapshot->backup);
-    EVP_MD_CTX_free(snapshot->sum);
-    buffer_release(&snapshot->slice);
-    etcd_of(front)->snapshots--;
+    call_fail(container_of(timer, struct backup, stall)->call, failure_of_status(STATUS_TIMEOUT));
 }
 
-void call_snapshot(struct call *call, struct bytes message)
+static void call_snapshot(struct call *call, struct bytes message)
 {
     (void)message;
     struct front *front = call->front;
-    if (call->state != NULL)
-        return;
     if (etcd_of(front)->snapshots >= SNAPSHOTS_MAX) {
         call_fail(call, failure_too_many_requests);
         return;
     }
-    EVP_MD_CTX *sum = EVP_MD_CTX_new();
-    if (sum == NULL || EVP_DigestInit_ex(sum, EVP_sha256(), NULL) != 1) {
-        EVP_MD_CTX_free(sum);
-        call_fail_text(call, GRPC_INTERNAL, "no SHA-256");
-        return;
-    }
-    struct snapshot *snapshot = call_state(call, sizeof *snapshot);
-    snapshot->call = call;
-    snapshot->sum = sum;
-    snapshot->backup = backup_begin(front);
-    timer_init(&snapshot->stall, on_stall);
-    buffer_init(&snapshot->slice, front->mem, INT32_MAX);
     etcd_of(front)->snapshots++;
+    struct backup *backup = call_state(call, sizeof *backup);
+    backup->call = call;
+    backup->front = front;
+    backup->saver = store_save(front_store(front));
+    timer_init(&backup->stall, on_stall);
+    buffer_init(&backup->piece, front->mem, INT32_MAX);
+    buffer_init(&backup->small, front->mem, UINT32_MAX);
+    buffer_init(&backup->unwritten, front->mem, UINT32_MAX);
+    write_buckets(backup);
+    backup->extras = machine_save_extras(front_machine(front), &backup->extras_size);
+    if (backup->extras != NULL)
+        count_extras(backup);
+    backup->sum = EVP_MD_CTX_new();
+    if (backup->sum == NULL || EVP_DigestInit_ex(backup->sum, EVP_sha256(), NULL) != 1)
+        call_fail_text(call, GRPC_INTERNAL, "no SHA-256");
     call_wake(call);
 }
 
-/* The client has asked; what it waits for is still to come. */
-void call_snapshot_half_closed(struct call *call)
+static void call_snapshot_over(struct call *call)
 {
-    if (call->state == NULL)
-        call_fail_text(call, GRPC_INTERNAL, "the request ended before its message");
+    struct backup *backup = call->state;
+    etcd_of(call->front)->snapshots--;
+    timer_clear(front_timers(call->front), &backup->stall);
+    EVP_MD_CTX_free(backup->sum);
+    store_save_end(backup->saver);
+    buffer_release(&backup->piece);
+    buffer_release(&backup->small);
+    buffer_release(&backup->unwritten);
+    if (backup->extras != NULL)
+        machine_save_end(backup->extras);
+    if (backup->phase != PHASE_COUNTING)
+        bolt_tree_release(&backup->tree);
 }
+
+const struct method snapshot_methods[] = {
+    {"Snapshot", "/v3/maintenance/snapshot", ACCESS_ROOT, .stream = true, .message = call_snapshot,
+     .woken = call_snapshot_woken, .over = call_snapshot_over},
+    {NULL},
+};

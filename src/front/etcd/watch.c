@@ -5,11 +5,7 @@
  * Invariant: everything a stream says goes through its one output, in the order in which it
  * became true. A promise "all up to revision R was sent" is written when nothing up to R is left.
  */
-#include "front/etcd/handlers.h"
-#include "front/etcd/message.h"
-#include "front/etcd/watch_large.h"
-#include "front/server/call.h"
-#include "store/store.h"
+#include "front/etcd/handler.h"
 
 #define BATCH_REVISIONS 1000U
 /* With its last revision a batch stays below the 4 MiB that gRPC's clients take unless told. */
@@ -18,8 +14,20 @@
 #define PARTS_PER_TURN 4U
 #define WATCHES_MAX 1000000U
 #define ID_NONE (-1) /* of no watch: of the whole stream, or of one that was refused */
-#define NS_PER_MS UINT64_C(1000000)
 #define REASON_MAX 160
+
+/* A revision on its way to a watch that is too large for one batch (store/watch.h): a deletion of
+ * very many keys, or one whose previous values are large. Its events are one message all the same,
+ * unless the client wants fragments: so they are read twice, as a large range is, some a turn and
+ * no further ahead than the client takes them.
+ *
+ * Invariant: from its begin to its end nothing else is said on the stream. */
+struct watch_large {
+    struct watch *watch; /* NULL: there is none */
+    bool measured;
+    struct watch_place place;
+    uint64_t size; /* of the events */
+};
 
 struct watch_stream {
     struct call *call;
@@ -61,108 +69,129 @@ static struct store *stream_store(const struct watch_stream *stream)
 
 /* --- What a stream says -----------------------------------------------------------------------*/
 
-static Etcdserverpb__WatchResponse watch_response(int64_t id, Etcdserverpb__ResponseHeader *header)
+/* News without events. With nothing but an id, it is a promise of progress. */
+struct notice {
+    int64_t id;
+    bool created; /* a watch that is refused is created and cancelled in one breath */
+    bool cancelled;
+    const char *reason;  /* why, */
+    enum refusal denied; /* or that its client may not see these keys, */
+    int64_t compacted;   /* or that compaction overtook it */
+};
+
+static void say(struct call *call, struct notice notice)
 {
+    char reason[REASON_MAX];
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
-    response.header = header;
-    response.watch_id = id;
-    return response;
+    response.watch_id = notice.id;
+    response.created = notice.created;
+    response.canceled = notice.cancelled;
+    response.compact_revision = notice.compacted;
+    if (notice.denied != REFUSAL_NONE) {
+        struct failure failure = failure_of_refusal(notice.denied);
+        snprintf(reason, sizeof reason, "rpc error: code = %s desc = %s",
+                 grpc_code_name(failure.code), failure.text);
+        response.cancel_reason = reason;
+    } else if (notice.reason != NULL) {
+        response.cancel_reason = (char *)(uintptr_t)notice.reason;
+    }
+    /* After a compaction the header's revision is 0, as clients know it. */
+    send_at(call, &response.base, notice.compacted != 0 ? 0 : revision_now(call));
 }
 
-static void say_created(struct watch_stream *stream, int64_t id)
+static void say_encoded(struct watch *watch, int64_t revision, struct bytes events, bool more)
 {
-    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
-    Etcdserverpb__WatchResponse response = watch_response(id, &header);
-    response.created = true;
-    call_send(stream->call, &response.base);
+    struct call *call = watch->stream->call;
+    Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    response.watch_id = watch->id.id;
+    response.fragment = more;
+    call_send(call, with_header(call, &response.base, revision), events);
 }
 
-/* A watch that was refused is created and cancelled in one breath. */
-static void say_refused(struct watch_stream *stream, const char *reason)
+/* Events that are about to be sent. NULL: the call has failed. */
+static const struct watch_events *encode_events(struct call *call, const struct watch_batch *batch)
 {
-    char room[REASON_MAX];
-    struct text text = text_of(room, sizeof room);
-    text_add(&text, reason);
-    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
-    Etcdserverpb__WatchResponse response = watch_response(ID_NONE, &header);
-    response.created = true;
-    response.canceled = true;
-    response.cancel_reason = room;
-    call_send(stream->call, &response.base);
-}
-
-/* Its client may not see these keys any more. */
-static void say_denied(struct watch_stream *stream, int64_t id, enum refusal refusal)
-{
-    char room[REASON_MAX];
-    struct text text = text_of(room, sizeof room);
-    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
-    Etcdserverpb__WatchResponse response = watch_response(id, &header);
-    failure_print(failure_of_refusal(refusal), &text);
-    response.canceled = true;
-    response.cancel_reason = room;
-    call_send(stream->call, &response.base);
-}
-
-static void say_cancelled(struct watch_stream *stream, int64_t id)
-{
-    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
-    Etcdserverpb__WatchResponse response = watch_response(id, &header);
-    response.canceled = true;
-    call_send(stream->call, &response.base);
-}
-
-/* Compaction overtook the watch. The header's revision is 0, as clients know it. */
-static void say_compacted(struct watch_stream *stream, int64_t id, int64_t compacted)
-{
-    Etcdserverpb__ResponseHeader header = message_header(stream->call->front, 0);
-    Etcdserverpb__WatchResponse response = watch_response(id, &header);
-    response.canceled = true;
-    response.compact_revision = compacted;
-    call_send(stream->call, &response.base);
-}
-
-static void say_progress(struct watch_stream *stream, int64_t id)
-{
-    Etcdserverpb__ResponseHeader header = message_header_now(stream->call->front);
-    Etcdserverpb__WatchResponse response = watch_response(id, &header);
-    call_send(stream->call, &response.base);
-}
-
-/* --- Events -----------------------------------------------------------------------------------*/
-
-/* How many of the events from `at` on go into one fragment: at least one, and up to `size_max`. */
-static uint32_t fragment_count(const struct watch_events *events, uint32_t at, size_t size_max)
-{
-    uint32_t taken = 1;
-    while (at + taken < events->count &&
-           watch_events_encoded(events, at, at + taken).size < size_max)
-        taken++;
-    return taken;
+    struct etcd *etcd = etcd_of(call->front);
+    if (!watch_events_hold(&etcd->watch_events, batch)) {
+        call_fail(call, failure_answer_too_large);
+        return NULL;
+    }
+    etcd->events += batch->count;
+    return &etcd->watch_events;
 }
 
 static void say_events(struct watch *watch, const struct watch_batch *batch)
 {
     struct call *call = watch->stream->call;
+    const struct watch_events *events = encode_events(call, batch);
+    uint64_t fragment_max = call->front->config.request_bytes_max + FRONT_MESSAGE_SLACK;
+    for (uint32_t from = 0, to; events != NULL && from < events->count; from = to) {
+        to = watch->fragment ? from + 1 : events->count;
+        while (to < events->count && watch_events_encoded(events, from, to).size < fragment_max)
+            to++;
+        say_encoded(watch, batch->revision, watch_events_encoded(events, from, to),
+                    to < events->count);
+    }
+    watch->quiet = false;
+}
+
+/* --- A large revision --------------------------------------------------------------------------*/
+
+/* Measured: begins the message, if there is anything to say, and goes back to the first event. */
+static void large_begin_message(struct call *call, struct watch_large *large)
+{
+    Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    response.watch_id = large->watch->id.id;
+    struct bytes head =
+        message_pack(&call->front->slice, with_header(call, &response.base, large->place.revision));
+    large->measured = true;
+    if (large->size == 0 || !call_begin_message(call, head.size + large->size))
+        return;
+    call_write(call, head);
+    large->place = (struct watch_place){.revision = large->place.revision};
+}
+
+static void large_write(struct call *call, struct watch_large *large,
+                        const struct watch_batch *batch)
+{
+    const struct watch_events *events = encode_events(call, batch);
+    if (events == NULL)
+        return;
+    struct bytes encoded = watch_events_encoded(events, 0, events->count);
+    if (large->watch->fragment) {
+        large->size += encoded.size;
+        if (encoded.size > 0 || (large->place.done && large->size > 0))
+            say_encoded(large->watch, large->place.revision, encoded, !large->place.done);
+    } else if (encoded.size > large->size || (large->place.done && encoded.size < large->size)) {
+        call_fail(call, failure_not_taken); /* cannot be: the revision is the same */
+    } else {
+        large->size -= encoded.size;
+        call_write(call, encoded);
+    }
+}
+
+/* Some more events; after the last one it has no watch. The call may have failed. */
+static void large_go_on(struct call *call, struct watch_large *large)
+{
     struct front *front = call->front;
-    struct watch_events *events = &etcd_of(front)->watch_events;
-    if (!watch_events_hold(events, batch)) {
-        call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
-                       "grpc: trying to send a message that is larger than max");
+    struct watch_batch batch;
+    uint64_t bytes_max = large->measured ? ANSWER_PIECE : UINT64_MAX;
+    arena_reset(&front->slice);
+    if (watch_part(front_store(front), watcher_of(large->watch), &large->place, &front->slice,
+                   bytes_max, &batch) == WATCH_COMPACTED) {
+        call_fail(call, failure_not_taken); /* in the middle of a message; the client asks again */
         return;
     }
-    Etcdserverpb__ResponseHeader header = message_header(front, batch->revision);
-    size_t size_max = (size_t)(front->config.request_bytes_max + FRONT_MESSAGE_SLACK);
-    for (uint32_t at = 0; at < events->count;) {
-        Etcdserverpb__WatchResponse response = watch_response(watch->id.id, &header);
-        uint32_t taken =
-            watch->fragment ? fragment_count(events, at, size_max) : events->count - at;
-        response.fragment = at + taken < events->count;
-        call_send_with(call, &response.base, watch_events_encoded(events, at, at + taken));
-        at += taken;
+    if (large->measured)
+        large_write(call, large, &batch);
+    else
+        large->size += watch_events_size(&batch);
+    if (large->place.done && !large->measured)
+        large_begin_message(call, large);
+    if (large->place.done && large->measured) {
+        watch_pass(watcher_of(large->watch), large->place.revision);
+        large->watch = NULL;
     }
-    etcd_of(front)->events += events->count;
-    watch->quiet = false;
 }
 
 /* --- Watches ----------------------------------------------------------------------------------*/
@@ -217,13 +246,13 @@ static uint64_t batch_bytes(const struct front *front)
 static uint32_t watch_pull(struct watch *watch)
 {
     struct watch_stream *stream = watch->stream;
-    struct arena *arena = &stream->call->front->reply;
+    struct arena *arena = &stream->call->front->slice;
     struct watch_batch batch;
     struct key_range range = watch_range(watcher_of(watch));
     enum refusal refusal = access_range_still(stream->call, &range);
     watch_dequeue(watch);
     if (refusal != REFUSAL_NONE) {
-        say_denied(stream, watch->id.id, refusal);
+        say(stream->call, (struct notice){watch->id.id, .cancelled = true, .denied = refusal});
         watch_drop(watch);
         return 1;
     }
@@ -238,13 +267,14 @@ static uint32_t watch_pull(struct watch *watch)
         watch_enqueue(watch);
         break;
     case WATCH_LARGE:
-        watch_large_begin(&stream->large, watcher_of(watch), watch->id.id, watch->fragment,
-                          batch.revision + 1);
+        stream->large = (struct watch_large){watch, .measured = watch->fragment,
+                                             .place.revision = batch.revision + 1};
         watch->quiet = false;
         watch_enqueue(watch);
         break;
     case WATCH_COMPACTED:
-        say_compacted(stream, watch->id.id, batch.compacted);
+        say(stream->call,
+            (struct notice){watch->id.id, .cancelled = true, .compacted = batch.compacted});
         watch_drop(watch);
         break;
     case WATCH_IDLE:
@@ -264,7 +294,7 @@ static void stream_answer_progress(struct watch_stream *stream)
         if (!watch_synced(stream_store(stream), watcher_of(watch_of(at))))
             return;
     }
-    say_progress(stream, ID_NONE);
+    say(stream->call, (struct notice){.id = ID_NONE});
 }
 
 /* What came while a large revision was being sent. */
@@ -286,28 +316,28 @@ static void stream_catch_up(struct watch_stream *stream)
 static bool stream_go_on_large(struct watch_stream *stream)
 {
     struct call *call = stream->call;
-    for (unsigned i = 0; i < PARTS_PER_TURN && stream->large.watcher != NULL; i++) {
+    for (unsigned i = 0; i < PARTS_PER_TURN && stream->large.watch != NULL; i++) {
         if (call->finished || !call_has_room(call))
             return false; /* goes on when there is */
-        watch_large_go_on(&stream->large, call);
+        large_go_on(call, &stream->large);
     }
-    if (stream->large.watcher == NULL)
+    if (stream->large.watch == NULL)
         stream_catch_up(stream);
     else
         call_wake(call);
-    return stream->large.watcher == NULL && !call->finished;
+    return stream->large.watch == NULL && !call->finished;
 }
 
-void call_watch_woken(struct call *call)
+static void call_watch_woken(struct call *call)
 {
     struct watch_stream *stream = call->state;
-    if (stream == NULL || (stream->large.watcher != NULL && !stream_go_on_large(stream)))
+    if (stream->large.watch != NULL && !stream_go_on_large(stream))
         return;
     for (unsigned i = 0; i < PULLS_PER_TURN && !list_empty(&stream->ready);) {
         if (call->finished || !call_has_room(call))
             return; /* goes on when there is */
         i += watch_pull(container_of(stream->ready.next, struct watch, ready));
-        if (stream->large.watcher != NULL) {
+        if (stream->large.watch != NULL) {
             call_wake(call);
             return;
         }
@@ -323,7 +353,7 @@ void call_watch_woken(struct call *call)
 static void stream_set_tick(struct watch_stream *stream)
 {
     struct front *front = stream->call->front;
-    uint64_t interval = front->config.progress_interval_ns / NS_PER_MS;
+    uint64_t interval = front->config.progress_interval_ns / MILLISECOND;
     uint64_t jitter = interval / 10 > 0 ? replica_random(front->replica) % (interval / 10) : 0;
     timer_set(front_timers(front), &stream->tick, interval + jitter);
 }
@@ -332,30 +362,19 @@ static void on_tick(struct timer *timer)
 {
     struct watch_stream *stream = container_of(timer, struct watch_stream, tick);
     struct id_node *at = NULL;
-    while (stream->large.watcher == NULL && (at = id_tree_next(&stream->watches, at)) != NULL) {
+    while (stream->large.watch == NULL && (at = id_tree_next(&stream->watches, at)) != NULL) {
         struct watch *watch = watch_of(at);
         if (!watch->progress_notify)
             continue;
         if (watch->quiet && call_room(stream->call) &&
             watch_synced(stream_store(stream), watcher_of(watch)))
-            say_progress(stream, at->id);
+            say(stream->call, (struct notice){.id = at->id});
         watch->quiet = true;
     }
     stream_set_tick(stream);
 }
 
 /* --- Requests ---------------------------------------------------------------------------------*/
-
-static void watch_spec_filters(const Etcdserverpb__WatchCreateRequest *request,
-                               struct watch_spec *spec)
-{
-    for (size_t i = 0; i < request->n_filters; i++) {
-        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT)
-            spec->no_put = true;
-        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE)
-            spec->no_delete = true;
-    }
-}
 
 static struct watch_spec watch_spec_of(const Etcdserverpb__WatchCreateRequest *request)
 {
@@ -368,14 +387,13 @@ static struct watch_spec watch_spec_of(const Etcdserverpb__WatchCreateRequest *r
     };
     if (spec.range.key.size == 0)
         spec.range.key = bytes_of(first, sizeof first); /* the least key that there is */
-    watch_spec_filters(request, &spec);
+    for (size_t i = 0; i < request->n_filters; i++) {
+        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT)
+            spec.no_put = true;
+        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE)
+            spec.no_delete = true;
+    }
     return spec;
-}
-
-static bool range_is_empty(const struct key_range *range)
-{
-    bool open_end = range->end.size == 1 && range->end.data[0] == 0;
-    return range->end.size > 0 && !open_end && bytes_compare(range->key, range->end) >= 0;
 }
 
 /* NULL, or why the watch cannot be. */
@@ -410,16 +428,10 @@ static void watch_create(struct watch_stream *stream,
     struct watch_spec spec = watch_spec_of(request);
     enum refusal denied =
         request->start_revision < 0 ? REFUSAL_NONE : access_range(stream->call, &spec.range);
-    if (denied != REFUSAL_NONE) {
-        char room[REASON_MAX];
-        struct text text = text_of(room, sizeof room);
-        failure_print(failure_of_refusal(denied), &text);
-        say_refused(stream, room);
-        return;
-    }
-    const char *refusal = create_refusal(stream, request, &spec.range);
-    if (refusal != NULL) {
-        say_refused(stream, refusal);
+    const char *reason = create_refusal(stream, request, &spec.range);
+    if (denied != REFUSAL_NONE || reason != NULL) {
+        say(stream->call, (struct notice){ID_NONE, .created = true, .cancelled = true,
+                                          .reason = reason, .denied = denied});
         return;
     }
     const struct watch watch = {
@@ -431,7 +443,7 @@ static void watch_create(struct watch_stream *stream,
     };
     spec.owner = &watch;
     spec.owner_size = sizeof watch;
-    say_created(stream, watch.id.id);
+    say(stream->call, (struct notice){watch.id.id, .created = true});
     struct watch *opened = watch_owner(watch_open(front_store(front), &spec));
     watch_settle(opened);
     id_tree_add(&stream->watches, &opened->id);
@@ -448,7 +460,7 @@ static void watch_cancel(struct watch_stream *stream, int64_t id)
     if (watch == NULL)
         return; /* no answer, as etcd does */
     watch_drop(watch_of(watch));
-    say_cancelled(stream, id);
+    say(stream->call, (struct notice){id, .cancelled = true});
 }
 
 static struct watch_stream *stream_of(struct call *call)
@@ -463,19 +475,15 @@ static struct watch_stream *stream_of(struct call *call)
     return stream;
 }
 
-void call_watch(struct call *call, struct bytes message)
+static void call_watch(struct call *call, struct bytes message)
 {
-    const Etcdserverpb__WatchRequest *request =
-        call_decode(call, &etcdserverpb__watch_request__descriptor, message);
+    const Etcdserverpb__WatchRequest *request = call_decode(call, message);
     if (request == NULL)
         return;
-    enum refusal refusal = call_standing(call);
-    if (refusal != REFUSAL_NONE) {
-        call_refuse(call, refusal);
+    if (!call_passes(call, call_standing(call)))
         return;
-    }
     struct watch_stream *stream = stream_of(call);
-    if (stream->large.watcher != NULL) {
+    if (stream->large.watch != NULL) {
         buffer_append(&stream->later, message);
         call->busy = true;
         return;
@@ -496,16 +504,16 @@ void call_watch(struct call *call, struct bytes message)
     }
 }
 
-void call_watch_half_closed(struct call *call)
+static void call_watch_half_closed(struct call *call)
 {
     struct watch_stream *stream = call->state;
-    if (stream != NULL && stream->large.watcher != NULL)
+    if (stream != NULL && stream->large.watch != NULL)
         stream->half_closed = true;
     else
         call_finish(call);
 }
 
-void call_watch_over(struct call *call)
+static void call_watch_over(struct call *call)
 {
     struct watch_stream *stream = call->state;
     timer_clear(front_timers(call->front), &stream->tick);
@@ -513,3 +521,9 @@ void call_watch_over(struct call *call)
         watch_drop(watch_of(id_tree_next(&stream->watches, NULL)));
     buffer_release(&stream->later);
 }
+
+const struct method watch_methods[] = {
+    {"Watch", "/v3/watch", ACCESS_ASKED, .stream = true, .duplex = true, .message = call_watch,
+     .half_closed = call_watch_half_closed, .woken = call_watch_woken, .over = call_watch_over},
+    {NULL},
+};

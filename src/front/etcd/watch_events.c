@@ -1,7 +1,12 @@
-/* Encoding a batch of events, or finding that it was just encoded. See watch_events.h. */
-#include "front/etcd/watch_events.h"
-
-#include "front/etcd/message.h"
+/* Events on their way to watches, encoded once for all that read the same.
+ *
+ * Watches of one key, or of one range, pull the same batches one after the other; what the last one
+ * was given is kept in its encoded form until one comes with other events.
+ *
+ * Invariant: what is kept is used only for the very same events. An event is told by the
+ * address of its key and its revision: no revision changes a key twice, and a key that took a freed
+ * one's place has only later revisions. */
+#include "front/etcd/handler.h"
 
 #define EVENTS_TAG ((11U << 3) | 2U) /* WatchResponse.events, length-delimited */
 /* More than these are given back after use: a batch of that size is read by few. */

@@ -39,13 +39,13 @@ static void nodes_collect(const struct redis_client *client, struct nodes *nodes
     bool tls = client->call->stream.session->secure;
     uint32_t count;
     const struct command_member *members =
-        replica_members(carrier->replica, &carrier->reply, &count);
+        replica_members(carrier->replica, &carrier->slice, &count);
     nodes->count = 0;
     for (uint32_t i = 0; i < count && nodes->count < MEMBERS_MAX; i++) {
         if (address_of(&members[i], tls, &nodes->addresses[nodes->count]))
             nodes->ids[nodes->count++] = members[i].id;
     }
-    arena_reset(&carrier->reply);
+    arena_reset(&carrier->slice);
 }
 
 static const struct net_address *nodes_find(const struct nodes *nodes, uint64_t id)

@@ -2,12 +2,12 @@
  * replica says. */
 #include "front/server/call.h"
 
-static bool called_corrupt(const struct front *front, uint64_t member)
+bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind)
 {
     uint32_t count;
-    const struct alarm *alarms = machine_alarms(replica_machine(front->replica), &count);
+    const struct alarm *alarms = machine_alarms(front_machine(front), &count);
     for (uint32_t i = 0; i < count; i++) {
-        if (alarms[i].kind == ALARM_CORRUPT && alarms[i].member == member)
+        if (alarms[i].kind == kind && alarms[i].member == member)
             return true;
     }
     return false;
@@ -16,7 +16,7 @@ static bool called_corrupt(const struct front *front, uint64_t member)
 bool front_corrupt(struct front *front)
 {
     const struct replica_status *status = front_status(front);
-    return status->diverged || called_corrupt(front, status->member);
+    return status->diverged || front_has_alarm(front, status->member, ALARM_CORRUPT);
 }
 
 enum refusal front_admit(struct front *front, const struct command *command, size_t size)

@@ -63,9 +63,9 @@ bool answer_too_large(struct front *front, const struct command *command)
     /* Encoding moves an answer once for each transaction around it. */
     uint64_t most =
         answer_bytes_max(front) / (1 + (command_txn_depth(txn) - 1) / COMMAND_TXN_DEPTH_USUAL);
-    arena_reset(&front->reply);
-    machine_txn_read(replica_machine(front->replica), txn, &front->reply, most, &result);
-    arena_reset(&front->reply);
+    arena_reset(&front->slice);
+    machine_txn_read(front_machine(front), txn, &front->slice, most, &result);
+    arena_reset(&front->slice);
     return result.refusal == REFUSAL_READS_TOO_MUCH;
 }
 

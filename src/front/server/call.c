@@ -135,20 +135,37 @@ static void call_drained(struct call *call)
         call_wake(call);
 }
 
-static void call_handle(struct call *call, struct bytes message)
+/* Handlers run between these two. One may cause another to run. */
+static struct front *handler_enter(struct call *call)
 {
-    struct front *front = call->front;
-    front->arena_users++;
-    call_method(call)->message(call, message);
-    if (--front->arena_users == 0)
-        arena_reset(&front->arena);
+    call->front->handlers_running++;
+    return call->front;
 }
 
-static void on_fresh(struct request *request, enum status status, const struct result *result)
+static void handler_leave(struct front *front)
 {
-    (void)result;
-    struct call *call = call_done(request, status);
-    if (call != NULL && call_read_holds(call))
+    if (--front->handlers_running > 0)
+        return;
+    arena_reset(&front->arena);
+    if (front->slice.used > 0)
+        arena_reset(&front->slice);
+}
+
+static void call_handle(struct call *call, struct bytes message)
+{
+    const struct method *method = call_method(call);
+    struct front *front = handler_enter(call);
+    const void *request = method->request != NULL ? call_decode(call, message) : NULL;
+    if (request != NULL)
+        method->request(call, request);
+    else if (method->message != NULL)
+        method->message(call, message);
+    handler_leave(front);
+}
+
+static void on_fresh(struct call *call)
+{
+    if (call_read_holds(call))
         call_handle(call, bytes_of(call->message, call->message_size));
 }
 
@@ -157,7 +174,7 @@ static void call_put_off(struct call *call, struct bytes message)
     call->message = call_keep(call, message.size + 1);
     if (message.size > 0)
         memcpy(call->message, message.data, message.size);
-    call_read(call, on_fresh);
+    call_when_fresh(call, on_fresh);
 }
 
 /* Whoever fills the budget for input with requests that never end must not shut out small ones that
@@ -171,13 +188,8 @@ static bool has_room_for(const struct front *front, size_t size)
 
 void call_message(struct call *call, struct bytes message)
 {
-    if (call->finished)
+    if (call->finished || !call_passes(call, access_method(call)))
         return;
-    enum refusal refusal = access_method(call);
-    if (refusal != REFUSAL_NONE) {
-        call_refuse(call, refusal);
-        return;
-    }
     call->message_size = message.size;
     if (!has_room_for(call->front, message.size))
         call_fail(call, failure_too_many_requests);
@@ -260,13 +272,15 @@ void call_ping(struct call *call)
 
 void call_run_woken(struct call *call)
 {
+    struct front *front = handler_enter(call);
     if (call->finished)
         call_end(call);
     if (call->answer != NULL)
         answer_go_on(call);
-    else if (!call->finished && call_method(call)->woken != NULL)
+    else if (!call->finished && call->state != NULL && call_method(call)->woken != NULL)
         call_method(call)->woken(call);
     answer_make_way(call);
+    handler_leave(front);
 }
 
 bool call_understands(struct call *call, enum status decoded)
@@ -294,9 +308,9 @@ static bool has_text_with_nul(const ProtobufCMessageDescriptor *descriptor, stru
     return false;
 }
 
-void *call_decode(struct call *call, const ProtobufCMessageDescriptor *descriptor,
-                  struct bytes message)
+void *call_decode(struct call *call, struct bytes message)
 {
+    const ProtobufCMessageDescriptor *descriptor = call_method(call)->types->input;
     if (has_text_with_nul(descriptor, message)) {
         call_fail_text(call, GRPC_INVALID_ARGUMENT,
                        "synod: a name or password has a NUL byte in it");
@@ -416,12 +430,7 @@ void call_write(struct call *call, struct bytes bytes)
     call_push(call);
 }
 
-void call_send(struct call *call, const ProtobufCMessage *message)
-{
-    call_send_with(call, message, BYTES_EMPTY);
-}
-
-void call_send_with(struct call *call, const ProtobufCMessage *message, struct bytes fields)
+void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields)
 {
     if (!call->finished)
         call_pack(call, message, protobuf_c_message_get_packed_size(message), fields);
@@ -442,14 +451,12 @@ void call_reply(struct call *call, const ProtobufCMessage *message)
 
 /* --- The end ----------------------------------------------------------------------------------*/
 
-static void call_end_with(struct call *call, enum grpc_code code, const char *text,
-                          struct bytes made)
+static void call_end_with(struct call *call, enum grpc_code code, struct bytes text)
 {
     answer_drop(call);
     if (!call->finished)
         call_close(call, code);
-    call_order(call, (struct mail){.kind = ORDER_FINISH, .code = (uint8_t)code, .text = text},
-               made);
+    call_order(call, (struct mail){.kind = ORDER_FINISH, .code = (uint8_t)code}, text);
 }
 
 void call_finish(struct call *call)
@@ -457,7 +464,7 @@ void call_finish(struct call *call)
     if (call->finished)
         return;
     if (call->answer == NULL)
-        call_end_with(call, GRPC_OK, NULL, BYTES_EMPTY);
+        call_end_with(call, GRPC_OK, BYTES_EMPTY);
     else
         call_close(call, GRPC_OK); /* the end comes behind what is kept */
 }
@@ -465,14 +472,14 @@ void call_finish(struct call *call)
 void call_gave_all(struct call *call)
 {
     if (call->finished)
-        call_end_with(call, GRPC_OK, NULL, BYTES_EMPTY);
+        call_end_with(call, GRPC_OK, BYTES_EMPTY);
     else
         call_drained(call);
 }
 
 void call_cut(struct call *call, struct failure failure)
 {
-    call_end_with(call, failure.code, failure.text, BYTES_EMPTY);
+    call_end_with(call, failure.code, bytes_text(failure.text));
     call_end(call);
     ensure(call->held == 0);
 }
@@ -480,26 +487,42 @@ void call_cut(struct call *call, struct failure failure)
 void call_fail(struct call *call, struct failure failure)
 {
     if (!call->finished)
-        call_end_with(call, failure.code, failure.text, BYTES_EMPTY);
+        call_end_with(call, failure.code, bytes_text(failure.text));
 }
 
 void call_fail_text(struct call *call, enum grpc_code code, const char *text)
 {
-    if (!call->finished)
-        call_end_with(call, code, NULL, bytes_text(text));
+    call_fail(call, (struct failure){code, text});
+}
+
+/* With the status, or else the refusal, in the words of the call's service. */
+static void call_fail_for(struct call *call, enum status status, enum refusal refusal)
+{
+    const struct grpc_service *service = call_method(call)->service;
+    struct failure failure =
+        status != STATUS_OK ? failure_of_status(status) : failure_of_refusal(refusal);
+    if (service != NULL && service->reword != NULL)
+        service->reword(call, status, refusal, &failure);
+    call_fail(call, failure);
 }
 
 void call_refuse(struct call *call, enum refusal refusal)
 {
-    struct failure failure = failure_of_refusal(refusal);
-    if (refusal == REFUSAL_TOO_MANY_OPS && !call_method(call)->raw &&
-        strcmp(call_method(call)->service, "synod.v1.Stream") == 0)
-        failure.text =
-            "synod: a stream may have 16384 groups: delete some; a request may name 4096 entries "
-            "or ids, 256 streams, and --max-txn-ops operations: send fewer at a time";
-    if (call_method(call)->uncoded)
-        failure.code = GRPC_UNKNOWN;
-    call_fail(call, failure);
+    call_fail_for(call, STATUS_OK, refusal);
+}
+
+bool call_passes(struct call *call, enum refusal refusal)
+{
+    if (refusal != REFUSAL_NONE)
+        call_refuse(call, refusal);
+    return refusal == REFUSAL_NONE;
+}
+
+bool call_demands(struct call *call, bool holds, const char *rule)
+{
+    if (!holds)
+        call_fail_text(call, GRPC_INVALID_ARGUMENT, rule);
+    return holds;
 }
 
 /* --- The replica ------------------------------------------------------------------------------*/
@@ -536,19 +559,47 @@ bool call_may_submit(struct call *call, const struct command *command)
     if (call->finished)
         return false; /* given up while its password was hashed; the audit log is done with it */
     audit_command(call, command);
-    enum refusal refusal = call_admit(call, command);
-    if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
-    return refusal == REFUSAL_NONE;
+    return call_passes(call, call_admit(call, command));
 }
 
-void call_submit(struct call *call, const struct command *command, request_done_fn done)
+static void on_done(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = call_done(request, status);
+    if (call == NULL)
+        return;
+    struct front *front = handler_enter(call);
+    if (call->then != NULL)
+        call->then(call);
+    else if (call_passes(call, result->refusal))
+        call->applied(call, result);
+    handler_leave(front);
+}
+
+struct request *call_then(struct call *call, call_then_fn then)
+{
+    call->then = then;
+    call_ask(call, on_done);
+    return &call->request;
+}
+
+struct request *call_when_applied(struct call *call, call_applied_fn applied)
+{
+    call->applied = applied;
+    return call_then(call, NULL);
+}
+
+void call_submit(struct call *call, const struct command *command, call_applied_fn applied)
 {
     if (!call_may_submit(call, command))
         return;
     call->written = true;
-    call_ask(call, done);
-    replica_submit(call->front->replica, &call->request, command);
+    replica_submit(call->front->replica, call_when_applied(call, applied), command);
+}
+
+void call_when_fresh(struct call *call, call_then_fn then)
+{
+    call->then = then;
+    call_read(call, on_done);
 }
 
 void call_read(struct call *call, request_done_fn done)
@@ -562,21 +613,16 @@ bool call_recent(const struct call *call)
     return replica_recent(call->front->replica);
 }
 
-void call_read_recent(struct call *call, request_done_fn done)
-{
-    request_init(&call->request, done);
-    replica_read_recent(call->front->replica, &call->request);
-}
-
-void call_tell_age(struct call *call)
+bool call_tell_age(struct call *call)
 {
     uint64_t age;
     char room[24];
     struct text text = text_of(room, sizeof room);
     if (call->finished || !replica_age(call->front->replica, &age))
-        return;
-    text_u64(&text, (age + 999999) / 1000000);
+        return false;
+    text_u64(&text, (age + MILLISECOND - 1) / MILLISECOND);
     call_order(call, (struct mail){.kind = ORDER_AGE}, bytes_of(room, text.size));
+    return true;
 }
 
 bool call_read_holds(struct call *call)
@@ -592,20 +638,8 @@ struct call *call_done(struct request *request, enum status status)
     struct call *call = container_of(request, struct call, request);
     /* Before a read he was judged on what was known here then. */
     enum refusal refusal = call->written ? REFUSAL_NONE : access_method(call);
-    if (status != STATUS_OK)
-        call_fail(call, failure_of_status(status));
-    else if (refusal != REFUSAL_NONE)
-        call_refuse(call, refusal);
-    else
-        return call;
-    return NULL;
-}
-
-struct call *call_written(struct request *request, enum status status, const struct result *result)
-{
-    struct call *call = call_done(request, status);
-    if (call == NULL || result->refusal == REFUSAL_NONE)
-        return call;
-    call_refuse(call, result->refusal);
+    if (status == STATUS_OK)
+        return call_passes(call, refusal) ? call : NULL;
+    call_fail_for(call, status, REFUSAL_NONE);
     return NULL;
 }

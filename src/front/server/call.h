@@ -11,29 +11,36 @@
 
 #define CALL_ROOM 128
 
+/* How a handler goes on when the replica has done what it asked for. If that failed or was refused,
+ * so has the call, and these are not called. */
+typedef void (*call_then_fn)(struct call *call);
+typedef void (*call_applied_fn)(struct call *call, const struct result *result);
+
 struct call {
     struct stream
         stream; /* the I/O thread's, but for what does not change: session, method; and counts */
     struct front *front;
-    struct list woken;      /* or among those who wait for room on their connection, */
-    bool crowded;           /* which this says */
-    bool busy;              /* messages wait until call_resume, */
-    bool unheard;           /* or until the client has read what it was told */
-    bool finished;          /* for the handlers; the I/O thread may still have work with it */
-    bool over;              /* its handler has given back what it held */
-    bool written;           /* it has submitted a write */
-    struct login *login;    /* whose token it shows; NULL: nobody's, or nobody has looked */
-    struct principal who;   /* whom access.h has found */
-    bool proved;            /* to be that user by a password, on a raw connection */
-    char *audit;            /* what the audit log will say; NULL: nothing */
-    struct list leader;     /* in front->leader_calls */
-    struct answer *answer;  /* output that is kept until there is room (answer.h) */
-    struct list holding;    /* in front->holders, */
-    size_t held;            /* with so many bytes */
-    size_t message_size;    /* of the current message, */
-    uint8_t *message;       /* and it, while it waits for a fresh state */
-    struct request request; /* the one that is under way, if any */
-    void *state;            /* the handler's; freed with the call */
+    struct list woken;       /* or among those who wait for room on their connection, */
+    bool crowded;            /* which this says */
+    bool busy;               /* messages wait until call_resume, */
+    bool unheard;            /* or until the client has read what it was told */
+    bool finished;           /* for the handlers; the I/O thread may still have work with it */
+    bool over;               /* its handler has given back what it held */
+    bool written;            /* it has submitted a write */
+    struct login *login;     /* whose token it shows; NULL: nobody's, or nobody has looked */
+    struct principal who;    /* whom access.h has found */
+    bool proved;             /* to be that user by a password, on a raw connection */
+    char *audit;             /* what the audit log will say; NULL: nothing */
+    struct list leader;      /* in front->leader_calls */
+    struct answer *answer;   /* output that is kept until there is room (answer.h) */
+    struct list holding;     /* in front->holders, */
+    size_t held;             /* with so many bytes */
+    size_t message_size;     /* of the current message, */
+    uint8_t *message;        /* and it, while it waits for a fresh state */
+    struct request request;  /* the one that is under way, if any */
+    call_then_fn then;       /* what follows it; */
+    call_applied_fn applied; /* without that, this */
+    void *state;             /* the handler's; freed with the call */
     size_t state_size;
     _Alignas(16) uint8_t room[CALL_ROOM];
 };
@@ -55,12 +62,9 @@ void *call_state(struct call *call, size_t size);
 /* Could the request be read? If not, the call has failed. */
 bool call_understands(struct call *call, enum status decoded);
 /* The request as a message in the front's arena; NULL: malformed, and the call has failed. */
-void *call_decode(struct call *call, const ProtobufCMessageDescriptor *descriptor,
-                  struct bytes message);
-/* Sends a message; headers go before the first one. */
-void call_send(struct call *call, const ProtobufCMessage *message);
-/* The same with fields behind it that are encoded already; their numbers come after its own. */
-void call_send_with(struct call *call, const ProtobufCMessage *message, struct bytes fields);
+void *call_decode(struct call *call, struct bytes message);
+/* Sends a message, and behind it fields with higher numbers that are encoded already. */
+void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields);
 /* Begins a message of this size, whose bytes the handler writes itself; false: it is too large, and
  * the call has failed. */
 bool call_begin_message(struct call *call, uint64_t size);
@@ -73,9 +77,12 @@ void call_push(struct call *call);
 void call_reply(struct call *call, const ProtobufCMessage *message);
 void call_finish(struct call *call);
 void call_fail(struct call *call, struct failure failure);
-/* The same with a text that is made for the occasion. */
 void call_fail_text(struct call *call, enum grpc_code code, const char *text);
 void call_refuse(struct call *call, enum refusal refusal);
+/* Is it NONE? If not, the call has failed with it. */
+bool call_passes(struct call *call, enum refusal refusal);
+/* Does it hold? If not, the call has failed, and the client is told the rule. */
+bool call_demands(struct call *call, bool holds, const char *rule);
 /* For answer.c: output for the I/O thread; that nothing is kept any more; and the end of a call
  * that is not on the stack, which lets go of everything at once. */
 void call_give(struct call *call, struct bytes bytes);
@@ -94,27 +101,27 @@ void call_ping(struct call *call);
 size_t call_output_waiting(const struct call *call);
 size_t call_connection_waiting(const struct call *call);
 
-/* For a request of the replica that the handler makes itself: who asks is known. */
-void call_ask(struct call *call, request_done_fn done);
+/* The call's request, ready to be given to the replica in the name of the client. */
+struct request *call_then(struct call *call, call_then_fn then);
+struct request *call_when_applied(struct call *call, call_applied_fn applied);
 /* Submits a write after all checks that are made before anything is replicated. */
-void call_submit(struct call *call, const struct command *command, request_done_fn done);
+void call_submit(struct call *call, const struct command *command, call_applied_fn applied);
 /* Those checks alone, for a write that somebody else submits. False: the call has failed. */
 bool call_may_submit(struct call *call, const struct command *command);
 /* Waits until the local state is linearizable. */
-void call_read(struct call *call, request_done_fn done);
-/* May a read that takes older states read the local one now? If not, this waits until it may. */
+void call_when_fresh(struct call *call, call_then_fn then);
+/* May a read that takes older states read the local one now? */
 bool call_recent(const struct call *call);
-void call_read_recent(struct call *call, request_done_fn done);
-/* The end of the call will say how old the local state is by now, if this member bounds that. */
-void call_tell_age(struct call *call);
-/* After the state was read, in what call_read called or later: is that linearizable, if it has to
- * be? If not, the read has been asked for again, and `done` will be called once more. */
+/* The end of the call will say how old the local state is. False: this member has no bound. */
+bool call_tell_age(struct call *call);
+/* After the state was read, then or later: is that linearizable, if it has to
+ * be? If not, the read has been asked for again, and the handler will be called once more. */
 bool call_read_holds(struct call *call);
-/* The call of a request; for done functions, which begin with:
- * `struct call *call = call_done(request, status)`, NULL if the call failed for that reason. */
+/* For handlers that look at status and result themselves. `done` may begin with call_done, which
+ * returns NULL if the call has failed with that status. */
+void call_ask(struct call *call, request_done_fn done);
+void call_read(struct call *call, request_done_fn done);
 struct call *call_done(struct request *request, enum status status);
-/* The same for a write, which may also have been refused when it was applied. */
-struct call *call_written(struct request *request, enum status status, const struct result *result);
 /* CORRUPT if this member must not serve; NONE. */
 enum refusal call_standing(struct call *call);
 
@@ -166,6 +173,7 @@ void answer_drop(struct call *call);
 /* Admission: what is checked before a write may enter the log, and what stops a member from
  * serving. */
 
+bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind);
 /* This member's state is not what the others agreed on, or somebody said so. */
 bool front_corrupt(struct front *front);
 /* NONE if the command may be submitted. `size` is that of the request that it came in. */

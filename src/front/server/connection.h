@@ -191,8 +191,8 @@ struct stream {
     bool finished;
     bool delivered; /* it ended well, and all of that was given to the socket */
     enum grpc_code code;
-    const char *text;
-    char age[24]; /* of the state that was read, in milliseconds; empty: not to be told */
+    struct blob *text; /* of a failure, terminated; or NULL */
+    char age[24];      /* of the state that was read, in milliseconds; empty: not to be told */
     /* Output of this call that the client has not taken, wherever it is. */
     _Atomic size_t waiting;
 
@@ -200,11 +200,18 @@ struct stream {
     uint64_t began_ns;
 };
 
+static inline const char *stream_text(const struct stream *stream)
+{
+    return stream->text != NULL ? (const char *)stream->text->data : "";
+}
+
 struct stream *stream_new(struct front_session *session, int32_t id);
 /* HTTP/2 has closed it. */
 void stream_gone(struct stream *stream);
 void stream_header(struct stream *stream, struct bytes name, struct bytes value);
+/* The headers are complete; without HTTP/2, the method is known by other means. */
 void stream_begin(struct stream *stream);
+void stream_begin_call(struct stream *stream, const struct method *method);
 void stream_data(struct stream *stream, struct bytes bytes);
 void stream_half_close(struct stream *stream);
 /* nghttp2 took `size` bytes of output; called from the session. */
@@ -224,8 +231,7 @@ void stream_fail(struct stream *stream, struct failure failure);
 uint8_t *stream_extend(struct stream *stream, size_t size);
 /* Lets nghttp2 know that there is something to send: output, or the end. */
 void stream_push(struct stream *stream);
-/* `text` is static; `made`, if not empty, is a text in its place that was made for the occasion. */
-void stream_finish(struct stream *stream, enum grpc_code code, const char *text, struct bytes made);
+void stream_finish(struct stream *stream, enum grpc_code code, struct bytes text);
 void stream_next(struct stream *stream);
 void stream_release(struct stream *stream);
 /* One of these, in a message. */
@@ -258,8 +264,6 @@ void raw_read(struct stream *stream, bool allowed);
 
 /* http.h's hook: a request was posted on this socket. */
 bool gateway_post(void *socket, const struct http_request *request, struct bytes body);
-/* Its call ended without output; `text` is copied. */
-void gateway_fail(struct gateway *gateway, const char *text);
 /* Turns what its call has to say into HTTP, as long as not too much waits. */
 void gateway_produce(struct gateway *gateway);
 /* Is there a call? */

@@ -8,22 +8,12 @@
 
 const struct failure failure_no_leader = {GRPC_UNAVAILABLE, "etcdserver: no leader"};
 const struct failure failure_not_leader = {GRPC_FAILED_PRECONDITION, "etcdserver: not leader"};
-const struct failure failure_bad_transferee = {GRPC_FAILED_PRECONDITION,
-                                               "etcdserver: bad leader transferee"};
-const struct failure failure_transfer_timeout = {
-    GRPC_UNKNOWN, "etcdserver: request timed out, leader transfer took too long"};
 const struct failure failure_stopped = {GRPC_UNAVAILABLE, "etcdserver: server stopped"};
-const struct failure failure_member_urls = {GRPC_INVALID_ARGUMENT,
-                                            "etcdserver: given member URLs are invalid"};
 const struct failure failure_stale = {
     GRPC_UNAVAILABLE, /* so that clients try another member */
     "synod: this member does not reach the leader, and what it has may be older than its "
     "--max-staleness allows: ask another member"};
 const struct failure failure_deadline = {GRPC_DEADLINE_EXCEEDED, "context deadline exceeded"};
-const struct failure failure_no_signing_key = {
-    GRPC_UNKNOWN, "auth: token signing attempted with verify-only key"};
-const struct failure failure_password_too_long = {
-    GRPC_INVALID_ARGUMENT, "synod: a password has 72 bytes at most: take a shorter one"};
 const struct failure failure_too_many_requests = {GRPC_RESOURCE_EXHAUSTED,
                                                   "etcdserver: too many requests"};
 const struct failure failure_answer_too_large = {GRPC_RESOURCE_EXHAUSTED, ANSWER_TOO_LARGE};
@@ -191,12 +181,4 @@ struct failure failure_of_status(enum status status)
         /* No leader for as long as a request may wait is a timeout to etcd's clients as well. */
         return (struct failure){GRPC_UNAVAILABLE, "etcdserver: request timed out"};
     }
-}
-
-void failure_print(struct failure failure, struct text *text)
-{
-    text_add(text, "rpc error: code = ");
-    text_add(text, grpc_code_name(failure.code));
-    text_add(text, " desc = ");
-    text_add(text, failure.text);
 }

@@ -9,26 +9,19 @@
 
 struct failure {
     enum grpc_code code;
-    const char *text; /* static */
+    const char *text; /* is copied when a call fails with it */
 };
 
 /* Why the state machine refused. Not for REFUSAL_NONE. */
 struct failure failure_of_refusal(enum refusal refusal);
 /* Why the replica did not bring a request to an end. Not for STATUS_OK. */
 struct failure failure_of_status(enum status status);
-/* Code and text in one, as Go prints them. */
-void failure_print(struct failure failure, struct text *text);
 
 extern const struct failure failure_no_leader;
 extern const struct failure failure_not_leader;
-extern const struct failure failure_bad_transferee;
-extern const struct failure failure_transfer_timeout;
 extern const struct failure failure_stopped;
-extern const struct failure failure_member_urls;
 extern const struct failure failure_stale;
 extern const struct failure failure_deadline;
-extern const struct failure failure_password_too_long;
-extern const struct failure failure_no_signing_key;
 extern const struct failure failure_too_many_requests;
 /* An answer is larger than it may be; the same after a write, which stands; and one that its client
  * did not take while others needed the room. */

@@ -13,7 +13,9 @@
 #include "front/server/io_thread.h"
 #include "front/server/users/users.h"
 
+#include <inttypes.h>
 #include <nghttp2/nghttp2.h>
+#include <stdio.h>
 
 #define FRONT_READ_SIZE ((size_t)64 * 1024)
 /* About as much is given to a socket in one turn; the rest waits where it is accounted for. */
@@ -62,9 +64,9 @@ struct front {
     struct list leader_calls; /* streams that end when there is no leader */
     struct timer leader_timer;
 
-    struct arena arena; /* decoded requests: reset when the outermost one was handled */
-    uint32_t arena_users;
-    struct arena reply;    /* results on their way into a message: reset for each */
+    struct arena arena; /* for handlers: emptied when the outermost one returns */
+    uint32_t handlers_running;
+    struct arena slice;    /* for one step of their work: who needs it empties it first */
     struct buffer posting; /* a message on its way to another I/O thread */
     struct logins logins;
     struct passwords passwords;
@@ -82,6 +84,21 @@ struct front {
 static inline void front_wake(struct front *front)
 {
     io_wake(&front->core);
+}
+
+static inline struct machine *front_machine(const struct front *front)
+{
+    return replica_machine(front->replica);
+}
+
+static inline struct store *front_store(const struct front *front)
+{
+    return machine_store(front_machine(front));
+}
+
+static inline const struct users *front_users(const struct front *front)
+{
+    return machine_users(front_machine(front));
 }
 
 /* Timers of the core thread. */
@@ -114,7 +131,6 @@ void front_io_ended(struct front *front, struct io_thread *io);
 const struct replica_status *front_status(struct front *front);
 /* No leader has been known for longer than a takeover lasts. */
 bool front_leaderless(struct front *front);
-struct store *front_store(const struct front *front);
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields);
 /* The end of a turn: runs the calls that were woken, writes what sockets have, calls the I/O
  * threads. */

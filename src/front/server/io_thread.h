@@ -55,8 +55,7 @@ void timer_clear(struct timers *timers, struct timer *timer);
 
 struct mail {
     void *about;
-    const char *text; /* static, or NULL */
-    uint32_t size;    /* of the bytes that follow */
+    uint32_t size; /* of the bytes that follow */
     uint8_t kind;
     uint8_t code;
 };
@@ -217,7 +216,7 @@ void io_check_end(struct io_thread *io);
 
 /* On the I/O thread: to the core. */
 void io_tell(struct io_thread *io, enum news news, struct call *call, struct bytes bytes);
-/* On the core: about a call, whose I/O thread is told; `text` is static. */
+/* On the core: about a call, whose I/O thread is told. */
 void io_order(struct io_thread *io, const struct mail *order, struct bytes bytes);
 /* What the other side has posted. */
 void io_read_orders(struct io_thread *io);

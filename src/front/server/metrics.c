@@ -46,7 +46,7 @@ static const char *method_labels(const struct method *method, char labels[LABELS
 {
     const char *stream = method->duplex ? "bidi_stream" : "server_stream";
     (void)snprintf(labels, LABELS_MAX, "grpc_method=\"%s\",grpc_service=\"%s\",grpc_type=\"%s\"",
-                   method->name, method->service, method->stream ? stream : "unary");
+                   method->name, method->service->type->name, method->stream ? stream : "unary");
     return labels;
 }
 

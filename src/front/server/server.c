@@ -20,11 +20,6 @@ bool front_leaderless(struct front *front)
     return status->leader == 0 && status->leaderless_ns > front->config.leaderless_ns_max;
 }
 
-struct store *front_store(const struct front *front)
-{
-    return machine_store(replica_machine(front->replica));
-}
-
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields)
 {
     if (front->config.world != NULL)
@@ -173,21 +168,23 @@ static void config_complete(struct front_config *config)
 static void front_init_memory(struct front *front)
 {
     arena_init(&front->arena, front->mem);
-    arena_init(&front->reply, front->mem);
+    arena_init(&front->slice, front->mem);
     buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
     logins_init(&front->logins, front->mem);
     passwords_init(&front->passwords);
 }
 
-static void api_open(struct front *front, const struct front_api *api)
+static void add_service(struct front *front, const struct grpc_service *service)
 {
-    for (const struct method *row = api->methods; row->name != NULL; row++) {
+    for (const struct method *row = service->methods; row->name != NULL; row++) {
         ensure(front->methods_count < METHODS_MAX);
         struct method *method = &front->methods[front->methods_count++];
         *method = *row;
+        method->service = service;
+        method->types = protobuf_c_service_descriptor_get_method_by_name(service->type, row->name);
         method->number = front->methods_count;
+        ensure(method->types != NULL);
     }
-    front->api_state = api->open(front);
 }
 
 /* Keys and values are a third longer in JSON. */
@@ -218,8 +215,11 @@ enum status front_open(const struct front_config *config, struct text *error,
     list_init(&front->leader_calls);
     timer_init(&front->leader_timer, on_leader_check);
     front_init_memory(front);
-    if (config->api != NULL)
-        api_open(front, config->api);
+    if (config->api != NULL) {
+        for (const struct grpc_service *at = config->api->services; at->type != NULL; at++)
+            add_service(front, at);
+        front->api_state = config->api->open(front);
+    }
     io_open(&front->core, front, front->loop, front->mem);
     front->handles = 1; /* that I/O thread */
     front->http =
@@ -275,7 +275,7 @@ static void front_free(struct front *front)
     front_listeners_free(front);
     http_front_free(front->http);
     arena_release(&front->arena);
-    arena_release(&front->reply);
+    arena_release(&front->slice);
     buffer_release(&front->posting);
     logins_release(&front->logins);
     mem_free(front->mem, front, sizeof *front);

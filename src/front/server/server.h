@@ -7,6 +7,7 @@
 #ifndef SYNOD_FRONT_SERVER_SERVER_H
 #define SYNOD_FRONT_SERVER_SERVER_H
 
+#include "front/server/failure.h"
 #include "front/server/users/token.h"
 #include "net/tls.h"
 #include "replica/request.h"
@@ -30,24 +31,24 @@ enum access {
 };
 
 struct method {
-    const char *service;
     const char *name;
+    const char *route; /* where it is posted as JSON; NULL: nowhere */
     enum access access;
     bool stream; /* more than one message in at least one direction, */
     bool duplex; /* or in both */
     /* It has one request, and answers when something has happened, however long that takes. */
     bool waits;
-    /* Its refusals have the code UNKNOWN: etcd serves it by a client, and loses theirs. */
-    bool uncoded;
     /* Its one message waits until the local state is linearizable. Who may ask is judged on that:
      * a member that was cut off does not know yet whether anybody has to say who he is. */
     bool fresh;
     bool raw; /* not in the table: it is a whole connection of another protocol (raw.h) */
     /* A message arrived. A unary call gets one at most; a call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
+    /* In its place: gets the message decoded, as the type that proto/ names. */
+    void (*request)(struct call *call, const void *message);
     /* Streams: the client has said all that it had to say. NULL: the call ends well. */
     void (*half_closed)(struct call *call);
-    /* The call asked to be woken, or its output has drained. May be NULL. */
+    /* A call with a state asked to be woken, or its output has drained. May be NULL. */
     void (*woken)(struct call *call);
     /* The call is over, for whatever reason: give back what `state` holds. May be NULL. */
     void (*over)(struct call *call);
@@ -55,7 +56,12 @@ struct method {
     void (*gone)(struct call *call);
     /* The client has answered call_ping. */
     void (*alive)(struct call *call);
-    uint32_t number; /* by which it is counted, from 1; the server fills it in */
+    const char *old_route; /* as older clients have it */
+
+    /* The server fills in these. */
+    const struct grpc_service *service;
+    const ProtobufCMethodDescriptor *types;
+    uint32_t number; /* by which it is counted, from 1 */
 };
 
 /* May a call go on for ever? Then it is not timed, and does not hold up a member that stops. */
@@ -66,14 +72,25 @@ static inline bool method_lasts(const struct method *method)
 
 static inline bool method_takes_several(const struct method *method)
 {
-    return method->stream && !method->waits;
+    return method->duplex || method->raw;
 }
+
+/* Changes what a status, or else a refusal, is usually answered with. */
+typedef void grpc_reword_fn(const struct call *call, enum status status, enum refusal refusal,
+                            struct failure *failure);
+
+/* Some or all methods of a service of proto/. */
+struct grpc_service {
+    const ProtobufCServiceDescriptor *type;
+    const struct method *methods; /* the last has no name */
+    grpc_reword_fn *reword;       /* may be NULL */
+};
 
 /* What is served over gRPC and as JSON; all else is UNIMPLEMENTED, in the words of grpc-go. */
 struct front_api {
-    const struct method *methods;       /* the last has no name */
-    void *(*open)(struct front *front); /* returns front->api_state */
-    bool (*turn)(struct front *front);  /* before calls are woken; true: it needs another at once */
+    const struct grpc_service *services; /* the last has no type */
+    void *(*open)(struct front *front);  /* returns front->api_state */
+    bool (*turn)(struct front *front); /* before calls are woken; true: it needs another at once */
     void (*metrics)(struct front *front, struct buffer *out);
     void (*free)(struct front *front);
 };

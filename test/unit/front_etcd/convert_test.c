@@ -1,5 +1,5 @@
 /* Requests become the commands they mean, whatever they contain; deep ones are noticed first. */
-#include "front/etcd/convert.h"
+#include "front/etcd/handler.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 

@@ -237,7 +237,7 @@ static void a_line_has_a_bound_and_may_go_at_once(void **state)
     struct range_result found;
     uint64_t budget = UINT64_C(2) * READ_KEY_COST;
     assert_int_equal(
-        store_range_within(front_store(rig->front), &query, &rig->front->reply, &budget, &found),
+        store_range_within(front_store(rig->front), &query, &rig->front->slice, &budget, &found),
         REFUSAL_NONE);
 }
 

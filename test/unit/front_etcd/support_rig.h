@@ -7,7 +7,7 @@
 #define SYNOD_TEST_FRONT_ETCD_SUPPORT_RIG_H
 
 #include "front/etcd/etcd.h"
-#include "front/etcd/message.h"
+#include "front/etcd/handler.h"
 #include "front_etcd/support_replica.h"
 
 #include <etcd_rpc.pb-c.h>

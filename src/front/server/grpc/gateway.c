@@ -2,129 +2,32 @@
  * message by message. */
 #include "front/server/call.h"
 
-#include <etcd_election.pb-c.h>
-#include <synod_barrier.pb-c.h>
-#include <synod_clock.pb-c.h>
-#include <synod_lock.pb-c.h>
-#include <synod_stream.pb-c.h>
-
 #define MESSAGE_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
 struct gateway {
     struct front_socket *socket;
     struct front_session *session;
-    struct stream *stream;                  /* NULL: none */
-    const ProtobufCMessageDescriptor *type; /* of its answers */
+    struct stream *stream; /* NULL: none */
     struct framing framing;
     struct buffer json;
     size_t held; /* of its answer, and counted */
     bool failed; /* what the call said is no message, or too long */
-    char text[512];
 };
-
-/* --- Paths ------------------------------------------------------------------------------------*/
-
-#define KV &etcdserverpb__kv__descriptor
-#define WATCH &etcdserverpb__watch__descriptor
-#define LEASE &etcdserverpb__lease__descriptor
-#define STREAM &synod__v1__stream__descriptor
-#define ETCD_LOCK &v3lockpb__lock__descriptor
-#define ELECTION &v3electionpb__election__descriptor
-#define LOCK &synod__v1__lock__descriptor
-#define BARRIER &synod__v1__barrier__descriptor
-#define CLUSTER &etcdserverpb__cluster__descriptor
-#define CLOCK &synod__v1__clock__descriptor
-#define MAINTENANCE &etcdserverpb__maintenance__descriptor
-#define AUTH &etcdserverpb__auth__descriptor
-
-static const struct route {
-    const char *path; /* etcd's behind "/v3"; ours whole */
-    const ProtobufCServiceDescriptor *service;
-    const char *method;
-} routes[] = {
-    {"/kv/range", KV, "Range"},
-    {"/kv/put", KV, "Put"},
-    {"/kv/deleterange", KV, "DeleteRange"},
-    {"/kv/txn", KV, "Txn"},
-    {"/kv/compaction", KV, "Compact"},
-    {"/watch", WATCH, "Watch"},
-    {"/lease/grant", LEASE, "LeaseGrant"},
-    {"/lease/revoke", LEASE, "LeaseRevoke"},
-    {"/lease/keepalive", LEASE, "LeaseKeepAlive"},
-    {"/lease/timetolive", LEASE, "LeaseTimeToLive"},
-    {"/lease/leases", LEASE, "LeaseLeases"},
-    {"/kv/lease/revoke", LEASE, "LeaseRevoke"}, /* as older clients have them */
-    {"/kv/lease/timetolive", LEASE, "LeaseTimeToLive"},
-    {"/kv/lease/leases", LEASE, "LeaseLeases"},
-    {"/synod/v1/stream/publish", STREAM, "Publish"},
-    {"/synod/v1/stream/take", STREAM, "Take"},
-    {"/synod/v1/stream/settle", STREAM, "Settle"},
-    {"/synod/v1/stream/read", STREAM, "Read"},
-    {"/synod/v1/stream/configure", STREAM, "Configure"},
-    {"/synod/v1/stream/describe", STREAM, "Describe"},
-    {"/synod/v1/stream/delete", STREAM, "Delete"},
-    {"/synod/v1/stream/retry", STREAM, "Retry"},
-    {"/lock/lock", ETCD_LOCK, "Lock"},
-    {"/lock/unlock", ETCD_LOCK, "Unlock"},
-    {"/election/campaign", ELECTION, "Campaign"},
-    {"/election/proclaim", ELECTION, "Proclaim"},
-    {"/election/leader", ELECTION, "Leader"},
-    {"/election/observe", ELECTION, "Observe"},
-    {"/election/resign", ELECTION, "Resign"},
-    {"/synod/v1/lock/acquire", LOCK, "Acquire"},
-    {"/synod/v1/lock/hold", LOCK, "Hold"},
-    {"/synod/v1/lock/release", LOCK, "Release"},
-    {"/synod/v1/lock/list", LOCK, "List"},
-    {"/synod/v1/barrier/arrive", BARRIER, "Arrive"},
-    {"/cluster/member/add", CLUSTER, "MemberAdd"},
-    {"/cluster/member/remove", CLUSTER, "MemberRemove"},
-    {"/cluster/member/update", CLUSTER, "MemberUpdate"},
-    {"/cluster/member/list", CLUSTER, "MemberList"},
-    {"/cluster/member/promote", CLUSTER, "MemberPromote"},
-    {"/synod/v1/clock/moment", CLOCK, "Moment"},
-    {"/synod/v1/clock/asof", CLOCK, "AsOf"},
-    {"/maintenance/alarm", MAINTENANCE, "Alarm"},
-    {"/maintenance/status", MAINTENANCE, "Status"},
-    {"/maintenance/defragment", MAINTENANCE, "Defragment"},
-    {"/maintenance/hash", MAINTENANCE, "Hash"},
-    {"/maintenance/hashkv", MAINTENANCE, "HashKV"},
-    {"/maintenance/snapshot", MAINTENANCE, "Snapshot"},
-    {"/maintenance/transfer-leadership", MAINTENANCE, "MoveLeader"},
-    {"/auth/enable", AUTH, "AuthEnable"},
-    {"/auth/disable", AUTH, "AuthDisable"},
-    {"/auth/status", AUTH, "AuthStatus"},
-    {"/auth/authenticate", AUTH, "Authenticate"},
-    {"/auth/user/add", AUTH, "UserAdd"},
-    {"/auth/user/get", AUTH, "UserGet"},
-    {"/auth/user/list", AUTH, "UserList"},
-    {"/auth/user/delete", AUTH, "UserDelete"},
-    {"/auth/user/changepw", AUTH, "UserChangePassword"},
-    {"/auth/user/grant", AUTH, "UserGrantRole"},
-    {"/auth/user/revoke", AUTH, "UserRevokeRole"},
-    {"/auth/role/add", AUTH, "RoleAdd"},
-    {"/auth/role/get", AUTH, "RoleGet"},
-    {"/auth/role/list", AUTH, "RoleList"},
-    {"/auth/role/delete", AUTH, "RoleDelete"},
-    {"/auth/role/grant", AUTH, "RoleGrantPermission"},
-    {"/auth/role/revoke", AUTH, "RoleRevokePermission"},
-};
-
-static bool cut_prefix(struct bytes *path, const char *prefix)
-{
-    size_t size = strlen(prefix);
-    if (path->size < size || memcmp(path->data, prefix, size) != 0)
-        return false;
-    *path = bytes_of(path->data + size, path->size - size);
-    return true;
-}
 
 /* "/v3beta" is what some clients of etcd 3.3 still say. */
-static const struct route *route_find(struct bytes path)
+static bool is_route(struct bytes path, const char *route)
 {
-    bool etcd = cut_prefix(&path, "/v3beta") || cut_prefix(&path, "/v3");
-    for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
-        if (bytes_equal(path, bytes_text(routes[i].path)))
-            return etcd != cut_prefix(&path, "/synod/") ? &routes[i] : NULL;
+    if (route != NULL && bytes_begin(path, bytes_text("/v3beta/")) &&
+        strncmp(route, "/v3/", 4) == 0)
+        return bytes_equal(bytes_from(path, strlen("/v3beta/")), bytes_text(route + 4));
+    return route != NULL && bytes_equal(path, bytes_text(route));
+}
+
+static const struct method *route_find(const struct front *front, struct bytes path)
+{
+    for (uint32_t i = 0; i < front->methods_count; i++) {
+        if (is_route(path, front->methods[i].route) || is_route(path, front->methods[i].old_route))
+            return &front->methods[i];
     }
     return NULL;
 }
@@ -240,51 +143,31 @@ static bool read_body(struct bytes body, const ProtobufCMessageDescriptor *type,
     }
 }
 
-static void header(struct stream *stream, const char *name, struct bytes value)
-{
-    stream_header(stream, bytes_text(name), value);
-}
-
-static void begin(struct gateway *gateway, const struct route *route, struct bytes authorization,
+static void begin(struct gateway *gateway, const struct method *method, struct bytes authorization,
                   struct bytes messages)
 {
-    char path[96];
-    struct text text = text_of(path, sizeof path);
-    text_add(&text, "/");
-    text_add(&text, route->service->name);
-    text_add(&text, "/");
-    text_add(&text, route->method);
-    struct stream *stream = stream_new(gateway->session, 1);
-    gateway->stream = stream;
+    struct stream *stream = gateway->stream = stream_new(gateway->session, 1);
     gateway->failed = false;
-    gateway->text[0] = '\0';
-    header(stream, ":path", bytes_of(path, text.size));
-    header(stream, ":method", bytes_text("POST"));
-    header(stream, "content-type", bytes_text("application/grpc"));
     if (authorization.size > 0)
-        header(stream, "authorization", authorization);
-    stream_begin(stream);
+        stream_header(stream, bytes_text("authorization"), authorization);
+    stream_begin_call(stream, method);
     if (messages.size > 0)
         stream_data(stream, messages);
-    if (route->service != WATCH) /* it goes on for as long as the client listens */
+    if (method->half_closed == NULL) /* a watch goes on for as long as the client listens */
         stream_half_close(stream);
 }
 
 bool gateway_post(void *owner, const struct http_request *request, struct bytes body)
 {
     struct front_socket *socket = owner;
-    const struct route *route = route_find(request->path);
+    const struct method *method = route_find(socket->io->front, request->path);
     char why[256];
     struct text error = text_of(why, sizeof why);
-    if (route == NULL || socket->pages_only)
+    if (method == NULL || socket->pages_only)
         return false;
     struct gateway *gateway = gateway_of(socket);
-    const ProtobufCMethodDescriptor *method =
-        protobuf_c_service_descriptor_get_method_by_name(route->service, route->method);
     struct buffer messages;
     buffer_init(&messages, socket->io->mem, INT32_MAX);
-    bool several = route->service == WATCH || strcmp(route->method, "LeaseKeepAlive") == 0;
-    gateway->type = method->output;
     timer_clear(&socket->io->timers, &socket->timer); /* the call has its own limits */
     if (!gateway_origin_allowed(socket, request))
         refuse(gateway, GRPC_PERMISSION_DENIED,
@@ -292,8 +175,8 @@ bool gateway_post(void *owner, const struct http_request *request, struct bytes 
                "add its name to --host-whitelist");
     else if (has_too_many_values(body))
         refuse(gateway, GRPC_INVALID_ARGUMENT, "etcdserver: request is too large");
-    else if (read_body(body, method->input, several, &messages, &error))
-        begin(gateway, route, request->authorization, buffer_bytes(&messages));
+    else if (read_body(body, method->types->input, method->duplex, &messages, &error))
+        begin(gateway, method, request->authorization, buffer_bytes(&messages));
     else
         refuse(gateway, GRPC_INVALID_ARGUMENT, why);
     buffer_release(&messages);
@@ -301,13 +184,6 @@ bool gateway_post(void *owner, const struct http_request *request, struct bytes 
 }
 
 /* --- Answers ----------------------------------------------------------------------------------*/
-
-void gateway_fail(struct gateway *gateway, const char *text)
-{
-    struct text copy = text_of(gateway->text, sizeof gateway->text);
-    text_add(&copy, text);
-    front_socket_touch(gateway->socket);
-}
 
 /* An answer is put together whole, and stays until the client has taken it. So all of them count
  * with what is held of requests; false: it is too much. */
@@ -325,7 +201,7 @@ static void take_message(struct gateway *gateway, struct bytes message)
     bool streams = gateway->stream->method->stream;
     if (streams)
         buffer_append(json, bytes_text("{\"result\":"));
-    if (!message_to_json(message, gateway->type, json))
+    if (!message_to_json(message, gateway->stream->method->types->output, json))
         gateway->failed = true;
     if (!streams || gateway->failed)
         return;
@@ -355,11 +231,9 @@ static void end(struct gateway *gateway)
     struct http_session *http = gateway->socket->http;
     struct buffer *json = &gateway->json;
     enum grpc_code code = gateway->failed ? GRPC_RESOURCE_EXHAUSTED : stream->code;
-    const char *text = gateway->failed        ? "the answer is too large for JSON: ask for less"
-                       : gateway->text[0]     ? gateway->text
-                       : stream->text != NULL ? stream->text
-                                              : "";
-    bool streams = stream->method != NULL && stream->method->stream;
+    const char *text =
+        gateway->failed ? "the answer is too large for JSON: ask for less" : stream_text(stream);
+    bool streams = stream->method->stream;
     if (code != GRPC_OK) {
         buffer_clear(json);
         if (streams)

@@ -34,7 +34,7 @@ const struct method *method_find(const struct front *front, struct bytes path, s
         return NULL;
     }
     for (size_t i = 0; i < front->methods_count; i++) {
-        if (!is_text(service, front->methods[i].service))
+        if (!is_text(service, front->methods[i].service->type->name))
             continue;
         if (is_text(name, front->methods[i].name))
             return &front->methods[i];

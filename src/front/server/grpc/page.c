@@ -31,8 +31,5 @@ static void call_page_over(struct call *call)
     http_session_free(page->session);
 }
 
-const struct method page_method = {.service = "HTTP",
-                                   .name = "GET",
-                                   .access = ACCESS_ANYBODY,
-                                   .message = call_page,
-                                   .over = call_page_over};
+const struct method page_method = {
+    .name = "GET", .access = ACCESS_ANYBODY, .message = call_page, .over = call_page_over};

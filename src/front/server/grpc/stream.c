@@ -132,31 +132,19 @@ void stream_release(struct stream *stream)
     struct io_thread *io = session->io;
     ensure(stream->gone);
     token_release(stream);
+    blob_drop(stream->text);
     block_give_back(io, stream_call(stream));
     front_session_let_go(session);
     io_check_end(io);
 }
 
-/* See stream_finish for the two texts. */
-static void stream_cancel(struct stream *stream, enum grpc_code code, const char *text,
-                          struct bytes made)
+void stream_fail(struct stream *stream, struct failure failure)
 {
     if (stream->finished)
         return;
-    stream_finish(stream, code, text, made);
+    stream_finish(stream, failure.code, bytes_text(failure.text));
     if (stream->known)
         stream_tell(stream, NEWS_CANCELLED, BYTES_EMPTY);
-}
-
-void stream_fail(struct stream *stream, struct failure failure)
-{
-    stream_cancel(stream, failure.code, failure.text, BYTES_EMPTY);
-}
-
-/* The same with a text that is made for the occasion. */
-static void stream_fail_text(struct stream *stream, enum grpc_code code, const char *text)
-{
-    stream_cancel(stream, code, NULL, bytes_text(text));
 }
 
 /* --- Headers ----------------------------------------------------------------------------------*/
@@ -292,12 +280,17 @@ void stream_begin(struct stream *stream)
     }
     char room[160];
     struct text refusal = text_of(room, sizeof room);
-    stream->method =
+    const struct method *method =
         method_find(stream_io(stream)->front, bytes_of(stream->path, stream->path_size), &refusal);
-    if (stream->method == NULL) {
-        stream_fail_text(stream, GRPC_UNIMPLEMENTED, room);
-        return;
-    }
+    if (method == NULL)
+        stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, room});
+    else
+        stream_begin_call(stream, method);
+}
+
+void stream_begin_call(struct stream *stream, const struct method *method)
+{
+    stream->method = method;
     stat_method(&stream_io(stream)->stats, stream->method, METHOD_STARTED, 1);
     if (stream_io(stream)->stopping) {
         stream_fail(stream, failure_stopped);
@@ -322,14 +315,15 @@ static void fail_compressed(struct stream *stream)
     char room[128];
     struct text text = text_of(room, sizeof room);
     if (stream->encoding[0] == '\0') {
-        stream_fail_text(stream, GRPC_INTERNAL,
-                         "grpc: compressed flag set with identity or empty encoding");
+        stream_fail(stream,
+                    (struct failure){GRPC_INTERNAL,
+                                     "grpc: compressed flag set with identity or empty encoding"});
         return;
     }
     text_add(&text, "grpc: Decompressor is not installed for grpc-encoding \"");
     text_add(&text, stream->encoding);
     text_add(&text, "\"");
-    stream_fail_text(stream, GRPC_UNIMPLEMENTED, room);
+    stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, room});
 }
 
 static void fail_too_large(struct stream *stream)
@@ -341,7 +335,7 @@ static void fail_too_large(struct stream *stream)
     text_add(&text, " vs. ");
     text_u64(&text, stream->framing.message.limit);
     text_add(&text, ")");
-    stream_fail_text(stream, GRPC_RESOURCE_EXHAUSTED, room);
+    stream_fail(stream, (struct failure){GRPC_RESOURCE_EXHAUSTED, room});
 }
 
 /* The core has the message from here on; of a stream the next one waits until it says so. */
@@ -428,7 +422,8 @@ static void input_check_end(struct stream *stream)
     if (stream->method == NULL || stream->finished || stream->taken)
         return;
     if (!method_takes_several(stream->method) || framing_partial(&stream->framing))
-        stream_fail_text(stream, GRPC_INTERNAL, "the request ended before its message");
+        stream_fail(stream,
+                    (struct failure){GRPC_INTERNAL, "the request ended before its message"});
     else
         stream_tell(stream, NEWS_HALF_CLOSED, BYTES_EMPTY);
 }

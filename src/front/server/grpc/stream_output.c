@@ -24,22 +24,31 @@ static void output_less(struct stream *stream, size_t size)
 
 /* --- What nghttp2 asks for --------------------------------------------------------------------*/
 
-static void submit_trailers(struct stream *stream)
+/* The end of a call. If nothing was sent before, headers and status travel together. */
+static void submit_status(struct stream *stream)
 {
     char status[4];
-    char message[512];
+    char message[1024];
     struct text code = text_of(status, sizeof status);
     text_u64(&code, stream->code);
-    nghttp2_nv fields[3] = {FIELD("grpc-status", status, code.size)};
-    size_t count = 1;
-    if (stream->age[0] != '\0') {
+    nghttp2_nv fields[5] = {FIELD(":status", "200", 3),
+                            FIELD("content-type", type, sizeof type - 1),
+                            FIELD("grpc-status", status, code.size)};
+    size_t count = 3;
+    if (stream->responding && stream->age[0] != '\0') {
         fields[count] = FIELD(AGE_FIELD, stream->age, strlen(stream->age));
         fields[count++].flags |= NGHTTP2_NV_FLAG_NO_INDEX; /* the next one is another */
     }
     if (stream->text != NULL)
-        fields[count++] =
-            FIELD("grpc-message", message, percent_encode(stream->text, message, sizeof message));
-    (void)nghttp2_submit_trailer(stream->session->http2, stream->id, fields, count);
+        fields[count++] = FIELD("grpc-message", message,
+                                percent_encode(stream_text(stream), message, sizeof message));
+    if (!stream->responding && stream->code == GRPC_UNIMPLEMENTED)
+        fields[count++] = FIELD("grpc-accept-encoding", "identity", strlen("identity"));
+    if (stream->responding)
+        (void)nghttp2_submit_trailer(stream->session->http2, stream->id, fields + 2, count - 2);
+    else
+        (void)nghttp2_submit_response(stream->session->http2, stream->id, fields, count, NULL);
+    stream->responding = true;
 }
 
 static ssize_t read_output(nghttp2_session *http2, int32_t id, uint8_t *into, size_t size_max,
@@ -63,7 +72,7 @@ static ssize_t read_output(nghttp2_session *http2, int32_t id, uint8_t *into, si
         if (stream->method == &page_method)
             return (ssize_t)size;
         *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
-        submit_trailers(stream);
+        submit_status(stream);
     }
     return (ssize_t)size;
 }
@@ -120,7 +129,9 @@ void stream_push(struct stream *stream)
     front_socket_touch(stream->session->socket);
     if (http2 == NULL)
         return;
-    if (!stream->responding) {
+    if (!stream->responding && stream->code != GRPC_OK && stream->output.size == 0) {
+        submit_status(stream);
+    } else if (!stream->responding) {
         nghttp2_nv fields[PAGE_FIELDS_MAX] = {FIELD(":status", "200", 3),
                                               FIELD("content-type", type, sizeof type - 1)};
         size_t count = stream->method == &page_method ? take_head(stream, fields) : 2;
@@ -154,48 +165,19 @@ void stream_count_end(struct stream *stream, enum grpc_code code)
     stat_method(stats, stream->method, METHOD_TOOK_NS, took);
 }
 
-/* Nothing was sent yet: status and headers travel together. */
-static void fail_at_once(struct stream *stream, const char *text)
+void stream_finish(struct stream *stream, enum grpc_code code, struct bytes text)
 {
-    if (stream->session->gateway != NULL) {
-        gateway_fail(stream->session->gateway, text);
-        return;
-    }
-    static const char identity[] = "identity";
-    char message[1024];
-    char status[4];
-    struct text code = text_of(status, sizeof status);
-    text_u64(&code, stream->code);
-    nghttp2_nv fields[] = {
-        FIELD(":status", "200", 3),
-        FIELD("content-type", type, sizeof type - 1),
-        FIELD("grpc-status", status, code.size),
-        FIELD("grpc-message", message, percent_encode(text, message, sizeof message)),
-        FIELD("grpc-accept-encoding", identity, sizeof identity - 1),
-    };
-    size_t count = stream->code == GRPC_UNIMPLEMENTED ? 5 : 4;
-    stream->responding = true;
-    (void)nghttp2_submit_response(stream->session->http2, stream->id, fields, count, NULL);
-    front_socket_touch(stream->session->socket);
-}
-
-void stream_finish(struct stream *stream, enum grpc_code code, const char *text, struct bytes made)
-{
-    char room[512];
     if (stream->finished)
         return;
     stream->finished = true;
     stream->code = code;
     stream_count_end(stream, code);
     timer_clear(&stream->session->io->timers, &stream->deadline);
-    if (code != GRPC_OK && !stream->responding && stream->output.size == 0) {
-        struct text copy = text_of(room, sizeof room);
-        text_bytes(&copy, made);
-        fail_at_once(stream, made.size > 0 ? room : text);
-        return;
+    if (text.size > 0) {
+        stream->text = blob_new(stream->session->io->mem, text.size + 1);
+        memcpy(stream->text->data, text.data, text.size);
+        stream->text->data[text.size] = '\0';
     }
-    /* What was made for the occasion is gone by the time that the trailers are. */
-    stream->text = made.size > 0 ? "the request is not acceptable" : text;
     stream_push(stream);
 }
 
@@ -225,7 +207,7 @@ void stream_obey(struct stream *stream, const struct mail *order, struct bytes b
         stream->age[bytes.size] = '\0';
         break;
     case ORDER_FINISH:
-        stream_finish(stream, (enum grpc_code)order->code, order->text, bytes);
+        stream_finish(stream, (enum grpc_code)order->code, bytes);
         break;
     case ORDER_NEXT:
         stream_next(stream);

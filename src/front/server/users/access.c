@@ -1,18 +1,13 @@
 /* Access: the calls' side of service/users/authorize.h. */
 #include "front/server/call.h"
 
-static const struct users *call_users(const struct call *call)
-{
-    return machine_users(replica_machine(call->front->replica));
-}
-
 /* --- Who --------------------------------------------------------------------------------------*/
 
 /* Somebody who is that user no more has to show another token. */
 static enum refusal identify_token(struct call *call, struct bytes token)
 {
     struct front *front = call->front;
-    const struct users *users = call_users(call);
+    const struct users *users = front_users(call->front);
     struct login *login = login_open(front, token);
     if (login == NULL)
         return REFUSAL_TOKEN_INVALID; /* what he was given before stays his */
@@ -27,7 +22,7 @@ static enum refusal identify_token(struct call *call, struct bytes token)
 /* Who the call comes from: by its token, or else by the client's certificate. */
 static enum refusal identify(struct call *call)
 {
-    const struct users *users = call_users(call);
+    const struct users *users = front_users(call->front);
     struct bytes token = buffer_bytes(&call->stream.token);
     struct bytes certified = call->stream.session->certified;
     if (call->proved)
@@ -43,7 +38,7 @@ static enum refusal identify(struct call *call)
 
 const struct principal *access_who(const struct call *call)
 {
-    return call_users(call)->enabled ? &call->who : NULL;
+    return front_users(call->front)->enabled ? &call->who : NULL;
 }
 
 /* --- What -------------------------------------------------------------------------------------*/
@@ -52,12 +47,12 @@ const struct principal *access_who(const struct call *call)
 static bool guarded(struct call *call, struct authority *ret_authority)
 {
     struct front *front = call->front;
-    const struct users *users = call_users(call);
+    const struct users *users = front_users(call->front);
     if (!users->enabled)
         return false;
-    arena_reset(&front->reply);
+    arena_reset(&front->slice);
     *ret_authority =
-        (struct authority){.users = users, .store = front_store(front), .arena = &front->reply};
+        (struct authority){.users = users, .store = front_store(front), .arena = &front->slice};
     return true;
 }
 
@@ -135,6 +130,6 @@ enum refusal access_role(struct call *call, struct bytes role)
     enum refusal refusal = access_root(call);
     if (refusal != REFUSAL_DENIED)
         return refusal;
-    const struct user *user = users_find(call_users(call), call->who.name);
+    const struct user *user = users_find(front_users(call->front), call->who.name);
     return user != NULL && user_has_role(user, role) ? REFUSAL_NONE : REFUSAL_DENIED;
 }

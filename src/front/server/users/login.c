@@ -74,7 +74,7 @@ static struct login *login_add(struct logins *logins, uint64_t key, struct bytes
 static bool token_read(struct front *front, struct bytes token, struct principal *ret_who,
                        uint64_t *ret_left_s)
 {
-    const struct users *users = machine_users(replica_machine(front->replica));
+    const struct users *users = front_users(front);
     struct buffer *room = &front->logins.room;
     uint64_t now = wall_s();
     if (front->config.jwt != NULL) {
@@ -134,13 +134,12 @@ struct login *login_open(struct front *front, struct bytes token)
 
 bool login_needs_secret(const struct front *front)
 {
-    return front->config.jwt == NULL &&
-           machine_users(replica_machine(front->replica))->secret.size == 0;
+    return front->config.jwt == NULL && front_users(front)->secret.size == 0;
 }
 
 bool login_issue(struct front *front, const struct principal *who, struct buffer *text)
 {
-    const struct users *users = machine_users(replica_machine(front->replica));
+    const struct users *users = front_users(front);
     struct token_claims claims = {*who, wall_s()};
     if (front->config.jwt != NULL)
         return jwt_sign(front->config.jwt, who, claims.issued_s, text);

@@ -1,11 +1,6 @@
 /* Which locks are in use. Nothing registers them: a key that ends with the id of its own lease is a
  * place in a line, whoever has put it. */
-#include "front/etcd/lock/lock.h"
-#include "front/etcd/message.h"
-#include "front/server/call.h"
-#include "service/service.h"
-
-#include <synod_lock.pb-c.h>
+#include "front/etcd/handler.h"
 
 #define NAMES_MAX 100u
 #define VISITS_MAX 30000u /* of leases and their keys */
@@ -31,8 +26,7 @@ static void count_key(void *owner, struct bytes key, int64_t lease)
 {
     struct census *census = owner;
     struct bytes name;
-    if (!lock_key_name(key, lease, &name) || name.size < census->prefix.size ||
-        !bytes_equal(bytes_of(name.data, census->prefix.size), census->prefix))
+    if (!lock_key_name(key, lease, &name) || !bytes_begin(name, census->prefix))
         return;
     uint32_t at = 0;
     for (uint32_t step = 64; step > 0; step /= 2) {
@@ -55,28 +49,25 @@ static uint64_t line_length(const struct store *store, struct bytes name, struct
     return store_count(store, &line);
 }
 
-static void reply_list(struct call *call, struct bytes message)
+static void call_lock_list_woken(struct call *call)
 {
     struct front *front = call->front;
     const struct store *store = front_store(front);
     const Synod__V1__ListLocksRequest *request =
-        call_decode(call, &synod__v1__list_locks_request__descriptor, message);
+        call_decode(call, bytes_of(call->message, call->message_size));
     if (request == NULL)
         return;
     struct census census = {.call = call, .prefix = message_bytes(request->prefix)};
     census.limit = request->limit == 0 || request->limit > NAMES_MAX ? NAMES_MAX : request->limit;
     Synod__V1__ListLocksResponse reply = SYNOD__V1__LIST_LOCKS_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = message_header_now(front);
     Synod__V1__LockInfo *locks[NAMES_MAX];
     reply.more = !store_visit_leased(store, VISITS_MAX, count_key, &census) || census.more;
-    reply.header = &header;
     reply.locks = locks;
     reply.n_locks = census.count;
     uint64_t keys = 0;
     for (uint32_t i = 0; i < census.count; i++) {
         struct kv first;
-        locks[i] = arena_alloc(&front->arena, sizeof *locks[i]);
-        synod__v1__lock_info__init(locks[i]);
+        locks[i] = message_new(&front->arena, &synod__v1__lock_info__descriptor);
         locks[i]->name = message_data(census.names[i]);
         locks[i]->length = line_length(store, census.names[i], &front->arena);
         keys += locks[i]->length;
@@ -86,20 +77,15 @@ static void reply_list(struct call *call, struct bytes message)
         first.value.size = first.value.size < NOTE_MAX ? first.value.size : NOTE_MAX;
         locks[i]->first = message_kvs(&front->arena, &first, 1)[0];
     }
-    call_reply(call, &reply.base);
+    reply_now(call, &reply.base);
 }
 
 /* It may take milliseconds, and woken calls share the time of a turn. */
-void call_lock_list(struct call *call, struct bytes message)
+static void call_lock_list(struct call *call, struct bytes message)
 {
     (void)message;
+    (void)call_state(call, 0);
     call_wake(call);
-}
-
-void call_lock_list_woken(struct call *call)
-{
-    reply_list(call, bytes_of(call->message, call->message_size));
-    arena_reset(&call->front->arena);
 }
 
 static void write_lines(struct front *front, struct buffer *out)
@@ -108,16 +94,16 @@ static void write_lines(struct front *front, struct buffer *out)
     struct census census = {.limit = NAMES_MAX};
     metric_head(out, METRIC_GAUGE, metric, "Those who hold a lock or wait for it, by its name.");
     /* Anybody may read metrics, and names are keys. */
-    if (!machine_users(replica_machine(front->replica))->enabled)
+    if (!front_users(front)->enabled)
         (void)store_visit_leased(front_store(front), VISITS_MAX, count_key, &census);
     for (uint32_t i = 0; i < census.count; i++) {
         char room[256];
         struct text labels = text_of(room, sizeof room);
         metric_label(&labels, "name", census.names[i]);
-        arena_reset(&front->reply);
+        arena_reset(&front->slice);
         if (!labels.truncated)
             metric_sample(out, metric, room,
-                          (double)line_length(front_store(front), census.names[i], &front->reply));
+                          (double)line_length(front_store(front), census.names[i], &front->slice));
     }
 }
 
@@ -135,3 +121,9 @@ void lock_metrics_write(struct front *front, struct buffer *out)
     metric_counter(out, "synod_lock_losses_total", "Calls that ended because their key was lost.",
                    (double)counts->lost);
 }
+
+const struct method lock_list_methods[] = {
+    {"List", "/synod/v1/lock/list", ACCESS_USER, .fresh = true, .message = call_lock_list,
+     .woken = call_lock_list_woken},
+    {NULL},
+};

@@ -1,12 +1,6 @@
-/* The service synod.v1.Tree, by which `synod import zookeeper` writes nodes with their whole Stat.
- */
-#include "front/etcd/handlers.h"
-#include "front/etcd/message.h"
-#include "front/server/call.h"
-#include "service/service.h"
-
-#include <stdio.h>
-#include <synod_tree.pb-c.h>
+/* The services by which `synod import` writes: synod.v1.Tree takes ZooKeeper's nodes with their
+ * whole Stat, synod.v1.Import an etcd's history with its revisions. */
+#include "front/etcd/handler.h"
 
 #define GRAFT_MAX 1000u
 #define LEAVES_MAX 256u
@@ -42,13 +36,10 @@ static struct znode_op op_of(struct arena *arena, const Synod__V1__TreeNode *nod
                              .stat = stat};
 }
 
-static void on_grafted(struct request *request, enum status status, const struct result *result)
+static void on_grafted(struct call *call, const struct result *result)
 {
-    struct call *call = call_written(request, status, result);
     Synod__V1__GraftResponse response = SYNOD__V1__GRAFT_RESPONSE__INIT;
     char text[256];
-    if (call == NULL)
-        return;
     if (result->znode.error != ZNODE_OK) {
         snprintf(text, sizeof text,
                  "synod: node %u of the request gets ZooKeeper's error %d, and nothing was "
@@ -57,16 +48,13 @@ static void on_grafted(struct request *request, enum status status, const struct
         call_fail_text(call, GRPC_FAILED_PRECONDITION, text);
         return;
     }
-    response.zxid = znode_zxid(replica_machine(call->front->replica));
+    response.zxid = znode_zxid(front_machine(call->front));
     call_reply(call, &response.base);
 }
 
-void call_graft(struct call *call, struct bytes message)
+static void call_graft(struct call *call, const void *message)
 {
-    const Synod__V1__GraftRequest *request =
-        call_decode(call, &synod__v1__graft_request__descriptor, message);
-    if (request == NULL)
-        return;
+    const Synod__V1__GraftRequest *request = message;
     if (request->n_nodes > GRAFT_MAX || request->n_sessions > GRAFT_MAX) {
         call_refuse(call, REFUSAL_ZNODE_INVALID);
         return;
@@ -92,20 +80,63 @@ void call_graft(struct call *call, struct bytes message)
     call_submit(call, &command, on_grafted);
 }
 
-void call_leaves(struct call *call, struct bytes message)
+static void call_leaves(struct call *call, const void *message)
 {
-    const Synod__V1__LeavesRequest *request =
-        call_decode(call, &synod__v1__leaves_request__descriptor, message);
-    if (request == NULL)
-        return;
+    const Synod__V1__LeavesRequest *request = message;
     struct bytes paths[LEAVES_MAX];
     ProtobufCBinaryData fields[LEAVES_MAX];
     Synod__V1__LeavesResponse response = SYNOD__V1__LEAVES_RESPONSE__INIT;
     response.paths = fields;
-    response.n_paths =
-        znode_leaves(replica_machine(call->front->replica), message_bytes(request->path),
-                     &call->front->arena, paths, LEAVES_MAX);
+    response.n_paths = znode_leaves(front_machine(call->front), message_bytes(request->path),
+                                    &call->front->arena, paths, LEAVES_MAX);
     for (size_t i = 0; i < response.n_paths; i++)
         fields[i] = message_data(paths[i]);
     call_reply(call, &response.base);
 }
+
+static void on_copied(struct call *call, const struct result *result)
+{
+    (void)result;
+    Synod__V1__CopyResponse response = SYNOD__V1__COPY_RESPONSE__INIT;
+    call_reply(call, &response.base);
+}
+
+static void call_copy(struct call *call, const void *message)
+{
+    const Synod__V1__CopyRequest *request = message;
+    struct arena *arena = &call->front->arena;
+    struct kv *changes = arena_alloc(arena, request->n_changes * sizeof *changes);
+    struct lease_info *leases = arena_alloc(arena, request->n_leases * sizeof *leases);
+    for (size_t i = 0; i < request->n_changes; i++) {
+        const Mvccpb__KeyValue *kv = request->changes[i];
+        changes[i] = (struct kv){message_bytes(kv->key),
+                                 message_bytes(kv->value),
+                                 kv->create_revision,
+                                 kv->mod_revision,
+                                 kv->version,
+                                 kv->lease};
+    }
+    for (size_t i = 0; i < request->n_leases; i++)
+        leases[i] =
+            (struct lease_info){.id = request->leases[i]->id, .ttl = request->leases[i]->ttl};
+    const struct command command = {.kind = COMMAND_COPY,
+                                    .copy = {.after = request->after,
+                                             .upto = request->upto,
+                                             .without_past = request->without_past,
+                                             .changes = changes,
+                                             .changes_count = (uint32_t)request->n_changes,
+                                             .leases = leases,
+                                             .leases_count = (uint32_t)request->n_leases}};
+    call_submit(call, &command, on_copied);
+}
+
+const struct method import_methods[] = {
+    {"Copy", NULL, ACCESS_ROOT, .request = call_copy},
+    {NULL},
+};
+
+const struct method tree_methods[] = {
+    {"Graft", NULL, ACCESS_ROOT, .request = call_graft},
+    {"Leaves", NULL, ACCESS_ROOT, .fresh = true, .request = call_leaves},
+    {NULL},
+};

@@ -1,0 +1,66 @@
+/* The services that are offered, and what their handlers keep between calls. */
+#include "front/etcd/handler.h"
+
+/* The busiest first. Each table stands at the end of the file with its handlers. */
+static const struct grpc_service offered[] = {
+    {&etcdserverpb__kv__descriptor, range_methods, NULL},
+    {&etcdserverpb__kv__descriptor, kv_methods, NULL},
+    {&etcdserverpb__watch__descriptor, watch_methods, NULL},
+    {&synod__v1__stream__descriptor, stream_methods, stream_reword},
+    {&etcdserverpb__lease__descriptor, lease_methods, NULL},
+    {&v3lockpb__lock__descriptor, etcd_lock_methods, election_reword},
+    {&v3electionpb__election__descriptor, election_methods, election_reword},
+    {&synod__v1__lock__descriptor, lock_methods, NULL},
+    {&synod__v1__lock__descriptor, lock_list_methods, NULL},
+    {&synod__v1__barrier__descriptor, barrier_methods, NULL},
+    {&etcdserverpb__cluster__descriptor, cluster_methods, NULL},
+    {&etcdserverpb__maintenance__descriptor, maintenance_methods, NULL},
+    {&etcdserverpb__maintenance__descriptor, snapshot_methods, NULL},
+    {&etcdserverpb__auth__descriptor, auth_methods, NULL},
+    {&synod__v1__clock__descriptor, clock_methods, NULL},
+    {&synod__v1__import__descriptor, import_methods, NULL},
+    {&synod__v1__tree__descriptor, tree_methods, NULL},
+    {&synod__cluster__descriptor, agreement_methods, NULL},
+    {&grpc__health__v1__health__descriptor, health_methods, NULL},
+    {NULL},
+};
+
+static void etcd_metrics(struct front *front, struct buffer *out)
+{
+    static const char name[] = "synod_front_reads_total";
+    static const char *const kinds[READ_KINDS] = {"quorum", "lease", "bounded", "serializable"};
+    uint64_t all = 0;
+    metric_head(out, METRIC_COUNTER, name, "Reads of keys, by what vouched for their freshness.");
+    for (unsigned i = 0; i < READ_KINDS; i++) {
+        metric_labelled(out, name, (double)etcd_of(front)->reads[i], "kind=\"%s\"", kinds[i]);
+        all += etcd_of(front)->reads[i];
+    }
+    metric_counter(out, "etcd_mvcc_range_total", "Reads of keys.", (double)all);
+    metric_counter(out, "etcd_debugging_mvcc_events_total", "Events sent to watches.",
+                   (double)etcd_of(front)->events);
+    metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watches for which events wait.",
+                 (double)etcd_of(front)->watches_behind);
+    metric_gauge(out, "synod_front_watches", "Watches of clients.",
+                 (double)etcd_of(front)->watches);
+    lock_metrics_write(front, out);
+}
+
+static void *etcd_open(struct front *front)
+{
+    struct etcd *etcd = mem_zero(front->mem, sizeof *etcd);
+    etcd->front = front;
+    etcdserverpb__response_header__init(&etcd->header);
+    watch_events_init(&etcd->watch_events, front->mem);
+    etcd_locks_open(etcd);
+    return etcd;
+}
+
+static void etcd_free(struct front *front)
+{
+    struct etcd *etcd = etcd_of(front);
+    locks_free(etcd->locks);
+    watch_events_release(&etcd->watch_events);
+    mem_free(front->mem, etcd, sizeof *etcd);
+}
+
+const struct front_api etcd_api = {offered, etcd_open, etcd_locks_turn, etcd_metrics, etcd_free};

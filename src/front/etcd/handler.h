@@ -1,0 +1,152 @@
+/* What the handlers share. Their contract with the server is struct method (server.h). */
+#ifndef SYNOD_FRONT_ETCD_HANDLER_H
+#define SYNOD_FRONT_ETCD_HANDLER_H
+
+#include "front/etcd/etcd.h"
+#include "front/server/call.h"
+#include "locks/locks.h"
+
+#include <etcd_election.pb-c.h>
+#include <health.pb-c.h>
+#include <synod.pb-c.h>
+#include <synod_barrier.pb-c.h>
+#include <synod_clock.pb-c.h>
+#include <synod_import.pb-c.h>
+#include <synod_lock.pb-c.h>
+#include <synod_stream.pb-c.h>
+#include <synod_tree.pb-c.h>
+
+/* --- watch_events.c ----------------------------------------------------------------------------*/
+
+struct event_mark {
+    const uint8_t *key;
+    int64_t revision;
+    uint32_t end; /* of its encoding, from the first event's begin */
+    bool deleted;
+    bool previous;
+};
+
+struct watch_events {
+    struct event_mark *marks;
+    uint32_t count;
+    uint32_t capacity;
+    struct buffer encoded; /* the field `events` of a WatchResponse, again and again */
+};
+
+void watch_events_init(struct watch_events *events, struct mem *mem);
+void watch_events_release(struct watch_events *events);
+/* Makes it hold the batch. False: the batch is larger than a message may be. */
+bool watch_events_hold(struct watch_events *events, const struct watch_batch *batch);
+/* What the encoding of a batch would take. */
+uint64_t watch_events_size(const struct watch_batch *batch);
+/* The encoding of events `from` on until before `to`. */
+struct bytes watch_events_encoded(const struct watch_events *events, uint32_t from, uint32_t to);
+
+/* --- The services ------------------------------------------------------------------------------*/
+
+/* How a read knew that the local state was fresh enough. */
+enum read_kind {
+    READ_BY_QUORUM,
+    READ_BY_LEASE,
+    READ_BOUNDED,
+    READ_SERIALIZABLE,
+    READ_KINDS,
+};
+
+/* What the handlers keep between calls. */
+struct etcd {
+    struct front *front;
+    Etcdserverpb__ResponseHeader header; /* of the message that is being sent */
+    struct locks *locks;                 /* who waits here for locks and barriers */
+    struct timer locks_timer;
+    struct watch_events watch_events;
+    uint32_t snapshots;      /* being sent */
+    uint64_t watches;        /* open now */
+    uint64_t watches_behind; /* of those, with events that they have not been sent yet */
+    uint64_t events;         /* sent to watches, since the start */
+    uint64_t reads[READ_KINDS];
+};
+
+static inline struct etcd *etcd_of(const struct front *front)
+{
+    return front->api_state;
+}
+
+extern const struct method range_methods[], kv_methods[], watch_methods[], stream_methods[],
+    lease_methods[], etcd_lock_methods[], election_methods[], lock_methods[], lock_list_methods[],
+    barrier_methods[], cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[],
+    clock_methods[], import_methods[], tree_methods[], agreement_methods[], health_methods[];
+grpc_reword_fn stream_reword, election_reword;
+
+void etcd_locks_open(struct etcd *etcd);
+bool etcd_locks_turn(struct front *front);
+void lock_metrics_write(struct front *front, struct buffer *out);
+/* The command that grants a lease; with `id` 0 a new one. Its time to live may be longer. */
+struct command lease_grant_command(struct front *front, int64_t id, int64_t ttl);
+/* Goes on when the local state is as fresh as a read of keys has asked for. */
+void when_readable(struct call *call, bool serializable, call_then_fn then);
+/* Afterwards: as call_read_holds. Counts the read by its kind, and tells the age if there is one.
+ */
+bool read_stands(struct call *call, bool serializable);
+
+/* --- convert.c: what comes out borrows the bytes of what went in -------------------------------*/
+
+/* Encoded requests become what they ask for. INVALID: malformed. */
+enum status convert_range(struct bytes message, struct range_query *ret_query) MUST_CHECK;
+enum status convert_put(struct bytes message, struct command *ret_command) MUST_CHECK;
+enum status convert_delete(struct bytes message, struct command *ret_command) MUST_CHECK;
+/* TOO_LARGE: it is nested too deeply, has a list longer than `ops_max`, or would take too much
+ * memory; that is found out before much is allocated. */
+enum status convert_txn(struct bytes message, uint32_t ops_max, struct arena *arena,
+                        struct command *ret_command) MUST_CHECK;
+
+/* What an etcd keeps in its database: a pair, and a lease (id and time to live). */
+enum status convert_kv(struct bytes message, struct kv *ret_kv) MUST_CHECK;
+enum status convert_lease(struct bytes message, struct lease_info *ret_lease) MUST_CHECK;
+struct permission convert_permission(const Authpb__Permission *message);
+bool range_is_empty(const struct key_range *range);
+
+/* --- message.c: messages live in the arena, and borrow keys and values -------------------------*/
+
+static inline struct bytes message_bytes(ProtobufCBinaryData data)
+{
+    return bytes_of(data.data, data.len);
+}
+
+static inline ProtobufCBinaryData message_data(struct bytes bytes)
+{
+    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
+}
+
+static inline int64_t revision_now(const struct call *call)
+{
+    return store_revision(front_store(call->front));
+}
+
+/* An empty message; an array of pointers to such. */
+void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type);
+void *message_list(struct arena *arena, const ProtobufCMessageDescriptor *type, size_t count);
+struct bytes message_pack(struct arena *arena, const ProtobufCMessage *message);
+/* Borrows the key's and the value's bytes. */
+void message_kv(Mvccpb__KeyValue *into, const struct kv *kv);
+/* An array of pointers to messages of them, in the arena. */
+Mvccpb__KeyValue **message_kvs(struct arena *arena, const struct kv *kvs, size_t count);
+/* A terminated copy in the arena. */
+char *message_text(struct arena *arena, struct bytes text);
+char **message_texts(struct arena *arena, const struct bytes *texts, size_t count);
+Authpb__Permission **message_permissions(struct arena *arena, const struct permission *all,
+                                         size_t count);
+/* The answer to a range, a put, a deletion or a transaction, but for its outermost header. */
+ProtobufCMessage *message_result(struct arena *arena, const struct result *result);
+Etcdserverpb__TxnResponse *message_txn(struct arena *arena, const struct result *result);
+
+/* Gives an answer its header, which is good until the next one gets its own. */
+ProtobufCMessage *with_header(struct call *call, ProtobufCMessage *message, int64_t revision);
+/* As call_send and call_reply, with a header that names this revision, or that of now. */
+void send_at(struct call *call, ProtobufCMessage *message, int64_t revision);
+void reply_at(struct call *call, ProtobufCMessage *message, int64_t revision);
+void reply_now(struct call *call, ProtobufCMessage *message);
+/* For writes whose answer is nothing but a header. */
+void reply_done(struct call *call, const struct result *result);
+
+#endif

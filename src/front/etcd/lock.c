@@ -1,0 +1,440 @@
+/* The calls of locks, elections and barriers, etcd's and Synod's. They only translate: src/locks
+ * decides. An election is a lock whose key has a value.
+ *
+ * Invariant: a client that cannot have heard "yours" leaves no key behind, unless this member
+ * stops: then it keeps its place for when it asks another. */
+#include "front/etcd/handler.h"
+#include "locks/observer.h"
+
+/* --- A call that waits -------------------------------------------------------------------------*/
+
+/* How a method puts the news of its wait. */
+struct wording {
+    /* Sends a message: it holds, or the phase is open; or not yet. */
+    void (*send)(struct call *call, const struct wait_state *state, bool granted);
+    struct failure lost;
+};
+
+struct waiter {
+    struct wait *wait;
+    const struct wording *wording;
+    bool answered; /* whether the answer has left is known when the call is gone */
+};
+
+static void want_turn(void *owner)
+{
+    struct front *front = owner;
+    front->api_due = true;
+    front_wake(front);
+}
+
+static void on_timer(struct timer *timer)
+{
+    want_turn(container_of(timer, struct etcd, locks_timer)->front);
+}
+
+void etcd_locks_open(struct etcd *etcd)
+{
+    struct front *front = etcd->front;
+    timer_init(&etcd->locks_timer, on_timer);
+    etcd->locks = locks_new(front->replica, front->mem, front->config.input_bytes_max / 4,
+                            (struct wakeup){want_turn, front});
+}
+
+bool etcd_locks_turn(struct front *front)
+{
+    uint64_t next = front->closing ? WAIT_FOREVER : locks_turn(etcd_of(front)->locks);
+    if (next != 0 && next != WAIT_FOREVER)
+        timer_set(front_timers(front), &etcd_of(front)->locks_timer, next / MILLISECOND + 1);
+    return next == 0;
+}
+
+static void on_news(void *owner, enum wait_news news, const struct wait_state *state)
+{
+    struct call *call = owner;
+    struct waiter *waiter = call->state;
+    bool hold = call_method(call)->stream;
+    if (call->finished)
+        return;
+    if (call_standing(call) != REFUSAL_NONE) {
+        call_refuse(call, call_standing(call));
+    } else if (news == WAIT_FAILED && state->status == STATUS_NO_SPACE) {
+        call_refuse(call, REFUSAL_NO_SPACE);
+    } else if (news == WAIT_FAILED && state->status != STATUS_OK) {
+        call_fail(call, failure_of_status(state->status));
+    } else if (news == WAIT_FAILED) {
+        call_refuse(call, state->refusal);
+    } else if (news == WAIT_LOST) {
+        call_fail(call, waiter->wording->lost);
+    } else if (news == WAIT_PROBE) {
+        call_ping(call);
+    } else if (hold || news != WAIT_QUEUED) {
+        waiter->wording->send(call, state, news == WAIT_GRANTED);
+        waiter->answered = !hold || news == WAIT_GAVE_UP;
+        if (waiter->answered)
+            call_finish(call);
+    }
+}
+
+/* Admits spec.command, and waits. A lease that is to be granted gets its id here. */
+static void call_wait(struct call *call, struct wait_spec spec, const struct wording *wording)
+{
+    struct front *front = call->front;
+    struct command command = *spec.command;
+    if (spec.grant_ttl != 0) {
+        struct command grant = lease_grant_command(front, 0, spec.grant_ttl);
+        command.lock.lease = grant.lease.id;
+        spec.grant_ttl = grant.lease.ttl;
+    }
+    if (!call_may_submit(call, &command))
+        return;
+    command.who = access_who(call);
+    spec.command = &command;
+    spec.owner = call;
+    spec.on_news = on_news;
+    struct waiter *waiter = call_state(call, sizeof *waiter);
+    waiter->wording = wording;
+    waiter->wait = wait_begin(etcd_of(front)->locks, &spec);
+    if (waiter->wait == NULL)
+        call_fail(call, failure_too_many_requests);
+}
+
+static void call_wait_alive(struct call *call)
+{
+    const struct waiter *waiter = call->state;
+    wait_renew(waiter->wait);
+}
+
+static void end(struct call *call, bool withdraw)
+{
+    struct waiter *waiter = call->state;
+    if (waiter->wait != NULL)
+        wait_end(waiter->wait, withdraw && !call->front->core.stopping);
+    waiter->wait = NULL;
+}
+
+static void call_wait_over(struct call *call)
+{
+    const struct waiter *waiter = call->state;
+    if (!waiter->answered)
+        end(call, true);
+}
+
+static void call_wait_gone(struct call *call)
+{
+    end(call, !call->stream.delivered);
+}
+
+/* --- etcd's locks ------------------------------------------------------------------------------*/
+
+#define NOT_LEADER "election: not leader"
+#define OWN_LEASE_TTL 60 /* for who names no lease; nobody renews it */
+
+/* etcd serves these by a client of its own, and loses the codes of refusals. */
+void election_reword(const struct call *call, enum status status, enum refusal refusal,
+                     struct failure *failure)
+{
+    (void)call;
+    if (status == STATUS_OK && refusal != REFUSAL_NONE)
+        failure->code = GRPC_UNKNOWN;
+}
+
+static void join_line(struct call *call, struct command_lock lock, const struct wording *wording)
+{
+    struct command command = {.kind = COMMAND_LOCK, .lock = lock};
+    struct wait_spec spec = {.command = &command,
+                             .limit_ns = WAIT_FOREVER,
+                             .grant_ttl = lock.lease == 0 ? OWN_LEASE_TTL : 0};
+    call_wait(call, spec, wording);
+}
+
+static void on_done(struct call *call, const struct result *result)
+{
+    V3lockpb__UnlockResponse reply = V3LOCKPB__UNLOCK_RESPONSE__INIT;
+    reply_at(call, &reply.base, result->revision);
+}
+
+static void send_locked(struct call *call, const struct wait_state *state, bool granted)
+{
+    (void)granted;
+    V3lockpb__LockResponse reply = V3LOCKPB__LOCK_RESPONSE__INIT;
+    reply.key = message_data(state->key);
+    send_at(call, &reply.base, state->at_once ? state->revision : revision_now(call));
+}
+
+static void call_lock(struct call *call, const void *message)
+{
+    static const struct wording wording = {send_locked,
+                                           {GRPC_UNKNOWN, "mutex: session is expired"}};
+    const V3lockpb__LockRequest *request = message;
+    struct command_lock lock = {.name = message_bytes(request->name), .lease = request->lease};
+    join_line(call, lock, &wording);
+}
+
+static void call_unlock(struct call *call, const void *message)
+{
+    const V3lockpb__UnlockRequest *request = message;
+    struct command command = {.kind = COMMAND_DELETE,
+                              .delete.range.key = message_bytes(request->key)};
+    call_submit(call, &command, on_done);
+}
+
+/* --- Candidates ------------------------------------------------------------------------------ */
+
+static void send_elected(struct call *call, const struct wait_state *state, bool granted)
+{
+    (void)granted;
+    V3electionpb__CampaignResponse reply = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
+    V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
+    leader.name = message_data(state->command.lock.name);
+    leader.key = message_data(state->key);
+    leader.rev = state->token;
+    leader.lease = state->command.lock.lease;
+    reply.leader = &leader;
+    /* etcd names the revision at which it found the key. */
+    send_at(call, &reply.base, state->revision - (state->token != state->revision));
+}
+
+static void call_campaign(struct call *call, const void *message)
+{
+    static const struct wording wording = {send_elected, {GRPC_UNKNOWN, NOT_LEADER}};
+    const V3electionpb__CampaignRequest *request = message;
+    struct command_lock lock = {.name = message_bytes(request->name),
+                                .lease = request->lease,
+                                .has_value = true,
+                                .value = message_bytes(request->value)};
+    join_line(call, lock, &wording);
+}
+
+static bool names_leader(struct call *call, const V3electionpb__LeaderKey *leader)
+{
+    if (leader == NULL)
+        call_fail(call, (struct failure){GRPC_UNKNOWN, "\"leader\" field must be provided"});
+    return leader != NULL;
+}
+
+static void on_proclaimed(struct call *call, const struct result *result)
+{
+    if (result->txn.succeeded)
+        on_done(call, result);
+    else
+        call_fail_text(call, GRPC_UNKNOWN, NOT_LEADER);
+}
+
+static void call_proclaim(struct call *call, const void *message)
+{
+    const V3electionpb__ProclaimRequest *request = message;
+    if (!names_leader(call, request->leader))
+        return;
+    struct put put = {.key = message_bytes(request->leader->key),
+                      .value = message_bytes(request->value),
+                      .lease = request->leader->lease,
+                      .ignore_lease = request->leader->lease == 0}; /* or it would lead for ever */
+    struct command command = lock_proclaim(&call->front->arena, &put, request->leader->rev);
+    call_submit(call, &command, on_proclaimed);
+}
+
+static void call_resign(struct call *call, const void *message)
+{
+    const V3electionpb__ResignRequest *request = message;
+    if (!names_leader(call, request->leader))
+        return;
+    struct command command = lock_release(&call->front->arena, message_bytes(request->leader->key),
+                                          request->leader->rev);
+    call_submit(call, &command, on_done);
+}
+
+/* --- Who leads ------------------------------------------------------------------------------- */
+
+struct observing {
+    struct observer observer;
+    uint8_t name[];
+};
+
+static void wake(void *call)
+{
+    call_wake(call);
+}
+
+/* Leader is an Observe that ends with its first step. The steps are taken when the call is woken:
+ * one may read a whole line, and woken calls share the time of a turn. */
+static void call_observe(struct call *call, const void *message)
+{
+    const V3electionpb__LeaderRequest *request = message;
+    struct bytes name = message_bytes(request->name);
+    struct key_range line = lock_line(&call->front->arena, name);
+    if (!call_passes(call,
+                     name.size > LOCK_NAME_MAX ? REFUSAL_LOCK_NAME : access_range(call, &line)))
+        return;
+    struct observing *observing = call_state(call, sizeof *observing + name.size);
+    name.data = memcpy(observing->name, line.key.data, name.size);
+    observing->observer = (struct observer){.name = name, .wakeup = {wake, call}};
+    call_wake(call);
+}
+
+static void send_leader(struct call *call, const struct observation *seen)
+{
+    V3electionpb__LeaderResponse reply = V3ELECTIONPB__LEADER_RESPONSE__INIT;
+    Mvccpb__KeyValue kv;
+    message_kv(&kv, &seen->leader);
+    reply.kv = &kv;
+    (call_method(call)->stream ? send_at : reply_at)(call, &reply.base, seen->revision);
+}
+
+static void call_observe_woken(struct call *call)
+{
+    struct front *front = call->front;
+    struct observing *observing = call->state;
+    struct observation seen;
+    if (call_method(call)->stream && !call_has_room(call))
+        return;
+    struct key_range line = lock_line(&front->arena, observing->observer.name);
+    enum refusal refusal = call_standing(call);
+    if (refusal == REFUSAL_NONE)
+        refusal = access_range_still(call, &line);
+    if (refusal == REFUSAL_NONE)
+        refusal = observer_next(&observing->observer, front_store(front), &front->arena, &seen);
+    if (refusal == REFUSAL_NONE)
+        send_leader(call, &seen);
+    else if (refusal != REFUSAL_KEY_NOT_FOUND)
+        call_refuse(call, refusal);
+    else if (!call_method(call)->stream)
+        call_fail(call, (struct failure){GRPC_UNKNOWN, "election: no leader"});
+}
+
+static void call_observe_over(struct call *call)
+{
+    struct observing *observing = call->state;
+    observer_close(&observing->observer, front_store(call->front));
+}
+
+/* --- Synod's locks and barriers ----------------------------------------------------------------*/
+
+#define HOLD_TTL_DEFAULT 10
+#define WAIT_MS_RULE "synod: wait_ms is a number of milliseconds, 0 (no limit) or -1 (do not wait)"
+
+static uint64_t limit_of(int64_t wait_ms)
+{
+    if (wait_ms == 0 || wait_ms > (int64_t)(WAIT_FOREVER / MILLISECOND))
+        return WAIT_FOREVER;
+    return wait_ms < 0 ? 0 : (uint64_t)wait_ms * MILLISECOND;
+}
+
+static void send_acquired(struct call *call, const struct wait_state *state, bool granted)
+{
+    Synod__V1__AcquireResponse reply = SYNOD__V1__ACQUIRE_RESPONSE__INIT;
+    reply.acquired = granted;
+    reply.key = message_data(state->key);
+    reply.token = state->token;
+    reply.lease = state->command.lock.lease;
+    reply.ahead = granted ? 0 : state->others;
+    send_at(call, &reply.base, revision_now(call));
+}
+
+/* Hold as well. */
+static void call_acquire(struct call *call, const void *message)
+{
+    static const struct wording wording = {
+        send_acquired,
+        {GRPC_ABORTED, "synod: the lock, or the place in its line, is lost: its key was deleted or "
+                       "its lease not renewed in time; stop what it guarded, and ask anew"}};
+    bool hold = call_method(call)->stream;
+    const Synod__V1__AcquireRequest *request = message;
+    if (!call_demands(call, request->name.len > 0, "synod: give the lock a name") ||
+        !call_demands(call, request->wait_ms >= -1, WAIT_MS_RULE) ||
+        !call_demands(call, hold || request->lease != 0,
+                      "synod: Acquire needs a lease: grant one and renew it, or use Hold") ||
+        !call_demands(call, request->ttl >= 0 && request->ttl <= LEASE_TTL_MAX,
+                      "synod: ttl is a number of seconds, 9000000000 at most"))
+        return;
+    struct command command = {.kind = COMMAND_LOCK,
+                              .lock = {.name = message_bytes(request->name),
+                                       .lease = request->lease,
+                                       .shared_by = request->shared_by,
+                                       .try_only = request->wait_ms == -1,
+                                       .has_value = request->value.len > 0,
+                                       .value = message_bytes(request->value)}};
+    struct wait_spec spec = {
+        .command = &command, .limit_ns = limit_of(request->wait_ms), .hold = hold};
+    if (request->lease == 0)
+        spec.grant_ttl = request->ttl != 0 ? request->ttl : HOLD_TTL_DEFAULT;
+    call_wait(call, spec, &wording);
+}
+
+static void on_released(struct call *call, const struct result *result)
+{
+    Synod__V1__ReleaseResponse reply = SYNOD__V1__RELEASE_RESPONSE__INIT;
+    reply.released = result->txn.succeeded;
+    reply_at(call, &reply.base, result->revision);
+}
+
+static void call_release(struct call *call, const void *message)
+{
+    const Synod__V1__ReleaseRequest *request = message;
+    if (!call_demands(call, request->key.len > 0 && request->token > 0,
+                      "synod: name the key and the token that came with the lock"))
+        return;
+    struct command command =
+        lock_release(&call->front->arena, message_bytes(request->key), request->token);
+    call_submit(call, &command, on_released);
+}
+
+static void send_arrived(struct call *call, const struct wait_state *state, bool granted)
+{
+    Synod__V1__ArriveResponse reply = SYNOD__V1__ARRIVE_RESPONSE__INIT;
+    reply.phase = state->phase;
+    reply.open = granted;
+    reply.arrived = state->others;
+    send_at(call, &reply.base, revision_now(call));
+}
+
+static void call_arrive(struct call *call, const void *message)
+{
+    static const struct wording wording = {
+        send_arrived,
+        {GRPC_ABORTED, "synod: the arrival counts no more: its key was deleted or its lease has "
+                       "ended; arrive again, as the same party"}};
+    const Synod__V1__ArriveRequest *request = message;
+    if (!call_demands(call, request->wait_ms >= -1, WAIT_MS_RULE))
+        return;
+    struct command command = {.kind = COMMAND_ARRIVE,
+                              .arrive = {.name = message_bytes(request->name),
+                                         .party = message_bytes(request->party),
+                                         .lease = request->lease,
+                                         .parties = request->parties,
+                                         .phase = request->phase}};
+    call_wait(call, (struct wait_spec){.command = &command, .limit_ns = limit_of(request->wait_ms)},
+              &wording);
+}
+
+#define IN_LINE .waits = true, .over = call_wait_over, .gone = call_wait_gone
+
+const struct method etcd_lock_methods[] = {
+    {"Lock", "/v3/lock/lock", ACCESS_ASKED, .request = call_lock, IN_LINE},
+    {"Unlock", "/v3/lock/unlock", ACCESS_ASKED, .request = call_unlock},
+    {NULL},
+};
+
+const struct method election_methods[] = {
+    {"Campaign", "/v3/election/campaign", ACCESS_ASKED, .request = call_campaign, IN_LINE},
+    {"Proclaim", "/v3/election/proclaim", ACCESS_ASKED, .request = call_proclaim},
+    {"Resign", "/v3/election/resign", ACCESS_ASKED, .request = call_resign},
+    {"Leader", "/v3/election/leader", ACCESS_ASKED, .fresh = true, .request = call_observe,
+     .woken = call_observe_woken, .over = call_observe_over},
+    {"Observe", "/v3/election/observe", ACCESS_ASKED, .stream = true, .waits = true, .fresh = true,
+     .request = call_observe, .woken = call_observe_woken, .over = call_observe_over},
+    {NULL},
+};
+
+const struct method lock_methods[] = {
+    {"Acquire", "/synod/v1/lock/acquire", ACCESS_ASKED, .request = call_acquire, IN_LINE},
+    {"Hold", "/synod/v1/lock/hold", ACCESS_ASKED, .stream = true, .request = call_acquire,
+     .alive = call_wait_alive, IN_LINE},
+    {"Release", "/synod/v1/lock/release", ACCESS_ASKED, .request = call_release},
+    {NULL},
+};
+
+const struct method barrier_methods[] = {
+    {"Arrive", "/synod/v1/barrier/arrive", ACCESS_ASKED, .request = call_arrive, IN_LINE},
+    {NULL},
+};

@@ -1,0 +1,115 @@
+/* The service synod.Cluster: how the cluster is, how it agrees, and changing that. */
+#include "front/etcd/handler.h"
+
+static void call_cluster_health(struct call *call, const void *message)
+{
+    const Synod__HealthRequest *request = message;
+    Synod__HealthResponse reply = SYNOD__HEALTH_RESPONSE__INIT;
+    struct buffer document;
+    http_status_write(call->front->http,
+                      bytes_of(request->query, strnlen(request->query, HTTP_HEAD_MAX)), &document);
+    reply.json = (ProtobufCBinaryData){document.size, document.data};
+    call_reply(call, &reply.base);
+    buffer_release(&document);
+}
+
+static void agreement_reply(struct call *call)
+{
+    struct replica_agreement agreement;
+    replica_agreement(call->front->replica, &agreement);
+    Synod__AgreementResponse reply = SYNOD__AGREEMENT_RESPONSE__INIT;
+    reply.era = agreement.era;
+    reply.slot = agreement.slot;
+    reply.engine = (char *)(uintptr_t)agreement.engine;
+    reply.quorums = agreement.quorums;
+    reply.direct_acks = agreement.direct_acks;
+    char *voters[MEMBERS_MAX];
+    for (uint32_t i = 0; i < agreement.voters; i++)
+        voters[i] = agreement.names[i];
+    reply.voters = voters;
+    reply.n_voters = agreement.voters;
+    call_reply(call, &reply.base);
+}
+
+static void call_agreement(struct call *call, const void *message)
+{
+    (void)message;
+    call_when_fresh(call, agreement_reply);
+}
+
+static void on_working(struct call *call);
+
+/* It is in the log. A read shows that the new engine works. */
+static void on_changed(struct call *call, const struct result *result)
+{
+    (void)result;
+    call_when_fresh(call, on_working);
+}
+
+static void submit(struct call *call, const struct replica_change *change)
+{
+    char room[1024];
+    struct text why = text_of(room, sizeof room);
+    text_add(&why, "synod: ");
+    if (!replica_change(call->front->replica, call_when_applied(call, on_changed), change, &why))
+        call_fail_text(call, GRPC_INVALID_ARGUMENT, room);
+}
+
+/* The first era may only have raised the cluster's level. */
+static void on_working(struct call *call)
+{
+    bool *wants_direct = call->state;
+    bool again = *wants_direct && !machine_era(front_machine(call->front))->direct_acks;
+    *wants_direct = false;
+    if (again)
+        submit(call, &(struct replica_change){.engine = "", .quorums = "", .acks = ACKS_DIRECT});
+    else
+        agreement_reply(call);
+}
+
+static void audit_change(struct call *call, const struct replica_change *change)
+{
+    char room[1024];
+    struct text fields = text_of(room, sizeof room);
+    text_add(&fields, ",\"engine\":");
+    text_json(&fields, bytes_text(change->engine));
+    text_add(&fields, ",\"quorums\":");
+    text_json(&fields, bytes_text(change->quorums));
+    if (change->acks != ACKS_UNCHANGED)
+        text_add(&fields,
+                 change->acks == ACKS_DIRECT ? ",\"acks\":\"direct\"" : ",\"acks\":\"leader\"");
+    if (change->member != 0) {
+        text_add(&fields, ",\"member\":\"");
+        text_hex(&fields, change->member);
+        text_add(&fields, "\",\"rank\":");
+        text_u64(&fields, change->rank);
+    }
+    audit_fields(call, &fields);
+}
+
+static void call_change(struct call *call, const void *message)
+{
+    const Synod__ChangeRequest *request = message;
+    struct replica_change change = {.era = request->era,
+                                    .engine = request->engine,
+                                    .quorums = request->quorums,
+                                    .member = request->member,
+                                    .rank = (uint8_t)request->rank};
+    bool *wants_direct = call_state(call, sizeof *wants_direct);
+    *wants_direct = strcmp(request->acks, "direct") == 0;
+    if (*wants_direct || strcmp(request->acks, "leader") == 0)
+        change.acks = *wants_direct ? ACKS_DIRECT : ACKS_LEADER;
+    if (!call_demands(call, request->rank <= UINT8_MAX, "synod: the highest rank is 255") ||
+        !call_demands(call, change.acks != ACKS_UNCHANGED || request->acks[0] == '\0',
+                      "synod: acks is either leader or direct"))
+        return;
+    audit_change(call, &change);
+    submit(call, &change);
+}
+
+const struct method agreement_methods[] = {
+    {"Health", NULL, ACCESS_ANYBODY, .request = call_cluster_health},
+    {"Agreement", NULL, ACCESS_USER, .request = call_agreement},
+    {"Change", NULL, ACCESS_ROOT, .fresh = true, .request = call_change},
+    {NULL},
+};
