@@ -18,7 +18,7 @@
 #define SYNOD_EXPLORE_INTERNAL_H
 
 #include "explore/explore.h"
-#include "replica/recall.h"
+#include "replica/voting/recall.h"
 
 #include <setjmp.h>
 

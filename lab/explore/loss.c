@@ -1,5 +1,5 @@
-/* A member loses its disk, and gets its vote back: by the rule of replica/recall.c, and by hosts
- * that do nothing else.
+/* A member loses its disk, and gets its vote back: by the rule of replica/voting/recall.c, and by
+ * hosts that do nothing else.
  *
  * It starts without a vote. Each of the others meets that start at a moment of its own: from then
  * on it hears nothing of what was sent before. When the rule asks for it each tells, again at a

@@ -5,9 +5,9 @@
 #include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 
+#include "replica/message.h"
 #include "sim/stream/oracle.h"
 #include "sim/znode/oracle.h"
-#include "wire/message.h"
 
 void *sim_grow(struct mem *mem, void *items, uint32_t *capacity, uint32_t needed, size_t size)
 {

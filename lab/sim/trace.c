@@ -6,8 +6,8 @@
 #include "sim/internal.h"
 
 #include "replica/internal.h"
+#include "replica/message.h"
 #include "sim/witness.h"
-#include "wire/message.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
  *
  * Invariant: a client has at most one request under way, and a request that was cancelled
  * is never answered: its outcome stays unknown. */
-#include "replica/level.h"
+#include "replica/internal.h"
 #include "sim/draw.h"
 #include "sim/lock/lock.h"
 #include "sim/run.h"

@@ -14,7 +14,8 @@
 /* Members of different versions work together, so what is new may only be said when all know it. A
  * *level* stands for all commands, messages and parts of snapshots that came with one release. This
  * is the newest that this program knows. An era has the one that all of its members do: it begins
- * with 1 and rises when somebody wants more (command_level in service/command.h, replica/level.c).
+ * with 1 and rises when somebody wants more (command_level in service/command.h,
+ * replica/cluster/level.c).
  */
 #define ERA_LEVEL 3 /* 2: users, three more engines; 3: time in the log, locks, streams */
 #define ERA_LEVEL_DIRECT_ACKS 3

@@ -1,55 +1,14 @@
-/* The replica to itself. Its parts are below, each with a header and a state of its own, which only
- * its own file touches (script/lint layers); the others call its functions.
- *
- *     replica.c    the step, effects, the turn of the loop, the timer
- *     life.c       opening from snapshot and log, starting, closing
- *     handover.c   handing the leadership over: when asked, when stopping, when the disk hangs
- *     request.c    requests in their lists: answered, cancelled, run out
- *     members.c    who belongs to the cluster, and changing it
- *     votes.c      votes that the log gives without being asked
- *     ranks.c      who is to lead, of those that can
- *     metadata.c   what it must remember itself: its start, its standing, starts of the peers
- *     standing.c   greetings: has it a vote, how it gets it back, how a cluster begins
- *     recall.c     when have the others told it enough for that
- *     founding.c   the agreement of the first start
- *     eras.c       from one engine to the next
- *     level.c      what all members know, and what only newer ones do
- *     gate.c       messages held until their records are durable
- *     propose.c    batches: collected, sent to the leader, sent again, answered
- *     read.c       linearizable reads in shared rounds
- *     lessor.c     who times the leases, and asking it
- *     timekeeper.c time in the log; waiting for the wall clock
- *     waiting.c    consumers, readers and subscribers that wait for streams
- *     znode/       the clients of ZooKeeper's tree: sessions, order, watches
- *     catchup.c    fetching what this member missed; serving others
- *     snapshots.c  taking snapshots of the own state
- *     space.c      is there room for a write, in memory and on the disk
- *     identity.c   who it is, as its disk says
- *     contact.c    reports between all members, for those who watch the cluster
- *     status.c     what it tells about itself
- */
+/* The replica to itself; README.md lists its files. Each part has a state of its own, which only
+ * the file that is named beside it touches (script/lint layers); the others call its functions. */
 #ifndef SYNOD_REPLICA_INTERNAL_H
 #define SYNOD_REPLICA_INTERNAL_H
 
-#include "replica/catchup.h"
-#include "replica/contact.h"
-#include "replica/eras.h"
-#include "replica/founding.h"
-#include "replica/gate.h"
-#include "replica/lessor.h"
-#include "replica/level.h"
-#include "replica/members.h"
-#include "replica/metadata.h"
-#include "replica/propose.h"
-#include "replica/ranks.h"
-#include "replica/read.h"
-#include "replica/snapshots.h"
-#include "replica/space.h"
-#include "replica/standing.h"
-#include "replica/timekeeper.h"
-#include "replica/votes.h"
-#include "replica/waiting.h"
-#include "replica/znode/part.h"
+#include "replica/cluster/cluster.h"
+#include "replica/serving/serving.h"
+#include "replica/storage/storage.h"
+#include "replica/stream/streams.h"
+#include "replica/voting/voting.h"
+#include "replica/znode/znodes.h"
 
 #define ENTRY_RECORD_OVERHEAD 256u /* what the engine writes beside the entry, at most */
 /* Members of one data center, virtual machines included: a hundredth is a thousand times what a
@@ -63,6 +22,28 @@ enum request_kind {
     REQUEST_RENEW,
     REQUEST_QUERY,
     REQUEST_TRANSFER,
+};
+
+struct gate {
+    struct list held; /* in order; the lsn they wait for never falls */
+};
+
+struct contacts {
+    struct contact {
+        uint16_t node;  /* whose it is: places change with the era */
+        uint64_t stamp; /* of its last report, by its own clock */
+        struct replica_contact known;
+    } of[MEMBERS_MAX];
+};
+
+struct waiting {
+    struct id_tree watches; /* by the hash of a name */
+    struct list touched;    /* watches whose stream has changed, or that nobody needs any more */
+    struct list lines;      /* all of them, */
+    struct list restless;   /* and those to be looked at in the next turn */
+    struct heap returns;    /* lines, by when a hold is over */
+    struct heap deadlines;  /* blocked waiters */
+    struct list patterns;   /* subscriptions */
 };
 
 struct replica {
@@ -95,24 +76,24 @@ struct replica {
     uint64_t armed;
     uint64_t request_timeout_ns;
 
-    struct members members;
-    struct level level;
-    struct contacts contacts;
-    struct votes votes;
-    struct ranks ranks;
-    struct metadata metadata;
-    struct greetings greetings;
-    struct founding founding;
-    uint64_t claimed; /* the last record of the engine, or what was found at the start */
-    struct gate gate;
-    struct proposals proposals;
-    struct reads reads;
-    struct lessor lessor;
-    struct timekeeper timekeeper;
-    struct catchup catchup;
-    struct snapshots snapshots;
-    struct space space;
-    struct waiting waiting;
+    struct members members;     /* members.c */
+    struct level level;         /* level.c */
+    struct contacts contacts;   /* contact.c */
+    struct votes votes;         /* votes.c */
+    struct ranks ranks;         /* ranks.c */
+    struct metadata metadata;   /* metadata.c, standing.c */
+    struct greetings greetings; /* standing.c */
+    struct founding founding;   /* founding.c */
+    uint64_t claimed;           /* the last record of the engine, or what was found at the start */
+    struct gate gate;           /* gate.c */
+    struct proposals proposals; /* propose.c */
+    struct reads reads;         /* read.c */
+    struct lessor lessor;       /* lessor.c */
+    struct timekeeper timekeeper; /* timekeeper.c */
+    struct catchup catchup;       /* catchup.c */
+    struct snapshots snapshots;   /* snapshots.c */
+    struct space space;           /* space.c */
+    struct waiting waiting;       /* waiting.c */
     struct znodes *znodes;
     uint64_t digest_slot; /* last digest point that was stated */
     bool store_work;      /* compaction has more to do */
@@ -184,5 +165,46 @@ uint64_t requests_wake(const struct list *requests, uint64_t wake);
 /* Who speaks for the cluster: its leader, and where the engine has none, the lessor of leases. */
 uint16_t replica_speaker(const struct replica *r);
 void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value);
+
+/* gate.c */
+/* What an engine says: `kind` is MESSAGE_ENGINE or MESSAGE_FOUNDING. */
+void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes head,
+               struct blob *entry);
+void gate_open(struct replica *r, uint64_t lsn_durable);
+void gate_clear(struct replica *r);
+void gate_send_now(struct replica *r, uint16_t to, struct bytes head, struct blob *entry);
+void gate_init(struct replica *r);
+
+/* contact.c */
+/* A report has come from the member at this place of the era. */
+void contact_on_report(struct replica *r, int place, const struct message *message);
+/* Of a member of the era; NULL: it has not reported. */
+const struct replica_contact *contact_with(const struct replica *r, uint16_t node);
+
+/* stream/waiting.c */
+void waiting_init(struct replica *r);
+/* Ends every wait, and frees all. No read and no write is under way any more. */
+void waiting_stop(struct replica *r);
+/* The machine's events; `owner` is the replica. */
+void waiting_on_stream(void *owner, struct bytes name);
+uint64_t waiting_on_broadcast(void *owner, struct bytes channel, struct bytes payload);
+/* Any stream may have changed: a snapshot has replaced the state. */
+void waiting_look_again(struct replica *r);
+/* For replica_cancel. */
+void waiting_cancel(struct waiter *waiter);
+void waiting_tick(struct replica *r, uint64_t now);
+uint64_t waiting_wake(const struct replica *r);
+
+/* znode/: nothing is there until the first client connects */
+/* The machine's events; `owner` is the replica. */
+void znodes_on_change(void *owner, const struct znode_change *change);
+void znodes_on_unseated(void *owner, uint64_t session, bool ended);
+/* Before a snapshot replaces the state: it has no single changes to tell to watches. The clients
+ * come back, and find out by setting their watches again. */
+void znodes_close_all(struct replica *r);
+/* The same for good; frees all. */
+void znodes_stop(struct replica *r);
+void znodes_tick(struct replica *r, uint64_t now);
+uint64_t znodes_wake(const struct replica *r);
 
 #endif

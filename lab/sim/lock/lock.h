@@ -1,4 +1,4 @@
-/* Locks, elections and barriers in the simulator. Its members run src/locks as fronts do.
+/* Locks, elections and barriers in the simulator. Its members run src/replica/lock as fronts do.
  *
  *     model.c    the rules of the commands, written a second time
  *     clients.c  who locks, campaigns, observes, arrives; moves to another member, gives up, dies
@@ -14,7 +14,7 @@
 #ifndef SYNOD_SIM_LOCK_LOCK_H
 #define SYNOD_SIM_LOCK_LOCK_H
 
-#include "locks/observer.h"
+#include "replica/lock/locks.h"
 #include "sim/workload_internal.h"
 
 /* Every key of these clients begins so, and no other's. */

@@ -12,7 +12,7 @@
 #ifndef SYNOD_SIM_ZNODE_ORACLE_H
 #define SYNOD_SIM_ZNODE_ORACLE_H
 
-#include "replica/znodes.h"
+#include "replica/znode/znodes.h"
 #include "sim/workload_internal.h"
 #include "sim/znode/model.h"
 

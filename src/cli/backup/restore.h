@@ -4,7 +4,7 @@
 #define SYNOD_CLI_RESTORE_H
 
 #include "front/etcd/database.h"
-#include "replica/identity.h"
+#include "replica/replica.h"
 
 struct restore {
     const struct database *database;

@@ -9,8 +9,8 @@
  * which any phase 1 hears of.
  *
  * E is derived from Q2 and not from the size of Q1, because a member that lost its disk may answer
- * again as soon as the quorums meet without it (replica/recall.c): of those that remember, no more
- * is known than that they meet every Q2. */
+ * again as soon as the quorums meet without it (replica/voting/recall.c): of those that remember,
+ * no more is known than that they meet every Q2. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
 /* Finding E tries every choice of 2E voters. A majority allows more from 13 voters on. */

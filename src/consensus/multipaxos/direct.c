@@ -8,8 +8,8 @@
  *
  * Invariant: a member counts only votes of the ballot in which it accepted the slot itself, and
  * only when its own is durable. A voter that lost its disk asks the other voters how far their
- * logs reach (replica/standing.c); so whoever counted a vote that is forgotten is asked, and has
- * the slot in its log. Learners are not asked, and do not count. */
+ * logs reach (replica/voting/standing.c); so whoever counted a vote that is forgotten is asked, and
+ * has the slot in its log. Learners are not asked, and do not count. */
 #include "consensus/multipaxos/multipaxos.h"
 
 void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct effects *fx)

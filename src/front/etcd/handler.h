@@ -4,7 +4,7 @@
 
 #include "front/etcd/etcd.h"
 #include "front/server/call.h"
-#include "locks/locks.h"
+#include "replica/lock/locks.h"
 
 #include <etcd_election.pb-c.h>
 #include <health.pb-c.h>

@@ -4,7 +4,7 @@
  * Invariant: a client that cannot have heard "yours" leaves no key behind, unless this member
  * stops: then it keeps its place for when it asks another. */
 #include "front/etcd/handler.h"
-#include "locks/observer.h"
+#include "replica/lock/locks.h"
 
 /* --- A call that waits -------------------------------------------------------------------------*/
 

@@ -1,6 +1,6 @@
-/* Publish and subscribe. The replica hands out broadcasts (replica/streams.h); here is who has
- * subscribed to what, for PUBSUB and for the counts in confirmations. The channel of sentinels is
- * this member's own: it is not in the log, so nobody can publish a false leader. */
+/* Publish and subscribe. The replica hands out broadcasts (replica/stream/streams.h); here is who
+ * has subscribed to what, for PUBSUB and for the counts in confirmations. The channel of sentinels
+ * is this member's own: it is not in the log, so nobody can publish a false leader. */
 #include "front/redis/glob.h"
 #include "front/redis/internal.h"
 

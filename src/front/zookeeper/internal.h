@@ -1,5 +1,5 @@
 /* What the files of this folder share. Order, sessions and watches are the replica's
- * (replica/znodes.h); here bytes become its calls, and its callbacks become bytes.
+ * (replica/znode/znodes.h); here bytes become its calls, and its callbacks become bytes.
  *
  *     client.c    a connection: packets, its session, when the next packet is taken
  *     requests.c  from a packet to reads or operations
@@ -16,7 +16,7 @@
 #include "front/server/call.h"
 #include "front/zookeeper/front.h"
 #include "net/address.h"
-#include "replica/znodes.h"
+#include "replica/znode/znodes.h"
 #include "service/znode/jute.h"
 
 #define ZK_LENGTH_SIZE 4u /* in front of each packet */

@@ -9,8 +9,6 @@
  * Invariant: no request in front of a write that is under way waits for anything but its turn. */
 #include "replica/znode/connection.h"
 
-#include "service/service.h"
-
 #define LINE_LENGTH_MAX 1000u
 #define LINE_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define WARN_PAUSE_NS (10 * SECOND)

@@ -1,7 +1,6 @@
 /* Reads, from this member's state. A read and the watch that it sets are one step, so no change
  * falls between them. */
 #include "replica/znode/connection.h"
-#include "service/service.h"
 
 bool znode_needs_round(const struct znode_connection *c, const struct znode_read *read)
 {

@@ -1,4 +1,5 @@
-/* The service of leases. Renewals are not in the log: the lessor times them (replica/lessor.c). */
+/* The service of leases. Renewals are not in the log: the lessor times them
+ * (replica/serving/lessor.c). */
 #include "service/machine_internal.h"
 #include "service/service.h"
 

@@ -1,5 +1,5 @@
 /* The service of locks and barriers. Each command is one revision, and counts keys instead of
- * reading them. Nobody waits here: that is a member's business (locks/locks.h). */
+ * reading them. Nobody waits here: that is a member's business (replica/lock/locks.h). */
 #include "service/service.h"
 #include "service/lock/keys.h"
 #include "service/machine_internal.h"

@@ -3,7 +3,7 @@
 #include "front_etcd/support_replica.h"
 #include "libc_mem.h"
 #include "quorum/support_era.h"
-#include "replica/streams.h"
+#include "replica/stream/streams.h"
 
 #include <stdio.h>
 #include <stdlib.h>

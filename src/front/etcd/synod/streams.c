@@ -1,5 +1,5 @@
 /* The service synod.v1.Stream: entries on their way, and looking after streams and groups. */
-#include "replica/streams.h"
+#include "replica/stream/streams.h"
 #include "front/etcd/handler.h"
 
 #define PUBLISH_GUARDS 6u /* numbers of fields */

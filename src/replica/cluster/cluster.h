@@ -1,0 +1,141 @@
+/* The form of the cluster: its engine, level, members and leader, and how each of them changes. */
+#ifndef SYNOD_REPLICA_CLUSTER_H
+#define SYNOD_REPLICA_CLUSTER_H
+
+#include "replica/message.h"
+#include "replica/replica.h"
+
+/* --- eras.c: the host exchanges its engine ---------------------------------------------------- */
+
+/* At boot: the engine of the era that the state is in. UNSUPPORTED with a text if there is none. */
+enum status eras_boot(struct replica *r, struct text *error);
+/* At boot: a record of the log. Is it one for the engine? */
+bool eras_replay(struct replica *r, const struct journal_record *record);
+/* Has the state passed the end of the engine's era? Then what it still delivers is void. */
+bool eras_over(const struct replica *r);
+/* Enters the era that the state is in. */
+void eras_enter(struct replica *r, bool delivered);
+/* Is this for the engine? A peer that is in a later era has what this member lacks. */
+bool eras_accept(struct replica *r, uint16_t from, const struct message *message);
+
+/* --- level.c: what all members know, and what only some do ------------------------------------ */
+
+/* What a member says that ends for this reason. */
+extern const char level_unknown[];
+
+struct level {
+    uint64_t complain_ns; /* not before */
+};
+
+/* May what came with this level be proposed, now or behind an era that has it? If not, `why`
+ * says who is in the way; NULL: nobody wants to know. */
+bool level_known(const struct replica *r, uint16_t level, struct text *why);
+/* Before a command is proposed: lets the cluster have the level that it needs. False: some member
+ * does not know it. */
+bool level_reach(struct replica *r, uint16_t level);
+/* The log has passed to a level of which this program knows nothing: true, and the member ends. */
+bool level_surpassed(struct replica *r);
+/* A member has sent something of which this program knows nothing. */
+void level_on_unknown(struct replica *r, uint16_t from);
+
+/* --- members.c: who belongs to the cluster ---------------------------------------------------- */
+
+struct members {
+    uint64_t told;               /* the changes that the world has heard of, */
+    uint32_t told_era;           /* and of which era */
+    uint64_t tick_ns;            /* not looked at again before */
+    uint16_t asked;              /* by a member that is in no era yet, or no more: whom last */
+    member_set strangers;        /* members that do not know this one, by place, */
+    uint64_t strangers_ns;       /* since so long */
+    uint64_t called_ns;          /* first by a member that has no number here; 0: never */
+    uint64_t complain_ns;        /* of that, not before */
+    bool remembers;              /* the identity is on its way to the disk */
+    bool left;                   /* it was removed, and nobody needs it any more */
+    struct configuration before; /* of the era before, for those that have left */
+};
+
+/* The id of a member of this or the last era; 0 for nobody. */
+uint64_t members_id(const struct replica *r, uint16_t node);
+/* Its name as far as it is known; borrowed until the next apply. */
+struct bytes members_name(const struct replica *r, uint16_t node);
+/* What it has published, or else what was known of it at the beginning; borrowed likewise. */
+struct command_member members_known(const struct replica *r, const struct member *member);
+/* This member's name, and where it takes clients. Where the others reach it is known, or was
+ * changed while it was away: that is not its to say. */
+struct command members_own(const struct replica *r);
+/* Does this member vote in its era? Others learn, or have left. */
+bool members_vote(const struct replica *r);
+/* Is it in no place of the cluster, as far as it knows: not yet, or no more? */
+bool members_outside(const struct replica *r);
+/* A message of somebody who is not in this era: it may lag, or be ahead. */
+void members_on_stranger(struct replica *r, uint16_t from, const struct message *message,
+                         struct blob *payload);
+/* A greeting of a member of this era. */
+void members_on_greet(struct replica *r, uint16_t from, const struct message *message);
+/* The log has passed to another era; these were the members before. */
+void members_on_era(struct replica *r, const struct configuration *before);
+/* A snapshot came, and with it whatever has changed since. */
+void members_on_snapshot(struct replica *r);
+/* Proposes something that changes nothing, so that the log moves on. */
+void members_nudge(struct replica *r);
+/* Who is there, has a vote, and all but a window of the log, as far as this member hears. */
+member_set members_heard(const struct replica *r, const struct configuration *configuration);
+/* Could those that are there, and have all but a window of the log, go on in that form? And without
+ * these? */
+bool members_survive(const struct replica *r, const struct era *next);
+bool members_survive_without(const struct replica *r, const struct era *next, member_set but);
+/* Is that one there, was it met, and has it all but a window of the log? */
+bool members_caught_up(const struct replica *r, uint16_t node);
+/* Gives the member at that place its vote in an era that is thought out, or says why not. */
+enum refusal members_promote(const struct replica *r, struct era *next, uint32_t place);
+/* Completes an era that is to follow the present one; the command refers to it. */
+struct command members_propose(const struct replica *r, struct era *next);
+/* That peer says that this member belongs to no cluster of its; or there is a link with one. */
+void members_on_unknown(struct replica *r, uint16_t node);
+void members_on_peer(struct replica *r);
+/* Somebody calls himself member `node` of this cluster, and has no place in it here. */
+void members_on_caller(struct replica *r, uint16_t node);
+/* With which a member ends that was to begin a cluster alone, and is called by a later member. */
+extern const char members_forgotten[];
+/* Somebody without a place asks by his address who he is: his identity, as its file has it. False:
+ * he is nobody here, or his flags say it. */
+bool members_on_question(struct replica *r, struct bytes url, struct buffer *answer);
+void members_tick(struct replica *r, uint64_t now);
+uint64_t members_wake(const struct replica *r);
+
+/* --- votes.c: votes that the log gives without being asked ------------------------------------ */
+
+struct votes {
+    uint64_t propose_ns; /* nothing is proposed before: the last one is on its way */
+    uint64_t lost_ns; /* since when a member waits for its vote though it could have it; 0: none */
+};
+
+void votes_tick(struct replica *r, uint64_t now);
+
+/* --- ranks.c: who is to lead, of those that can ----------------------------------------------- */
+
+/* This member has handed over to that one, which has not led for long since. */
+struct heir {
+    uint16_t node; /* NONE: nobody */
+    uint64_t since_ns;
+};
+
+struct ranks {
+    uint64_t since_ns[MEMBERS_MAX]; /* a peer, by place, has kept up since then; 0: it does not */
+    uint64_t next_ns;               /* nothing is handed over before */
+    struct heir heirs[MEMBERS_MAX]; /* by place */
+    bool wishes;                    /* it was started first, with a rank of its own */
+};
+
+/* Which member of these is to lead: of those with the highest rank the first. `set` is not empty.
+ */
+uint16_t ranks_highest(const struct configuration *configuration, member_set set);
+/* To whom a leader hands over that cannot go on; NONE: its engine may choose. */
+uint16_t ranks_heir(const struct replica *r);
+void ranks_begin(struct replica *r);
+/* Members have other places. */
+void ranks_on_era(struct replica *r);
+/* Once a heartbeat. */
+void ranks_tick(struct replica *r, uint64_t now);
+
+#endif

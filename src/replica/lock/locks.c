@@ -1,0 +1,173 @@
+/* The turn, and the age of the state.
+ *
+ * A member that slept, or lags, sees a turn come that is long over. A read round before each grant
+ * would show that, but add a round trip to each handover. So the rounds are made beforehand, for as
+ * long as anybody stands in a line here, and a grant waits for one only if the last is too old. */
+#include "replica/lock/internal.h"
+
+#define ROUND_INTERVAL_NS (50 * MILLISECOND)
+#define TOLERANCE_MAX_NS (5 * SECOND) /* no request waits less for its answer */
+#define TASK_WORK 32u
+#define TURN_WORK 8192u
+
+static void *counted_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
+{
+    return mem_resize(container_of(mem, struct locks, mem)->parent, at, size_old, size_new);
+}
+
+struct locks *locks_new(struct replica *replica, struct mem *mem, uint64_t bytes_max,
+                        struct wakeup wakeup)
+{
+    struct locks *locks = mem_alloc(mem, sizeof *locks);
+    *locks = (struct locks){.replica = replica,
+                            .mem.resize = counted_resize,
+                            .parent = mem,
+                            .bytes_max = bytes_max,
+                            .wakeup = wakeup,
+                            .seed = replica_random(replica)};
+    arena_init(&locks->scratch, mem);
+    list_init(&locks->waits);
+    list_init(&locks->ready);
+    list_init(&locks->unconfirmed);
+    heap_init(&locks->timers, mem);
+    request_init(&locks->round, NULL);
+    return locks;
+}
+
+void locks_free(struct locks *locks)
+{
+    list_each (at, &locks->waits)
+        wait_free(container_of(at, struct wait, link));
+    replica_cancel(&locks->round);
+    heap_release(&locks->timers);
+    arena_release(&locks->scratch);
+    ensure(locks->mem.used == 0);
+    mem_free(locks->parent, locks, sizeof *locks);
+}
+
+const struct locks_counts *locks_counts(const struct locks *locks)
+{
+    return &locks->counts;
+}
+
+struct store *locks_store(const struct locks *locks)
+{
+    return machine_store(replica_machine(locks->replica));
+}
+
+void task_init(struct task *task, struct locks *locks, void (*run)(struct task *task))
+{
+    *task = (struct task){.locks = locks, .run = run};
+    list_init(&task->link);
+}
+
+void task_wake(void *owner)
+{
+    struct task *task = owner;
+    list_remove(&task->link);
+    list_push(&task->locks->ready, &task->link);
+    task->locks->wakeup.call(task->locks->wakeup.owner);
+}
+
+static void on_ready(void *owner, struct watcher *watcher)
+{
+    const struct wakeup *wakeup = owner;
+    (void)watcher;
+    wakeup->call(wakeup->owner);
+}
+
+struct watcher *locks_watch(struct store *store, struct watch_spec spec, struct wakeup wakeup)
+{
+    spec.owner = &wakeup;
+    spec.owner_size = sizeof wakeup;
+    spec.on_ready = on_ready;
+    return watch_open(store, &spec);
+}
+
+/* --- The age of the state -------------------------------------------------------------------- */
+
+/* What rounds take counts, or a distant member could never grant. One slow round does not: the
+ * member may have slept in it. */
+uint64_t locks_tolerance(const struct locks *locks)
+{
+    const uint64_t *took = locks->took_ns;
+    uint64_t tolerance = 2 * (ROUND_INTERVAL_NS + (took[0] < took[1] ? took[0] : took[1]));
+    return tolerance < TOLERANCE_MAX_NS ? tolerance : TOLERANCE_MAX_NS;
+}
+
+bool locks_confirms(struct wait *wait)
+{
+    struct locks *locks = wait->task.locks;
+    /* Its own command is as good as a round: it came behind all that was complete before. */
+    uint64_t known = wait->asked_ns > locks->fresh_ns ? wait->asked_ns : locks->fresh_ns;
+    if (replica_now(locks->replica) - known <= locks_tolerance(locks))
+        return true;
+    locks->counts.delayed++;
+    wait->state.step = STEP_CONFIRM;
+    list_remove(&wait->task.link);
+    list_push(&locks->unconfirmed, &wait->task.link);
+    return false;
+}
+
+static void on_round(struct request *request, enum status status, const struct result *result)
+{
+    struct locks *locks = container_of(request, struct locks, round);
+    (void)result;
+    locks->asking = false;
+    if (status == STATUS_OK && replica_read_holds(locks->replica, request)) {
+        locks->fresh_ns = locks->asked_ns;
+        locks->took_ns[0] = locks->took_ns[1];
+        locks->took_ns[1] = replica_now(locks->replica) - locks->asked_ns;
+    }
+    /* A round that ran out while the member slept says nothing about the next one. */
+    if (status != STATUS_TIMEOUT || locks->round_needed) {
+        list_each (at, &locks->unconfirmed)
+            container_of(at, struct wait, task.link)->state.status = status;
+    }
+    list_splice(&locks->ready, &locks->unconfirmed);
+    locks->wakeup.call(locks->wakeup.owner);
+}
+
+/* Asks for a round if one is due; else returns when. */
+static uint64_t ask_round(struct locks *locks, uint64_t now)
+{
+    bool needed = !list_empty(&locks->unconfirmed);
+    if (locks->asking || (!needed && locks->lines.count == 0))
+        return WAIT_FOREVER;
+    if (!needed && now < locks->asked_ns + ROUND_INTERVAL_NS)
+        return locks->asked_ns + ROUND_INTERVAL_NS;
+    locks->asking = true;
+    locks->round_needed = needed;
+    locks->asked_ns = now;
+    request_init(&locks->round, on_round);
+    replica_read(locks->replica, &locks->round);
+    return now + ROUND_INTERVAL_NS;
+}
+
+/* --- The turn -------------------------------------------------------------------------------- */
+
+uint64_t locks_turn(struct locks *locks)
+{
+    if (list_empty(&locks->waits))
+        return WAIT_FOREVER;
+    uint64_t now = replica_now(locks->replica);
+    struct heap_item *timer;
+    while ((timer = heap_top(&locks->timers)) != NULL && timer->key <= now) {
+        heap_remove(&locks->timers, timer);
+        task_wake(&container_of(timer, struct wait, timer)->task);
+    }
+    for (locks->work = 0; !list_empty(&locks->ready) && locks->work < TURN_WORK;) {
+        struct task *task = container_of(locks->ready.next, struct task, link);
+        list_remove(&task->link);
+        locks->work += TASK_WORK;
+        task->run(task);
+        arena_reset(&locks->scratch);
+    }
+    uint64_t next = ask_round(locks, now);
+    timer = heap_top(&locks->timers);
+    if (timer != NULL && timer->key < next)
+        next = timer->key;
+    if (!list_empty(&locks->ready) || next <= now)
+        return 0;
+    return next == WAIT_FOREVER ? WAIT_FOREVER : next - now;
+}

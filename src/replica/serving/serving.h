@@ -1,0 +1,197 @@
+/* What clients ask for (request.h): writes, reads, leases and time. */
+#ifndef SYNOD_REPLICA_SERVING_H
+#define SYNOD_REPLICA_SERVING_H
+
+#include "replica/message.h"
+#include "replica/replica.h"
+
+/* --- propose.c: batches are collected, sent to the proposer, sent again, answered ------------- */
+
+/* A batch is closed at an eighth of this, and no entry is larger, but for one write of keys. */
+#define ENTRY_BYTES_USUAL (4u * 1024 * 1024)
+/* Links and the log take no more. */
+#define ENTRY_BYTES_MAX (REPLICA_WRITE_BYTES_MAX + 1024 * 1024)
+#define BATCH_COMMANDS_MAX 8192u /* unless more were submitted together */
+#define BATCHES_INFLIGHT_MAX 8u  /* own batches on their way at once */
+#define RESEND_NS (2 * SECOND)   /* and twice as long with every time in vain, up to */
+#define RESEND_NS_MAX (32 * SECOND)
+
+/* A closed batch of this member, from its first sending until it is applied here. */
+struct batch {
+    struct list link;
+    struct list requests; /* those still waiting, in index order */
+    struct blob *entry;
+    uint64_t weight; /* in backlog_bytes: the entry, and the values that it will copy */
+    uint64_t sequence;
+    uint64_t opened_ns; /* when its first command came */
+    uint64_t sent_ns;   /* last time */
+    bool sent;          /* false: to be sent (again) */
+    uint32_t count;
+};
+
+struct proposals {
+    uint64_t sequence_next; /* of the batch that is open */
+    struct buffer open;     /* the open batch: a blob that is begun */
+    struct list open_requests;
+    uint32_t open_count;
+    uint64_t open_copies; /* operation_copies() of it; in backlog_bytes already */
+    uint64_t open_ns;
+    uint64_t timed;      /* sequence of the last batch that has a TICK; 0: none */
+    uint64_t timed_ns;   /* when that was opened */
+    struct list batches; /* closed and not applied here, in sequence order */
+    uint32_t batches_count;
+    uint64_t backlog_bytes;
+    size_t entry_max;    /* no entry may be larger */
+    size_t entry_usual;  /* only that of one write of keys is */
+    size_t batch_target; /* a batch is closed when it has grown to this */
+    uint16_t proposer;   /* to whom the batches under way were given */
+    uint64_t resend_pause;
+    uint64_t gap_ignored_until; /* echoes of a gap that has been answered by sending again */
+    struct list forwarded;      /* batches of other members, to be proposed by this leader */
+    uint64_t forwarded_bytes;
+};
+
+void proposals_init(struct replica *r);
+void proposals_fail_all(struct replica *r, enum status status);
+void proposals_release(struct replica *r);
+/* This start of the member goes on under another number. */
+void proposals_renew(struct replica *r);
+/* A command of the replica's own, without anybody waiting for its result. */
+void propose_internal(struct replica *r, const struct command *command);
+/* So much waits to be proposed that what can wait should. */
+bool propose_crowded(const struct replica *r);
+void propose_dispatch(struct replica *r);
+/* The way to the leader changed: what is under way must be sent again, in order. */
+void propose_resend(struct replica *r);
+/* Is it a batch of a member that is known, though not yet on the disk? */
+bool propose_takes(const struct replica *r, uint16_t from, const struct message *message);
+void propose_forwarded(struct replica *r, struct blob *entry);
+void propose_on_result(struct replica *r, uint64_t sequence, uint32_t index,
+                       const struct result *result);
+void propose_on_batch(struct replica *r, uint64_t sequence, enum batch_outcome outcome);
+/* A snapshot was installed: batches up to this sequence were applied without their results. */
+void propose_skip(struct replica *r, uint64_t sequence);
+void propose_expire(struct replica *r, uint64_t now);
+uint64_t propose_wake(const struct replica *r);
+/* Is the entry no larger than one may be? */
+bool propose_fits(const struct replica *r, const struct blob *entry);
+/* Batches that are closed and not applied here. */
+uint32_t propose_pending(const struct replica *r);
+
+/* --- read.c: linearizable reads in shared rounds ---------------------------------------------- */
+
+#define READ_ROUNDS_MAX 8u
+
+struct read_round {
+    uint64_t token; /* 0: free */
+    uint64_t slot;
+    uint64_t asked_ns;
+    uint64_t until; /* what is read is right if the clock is still below that afterwards */
+    bool confirmed; /* waits only for `slot` to be applied */
+    struct list requests;
+};
+
+struct reads {
+    struct list waiting; /* not in a round yet */
+    struct read_round rounds[READ_ROUNDS_MAX];
+    uint64_t token_next;
+    uint64_t retry_ns; /* no round is asked for before */
+    /* How old the state is, for whoever takes an older one (replica_config.staleness_ns). */
+    struct list recent;  /* they wait until it is younger */
+    uint64_t fresh_ns;   /* all that was complete then is applied here; 0: nobody has said so */
+    uint64_t refresh_ns; /* no round is asked for its sake before */
+};
+
+void reads_init(struct replica *r);
+/* Calls `confirmed` when this member has applied all that was complete when the request came. */
+void reads_add(struct replica *r, struct request *request,
+               void (*confirmed)(struct replica *r, struct request *request));
+void reads_dispatch(struct replica *r);
+void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t until);
+void reads_on_fail(struct replica *r, uint64_t token);
+void reads_on_applied(struct replica *r);
+/* Nothing that was confirmed so far counts any more. */
+void reads_ask_again(struct replica *r);
+void reads_expire(struct replica *r, uint64_t now);
+void reads_fail_all(struct replica *r, enum status status);
+uint64_t reads_wake(const struct replica *r);
+/* The next round need not wait. */
+void reads_retry(struct replica *r);
+/* Whether what was worked out by a lease may be given out: the clock is read anew, after the work.
+ */
+bool reads_hold(const struct replica *r, uint64_t until);
+
+/* --- lessor.c: who times the leases, and asking it -------------------------------------------- */
+
+struct lease_clock {
+    struct id_node lease;
+    struct heap_item due;
+    int64_t ttl;
+    uint64_t generation;
+    bool expiring; /* its end was proposed at `due.key` less a pause: no renewal any more */
+};
+
+struct lessor {
+    uint16_t node; /* who holds the office, as the log says; 0: nobody yet */
+    uint64_t round;
+    uint64_t claimed;      /* the round that this start of the member asked for last, */
+    uint32_t claimed_era;  /* and in which era */
+    struct id_tree clocks; /* by the lease's id, on every member */
+    struct heap due;       /* the same, by deadline; only meaningful on the lessor */
+    struct list asks;      /* requests that wait for the lessor's word */
+    uint64_t ask_next;
+    uint64_t ask_retry_ns;
+    uint64_t ask_again_ns; /* an ask or its answer may have been lost: then everything again */
+    uint64_t expire_ns;    /* nothing is ended before */
+    uint64_t claim_ns;     /* the office is not looked at before */
+    uint32_t remote_count; /* asks of other members that wait for a confirmed round here */
+};
+
+void lessor_init(struct replica *r);
+void lessor_release(struct replica *r);
+/* Keeps the clocks of another machine from here on. */
+void lessor_adopt(struct replica *r, struct machine *machine);
+void lessor_on_grant(void *owner, const struct lease_info *lease);
+void lessor_on_revoke(void *owner, int64_t id);
+void lessor_on_office(struct replica *r, uint16_t node, uint64_t round);
+/* Proposes that this member is the lessor. */
+void lessor_claim(struct replica *r);
+void lessor_on_ask(struct replica *r, uint16_t from, const struct message *message);
+void lessor_on_tell(struct replica *r, const struct message *message);
+void lessor_ask_again(struct replica *r);
+void lessor_tick(struct replica *r, uint64_t now);
+void lessor_clear(struct replica *r);
+uint64_t lessor_wake(const struct replica *r);
+void lessor_fail_all(struct replica *r, enum status status);
+/* Who holds the office, as this member has applied the log (NODE_NONE: nobody yet), and its round.
+ */
+uint16_t lessor_node(const struct replica *r);
+uint64_t lessor_round(const struct replica *r);
+
+/* --- timekeeper.c: this member's clocks and the log's ----------------------------------------- */
+
+struct timekeeper {
+    uint64_t keeper;   /* its name in stamps; 0: none is drawn for this leadership yet */
+    uint64_t shift;    /* the log's, as it was seen last, */
+    uint64_t shift_ns; /* and when that was first seen */
+    uint64_t seen;     /* the log's clock, */
+    uint64_t seen_ns;  /* and when that, or the shift, was first seen */
+    uint64_t used_ns;  /* when it last stamped for a client */
+    uint64_t tick_ns;  /* no TICK before */
+    bool ticking;
+    struct request tick;
+    struct list waits; /* for the wall clock, by request.until in milliseconds */
+};
+
+void timekeeper_init(struct replica *r);
+void timekeeper_fail_all(struct replica *r, enum status status);
+/* This member has become the leader. */
+void timekeeper_take_office(struct replica *r);
+/* A reference to what is to be proposed now: the batch, or a stamped copy if it has a TICK. */
+struct blob *timekeeper_stamp(struct replica *r, struct blob *entry);
+/* How far this member's wall clock may be from the true time, in milliseconds; at least 1. */
+uint16_t timekeeper_uncertainty(const struct replica *r);
+void timekeeper_tick(struct replica *r, uint64_t now);
+uint64_t timekeeper_wake(const struct replica *r);
+
+#endif

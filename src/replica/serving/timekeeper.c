@@ -1,0 +1,197 @@
+/* The timekeeper gives the log its time (service/clock.h). Whoever proposes a batch stamps it. That
+ * is safe with any number of proposers, but the clock only runs while one of them stamps alone: so
+ * timed batches go through the leader (propose.c), also under Mencius and Fast Paxos. Without
+ * traffic the leader proposes a TICK when a timer is due; and now and then besides, for the time
+ * since the last one is lost with the leader.
+ *
+ * Invariant: all stamps of one shift count from one instant, at which its first was applied here.
+ */
+#include "replica/internal.h"
+
+/* Between TICKs without a timer: an eighth of the time without traffic, within these. */
+#define IDLE_NS_MIN (2 * SECOND)
+#define IDLE_NS_MAX (60 * SECOND)
+#define TICK_AGAIN_NS (100 * MILLISECOND)
+#define UNCERTAINTY_MS_ASSUMED 250u /* if neither the operator nor the kernel says anything */
+#define WAIT_MS_MAX (3 * (uint64_t)UINT16_MAX)
+
+void timekeeper_init(struct replica *r)
+{
+    list_init(&r->timekeeper.waits);
+    r->timekeeper.seen_ns = replica_clock(r);
+}
+
+void timekeeper_fail_all(struct replica *r, enum status status)
+{
+    requests_fail(r, &r->timekeeper.waits, TIME_NEVER, status);
+}
+
+/* --- The log's clock ------------------------------------------------------------------------- */
+
+/* Under its old name it would count the time in which nobody led. */
+void timekeeper_take_office(struct replica *r)
+{
+    r->timekeeper.keeper = 0;
+    r->timekeeper.used_ns = replica_clock(r);
+}
+
+static void observe(struct replica *r, uint64_t now)
+{
+    struct timekeeper *t = &r->timekeeper;
+    const struct clock *clock = machine_clock(r->machine);
+    if (clock->shift != t->shift)
+        t->shift_ns = now;
+    if (clock->shift != t->shift || clock->now != t->seen)
+        t->seen_ns = now;
+    t->shift = clock->shift;
+    t->seen = clock->now;
+}
+
+static bool keeps_time(const struct replica *r)
+{
+    return r->timekeeper.keeper != 0 && r->timekeeper.keeper == machine_clock(r->machine)->keeper;
+}
+
+struct blob *timekeeper_stamp(struct replica *r, struct blob *entry)
+{
+    struct timekeeper *t = &r->timekeeper;
+    size_t place = stamp_place(blob_bytes(entry));
+    if (place == 0)
+        return blob_keep(entry);
+    uint64_t now = replica_clock(r);
+    observe(r, now);
+    if (t->keeper == 0)
+        t->keeper = r->world->ops->random(r->world) | 1;
+    if (!t->ticking)
+        t->used_ns = now;
+    struct stamp stamp = {t->keeper, t->shift, (now - t->shift_ns) / MILLISECOND};
+    struct blob *stamped = blob_copy(r->mem, blob_bytes(entry));
+    stamp_store(stamped->data + place, &stamp);
+    return stamped;
+}
+
+uint64_t replica_log_time(const struct replica *r)
+{
+    const struct timekeeper *t = &r->timekeeper;
+    const struct clock *clock = machine_clock(r->machine);
+    bool seen = clock->shift == t->shift && clock->now == t->seen;
+    return clock->now + (seen ? (replica_clock(r) - t->seen_ns) / MILLISECOND : 0);
+}
+
+static uint64_t tick_at(const struct replica *r)
+{
+    const struct timekeeper *t = &r->timekeeper;
+    if (r->role != ROLE_LEADER || t->ticking || !machine_needs_time(r->machine))
+        return TIME_NEVER;
+    uint64_t due = machine_due(r->machine);
+    if (!keeps_time(r) || due <= t->seen)
+        return t->tick_ns;
+    uint64_t pause = t->seen_ns > t->used_ns ? (t->seen_ns - t->used_ns) / 8 : 0;
+    pause = pause < IDLE_NS_MIN ? IDLE_NS_MIN : pause > IDLE_NS_MAX ? IDLE_NS_MAX : pause;
+    if (due - t->seen < pause / MILLISECOND)
+        pause = (due - t->seen) * MILLISECOND;
+    return t->seen_ns + pause > t->tick_ns ? t->seen_ns + pause : t->tick_ns;
+}
+
+static void on_ticked(struct request *request, enum status status, const struct result *result)
+{
+    struct replica *r = container_of(request, struct replica, timekeeper.tick);
+    (void)result;
+    r->timekeeper.ticking = false;
+    r->timekeeper.tick_ns = replica_clock(r) + (status == STATUS_OK ? 0 : TICK_AGAIN_NS);
+}
+
+/* --- The wall clock -------------------------------------------------------------------------- */
+
+static uint64_t wall_ms(const struct replica *r)
+{
+    return r->world->ops->wall_ms(r->world);
+}
+
+uint16_t timekeeper_uncertainty(const struct replica *r)
+{
+    uint16_t ms = r->config.uncertainty_ms;
+    if (ms == 0 && r->world->ops->wall_error_ms != NULL)
+        ms = r->world->ops->wall_error_ms(r->world);
+    return ms != 0 ? ms : UNCERTAINTY_MS_ASSUMED;
+}
+
+/* Until this member's wall clock shows more than `ms`. */
+static void wait_for_wall(struct replica *r, struct request *request, uint64_t ms)
+{
+    struct list *waits = &r->timekeeper.waits;
+    struct list *before = waits->prev;
+    while (before != waits && container_of(before, struct request, link)->until > ms)
+        before = before->prev;
+    request->until = ms;
+    list_push(before->next, &request->link);
+}
+
+/* Once for this clock, which may be ahead; once for another, which may be behind. */
+bool replica_commit_wait(struct replica *r, struct request *request, uint64_t ms)
+{
+    uint64_t over = ms + 2 * (uint64_t)timekeeper_uncertainty(r);
+    if (over > wall_ms(r) + WAIT_MS_MAX)
+        return false;
+    request->confirmed = NULL;
+    wait_for_wall(r, request, over);
+    return true;
+}
+
+static void submit_tick(struct replica *r, struct request *request)
+{
+    replica_submit(r, request, &(struct command){.kind = COMMAND_TICK});
+}
+
+/* A read round is not enough: a batch with an earlier moment may still be on its way. Behind a
+ * batch with a later moment it gets that one. */
+bool replica_close_moment(struct replica *r, struct request *request, uint64_t ms)
+{
+    if (ms < moments_closed(r->machine) && machine_era(r->machine)->level >= CLOCK_LEVEL) {
+        request_finish(request, replica_serving(r), &(struct result){0});
+        return true;
+    }
+    if (ms > wall_ms(r) + 2 * (uint64_t)timekeeper_uncertainty(r))
+        return false;
+    request->who = NULL;
+    request->confirmed = submit_tick;
+    wait_for_wall(r, request, ms);
+    return true;
+}
+
+static struct request *first_wait(const struct replica *r)
+{
+    const struct list *waits = &r->timekeeper.waits;
+    return list_empty(waits) ? NULL : container_of(waits->next, struct request, link);
+}
+
+void timekeeper_tick(struct replica *r, uint64_t now)
+{
+    struct timekeeper *t = &r->timekeeper;
+    struct request *request;
+    observe(r, now);
+    if (tick_at(r) <= now) {
+        t->ticking = true;
+        request_init(&t->tick, on_ticked);
+        submit_tick(r, &t->tick);
+    }
+    while ((request = first_wait(r)) != NULL && request->until < wall_ms(r)) {
+        list_remove(&request->link);
+        if (request->confirmed != NULL)
+            request->confirmed(r, request);
+        else
+            request_finish(request, STATUS_OK, NULL);
+    }
+}
+
+uint64_t timekeeper_wake(const struct replica *r)
+{
+    const struct request *request = first_wait(r);
+    uint64_t wake = tick_at(r);
+    if (request == NULL)
+        return wake;
+    uint64_t wall = wall_ms(r);
+    uint64_t left = request->until < wall ? 0 : request->until - wall + 1;
+    uint64_t at = replica_clock(r) + (left < 1000 ? left : 1000) * MILLISECOND; /* it may be set */
+    return at < wake ? at : wake;
+}

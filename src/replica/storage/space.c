@@ -1,0 +1,186 @@
+/* Room for writes. Past the memory quota they are refused before the log, with reads, deletions and
+ * compaction going on, and the alarm is raised that has every member refuse them until somebody
+ * lowers it. Where the disk is full this member alone refuses them, until there is room again; and
+ * all do when so many disks are full that nothing can be decided.
+ *
+ * Invariant: the alarm is never raised by a state that is behind. A member that has not yet
+ * seen how the others made room would take it away from them again. */
+#include "replica/internal.h"
+
+#define FULL_NS (3 * SECOND)            /* a peer whose disk is full says so every second */
+#define CEILING_MIN (UINT64_C(1) << 20) /* even if keys have taken everything */
+
+/* What a compaction is giving back is not held against anybody. That bounds the store less well,
+ * but not for long: a snapshot that keeps the compaction waiting hurries. */
+static bool is_full(const struct replica *r, uint64_t cost)
+{
+    const struct store *store = machine_store(r->machine);
+    uint64_t quota = r->config.quota_bytes;
+    uint64_t size = store_compacting(store) ? store_size_in_use(store) : store_size(store);
+    return quota != 0 && size + machine_keyspaces_size(r->machine) + cost >= quota;
+}
+
+uint64_t space_backlog(const struct replica *r)
+{
+    uint64_t part = r->config.quota_bytes / 8;
+    if (r->config.quota_bytes == 0 || part > BACKLOG_BYTES_MAX)
+        return BACKLOG_BYTES_MAX;
+    return part < BACKLOG_BYTES_MIN ? BACKLOG_BYTES_MIN : part;
+}
+
+uint64_t space_ceiling(const struct replica *r)
+{
+    uint64_t part = r->config.quota_bytes / 8 * 7;
+    uint64_t others = store_size(machine_store(r->machine)) + machine_keyspaces_size(r->machine) -
+                      keyspace_size(machine_keyspace(r->machine, KEYSPACE_STREAMS));
+    if (r->config.quota_bytes == 0)
+        return 0;
+    return others + CEILING_MIN < part ? part - others : CEILING_MIN;
+}
+
+bool space_scarce(const struct replica *r)
+{
+    const struct store *store = machine_store(r->machine);
+    uint64_t quota = r->config.quota_bytes;
+    uint64_t size = store_size(store) + machine_keyspaces_size(r->machine);
+    return quota != 0 && size >= quota / 8 * 7 && store_compacting(store);
+}
+
+static bool is_alarmed(const struct replica *r)
+{
+    uint32_t count;
+    const struct alarm *alarms = machine_alarms(r->machine, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (alarms[i].kind == ALARM_NO_SPACE)
+            return true;
+    }
+    return false;
+}
+
+static void on_raised(struct request *request, enum status status, const struct result *result)
+{
+    (void)status; /* the next refusal tries again */
+    (void)result;
+    container_of(request, struct replica, space.request)->space.raising = false;
+}
+
+static void on_fresh(struct request *request, enum status status, const struct result *result)
+{
+    struct replica *r = container_of(request, struct replica, space.request);
+    if (status != STATUS_OK || !is_full(r, r->space.cost) || is_alarmed(r)) {
+        on_raised(request, status, result);
+        return;
+    }
+    struct command command = {.kind = COMMAND_ALARM};
+    command.alarm.activate = true;
+    command.alarm.member = identity_member(r->config.identity, r->config.identity->self)->id;
+    command.alarm.alarm = ALARM_NO_SPACE;
+    replica_log(r, LOG_WARN,
+                "the store has used up its quota: alarm NOSPACE; delete, compact, then lower the "
+                "alarm",
+                "");
+    request_init(request, on_raised);
+    replica_submit(r, request, &command);
+}
+
+/* --- Disks ----------------------------------------------------------------------------------- */
+
+void space_on_full(struct replica *r, int place)
+{
+    r->space.full_ns[place] = r->space.full_last_ns = replica_clock(r) + FULL_NS;
+}
+
+void space_on_era(struct replica *r)
+{
+    memset(r->space.full_ns, 0, sizeof r->space.full_ns);
+}
+
+static void tell_full(struct replica *r)
+{
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        uint16_t node = r->era.configuration.members[i].node;
+        if (node != r->config.identity->self)
+            replica_send(r, node, &(struct message){.kind = MESSAGE_FULL}, NULL);
+    }
+}
+
+member_set space_with_room(const struct replica *r, uint64_t now)
+{
+    member_set room = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        room |= (member_set)(r->space.full_ns[i] <= now) << i;
+    return room;
+}
+
+/* Are there too few members that take entries for anything to be chosen? */
+static bool peers_full(const struct replica *r, uint64_t now)
+{
+    return now < r->space.full_last_ns &&
+           !quorum_phase2(&r->era.configuration.quorums, space_with_room(r, now));
+}
+
+static void note_peers(struct replica *r, bool full)
+{
+    if (full == r->space.peers_full)
+        return;
+    r->space.peers_full = full;
+    replica_log(r, full ? LOG_WARN : LOG_INFO,
+                full ? "the disks of other members are full: writes are refused until there is "
+                       "room on them"
+                     : "there is room on the disks of other members again: writes are taken",
+                "");
+}
+
+void space_tick(struct replica *r, uint64_t now)
+{
+    struct space *s = &r->space;
+    bool full = journal_full(r->journal);
+    if (full && now >= s->look_ns) {
+        s->look_ns = now + SECOND;
+        journal_try_again(r->journal);
+        if (journal_starves(r->journal))
+            tell_full(r);
+    }
+    note_peers(r, peers_full(r, now));
+    if (full == s->disk_full)
+        return;
+    s->disk_full = full;
+    replica_log(r, full ? LOG_WARN : LOG_INFO,
+                full ? "the disk is full: this member refuses writes until there is room"
+                     : "there is room on the disk again: this member takes writes",
+                "");
+}
+
+uint64_t space_wake(const struct replica *r)
+{
+    return journal_full(r->journal) ? r->space.look_ns : TIME_NEVER;
+}
+
+bool space_for(struct replica *r, uint64_t cost)
+{
+    if (cost == 0)
+        return true;
+    if (journal_full(r->journal) || r->space.peers_full)
+        return false;
+    if (!is_full(r, cost))
+        return true;
+    if (!r->space.raising && !is_alarmed(r) && !store_compacting(machine_store(r->machine))) {
+        r->space.raising = true;
+        r->space.cost = cost;
+        request_init(&r->space.request, on_fresh);
+        replica_read(r, &r->space.request);
+    }
+    return false;
+}
+
+bool space_admits(struct replica *r, const struct command *command)
+{
+    uint64_t cost = command_cost(command) + operation_copies(machine_store(r->machine), command, 1);
+    uint64_t quota = r->config.quota_bytes;
+    const struct command_type *type = command_type(command->kind);
+    if (type != NULL && type->overdraws && quota != 0 &&
+        machine_keyspaces_size(r->machine) > quota + quota / 2 + space_backlog(r))
+        return false;
+    bool bulk = cost > 0 && type != NULL && type->bulk;
+    return !(bulk && is_full(r, cost + quota / 4)) && space_for(r, cost);
+}

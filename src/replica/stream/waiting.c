@@ -1,0 +1,714 @@
+/* Waiting for streams (streams.h).
+ *
+ * Consumers that ask for the same (streams, group, options, user) stand in one line. While the
+ * local state has something for it, the line has one TAKE under way for those whose turn it is. If
+ * it has nothing, newcomers pass a read round and then block. A reader is a line of its own. A
+ * change of a stream costs a look for each of its lines, however many stand in them.
+ *
+ * Invariants: nobody hears "nothing" before a TAKE or a read round, begun after he came, has found
+ * nothing. A line has at most one TAKE under way. Lines and watches are freed only by the turn, so
+ * a callback may cancel or submit whatever it likes. */
+#include "replica/internal.h"
+
+#define PAUSE_MS_MAX 1024u
+
+/* Names with the same hash share one: that costs a look, no more. */
+struct name_watch {
+    struct id_node node;
+    struct list touched;
+    struct list interests;
+    struct list subscriptions;
+};
+
+struct interest {
+    struct list link;
+    struct name_watch *watch;
+    struct line *line;
+};
+
+struct line {
+    struct list link;
+    struct list restless;
+    struct heap_item returns;
+    struct replica *replica;
+    size_t size;            /* of this allocation, which ends with what the fields below point to */
+    struct bytes signature; /* the encoded command; empty for a reader */
+    struct command command; /* a TAKE without takers */
+    struct principal who;
+    struct list newcomers;
+    struct list confirming; /* behind `read` */
+    struct list blocked;
+    struct list taking; /* the takers of `take`, in order */
+    struct request read;
+    struct request take;
+    uint64_t stood_ms; /* the log's clock at the last TAKE */
+    uint64_t pause_ms; /* doubles with each that finds nothing, and that clock where it was */
+    uint64_t rest_ns;  /* until then the clock is not taken to run */
+    struct interest interests[]; /* in each stream, and last in the signature */
+};
+
+struct waiter {
+    struct list link;
+    struct heap_item deadline;
+    struct line *line;
+    struct request *request; /* NULL: cancelled while its TAKE is under way */
+    uint64_t until_ns;
+    bool confirmed;
+    bool taking;
+    struct stream_taker taker;
+    uint8_t consumer[];
+};
+
+static const struct keyspace *keys_of(const struct replica *r)
+{
+    return machine_keyspace(r->machine, KEYSPACE_STREAMS);
+}
+
+/* Enough to judge names. */
+static struct authority authority_of(const struct replica *r)
+{
+    return (struct authority){.users = machine_users(r->machine)};
+}
+
+static uint64_t after_ms(const struct replica *r, uint64_t ms)
+{
+    return ms <= STREAM_MS_MAX ? replica_clock(r) + ms * MILLISECOND : TIME_NEVER;
+}
+
+void waiting_init(struct replica *r)
+{
+    struct waiting *w = &r->waiting;
+    list_init(&w->touched);
+    list_init(&w->lines);
+    list_init(&w->restless);
+    list_init(&w->patterns);
+    heap_init(&w->returns, r->mem);
+    heap_init(&w->deadlines, r->mem);
+}
+
+/* --- Watches --------------------------------------------------------------------------------- */
+
+static struct name_watch *watch_find(struct replica *r, struct bytes name)
+{
+    struct id_node *node = id_tree_find(&r->waiting.watches, (int64_t)hash_bytes(0, name));
+    return node != NULL ? container_of(node, struct name_watch, node) : NULL;
+}
+
+static struct name_watch *name_watch_open(struct replica *r, struct bytes name)
+{
+    struct name_watch *watch = watch_find(r, name);
+    if (watch != NULL)
+        return watch;
+    watch = mem_zero(r->mem, sizeof *watch);
+    watch->node.id = (int64_t)hash_bytes(0, name);
+    list_init(&watch->touched);
+    list_init(&watch->interests);
+    list_init(&watch->subscriptions);
+    id_tree_add(&r->waiting.watches, &watch->node);
+    return watch;
+}
+
+static bool watch_unused(const struct name_watch *watch)
+{
+    return list_empty(&watch->interests) && list_empty(&watch->subscriptions);
+}
+
+static void watch_touch(struct replica *r, struct name_watch *watch)
+{
+    if (watch != NULL && list_empty(&watch->touched))
+        list_push(&r->waiting.touched, &watch->touched);
+}
+
+static void watch_leave(struct replica *r, struct name_watch *watch, struct list *link)
+{
+    list_remove(link);
+    if (watch != NULL && watch_unused(watch))
+        watch_touch(r, watch);
+}
+
+static void line_stir(struct line *line)
+{
+    if (list_empty(&line->restless))
+        list_push(&line->replica->waiting.restless, &line->restless);
+}
+
+static void watches_serve(struct replica *r)
+{
+    list_each (at, &r->waiting.touched) {
+        struct name_watch *watch = container_of(at, struct name_watch, touched);
+        list_remove(at);
+        list_each (interest, &watch->interests)
+            line_stir(container_of(interest, struct interest, link)->line);
+        if (watch_unused(watch)) {
+            id_tree_remove(&r->waiting.watches, &watch->node);
+            mem_free(r->mem, watch, sizeof *watch);
+        }
+    }
+}
+
+void waiting_on_stream(void *owner, struct bytes name)
+{
+    watch_touch(owner, watch_find(owner, name));
+}
+
+void waiting_look_again(struct replica *r)
+{
+    list_each (at, &r->waiting.lines)
+        line_stir(container_of(at, struct line, link));
+}
+
+/* --- Waiters --------------------------------------------------------------------------------- */
+
+static struct waiter *first_of(const struct list *waiters)
+{
+    return list_empty(waiters) ? NULL : container_of(waiters->next, struct waiter, link);
+}
+
+static void waiter_unlink(struct waiter *waiter)
+{
+    list_remove(&waiter->link);
+    if (heap_contains(&waiter->deadline))
+        heap_remove(&waiter->line->replica->waiting.deadlines, &waiter->deadline);
+}
+
+static void waiter_end(struct waiter *waiter, enum status status, const struct result *result)
+{
+    struct request *request = waiter->request;
+    waiter_unlink(waiter);
+    line_stir(waiter->line);
+    mem_free(waiter->line->replica->mem, waiter, sizeof *waiter + waiter->taker.consumer.size);
+    if (request == NULL)
+        return;
+    request->waiter = NULL;
+    request_finish(request, status, result);
+}
+
+static void waiters_end(struct list *waiters, enum status status, const struct result *result)
+{
+    while (!list_empty(waiters))
+        waiter_end(first_of(waiters), status, result);
+}
+
+void waiting_cancel(struct waiter *waiter)
+{
+    waiter->request->waiter = NULL;
+    waiter->request = NULL;
+    if (!waiter->taking)
+        waiter_end(waiter, STATUS_OK, NULL);
+}
+
+static void waiter_block(struct waiter *waiter, struct list *blocked)
+{
+    list_remove(&waiter->link);
+    list_push(blocked, &waiter->link);
+    waiter->confirmed = true;
+    heap_set(&waiter->line->replica->waiting.deadlines, &waiter->deadline, waiter->until_ns, 0);
+}
+
+static void put_in_front(struct list *list, struct list *front)
+{
+    list_splice(front, list);
+    list_splice(list, front);
+}
+
+static void waiter_add(struct line *line, struct request *request, const struct stream_taker *taker,
+                       uint64_t wait_ms)
+{
+    struct waiter *waiter = mem_zero(line->replica->mem, sizeof *waiter + taker->consumer.size);
+    struct writer room = writer_of(waiter->consumer, taker->consumer.size);
+    ensure(request->waiter == NULL && list_empty(&request->link));
+    heap_item_init(&waiter->deadline);
+    waiter->line = line;
+    waiter->request = request;
+    waiter->until_ns = after_ms(line->replica, wait_ms);
+    waiter->taker = *taker;
+    waiter->taker.consumer = write_copy(&room, taker->consumer);
+    request->waiter = waiter;
+    list_push(&line->newcomers, &waiter->link);
+    line_stir(line);
+}
+
+/* --- Lines of consumers ---------------------------------------------------------------------- */
+
+/* What the local state has for a line. */
+struct outlook {
+    struct result result; /* without deliveries */
+    uint64_t ready;
+    uint64_t due_ms;
+    bool creates; /* a TAKE would make the group, or the consumer of one of the waiters */
+};
+
+static struct result result_of(const struct replica *r, enum refusal refusal)
+{
+    return (struct result){.kind = COMMAND_STREAM_TAKE,
+                           .refusal = refusal,
+                           .revision = store_revision(machine_store(r->machine)),
+                           .stream = {0}};
+}
+
+/* The log's clock stands while a new leader has not applied its own first stamp, and with direct
+ * acknowledgements others go on without it. A hold that seems over by then is asked for in vain. */
+static void line_pace(struct line *line, bool in_vain)
+{
+    uint64_t clock_ms = machine_clock(line->replica->machine)->now;
+    if (!in_vain || clock_ms != line->stood_ms)
+        line->pause_ms = 0;
+    else if (line->pause_ms < PAUSE_MS_MAX)
+        line->pause_ms = line->pause_ms == 0 ? 1 : 2 * line->pause_ms;
+    line->stood_ms = clock_ms;
+    line->rest_ns = after_ms(line->replica, line->pause_ms);
+}
+
+static bool line_rests(const struct line *line)
+{
+    return replica_clock(line->replica) < line->rest_ns;
+}
+
+static struct outlook line_look(const struct line *line, struct list *waiters)
+{
+    const struct replica *r = line->replica;
+    const struct stream_command *command = &line->command.stream;
+    const struct authority authority = authority_of(r);
+    uint64_t now_ms = line_rests(line) ? machine_clock(r->machine)->now : replica_log_time(r);
+    struct outlook o = {.result = result_of(r, authorize_command(&authority, &line->command)),
+                        .due_ms = STREAM_NEVER};
+    for (uint32_t i = 0; i < command->take.sources_count && o.result.refusal == REFUSAL_NONE; i++) {
+        struct stream_info stream;
+        struct group_info group;
+        struct consumer_info consumer;
+        o.result.stream.source = i;
+        if (!streams_find(keys_of(r), command->take.sources[i].name, &stream)) {
+            o.result.refusal = REFUSAL_NO_STREAM;
+        } else if (!streams_group(keys_of(r), &stream, command->group, &group)) {
+            o.creates = command->take.make_group && list_empty(&line->blocked);
+            o.result.refusal = o.creates ? REFUSAL_NONE : REFUSAL_NO_GROUP;
+        } else {
+            o.ready +=
+                streams_takeable(keys_of(r), &stream, &group, &command->take, now_ms, &o.due_ms);
+            for (struct list *at = waiters->next; at != waiters && o.ready == 0 && !o.creates;
+                 at = at->next)
+                o.creates = !streams_consumer(keys_of(r), &group,
+                                              container_of(at, struct waiter, link)->taker.consumer,
+                                              &consumer);
+        }
+    }
+    return o;
+}
+
+static void ignore(struct request *request, enum status status, const struct result *result)
+{
+    (void)request;
+    (void)status;
+    (void)result;
+}
+
+/* What can reach nobody any more. If this fails, it returns when its hold is over. */
+static void give_back(const struct line *line, const struct stream_result *taken)
+{
+    const struct stream_command *take = &line->command.stream;
+    for (uint32_t i = 0; i < taken->deliveries_count; i++) {
+        const struct stream_delivery *delivery = &taken->deliveries[i];
+        const struct stream_settlement item = {delivery->entry.id, delivery->token, OUTCOME_RETURN,
+                                               0};
+        const struct command command = {
+            .kind = COMMAND_STREAM_SETTLE,
+            .who = line->command.who,
+            .stream = {.name = take->take.sources[delivery->source].name,
+                       .group = take->group,
+                       .settle = {.items = &item, .items_count = 1}}};
+        struct request request;
+        request_init(&request, ignore);
+        if (delivery->due_ms != STREAM_NEVER)
+            replica_submit(line->replica, &request, &command);
+        replica_cancel(&request);
+    }
+}
+
+static void on_taken(struct request *request, enum status status, const struct result *result)
+{
+    struct line *line = container_of(request, struct line, take);
+    if (status != STATUS_OK || result->refusal != REFUSAL_NONE) {
+        waiters_end(&line->taking, status, result);
+        return;
+    }
+    const struct stream_result *all = &result->stream;
+    struct list blocked; /* who got nothing keeps his place */
+    struct list newcomers;
+    line_pace(line, all->deliveries_count == 0 && !all->more);
+    list_init(&blocked);
+    list_init(&newcomers);
+    for (uint32_t taker = 0, at = 0; !list_empty(&line->taking); taker++) {
+        struct waiter *waiter = first_of(&line->taking);
+        struct result own = result_of(line->replica, REFUSAL_NONE);
+        for (; at < all->deliveries_count && all->deliveries[at].taker == taker; at++) {
+            if (own.stream.deliveries_count++ == 0)
+                own.stream.deliveries = &all->deliveries[at];
+        }
+        waiter->taking = false;
+        if (waiter->request == NULL)
+            give_back(line, &own.stream);
+        if (waiter->request == NULL || own.stream.deliveries_count > 0) {
+            waiter_end(waiter, STATUS_OK, &own);
+        } else if (waiter->confirmed || !all->more) {
+            waiter_block(waiter, waiter->confirmed ? &blocked : &line->blocked);
+        } else {
+            list_remove(&waiter->link);
+            list_push(&newcomers, &waiter->link);
+        }
+    }
+    put_in_front(&line->blocked, &blocked);
+    put_in_front(&line->newcomers, &newcomers);
+    line_stir(line);
+}
+
+/* For as many of the blocked as there are entries, and for the newcomers. */
+static void line_take(struct line *line, uint64_t ready)
+{
+    struct stream_taker takers[STREAM_SOURCES_MAX];
+    struct command command = line->command;
+    struct stream_take *take = &command.stream.take;
+    while (take->takers_count < STREAM_SOURCES_MAX / take->sources_count) {
+        bool blocked = take->takers_count < ready && !list_empty(&line->blocked);
+        struct waiter *waiter = first_of(blocked ? &line->blocked : &line->newcomers);
+        if (waiter == NULL)
+            break;
+        waiter_unlink(waiter);
+        list_push(&line->taking, &waiter->link);
+        waiter->taking = true;
+        takers[take->takers_count++] = waiter->taker;
+    }
+    take->takers = takers;
+    if (take->takers_count > 0)
+        replica_submit(line->replica, &line->take, &command);
+}
+
+static void on_confirmed(struct request *request, enum status status, const struct result *result)
+{
+    struct line *line = container_of(request, struct line, read);
+    line_stir(line);
+    if (status != STATUS_OK) {
+        waiters_end(&line->confirming, status, result);
+        return;
+    }
+    struct outlook o = line_look(line, &line->confirming);
+    bool holds = replica_read_holds(line->replica, request);
+    if (holds && o.result.refusal != REFUSAL_NONE)
+        waiters_end(&line->confirming, STATUS_OK, &o.result);
+    else if (!holds || o.ready > 0 || o.creates)
+        put_in_front(&line->newcomers, &line->confirming);
+    while (!list_empty(&line->confirming))
+        waiter_block(first_of(&line->confirming), &line->blocked);
+}
+
+static void consumers_serve(struct line *line)
+{
+    struct replica *r = line->replica;
+    if (!list_empty(&line->taking))
+        return;
+    uint64_t now_ms = replica_log_time(r);
+    bool rests = line_rests(line);
+    struct outlook o = line_look(line, &line->newcomers);
+    if (o.result.refusal != REFUSAL_NONE) {
+        waiters_end(&line->blocked, STATUS_OK, &o.result);
+    } else if (o.ready > 0 || o.creates) {
+        line_take(line, o.ready);
+        return;
+    } else {
+        uint64_t again_ns = rests ? line->rest_ns : after_ms(r, o.due_ms - now_ms);
+        heap_set(&r->waiting.returns, &line->returns, again_ns, 0);
+    }
+    if (list_empty(&line->confirming) && !list_empty(&line->newcomers)) {
+        replica_cancel(&line->read); /* a round from before they came says nothing */
+        list_splice(&line->confirming, &line->newcomers);
+        replica_read(r, &line->read);
+    }
+}
+
+static void reader_serve(struct line *line)
+{
+    const struct keyspace *keys = keys_of(line->replica);
+    const struct stream_take *take = &line->command.stream.take;
+    if (!list_empty(&line->newcomers))
+        waiter_block(first_of(&line->newcomers), &line->blocked);
+    for (uint32_t i = 0; i < take->sources_count; i++) {
+        struct stream_info stream;
+        struct stream_entry entry;
+        if (streams_find(keys, take->sources[i].name, &stream) &&
+            streams_entry_after(keys, &stream, take->sources[i].after, &entry))
+            waiters_end(&line->blocked, STATUS_OK, NULL);
+    }
+}
+
+/* --- The life of a line ---------------------------------------------------------------------- */
+
+static struct line *line_new(struct replica *r, const struct command *command,
+                             struct bytes signature)
+{
+    const struct stream_take *take = &command->stream.take;
+    size_t count = take->sources_count;
+    size_t names = 2 * signature.size; /* it contains the group's and the user's */
+    for (size_t i = 0; i < count; i++)
+        names += take->sources[i].name.size;
+    size_t size = sizeof(struct line) + (count + 1) * sizeof(struct interest) +
+                  count * sizeof *take->sources + names;
+    struct line *line = mem_zero(r->mem, size);
+    struct stream_source *sources = (struct stream_source *)(line->interests + count + 1);
+    struct writer room = writer_of(sources + count, names);
+    line->replica = r;
+    line->size = size;
+    line->signature = write_copy(&room, signature);
+    line->command = *command;
+    line->command.stream.group = write_copy(&room, command->stream.group);
+    line->command.stream.take.sources = sources;
+    if (command->who != NULL) {
+        line->who =
+            (struct principal){write_copy(&room, command->who->name), command->who->revision};
+        line->command.who = &line->who;
+    }
+    for (size_t i = 0; i < count; i++) {
+        sources[i] = take->sources[i];
+        sources[i].name = write_copy(&room, sources[i].name);
+    }
+    for (size_t i = 0; i <= count; i++) {
+        struct interest *interest = &line->interests[i];
+        interest->line = line;
+        interest->watch = name_watch_open(r, i < count ? sources[i].name : signature);
+        list_push(&interest->watch->interests, &interest->link);
+    }
+    list_push(&r->waiting.lines, &line->link);
+    list_init(&line->restless);
+    list_init(&line->newcomers);
+    list_init(&line->confirming);
+    list_init(&line->blocked);
+    list_init(&line->taking);
+    heap_item_init(&line->returns);
+    request_init(&line->read, on_confirmed);
+    request_init(&line->take, on_taken);
+    return line;
+}
+
+static bool line_empty(const struct line *line)
+{
+    return list_empty(&line->newcomers) && list_empty(&line->confirming) &&
+           list_empty(&line->blocked) && list_empty(&line->taking);
+}
+
+static void line_free(struct line *line)
+{
+    struct replica *r = line->replica;
+    ensure(line_empty(line));
+    for (size_t i = 0; i <= line->command.stream.take.sources_count; i++)
+        watch_leave(r, line->interests[i].watch, &line->interests[i].link);
+    if (heap_contains(&line->returns))
+        heap_remove(&r->waiting.returns, &line->returns);
+    replica_cancel(&line->read);
+    list_remove(&line->link);
+    list_remove(&line->restless);
+    mem_free(r->mem, line, line->size);
+}
+
+static struct line *line_open(struct replica *r, const struct command *command)
+{
+    struct buffer signature;
+    struct line *line = NULL;
+    buffer_init(&signature, r->mem, SIZE_MAX / 2);
+    command_encode(&signature, command);
+    struct name_watch *watch = name_watch_open(r, buffer_bytes(&signature));
+    list_each (at, &watch->interests) {
+        struct line *other = container_of(at, struct interest, link)->line;
+        if (bytes_equal(other->signature, buffer_bytes(&signature)))
+            line = other;
+    }
+    if (line == NULL)
+        line = line_new(r, command, buffer_bytes(&signature));
+    buffer_release(&signature);
+    return line;
+}
+
+static bool serves(struct replica *r, struct request *request)
+{
+    enum status status = replica_serving(r);
+    if (status != STATUS_OK)
+        request_finish(request, status, NULL);
+    return status == STATUS_OK;
+}
+
+void replica_take(struct replica *r, struct request *request, const struct command *command,
+                  uint64_t wait_ms)
+{
+    const struct stream_take *take = &command->stream.take;
+    ensure(command->kind == COMMAND_STREAM_TAKE && take->takers_count == 1);
+    bool may_wait = command_check(command, 0) == REFUSAL_NONE;
+    for (uint32_t i = 0; i < take->sources_count; i++)
+        may_wait &= !take->sources[i].history;
+    if (!may_wait) {
+        replica_submit(r, request, command);
+    } else if (serves(r, request)) {
+        struct command shared = *command;
+        shared.who = request->who != NULL ? request->who : command->who;
+        shared.stream.name = BYTES_EMPTY;
+        shared.stream.take.takers_count = 0;
+        waiter_add(line_open(r, &shared), request, take->takers, wait_ms);
+    }
+}
+
+void replica_await_entries(struct replica *r, struct request *request,
+                           const struct stream_source *sources, uint32_t count, uint64_t wait_ms)
+{
+    const struct command command = {.stream.take = {.sources = sources, .sources_count = count}};
+    if (serves(r, request))
+        waiter_add(line_new(r, &command, BYTES_EMPTY), request, &(struct stream_taker){0}, wait_ms);
+}
+
+/* --- The turn -------------------------------------------------------------------------------- */
+
+/* From when on those who wait had better ask another member. */
+static uint64_t give_up_at(const struct replica *r)
+{
+    bool alone = replica_proposer(r) == NODE_NONE && r->leaderless_since != 0;
+    return alone ? r->leaderless_since + r->request_timeout_ns : TIME_NEVER;
+}
+
+void waiting_tick(struct replica *r, uint64_t now)
+{
+    struct waiting *w = &r->waiting;
+    struct heap_item *item;
+    while ((item = heap_top(&w->deadlines)) != NULL) {
+        struct waiter *waiter = container_of(item, struct waiter, deadline);
+        enum status status = now >= give_up_at(r) ? STATUS_NO_LEADER : replica_serving(r);
+        if (status == STATUS_OK && item->key > now)
+            break;
+        const struct result nothing = result_of(r, REFUSAL_NONE);
+        waiter_end(waiter, status,
+                   status == STATUS_OK && waiter->line->signature.size > 0 ? &nothing : NULL);
+    }
+    while ((item = heap_top(&w->returns)) != NULL && item->key <= now) {
+        heap_remove(&w->returns, item);
+        line_stir(container_of(item, struct line, returns));
+    }
+    watches_serve(r);
+    struct list lines; /* what callbacks add is for the next turn */
+    list_init(&lines);
+    list_splice(&lines, &w->restless);
+    while (!list_empty(&lines)) {
+        struct line *line = container_of(lines.next, struct line, restless);
+        list_remove(&line->restless);
+        if (!line_empty(line))
+            (line->signature.size > 0 ? consumers_serve : reader_serve)(line);
+        if (line_empty(line))
+            line_free(line);
+    }
+    watches_serve(r);
+}
+
+uint64_t waiting_wake(const struct replica *r)
+{
+    const struct waiting *w = &r->waiting;
+    const struct heap_item *deadline = heap_top(&w->deadlines);
+    const struct heap_item *returns = heap_top(&w->returns);
+    if (!list_empty(&w->restless) || !list_empty(&w->touched))
+        return replica_clock(r);
+    if (deadline == NULL)
+        return TIME_NEVER;
+    uint64_t wake = deadline->key < give_up_at(r) ? deadline->key : give_up_at(r);
+    return returns != NULL && returns->key < wake ? returns->key : wake;
+}
+
+/* --- Broadcasts ------------------------------------------------------------------------------ */
+
+static enum refusal may_hear(const struct replica *r, const struct subscription *s,
+                             struct bytes channel)
+{
+    const struct authority authority = authority_of(r);
+    return authorize_range(&authority, s->request.who, &(struct key_range){.key = channel},
+                           PERMISSION_READ);
+}
+
+/* Without the read round, a member that lags would repeat what its client heard elsewhere. */
+static void subscription_begin(struct replica *r, struct request *request)
+{
+    struct subscription *s = container_of(request, struct subscription, request);
+    const struct authority authority = authority_of(r);
+    if (!replica_read_holds(r, request)) {
+        list_remove(&request->link);
+        reads_add(r, request, subscription_begin);
+        return;
+    }
+    struct result result =
+        result_of(r, s->matches != NULL ? authorize_user(&authority, request->who)
+                                        : may_hear(r, s, s->channel));
+    if (result.refusal == REFUSAL_NONE) {
+        s->watch = s->matches == NULL ? name_watch_open(r, s->channel) : NULL;
+        list_push(s->watch != NULL ? &s->watch->subscriptions : &r->waiting.patterns, &s->link);
+    }
+    request_finish(request, STATUS_OK, &result);
+}
+
+void replica_subscribe(struct replica *r, struct subscription *s)
+{
+    list_init(&s->link);
+    s->watch = NULL;
+    if (!serves(r, &s->request))
+        return;
+    s->request.kind = REQUEST_READ;
+    s->request.deadline = replica_clock(r) + r->request_timeout_ns;
+    reads_add(r, &s->request, subscription_begin);
+}
+
+void replica_unsubscribe(struct replica *r, struct subscription *s)
+{
+    replica_cancel(&s->request);
+    watch_leave(r, s->watch, &s->link);
+    s->watch = NULL;
+}
+
+static uint64_t tell(struct replica *r, struct list *subscriptions, struct bytes channel,
+                     struct bytes payload)
+{
+    struct list rest;
+    uint64_t count = 0;
+    list_init(&rest);
+    list_splice(&rest, subscriptions);
+    while (!list_empty(&rest)) {
+        struct subscription *s = container_of(rest.next, struct subscription, link);
+        list_remove(&s->link);
+        list_push(subscriptions, &s->link);
+        if ((s->matches != NULL ? s->matches : bytes_equal)(s->channel, channel) &&
+            may_hear(r, s, channel) == REFUSAL_NONE) {
+            s->on_message(s, channel, payload);
+            count++;
+        }
+    }
+    return count;
+}
+
+uint64_t waiting_on_broadcast(void *owner, struct bytes channel, struct bytes payload)
+{
+    struct replica *r = owner;
+    struct name_watch *watch = watch_find(r, channel);
+    uint64_t count = watch != NULL ? tell(r, &watch->subscriptions, channel, payload) : 0;
+    return count + tell(r, &r->waiting.patterns, channel, payload);
+}
+
+static void unsubscribe_all(struct replica *r, struct list *subscriptions)
+{
+    list_each (at, subscriptions)
+        replica_unsubscribe(r, container_of(at, struct subscription, link));
+}
+
+void waiting_stop(struct replica *r)
+{
+    struct waiting *w = &r->waiting;
+    list_each (at, &w->lines) {
+        struct line *line = container_of(at, struct line, link);
+        waiters_end(&line->blocked, STATUS_STOPPED, NULL);
+        waiters_end(&line->newcomers, STATUS_STOPPED, NULL);
+        line_free(line);
+    }
+    for (struct id_node *at = NULL; (at = id_tree_next(&w->watches, at)) != NULL;)
+        unsubscribe_all(r, &container_of(at, struct name_watch, node)->subscriptions);
+    unsubscribe_all(r, &w->patterns);
+    watches_serve(r);
+    heap_release(&w->returns);
+    heap_release(&w->deadlines);
+}

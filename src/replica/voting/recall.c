@@ -1,0 +1,84 @@
+/* The rule by which a vote comes back. standing.c says why it is enough. */
+#include "replica/voting/recall.h"
+
+member_set recall_told(const struct greeting *greetings, uint32_t count, enum standing standing)
+{
+    member_set set = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct greeting *greeting = &greetings[i];
+        if (greeting->known && (standing == STANDING_NONE || greeting->standing == standing))
+            set |= (member_set)1 << i;
+    }
+    return set;
+}
+
+member_set recall_ready(const struct greeting *greetings, uint32_t count)
+{
+    member_set set = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (greetings[i].ready)
+            set |= (member_set)1 << i;
+    }
+    return set;
+}
+
+bool recall_settled(const struct greeting *greeting)
+{
+    return greeting->ready && greeting->standing == STANDING_WHOLE;
+}
+
+/* Either they can decide without the others, or (in even numbers) any two quorums meet in one of
+ * them; then a member may vote before it has all that it forgot. */
+static bool enough_remember(const struct configuration *configuration, member_set whole,
+                            bool *ret_at_once)
+{
+    const struct quorum_system *quorums = &configuration->quorums;
+    *ret_at_once = quorum_meets_in(quorums, configuration->count, whole);
+    return *ret_at_once || (quorum_phase1(quorums, whole) && quorum_phase2(quorums, whole));
+}
+
+bool recall_possible(const struct configuration *configuration, const struct greeting *greetings)
+{
+    bool at_once;
+    member_set whole = recall_told(greetings, configuration->count, STANDING_WHOLE);
+    return enough_remember(configuration, whole, &at_once);
+}
+
+/* The last slot that may hold what this member accepted and forgot: nobody with a vote had a longer
+ * log. */
+static uint64_t slot_to_reach(const struct greeting *greetings, uint32_t count)
+{
+    uint64_t slot = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct greeting *greeting = &greetings[i];
+        if (greeting->known && greeting->standing == STANDING_WHOLE && greeting->slot > slot)
+            slot = greeting->slot;
+    }
+    return slot;
+}
+
+static struct ballot highest_promise(const struct greeting *greetings, uint32_t count)
+{
+    struct ballot highest = {0};
+    for (uint32_t i = 0; i < count; i++) {
+        const struct greeting *greeting = &greetings[i];
+        if (greeting->known && ballot_compare(greeting->ballot, highest) > 0)
+            highest = greeting->ballot;
+    }
+    return highest;
+}
+
+struct recall recall_judge(const struct configuration *configuration, uint32_t self,
+                           const struct greeting *greetings)
+{
+    uint32_t count = configuration->count;
+    member_set whole = recall_told(greetings, count, STANDING_WHOLE);
+    member_set needed = configuration_voters(configuration) & ~((member_set)1 << self);
+    struct recall recall = {.slot = slot_to_reach(greetings, count),
+                            .ballot = highest_promise(greetings, count)};
+    bool met = (needed & ~recall_told(greetings, count, STANDING_NONE)) == 0;
+    bool enough = met && enough_remember(configuration, whole, &recall.at_once);
+    recall.prepares = enough;
+    recall.complete = enough && (needed & ~recall_ready(greetings, count)) == 0;
+    return recall;
+}
