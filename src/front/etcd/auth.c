@@ -1,6 +1,6 @@
 /* The Auth service: users, roles, and proving to be one of them. What changes something is a write
  * like others, and the machine judges who may. Passwords are hashed before that, and compared, off
- * this thread (password.h). */
+ * this thread. */
 #include "front/etcd/handler.h"
 
 #include <openssl/crypto.h>

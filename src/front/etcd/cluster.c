@@ -219,7 +219,7 @@ static void call_member_update(struct call *call, const void *message)
 }
 
 /* Whether enough of the others are there is judged now, and it may be carried out later. But it is
- * only asked for while something can be decided, as all changes are (method.h: fresh). */
+ * only asked for while something can be decided, as all changes are. */
 static void call_member_remove(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberRemoveRequest *request = message;

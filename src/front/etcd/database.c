@@ -12,16 +12,10 @@
 /* A backup is pages, and 32 bytes more: their SHA-256. */
 static bool sum_matches(struct bytes bytes, struct database *database)
 {
-    uint8_t sum[EVP_MAX_MD_SIZE];
-    unsigned size = 0;
-    bool has_sum = bytes.size % 512 == DATABASE_SUM_SIZE;
-    size_t body = has_sum ? bytes.size - DATABASE_SUM_SIZE : bytes.size;
-    if (EVP_Digest(bytes.data, body, sum, &size, EVP_sha256(), NULL) != 1 ||
-        size != DATABASE_SUM_SIZE)
-        return false;
-    memcpy(database->sum, sum, size);
-    database->summed = has_sum;
-    return has_sum ? memcmp(sum, bytes.data + body, size) == 0 : bytes.size % 512 == 0;
+    database->summed = bytes.size % 512 == DATABASE_SUM_SIZE;
+    size_t body = database->summed ? bytes.size - DATABASE_SUM_SIZE : bytes.size;
+    return EVP_Digest(bytes.data, body, database->sum, NULL, EVP_sha256(), NULL) == 1 &&
+           body % 512 == 0 && memcmp(database->sum, bytes.data + body, bytes.size - body) == 0;
 }
 
 enum status database_open(struct bytes bytes, bool unchecked, struct text *error,

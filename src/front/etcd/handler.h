@@ -18,18 +18,9 @@
 
 /* --- watch_events.c ----------------------------------------------------------------------------*/
 
-struct event_mark {
-    const uint8_t *key;
-    int64_t revision;
-    uint32_t end; /* of its encoding, from the first event's begin */
-    bool deleted;
-    bool previous;
-};
-
 struct watch_events {
-    struct event_mark *marks;
+    struct buffer marks; /* one for each event */
     uint32_t count;
-    uint32_t capacity;
     struct buffer encoded; /* the field `events` of a WatchResponse, again and again */
 };
 

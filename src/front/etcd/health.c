@@ -57,12 +57,10 @@ static void call_health_watch(struct call *call, const void *message)
     struct health_watch *watch = call_state(call, sizeof *watch);
     watch->call = call;
     timer_init(&watch->timer, on_check);
-    if (request->service[0] != '\0') {
+    if (request->service[0] != '\0')
         health_tell(watch, SERVICE_UNKNOWN);
-        return;
-    }
-    health_tell(watch, health_now(call->front));
-    timer_set(front_timers(call->front), &watch->timer, WATCH_CHECK_MS);
+    else
+        on_check(&watch->timer);
 }
 
 static void call_health_watch_over(struct call *call)

@@ -38,7 +38,6 @@ struct watch_stream {
     bool half_closed;    /* so did the end of them */
     int64_t id_next;
     bool progress_asked;
-    bool ticking;
     struct timer tick; /* progress notifications */
 };
 
@@ -113,7 +112,7 @@ static const struct watch_events *encode_events(struct call *call, const struct 
 {
     struct etcd *etcd = etcd_of(call->front);
     if (!watch_events_hold(&etcd->watch_events, batch)) {
-        call_fail(call, failure_answer_too_large);
+        call_refuse(call, REFUSAL_READS_TOO_MUCH);
         return NULL;
     }
     etcd->events += batch->count;
@@ -448,10 +447,8 @@ static void watch_create(struct watch_stream *stream,
     watch_settle(opened);
     id_tree_add(&stream->watches, &opened->id);
     etcd_of(front)->watches++;
-    if (watch.progress_notify && !stream->ticking) {
-        stream->ticking = true;
+    if (watch.progress_notify && !heap_contains(&stream->tick.item))
         stream_set_tick(stream);
-    }
 }
 
 static void watch_cancel(struct watch_stream *stream, int64_t id)
@@ -478,9 +475,7 @@ static struct watch_stream *stream_of(struct call *call)
 static void call_watch(struct call *call, struct bytes message)
 {
     const Etcdserverpb__WatchRequest *request = call_decode(call, message);
-    if (request == NULL)
-        return;
-    if (!call_passes(call, call_standing(call)))
+    if (request == NULL || !call_passes(call, call_standing(call)))
         return;
     struct watch_stream *stream = stream_of(call);
     if (stream->large.watch != NULL) {

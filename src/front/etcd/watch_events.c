@@ -10,22 +10,33 @@
 
 #define EVENTS_TAG ((11U << 3) | 2U) /* WatchResponse.events, length-delimited */
 /* More than these are given back after use: a batch of that size is read by few. */
-#define MARKS_KEPT 1024U
+#define MARKS_KEPT ((size_t)32 * 1024)
 #define ENCODED_KEPT ((size_t)1024 * 1024)
+
+struct event_mark {
+    const uint8_t *key;
+    int64_t revision;
+    uint32_t end; /* of its encoding, from the first event's begin */
+    bool deleted;
+    bool previous;
+};
 
 void watch_events_init(struct watch_events *events, struct mem *mem)
 {
     *events = (struct watch_events){.count = 0};
+    buffer_init(&events->marks, mem, SIZE_MAX / 2);
     buffer_init(&events->encoded, mem, INT32_MAX);
 }
 
 void watch_events_release(struct watch_events *events)
 {
-    mem_free(events->encoded.mem, events->marks, events->capacity * sizeof *events->marks);
-    events->marks = NULL;
-    events->count = 0;
-    events->capacity = 0;
+    buffer_release(&events->marks);
     buffer_release(&events->encoded);
+}
+
+static const struct event_mark *marks_of(const struct watch_events *events)
+{
+    return (const void *)events->marks.data;
 }
 
 static struct event_mark mark_of(const struct event *event)
@@ -42,7 +53,7 @@ static bool held(const struct watch_events *events, const struct watch_batch *ba
         return false;
     for (uint32_t i = 0; i < batch->count; i++) {
         struct event_mark mark = mark_of(&batch->events[i]);
-        const struct event_mark *ours = &events->marks[i];
+        const struct event_mark *ours = &marks_of(events)[i];
         if (mark.key != ours->key || mark.revision != ours->revision ||
             mark.deleted != ours->deleted || mark.previous != ours->previous)
             return false;
@@ -93,39 +104,27 @@ uint64_t watch_events_size(const struct watch_batch *batch)
     return sum;
 }
 
-static void make_room(struct watch_events *events, uint32_t count)
-{
-    if (events->capacity > MARKS_KEPT || events->encoded.capacity > ENCODED_KEPT)
-        watch_events_release(events);
-    events->count = 0;
-    buffer_clear(&events->encoded);
-    if (count <= events->capacity)
-        return;
-    events->marks =
-        mem_resize(events->encoded.mem, events->marks, events->capacity * sizeof *events->marks,
-                   count * sizeof *events->marks);
-    events->capacity = count;
-}
-
 bool watch_events_hold(struct watch_events *events, const struct watch_batch *batch)
 {
     if (held(events, batch))
         return true;
-    make_room(events, batch->count);
+    if (events->marks.capacity > MARKS_KEPT || events->encoded.capacity > ENCODED_KEPT)
+        watch_events_release(events);
+    buffer_clear(&events->marks);
+    buffer_clear(&events->encoded);
     for (uint32_t i = 0; i < batch->count; i++) {
+        struct event_mark mark = mark_of(&batch->events[i]);
         encode(&events->encoded, &batch->events[i]);
-        events->marks[i] = mark_of(&batch->events[i]);
-        events->marks[i].end = (uint32_t)events->encoded.size;
+        mark.end = (uint32_t)events->encoded.size;
+        buffer_append(&events->marks, bytes_of(&mark, sizeof mark));
     }
-    if (events->encoded.failed)
-        return false; /* nothing is held: the count is 0 */
-    events->count = batch->count;
-    return true;
+    events->count = events->encoded.failed ? 0 : batch->count;
+    return !events->encoded.failed;
 }
 
 struct bytes watch_events_encoded(const struct watch_events *events, uint32_t from, uint32_t to)
 {
-    size_t begin = from == 0 ? 0 : events->marks[from - 1].end;
-    size_t end = to == 0 ? 0 : events->marks[to - 1].end;
+    size_t begin = from == 0 ? 0 : marks_of(events)[from - 1].end;
+    size_t end = to == 0 ? 0 : marks_of(events)[to - 1].end;
     return bytes_of(events->encoded.data + begin, end - begin);
 }

@@ -1,7 +1,9 @@
-/* Shares of connections, and what calls hold, in the order in which their clients last took
- * something. All of it is the core's. */
+/* The output of calls: shares of connections, and what is held, in the order in which clients last
+ * took something. All of it is the core's. */
 #include "front/server/call.h"
 
+#define POSTING_KEPT ((size_t)1024 * 1024)
+#define OUTPUT_TINY ((size_t)1024) /* is not kept back while less than ANSWERS_HIGH waits */
 #define SHARE_MIN ((uint64_t)64 * 1024)
 #define SHARE_MAX ((uint64_t)4 * 1024 * 1024)
 #define WOKEN_AT_ONCE 16U
@@ -14,32 +16,18 @@ struct answer {
 
 /* --- Before the log ---------------------------------------------------------------------------*/
 
-static bool branch_reads(const struct command *commands, uint32_t count);
-
 static bool txn_reads(const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->compares_count; i++) {
         if (!key_range_single(&txn->compares[i].range))
             return true;
     }
-    return branch_reads(txn->success, txn->success_count) ||
-           branch_reads(txn->failure, txn->failure_count);
-}
-
-static bool command_reads(const struct command *command)
-{
-    if (command->kind == COMMAND_PUT)
-        return command->put.want_previous;
-    if (command->kind == COMMAND_DELETE)
-        return command->delete.want_previous;
-    return command->kind == COMMAND_RANGE ||
-           (command->kind == COMMAND_TXN && txn_reads(&command->txn));
-}
-
-static bool branch_reads(const struct command *commands, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (command_reads(&commands[i]))
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
+        const struct command *op =
+            i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        if (op->kind == COMMAND_RANGE || (op->kind == COMMAND_PUT && op->put.want_previous) ||
+            (op->kind == COMMAND_DELETE && op->delete.want_previous) ||
+            (op->kind == COMMAND_TXN && txn_reads(&op->txn)))
             return true;
     }
     return false;
@@ -71,6 +59,11 @@ bool answer_too_large(struct front *front, const struct command *command)
 
 /* --- Room -------------------------------------------------------------------------------------*/
 
+size_t call_output_waiting(const struct call *call)
+{
+    return atomic_load_explicit(&call->stream.waiting, memory_order_relaxed);
+}
+
 /* How much may wait on the call's connection. */
 static size_t connection_share(const struct call *call)
 {
@@ -82,7 +75,7 @@ static size_t connection_share(const struct call *call)
 
 static bool connection_has_room(const struct call *call)
 {
-    return call_connection_waiting(call) < connection_share(call);
+    return call->stream.session->output_bytes < connection_share(call);
 }
 
 bool call_room(const struct call *call)
@@ -133,19 +126,56 @@ void call_hold(struct call *call, size_t more, size_t less)
     }
 }
 
-uint8_t *answer_extend(struct call *call, size_t size)
+/* Room on the I/O thread, counted as waiting there. On the core's own it is the stream's buffer;
+ * for another it is made in the front's, and posted. */
+static uint8_t *io_extend(struct call *call, size_t size)
 {
     struct front *front = call->front;
-    if (call->answer == NULL) {
-        call->answer = mem_zero(front->mem, sizeof *call->answer);
-        buffer_init(&call->answer->bytes, front->mem, INT32_MAX);
-    }
-    return buffer_extend(&call->answer->bytes, size);
+    struct stream *stream = &call->stream;
+    atomic_fetch_add_explicit(&stream->waiting, size, memory_order_relaxed);
+    atomic_fetch_add_explicit(&stream->session->output_bytes, size, memory_order_relaxed);
+    if (!call->stream.session->io->posts)
+        return stream_extend(stream, size);
+    buffer_clear(&front->posting);
+    return buffer_extend(&front->posting, size);
 }
 
-void answer_keep(struct call *call)
+static void io_push(struct call *call)
+{
+    if (!call->stream.session->io->posts) {
+        stream_push(&call->stream);
+        return;
+    }
+    struct buffer *posting = &call->front->posting;
+    call_order(call, (struct mail){.kind = ORDER_OUTPUT}, buffer_bytes(posting));
+    if (posting->capacity > POSTING_KEPT)
+        buffer_release(posting);
+}
+
+uint8_t *call_extend(struct call *call, size_t size)
+{
+    if (call->finished)
+        return NULL;
+    if (call->answer == NULL) {
+        if ((size <= OUTPUT_TINY && call_output_waiting(call) < ANSWERS_HIGH) ||
+            (size <= FRONT_OUTPUT_HIGH && call_room(call)))
+            return io_extend(call, size);
+        call->answer = mem_zero(call->front->mem, sizeof *call->answer);
+        buffer_init(&call->answer->bytes, call->front->mem, INT32_MAX);
+    }
+    uint8_t *at = buffer_extend(&call->answer->bytes, size);
+    if (at == NULL)
+        call_refuse(call, REFUSAL_READS_TOO_MUCH);
+    return at;
+}
+
+void call_push(struct call *call)
 {
     struct answer *answer = call->answer;
+    if (answer == NULL) {
+        io_push(call);
+        return;
+    }
     size_t more = answer->bytes.capacity - answer->held;
     answer->held += more;
     call_wake(call);
@@ -160,7 +190,8 @@ void answer_go_on(struct call *call)
     size_t piece = share < FRONT_OUTPUT_HIGH ? share : FRONT_OUTPUT_HIGH;
     while (left > 0 && call_output_waiting(call) < FRONT_OUTPUT_HIGH && connection_has_room(call)) {
         size_t size = left < piece ? left : piece;
-        call_give(call, bytes_of(answer->bytes.data + answer->sent, size));
+        memcpy(io_extend(call, size), answer->bytes.data + answer->sent, size);
+        io_push(call);
         answer->sent += size;
         left -= size;
         call_hold(call, 0, 0);
@@ -183,4 +214,63 @@ void answer_drop(struct call *call)
     call_hold(call, 0, answer->held);
     buffer_release(&answer->bytes);
     mem_free(front->mem, answer, sizeof *answer);
+}
+
+/* --- Messages out -----------------------------------------------------------------------------*/
+
+/* Sends the message, which takes `packed` bytes, and its further fields. */
+static void call_pack(struct call *call, const ProtobufCMessage *message, size_t packed,
+                      struct bytes fields)
+{
+    size_t size = packed + fields.size;
+    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE + size);
+    if (at == NULL)
+        return;
+    framing_head_store(at, (uint32_t)size);
+    io_count(&call->front->core, call_method(call), METHOD_SENT, 1);
+    (void)protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
+    if (fields.size > 0)
+        memcpy(at + FRAMING_HEAD_SIZE + packed, fields.data, fields.size);
+    call_push(call);
+}
+
+bool call_begin_message(struct call *call, uint64_t size)
+{
+    if (size > INT32_MAX)
+        call_refuse(call, REFUSAL_READS_TOO_MUCH);
+    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE);
+    if (at == NULL)
+        return false;
+    framing_head_store(at, (uint32_t)size);
+    io_count(&call->front->core, call_method(call), METHOD_SENT, 1);
+    call_push(call);
+    return true;
+}
+
+void call_write(struct call *call, struct bytes bytes)
+{
+    uint8_t *at = bytes.size == 0 ? NULL : call_extend(call, bytes.size);
+    if (at == NULL)
+        return;
+    memcpy(at, bytes.data, bytes.size);
+    call_push(call);
+}
+
+void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields)
+{
+    if (!call->finished)
+        call_pack(call, message, protobuf_c_message_get_packed_size(message), fields);
+}
+
+void call_reply(struct call *call, const ProtobufCMessage *message)
+{
+    if (call->finished)
+        return;
+    size_t size = protobuf_c_message_get_packed_size(message);
+    /* What only reads has read no more than it may. */
+    if (call->written && size > answer_bytes_max(call->front))
+        call_fail(call, failure_answer_lost);
+    else
+        call_pack(call, message, size, BYTES_EMPTY);
+    call_finish(call);
 }

@@ -2,18 +2,6 @@
  * what handlers say goes out as orders to it. See io_thread.h for the two sides. */
 #include "front/server/call.h"
 
-#define POSTING_KEPT ((size_t)1024 * 1024)
-/* So little is not kept back, */
-#define OUTPUT_TINY ((size_t)1024)
-/* while no more than this waits; and then no further message is taken. Answers come by the thousand
- * when a client opens its watches or renews its leases, and calls as well. */
-#define ANSWERS_HIGH ((size_t)32 * 1024)
-
-static struct io_thread *call_io(const struct call *call)
-{
-    return call->stream.session->io;
-}
-
 /* --- Beginning and end ------------------------------------------------------------------------*/
 
 void call_init(struct call *call, struct front *front)
@@ -30,18 +18,16 @@ void call_init(struct call *call, struct front *front)
  * call waits: so it counts with what is still arriving of requests. */
 static void *call_keep(struct call *call, size_t size)
 {
-    struct front *front = call->front;
-    atomic_fetch_add_explicit(&front->input_bytes, size, memory_order_relaxed);
-    return mem_alloc(front->mem, size);
+    (void)front_hold(call->front, size, 0);
+    return mem_alloc(call->front->mem, size);
 }
 
 static void call_let_go(struct call *call, void *kept, size_t size)
 {
-    struct front *front = call->front;
     if (kept == NULL || kept == call->room)
         return;
-    atomic_fetch_sub_explicit(&front->input_bytes, size, memory_order_relaxed);
-    mem_free(front->mem, kept, size);
+    (void)front_hold(call->front, 0, size);
+    mem_free(call->front->mem, kept, size);
 }
 
 /* Ends what the call has under way, and lets its handler give back what it holds; once. */
@@ -67,11 +53,10 @@ static void call_close(struct call *call, enum grpc_code code)
         call_wake(call);
 }
 
-static void call_order(struct call *call, struct mail order, struct bytes bytes)
+void call_order(struct call *call, struct mail order, struct bytes bytes)
 {
     order.about = call;
-    order.size = (uint32_t)bytes.size;
-    io_order(call_io(call), &order, bytes);
+    io_order(call->stream.session->io, &order, bytes);
 }
 
 /* The stream is closed: the last that is heard of the call. */
@@ -201,16 +186,6 @@ void call_message(struct call *call, struct bytes message)
         call_next(call);
 }
 
-static void call_half_closed(struct call *call)
-{
-    if (call->finished)
-        return;
-    if (call_method(call)->half_closed != NULL)
-        call_method(call)->half_closed(call);
-    else
-        call_finish(call);
-}
-
 void call_hear(struct call *call, enum news news, struct bytes bytes)
 {
     switch (news) {
@@ -221,7 +196,10 @@ void call_hear(struct call *call, enum news news, struct bytes bytes)
         call_message(call, bytes);
         break;
     case NEWS_HALF_CLOSED:
-        call_half_closed(call);
+        if (!call->finished && call_method(call)->half_closed != NULL)
+            call_method(call)->half_closed(call);
+        else
+            call_finish(call);
         break;
     case NEWS_DRAINED:
         call_drained(call);
@@ -319,134 +297,6 @@ void *call_decode(struct call *call, struct bytes message)
     void *decoded = message_unfold(&call->front->arena, descriptor, message);
     (void)call_understands(call, decoded != NULL ? STATUS_OK : STATUS_INVALID);
     return decoded;
-}
-
-/* --- Messages out -----------------------------------------------------------------------------*/
-
-size_t call_output_waiting(const struct call *call)
-{
-    return atomic_load_explicit(&call->stream.waiting, memory_order_relaxed);
-}
-
-size_t call_connection_waiting(const struct call *call)
-{
-    return atomic_load_explicit(&call->stream.session->output_bytes, memory_order_relaxed);
-}
-
-static void call_fail_no_room(struct call *call)
-{
-    call_fail(call, failure_answer_too_large);
-}
-
-/* Room on the I/O thread, counted as waiting there. On the core's own it is the stream's buffer;
- * for another it is made in the front's, and posted. */
-static uint8_t *io_extend(struct call *call, size_t size)
-{
-    struct front *front = call->front;
-    struct stream *stream = &call->stream;
-    atomic_fetch_add_explicit(&stream->waiting, size, memory_order_relaxed);
-    atomic_fetch_add_explicit(&stream->session->output_bytes, size, memory_order_relaxed);
-    if (!call_io(call)->posts)
-        return stream_extend(stream, size);
-    buffer_clear(&front->posting);
-    return buffer_extend(&front->posting, size);
-}
-
-static void io_push(struct call *call)
-{
-    if (!call_io(call)->posts) {
-        stream_push(&call->stream);
-        return;
-    }
-    struct buffer *posting = &call->front->posting;
-    call_order(call, (struct mail){.kind = ORDER_OUTPUT}, buffer_bytes(posting));
-    if (posting->capacity > POSTING_KEPT)
-        buffer_release(posting);
-}
-
-void call_give(struct call *call, struct bytes bytes)
-{
-    memcpy(io_extend(call, bytes.size), bytes.data, bytes.size);
-    io_push(call);
-}
-
-uint8_t *call_extend(struct call *call, size_t size)
-{
-    if (call->finished)
-        return NULL;
-    if (call->answer == NULL &&
-        ((size <= OUTPUT_TINY && call_output_waiting(call) < ANSWERS_HIGH) ||
-         (size <= FRONT_OUTPUT_HIGH && call_room(call))))
-        return io_extend(call, size);
-    uint8_t *at = answer_extend(call, size);
-    if (at == NULL)
-        call_fail_no_room(call);
-    return at;
-}
-
-void call_push(struct call *call)
-{
-    if (call->answer != NULL)
-        answer_keep(call);
-    else
-        io_push(call);
-}
-
-/* Sends the message, which takes `packed` bytes, and its further fields. */
-static void call_pack(struct call *call, const ProtobufCMessage *message, size_t packed,
-                      struct bytes fields)
-{
-    size_t size = packed + fields.size;
-    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE + size);
-    if (at == NULL)
-        return;
-    framing_head_store(at, (uint32_t)size);
-    stat_method(&call->front->core.stats, call_method(call), METHOD_SENT, 1);
-    (void)protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
-    if (fields.size > 0)
-        memcpy(at + FRAMING_HEAD_SIZE + packed, fields.data, fields.size);
-    call_push(call);
-}
-
-bool call_begin_message(struct call *call, uint64_t size)
-{
-    if (size > INT32_MAX)
-        call_fail_no_room(call);
-    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE);
-    if (at == NULL)
-        return false;
-    framing_head_store(at, (uint32_t)size);
-    stat_method(&call->front->core.stats, call_method(call), METHOD_SENT, 1);
-    call_push(call);
-    return true;
-}
-
-void call_write(struct call *call, struct bytes bytes)
-{
-    uint8_t *at = bytes.size == 0 ? NULL : call_extend(call, bytes.size);
-    if (at == NULL)
-        return;
-    memcpy(at, bytes.data, bytes.size);
-    call_push(call);
-}
-
-void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields)
-{
-    if (!call->finished)
-        call_pack(call, message, protobuf_c_message_get_packed_size(message), fields);
-}
-
-void call_reply(struct call *call, const ProtobufCMessage *message)
-{
-    if (call->finished)
-        return;
-    size_t size = protobuf_c_message_get_packed_size(message);
-    /* What only reads has read no more than it may. */
-    if (call->written && size > answer_bytes_max(call->front))
-        call_fail(call, failure_answer_lost);
-    else
-        call_pack(call, message, size, BYTES_EMPTY);
-    call_finish(call);
 }
 
 /* --- The end ----------------------------------------------------------------------------------*/

@@ -1,6 +1,6 @@
 /* Calls: one gRPC call, as the handlers of methods see it, on the core thread. What its I/O thread
- * works with, the HTTP/2 stream, is the first part of the same block (stream.h); the handlers leave
- * it alone.
+ * works with, the HTTP/2 stream, is the first part of the same block (connection.h); the handlers
+ * leave it alone.
  *
  * Invariant: a call ends exactly once, with a code; after call_finish or call_fail nothing
  * that its handlers do reaches the client. */
@@ -17,8 +17,7 @@ typedef void (*call_then_fn)(struct call *call);
 typedef void (*call_applied_fn)(struct call *call, const struct result *result);
 
 struct call {
-    struct stream
-        stream; /* the I/O thread's, but for what does not change: session, method; and counts */
+    struct stream stream; /* the core reads only its session, its method and its counts */
     struct front *front;
     struct list woken;       /* or among those who wait for room on their connection, */
     bool crowded;            /* which this says */
@@ -28,11 +27,11 @@ struct call {
     bool over;               /* its handler has given back what it held */
     bool written;            /* it has submitted a write */
     struct login *login;     /* whose token it shows; NULL: nobody's, or nobody has looked */
-    struct principal who;    /* whom access.h has found */
+    struct principal who;    /* whom access.c has found */
     bool proved;             /* to be that user by a password, on a raw connection */
     char *audit;             /* what the audit log will say; NULL: nothing */
     struct list leader;      /* in front->leader_calls */
-    struct answer *answer;   /* output that is kept until there is room (answer.h) */
+    struct answer *answer;   /* output that is kept until there is room */
     struct list holding;     /* in front->holders, */
     size_t held;             /* with so many bytes */
     size_t message_size;     /* of the current message, */
@@ -83,9 +82,9 @@ void call_refuse(struct call *call, enum refusal refusal);
 bool call_passes(struct call *call, enum refusal refusal);
 /* Does it hold? If not, the call has failed, and the client is told the rule. */
 bool call_demands(struct call *call, bool holds, const char *rule);
-/* For answer.c: output for the I/O thread; that nothing is kept any more; and the end of a call
+/* For answer.c: an order for the I/O thread; that nothing is kept any more; and the end of a call
  * that is not on the stack, which lets go of everything at once. */
-void call_give(struct call *call, struct bytes bytes);
+void call_order(struct call *call, struct mail order, struct bytes bytes);
 void call_gave_all(struct call *call);
 void call_cut(struct call *call, struct failure failure);
 /* Hands the handler a message: one that came, or that it has put off itself. */
@@ -97,9 +96,8 @@ void call_wake(struct call *call);
 /* Has method->alive called when the client's library answers a ping. Without HTTP/2 there are none:
  * then the open connection is the answer. */
 void call_ping(struct call *call);
-/* How many bytes of output wait: of this call, and of all calls of its connection. */
+/* How many bytes of its output wait. */
 size_t call_output_waiting(const struct call *call);
-size_t call_connection_waiting(const struct call *call);
 
 /* The call's request, ready to be given to the replica in the name of the client. */
 struct request *call_then(struct call *call, call_then_fn then);
@@ -129,7 +127,7 @@ enum refusal call_standing(struct call *call);
 
 /* How much may wait for clients, and what is kept until there is room for it.
  *
- * Output waits in two places. On its I/O thread (stream.h) there is as much as the connection's
+ * Output waits in two places. On its I/O thread (connection.h) there is as much as the connection's
  * share of what may wait in all, give or take a piece; who makes output in pieces asks for room
  * first, and costs nothing while there is none. What was made nevertheless, because it had to be
  * made at once (the answer of a transaction, a large value), is kept here and follows piece by
@@ -142,6 +140,9 @@ enum refusal call_standing(struct call *call);
 #define ANSWER_BYTES_MAX ((size_t)8 * 1024 * 1024)
 /* or two of the largest values, if that is more. */
 uint64_t answer_bytes_max(const struct front *front);
+/* While so much of a call waits, no further message is taken. Answers come by the thousand
+ * when a client opens its watches or renews its leases, and calls as well. */
+#define ANSWERS_HIGH ((size_t)32 * 1024)
 /* Output is made in pieces of about this size, if it can be. */
 #define ANSWER_PIECE ((size_t)64 * 1024)
 
@@ -160,23 +161,8 @@ void answer_make_way(struct call *call);
 /* The call holds so much more, or less, for as long as its client makes it; nothing of either: the
  * client has taken something. */
 void call_hold(struct call *call, size_t more, size_t less);
-/* Room for output that is kept, behind what is kept already; NULL: there is none. */
-uint8_t *answer_extend(struct call *call, size_t size);
-/* It is written. */
-void answer_keep(struct call *call);
 /* Gives out what there is room for; after the last of it, the end, if the call has come to it. */
 void answer_go_on(struct call *call);
 void answer_drop(struct call *call);
-
-/* --- Admission ---------------------------------------------------------------------------------*/
-
-/* Admission: what is checked before a write may enter the log, and what stops a member from
- * serving. */
-
-bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind);
-/* This member's state is not what the others agreed on, or somebody said so. */
-bool front_corrupt(struct front *front);
-/* NONE if the command may be submitted. `size` is that of the request that it came in. */
-enum refusal front_admit(struct front *front, const struct command *command, size_t size);
 
 #endif

@@ -18,7 +18,7 @@ struct front_socket {
     struct timer timer; /* handshake, idling without a call, a write that goes nowhere */
     uint8_t sniffed_size;
     uint8_t sniffed[4];
-    bool moved;      /* another I/O thread has the connection now */
+    bool uncounted;  /* it was refused, or another I/O thread has it now */
     bool pages_only; /* it may make no calls */
     bool closing;
     bool ending; /* close when everything is written */
@@ -30,10 +30,7 @@ struct front_socket {
 };
 
 /* Accepts one connection of a listener. */
-/* `tls`: it is spoken there; NULL: it is not. Others are heard there all the same if `plain_too`.
- * `protocol`: the only one that is spoken there, or NULL. */
-void front_socket_accept(struct front *front, uv_stream_t *listener, struct net_tls *tls,
-                         bool plain_too, bool pages_only, struct front_protocol *protocol);
+void front_socket_accept(const struct front_listener *listener, uv_stream_t *queue);
 /* A socket without a descriptor, and the other end of it: appends what it has written, which is
  * under way until then. */
 struct front_socket *front_socket_detached(struct io_thread *io);
@@ -54,8 +51,6 @@ void front_socket_flush(struct front_socket *socket);
 void front_socket_close(struct front_socket *socket);
 /* Ends in order: what is under way is answered. */
 void front_socket_stop(struct front_socket *socket);
-/* The preface and the first SETTINGS are there: the handshake is over. */
-void front_socket_established(struct front_socket *socket);
 
 /* --- What nghttp2 allocates --------------------------------------------------------------------*/
 
@@ -76,13 +71,9 @@ struct session_memory {
 };
 
 /* Stays where it is as long as the session lives. */
-void session_memory_open(struct session_memory *memory, struct mem *mem);
-/* The session has what it begins with. */
-void session_memory_opened(struct session_memory *memory);
+nghttp2_mem session_memory_open(struct session_memory *memory, struct mem *mem);
 /* After the session is gone. */
 void session_memory_close(struct session_memory *memory);
-/* For nghttp2_session_server_new3, which copies it. */
-nghttp2_mem session_memory_functions(struct session_memory *memory);
 
 /* --- Sessions ----------------------------------------------------------------------------------*/
 
@@ -95,8 +86,7 @@ nghttp2_mem session_memory_functions(struct session_memory *memory);
 struct front_session {
     struct front_socket *socket;
     struct io_thread *io;
-    nghttp2_session *http2;  /* NULL: there is none, and */
-    struct gateway *gateway; /* this takes what its one stream says */
+    nghttp2_session *http2; /* NULL: there is none, and only one stream at a time */
     struct session_memory memory;
     /* The common name in the client's certificate, if the connection has one that was verified: the
      * client is that user, unless it shows a token. Set before the first stream, and kept as long
@@ -124,9 +114,8 @@ enum status front_session_setup(struct front *front) MUST_CHECK;
 void front_session_teardown(struct front *front);
 
 struct front_session *front_session_open(struct front_socket *socket);
-/* One without HTTP/2 (gateway.h; without a gateway, raw.h). */
-struct front_session *front_session_open_plain(struct front_socket *socket,
-                                               struct gateway *gateway);
+/* One without HTTP/2: of the gateway, or of another protocol. */
+struct front_session *front_session_open_plain(struct front_socket *socket);
 void front_session_close(struct front_session *session);
 /* A stream of it was released. */
 void front_session_let_go(struct front_session *session);
@@ -144,7 +133,7 @@ bool front_session_done(const struct front_session *session);
 
 /* --- Streams -----------------------------------------------------------------------------------*/
 
-/* Streams: the half of a call that its I/O thread works with (io_thread.h): one HTTP/2 stream,
+/* Streams: the half of a call that its I/O thread works with: one HTTP/2 stream,
  * from its headers to its trailers. The other half is struct call (call.h), in the same block of
  * memory.
  *
@@ -161,9 +150,7 @@ struct stream {
     uint32_t header_bytes;
 
     /* what the headers say */
-    char path[96];
-    uint8_t path_size;
-    bool path_too_long;
+    char path[96 + 1];
     bool get;
     bool post;
     bool grpc; /* the content type */
@@ -206,6 +193,8 @@ static inline const char *stream_text(const struct stream *stream)
 }
 
 struct stream *stream_new(struct front_session *session, int32_t id);
+/* To its call, which knows of it from then on. */
+void stream_tell(struct stream *stream, enum news news, struct bytes bytes);
 /* HTTP/2 has closed it. */
 void stream_gone(struct stream *stream);
 void stream_header(struct stream *stream, struct bytes name, struct bytes value);
@@ -239,7 +228,7 @@ void stream_obey(struct stream *stream, const struct mail *order, struct bytes b
 
 /* --- Other protocols ---------------------------------------------------------------------------*/
 
-/* Raw connections: those that speak another protocol than HTTP (front.h: front_protocol). Such a
+/* Raw connections: those that speak another protocol than HTTP (server.h: front_protocol). Such a
  * connection is one streaming call, whose messages are the bytes as they arrive, and whose output
  * leaves as it is. So TLS, threads, users and all budgets are those of every other client.
  *
@@ -271,7 +260,5 @@ bool gateway_busy(const struct gateway *gateway);
 /* Ends it as when the service stops: streams are over. NULL is allowed, here and below. */
 void gateway_stop(struct gateway *gateway);
 void gateway_close(struct gateway *gateway);
-/* Does the request come from no page in a browser, or from this member's own? (origin.c) */
-bool gateway_origin_allowed(const struct front_socket *socket, const struct http_request *request);
 
 #endif

@@ -2,21 +2,12 @@
  * machine, one for what becomes of requests. The texts are facts of the wire. */
 #include "front/server/failure.h"
 
-#define ANSWER_TOO_LARGE                                                                           \
-    "grpc: trying to send message larger than max; ask for less at once: set a limit and ask for " \
-    "the rest page by page, or for keys only"
-
 const struct failure failure_no_leader = {GRPC_UNAVAILABLE, "etcdserver: no leader"};
 const struct failure failure_not_leader = {GRPC_FAILED_PRECONDITION, "etcdserver: not leader"};
 const struct failure failure_stopped = {GRPC_UNAVAILABLE, "etcdserver: server stopped"};
-const struct failure failure_stale = {
-    GRPC_UNAVAILABLE, /* so that clients try another member */
-    "synod: this member does not reach the leader, and what it has may be older than its "
-    "--max-staleness allows: ask another member"};
 const struct failure failure_deadline = {GRPC_DEADLINE_EXCEEDED, "context deadline exceeded"};
 const struct failure failure_too_many_requests = {GRPC_RESOURCE_EXHAUSTED,
                                                   "etcdserver: too many requests"};
-const struct failure failure_answer_too_large = {GRPC_RESOURCE_EXHAUSTED, ANSWER_TOO_LARGE};
 const struct failure failure_answer_lost = {
     GRPC_RESOURCE_EXHAUSTED,
     "grpc: trying to send message larger than max; the request was carried out, but its answer "
@@ -46,7 +37,10 @@ static const struct failure refusals[] = {
     [REFUSAL_NO_SPACE] = {GRPC_RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"},
     [REFUSAL_CORRUPT] = {GRPC_DATA_LOSS, "etcdserver: corrupt cluster"},
     [REFUSAL_UNKNOWN_COMMAND] = {GRPC_FAILED_PRECONDITION, "etcdserver: not capable"},
-    [REFUSAL_READS_TOO_MUCH] = {GRPC_RESOURCE_EXHAUSTED, ANSWER_TOO_LARGE},
+    [REFUSAL_READS_TOO_MUCH] =
+        {GRPC_RESOURCE_EXHAUSTED,
+         "grpc: trying to send message larger than max; ask for less at once: set a limit and ask "
+         "for the rest page by page, or for keys only"},
     [REFUSAL_OLD_MEMBERS] = {GRPC_FAILED_PRECONDITION,
                              "synod: the cluster has members of an older version: upgrade them "
                              "first"},
@@ -176,7 +170,10 @@ struct failure failure_of_status(enum status status)
     case STATUS_NOT_LEADER:
         return failure_not_leader;
     case STATUS_STALE:
-        return failure_stale;
+        return (struct failure){
+            GRPC_UNAVAILABLE, /* so that clients try another member */
+            "synod: this member does not reach the leader, and what it has may be older than its "
+            "--max-staleness allows: ask another member"};
     default:
         /* No leader for as long as a request may wait is a timeout to etcd's clients as well. */
         return (struct failure){GRPC_UNAVAILABLE, "etcdserver: request timed out"};

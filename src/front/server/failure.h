@@ -20,12 +20,9 @@ struct failure failure_of_status(enum status status);
 extern const struct failure failure_no_leader;
 extern const struct failure failure_not_leader;
 extern const struct failure failure_stopped;
-extern const struct failure failure_stale;
 extern const struct failure failure_deadline;
 extern const struct failure failure_too_many_requests;
-/* An answer is larger than it may be; the same after a write, which stands; and one that its client
- * did not take while others needed the room. */
-extern const struct failure failure_answer_too_large;
+/* The answer of a write, which stands, is too large; or one was not taken while others waited. */
 extern const struct failure failure_answer_lost;
 extern const struct failure failure_not_taken;
 

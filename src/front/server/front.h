@@ -27,12 +27,6 @@
 #define FRONT_LEADER_CHECK_MS 250
 #define FRONT_MESSAGE_SLACK ((uint64_t)512 * 1024) /* above a write's size, as etcd has it */
 
-/* What headers and checks need of the replica, taken once a turn. */
-struct front_standing {
-    bool fresh;
-    struct replica_status status;
-};
-
 struct front {
     struct front_config config;
     uv_loop_t *loop;
@@ -71,7 +65,8 @@ struct front {
     struct logins logins;
     struct passwords passwords;
 
-    struct front_standing standing;
+    struct replica_status status; /* taken once a turn */
+    bool status_fresh;
     uint64_t refusing_ms;  /* that clients are refused is not said again before */
     uint64_t rejecting_ms; /* nor why TLS failed with one of them */
     bool closing;
@@ -131,25 +126,39 @@ void front_io_ended(struct front *front, struct io_thread *io);
 const struct replica_status *front_status(struct front *front);
 /* No leader has been known for longer than a takeover lasts. */
 bool front_leaderless(struct front *front);
+bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind);
+/* This member's state is not what the others agreed on, or somebody said so. */
+bool front_corrupt(struct front *front);
+/* NONE if the command may be submitted. `size` is that of the request that it came in. */
+enum refusal front_admit(struct front *front, const struct command *command, size_t size);
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields);
 /* The end of a turn: runs the calls that were woken, writes what sockets have, calls the I/O
  * threads. */
 void front_turn(struct front *front);
 /* A handle of the loop was closed, or an I/O thread has ended. */
 void front_handle_closed(struct front *front);
+/* The sum over all I/O threads of what io_count was told. */
+uint64_t front_counted(const struct front *front, const struct method *method, unsigned stat);
 /* Writes the front's own metrics (http.h's hook). */
 void front_metrics_write(void *owner, struct buffer *out);
 
 /* A page of HTTP: the request and the answer are as over HTTP/1.1. */
 extern const struct method page_method;
-/* NULL, and the text of the refusal, for what is not offered. */
-const struct method *method_find(const struct front *front, struct bytes path,
-                                 struct text *refusal);
 
 /* --- Listeners ---------------------------------------------------------------------------------*/
 
+struct front_listener {
+    struct front *front;
+    struct net_address address;
+    struct front_protocol *protocol; /* NULL: the first bytes tell */
+    bool open;
+    bool pages_only;
+    bool plain; /* is spoken there; */
+    bool tls;   /* is spoken there */
+    union net_handle handle;
+};
+
 enum status front_listeners_open(struct front *front, struct text *error);
 void front_listeners_close(struct front *front);
-void front_listeners_free(struct front *front);
 
 #endif

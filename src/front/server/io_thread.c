@@ -1,5 +1,4 @@
-/* I/O threads: their loops and turns, and how they begin and end. What travels between them and the
- * core is in lane_post.c. */
+/* I/O threads: what travels between them and the core, their turns, and how they begin and end. */
 #include "front/server/call.h"
 
 #include <pthread.h>
@@ -7,6 +6,179 @@
 static bool is_first(const struct io_thread *io)
 {
     return io == &io->front->core;
+}
+
+/* --- Mailboxes ---------------------------------------------------------------------------------*/
+
+/* A mailbox is two buffers that change places: one is filled while the other is read. Messages lie
+ * in it one after the other, each followed by its bytes and padding. */
+
+#define MAIL_ALIGN ((size_t)16)
+#define KEPT_BYTES ((size_t)1024 * 1024) /* a larger buffer is given back when it was read */
+
+static void mailbox_init(struct mailbox *box, const struct mem *mem)
+{
+    box->mutex = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    box->mem = (struct mem){.resize = mem->resize};
+    buffer_init(&box->waiting, &box->mem, SIZE_MAX / 2);
+    buffer_init(&box->opened, &box->mem, SIZE_MAX / 2);
+}
+
+static void mailbox_release(struct mailbox *box)
+{
+    buffer_release(&box->waiting);
+    buffer_release(&box->opened);
+    uv_mutex_destroy(&box->mutex);
+}
+
+static size_t mail_size(size_t bytes)
+{
+    return (sizeof(struct mail) + bytes + MAIL_ALIGN - 1) & ~(MAIL_ALIGN - 1);
+}
+
+/* Returns how many bytes wait, this message included. */
+static size_t mailbox_post(struct mailbox *box, const struct mail *mail, struct bytes bytes)
+{
+    uv_mutex_lock(&box->mutex);
+    struct mail *at = (struct mail *)(void *)buffer_extend(&box->waiting, mail_size(bytes.size));
+    *at = *mail;
+    at->size = (uint32_t)bytes.size;
+    if (bytes.size > 0)
+        memcpy(at + 1, bytes.data, bytes.size);
+    size_t waiting = box->waiting.size;
+    uv_mutex_unlock(&box->mutex);
+    return waiting;
+}
+
+/* Returns how many bytes there were. What is posted meanwhile is for the next time. */
+static size_t mailbox_empty(struct mailbox *box,
+                            void (*read)(void *owner, const struct mail *mail, struct bytes bytes),
+                            void *owner)
+{
+    uv_mutex_lock(&box->mutex);
+    struct buffer empty = box->opened;
+    box->opened = box->waiting;
+    box->waiting = empty;
+    uv_mutex_unlock(&box->mutex);
+    size_t size = box->opened.size;
+    for (size_t at = 0; at < size;) {
+        const struct mail *mail = (const struct mail *)(void *)(box->opened.data + at);
+        read(owner, mail, bytes_of(mail + 1, mail->size));
+        at += mail_size(mail->size);
+    }
+    uv_mutex_lock(&box->mutex);
+    if (box->opened.capacity > KEPT_BYTES)
+        buffer_release(&box->opened);
+    buffer_clear(&box->opened);
+    uv_mutex_unlock(&box->mutex);
+    return size;
+}
+
+/* --- News and orders ---------------------------------------------------------------------------*/
+
+/* What I/O threads and the core say to each other: plain calls on the first I/O thread, messages
+ * otherwise. What was posted in a turn is announced once, at its end. */
+
+/* What an I/O thread has told and the core has not heard yet: above that, the I/O thread's clients
+ * wait. */
+#define NEWS_BYTES_MAX ((size_t)16 * 1024 * 1024)
+
+static void io_read(struct io_thread *io, bool on)
+{
+    io->waiting = !on;
+    list_each (at, &io->sockets)
+        front_socket_read(container_of(at, struct front_socket, link), on);
+}
+
+void io_tell(struct io_thread *io, enum news news, struct call *call, struct bytes bytes)
+{
+    if (!io->posts) {
+        call_hear(call, news, bytes);
+        return;
+    }
+    struct mail mail = {.about = call, .kind = (uint8_t)news};
+    size_t waiting = mailbox_post(&io->news, &mail, bytes);
+    if (!io->news_posted) {
+        io->news_posted = true;
+        io_wake(io);
+    }
+    if (waiting > NEWS_BYTES_MAX && !io->waiting)
+        io_read(io, false);
+}
+
+static void io_adopt(struct io_thread *io, struct front_protocol *protocol, struct bytes bytes)
+{
+    struct net_passage passage;
+    memcpy(&passage, bytes.data, sizeof passage);
+    struct bytes read = bytes_of(bytes.data + sizeof passage, bytes.size - sizeof passage);
+    if (io->closing)
+        net_passage_end(&passage);
+    else
+        front_socket_adopt(io, &passage, protocol, read);
+}
+
+static void read_order(void *owner, const struct mail *order, struct bytes bytes)
+{
+    struct io_thread *io = owner;
+    switch ((enum order)order->kind) {
+    case ORDER_ADOPT:
+        io_adopt(io, order->about, bytes);
+        break;
+    case ORDER_STOP:
+        io_stop(io);
+        break;
+    case ORDER_CLOSE:
+        io_flush(io); /* what was answered before */
+        io_close(io);
+        break;
+    case ORDER_READ_ON:
+        io_read(io, true);
+        break;
+    default:
+        stream_obey(&((struct call *)order->about)->stream, order, bytes);
+        break;
+    }
+}
+
+void io_read_orders(struct io_thread *io)
+{
+    (void)mailbox_empty(&io->orders, read_order, io);
+}
+
+/* --- On the core ------------------------------------------------------------------------------*/
+
+void io_order(struct io_thread *io, const struct mail *order, struct bytes bytes)
+{
+    if (!io->posts) {
+        stream_obey(&((struct call *)order->about)->stream, order, bytes);
+        return;
+    }
+    (void)mailbox_post(&io->orders, order, bytes);
+    io->orders_posted = true;
+    front_wake(io->front);
+}
+
+void io_signal(struct io_thread *io)
+{
+    if (!io->orders_posted)
+        return;
+    io->orders_posted = false;
+    (void)uv_async_send(&io->wake);
+}
+
+static void read_news(void *owner, const struct mail *mail, struct bytes bytes)
+{
+    struct io_thread *io = owner;
+    if (mail->kind == NEWS_IO_THREAD_ENDED)
+        front_io_ended(io->front, io);
+    else
+        call_hear(mail->about, (enum news)mail->kind, bytes);
+}
+
+void io_read_news(struct io_thread *io)
+{
+    if (mailbox_empty(&io->news, read_news, io) > NEWS_BYTES_MAX && !io->ended)
+        io_order(io, &(struct mail){.kind = ORDER_READ_ON}, BYTES_EMPTY);
 }
 
 /* --- The turn ---------------------------------------------------------------------------------*/
@@ -71,17 +243,6 @@ static void on_prepare(uv_prepare_t *prepare)
 
 /* --- Beginning --------------------------------------------------------------------------------*/
 
-static void io_open_handles(struct io_thread *io)
-{
-    timers_init(&io->timers, io->loop, io->mem);
-    (void)uv_prepare_init(io->loop, &io->prepare);
-    (void)uv_idle_init(io->loop, &io->idle);
-    io->prepare.data = io;
-    io->idle.data = io;
-    (void)uv_prepare_start(&io->prepare, on_prepare);
-    io->handles += 3;
-}
-
 void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct mem *mem)
 {
     io->front = front;
@@ -94,7 +255,14 @@ void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct 
     list_init(&io->calls_free);
     buffer_init(&io->gather, mem, SIZE_MAX / 2);
     io->read_buffer = mem_alloc(mem, FRONT_READ_SIZE);
-    io_open_handles(io);
+    timers_init(&io->timers, io->loop, io->mem);
+    (void)uv_prepare_init(io->loop, &io->prepare);
+    (void)uv_idle_init(io->loop, &io->idle);
+    io->prepare.data = io;
+    io->idle.data = io;
+    io->timers.handle.data = io;
+    (void)uv_prepare_start(&io->prepare, on_prepare);
+    io->handles += 3;
 }
 
 static void on_wake(uv_async_t *wake)
@@ -104,17 +272,10 @@ static void on_wake(uv_async_t *wake)
 
 enum status io_open_boxes(struct io_thread *io, const struct mem *mem)
 {
-    if (mailbox_init(&io->orders, mem) != STATUS_OK)
+    if (uv_async_init(io->loop, &io->wake, on_wake) != 0)
         return STATUS_NO_MEMORY;
-    if (mailbox_init(&io->news, mem) != STATUS_OK) {
-        mailbox_release(&io->orders);
-        return STATUS_NO_MEMORY;
-    }
-    if (uv_async_init(io->loop, &io->wake, on_wake) != 0) {
-        mailbox_release(&io->orders);
-        mailbox_release(&io->news);
-        return STATUS_NO_MEMORY;
-    }
+    mailbox_init(&io->orders, mem);
+    mailbox_init(&io->news, mem);
     io->wake.data = io;
     io->posts = true;
     io->handles++;
@@ -172,12 +333,6 @@ static void on_own_handle_closed(uv_handle_t *handle)
     io_handle_closed(handle->data);
 }
 
-static void on_timers_closed(uv_handle_t *handle)
-{
-    struct timers *timers = handle->data;
-    io_handle_closed(container_of(timers, struct io_thread, timers));
-}
-
 void io_check_end(struct io_thread *io)
 {
     if (!io->closing || io->ending || !list_empty(&io->sockets) || io->blocks > 0)
@@ -187,19 +342,14 @@ void io_check_end(struct io_thread *io)
     if (is_first(io) && io->front->threads_left > 0)
         return;
     io->ending = true;
-    uv_close((uv_handle_t *)&io->timers.handle, on_timers_closed);
+    uv_close((uv_handle_t *)&io->timers.handle, on_own_handle_closed);
     uv_close((uv_handle_t *)&io->prepare, on_own_handle_closed);
     uv_close((uv_handle_t *)&io->idle, on_own_handle_closed);
     if (io->posts)
         uv_close((uv_handle_t *)&io->wake, on_own_handle_closed);
 }
 
-void io_handle_opened(struct io_thread *io)
-{
-    io->handles++;
-}
-
-/* The last one of a thread lets its loop end, and lane_main says so. */
+/* The last one of a thread lets its loop end, and io_main says so. */
 void io_handle_closed(struct io_thread *io)
 {
     ensure(io->handles > 0);
@@ -220,7 +370,7 @@ void io_release(struct io_thread *io)
         list_remove(&stream->link);
         mem_free(io->mem, container_of(stream, struct call, stream), sizeof(struct call));
     }
-    timers_release(&io->timers);
+    heap_release(&io->timers.heap);
     buffer_release(&io->gather);
     net_loop_release(&io->net);
     mem_free(io->mem, io->read_buffer, FRONT_READ_SIZE);

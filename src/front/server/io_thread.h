@@ -5,7 +5,7 @@
  * network: sockets, HTTP/2, gRPC's framing, deadlines of calls. The handlers of the methods, and
  * all that they touch, stay on the core thread.
  *
- * Between the two travel the messages named here, through mailboxes (mailbox.h) if the I/O thread
+ * Between the two travel the messages named here, through mailboxes if the I/O thread
  * is a thread of its own, as plain calls if it is the core's. Either way neither side looks into
  * the other.
  *
@@ -37,9 +37,8 @@ struct timers {
     uv_timer_t handle;
 };
 
-/* The handle is part of the loop until it is closed by the owner, who then releases. */
+/* The handle is part of the loop until it is closed by the owner, who then frees the heap. */
 void timers_init(struct timers *timers, uv_loop_t *loop, struct mem *mem);
-void timers_release(struct timers *timers);
 void timer_init(struct timer *timer, void (*fire)(struct timer *timer));
 /* Fires once, this many milliseconds from now; replaces an earlier deadline. */
 void timer_set(struct timers *timers, struct timer *timer, uint64_t after_ms);
@@ -55,7 +54,7 @@ void timer_clear(struct timers *timers, struct timer *timer);
 
 struct mail {
     void *about;
-    uint32_t size; /* of the bytes that follow */
+    uint32_t size; /* of the bytes that follow it in a box */
     uint8_t kind;
     uint8_t code;
 };
@@ -66,18 +65,6 @@ struct mailbox {
     struct buffer waiting;
     struct buffer opened; /* being read; only its reader looks in without the mutex */
 };
-
-/* `mem` is a template: the box works with a copy of its own. Its functions may be called by any
- * thread. */
-enum status mailbox_init(struct mailbox *box, const struct mem *mem) MUST_CHECK;
-void mailbox_release(struct mailbox *box);
-/* Returns how many bytes wait, this message included. */
-size_t mailbox_post(struct mailbox *box, const struct mail *mail, struct bytes bytes);
-/* Hands every message that waits to `read`, whose bytes are borrowed for the call; returns how many
- * bytes there were. Messages that are posted meanwhile are for the next time. */
-size_t mailbox_empty(struct mailbox *box,
-                     void (*read)(void *owner, const struct mail *mail, struct bytes bytes),
-                     void *owner);
 
 /* --- I/O threads -------------------------------------------------------------------------------*/
 
@@ -109,46 +96,21 @@ enum order {
 
 #define METHODS_MAX 96
 
-/* What is counted of the calls of one method. */
-enum method_stat {
+/* What is counted: of connections, under no method; and of the calls of each method. */
+enum io_stat {
+    CONNECTIONS_ACCEPTED,
+    CONNECTIONS_REFUSED,
+    CONNECTIONS_ABUSED,
+    BYTES_RECEIVED,
+    BYTES_SENT,
     METHOD_STARTED,
     METHOD_RECEIVED, /* messages */
     METHOD_SENT,
     METHOD_TOOK_NS,
     METHOD_TOOK,                                      /* a histogram's buckets */
     METHOD_HANDLED = METHOD_TOOK + HISTOGRAM_BUCKETS, /* by code */
-    METHOD_STATS = METHOD_HANDLED + GRPC_CODES,
+    IO_STATS = METHOD_HANDLED + GRPC_CODES,
 };
-
-/* Counted by the I/O thread, read by the core whenever somebody wants to know. */
-struct io_stats {
-    _Atomic uint64_t connections_refused;
-    _Atomic uint64_t connections_accepted;
-    _Atomic uint64_t connections_abused;
-    _Atomic uint64_t calls_finished;
-    _Atomic uint64_t calls_failed;
-    _Atomic uint64_t bytes_received;
-    _Atomic uint64_t bytes_sent;
-    _Atomic uint64_t methods[METHODS_MAX + 1][METHOD_STATS]; /* by method.number */
-};
-
-/* Only one thread writes, so this is no more than an addition. */
-static inline void stat_add(_Atomic uint64_t *stat, uint64_t value)
-{
-    atomic_store_explicit(stat, atomic_load_explicit(stat, memory_order_relaxed) + value,
-                          memory_order_relaxed);
-}
-
-static inline uint64_t stat_get(const _Atomic uint64_t *stat)
-{
-    return atomic_load_explicit(stat, memory_order_relaxed);
-}
-
-static inline void stat_method(struct io_stats *stats, const struct method *method, unsigned stat,
-                               uint64_t value)
-{
-    stat_add(&stats->methods[method != NULL ? method->number : 0][stat], value);
-}
 
 struct io_thread {
     struct front *front;
@@ -174,7 +136,7 @@ struct io_thread {
     bool ending;      /* its handles are being closed */
     bool ended;       /* the core knows that nothing is left of it */
     uint32_t handles; /* of the loop's that are not closed yet */
-    struct io_stats stats;
+    _Atomic uint64_t stats[METHODS_MAX + 1][IO_STATS]; /* by method.number; the core reads them */
 
     /* Of an I/O thread that posts. */
     struct mailbox orders; /* for the I/O thread; */
@@ -189,6 +151,15 @@ struct io_thread {
     uv_thread_t thread;
     bool running;
 };
+
+/* Only one thread writes, so this is no more than an addition. `method` may be NULL. */
+static inline void io_count(struct io_thread *io, const struct method *method, unsigned stat,
+                            uint64_t more)
+{
+    _Atomic uint64_t *count = &io->stats[method != NULL ? method->number : 0][stat];
+    atomic_store_explicit(count, atomic_load_explicit(count, memory_order_relaxed) + more,
+                          memory_order_relaxed);
+}
 
 /* `loop` is the core's for the first I/O thread. */
 void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct mem *mem);
@@ -208,8 +179,7 @@ void io_wake(struct io_thread *io);
 void io_go_on(struct io_thread *io);
 void io_flush(struct io_thread *io);
 bool io_busy(const struct io_thread *io);
-/* A handle of the loop was opened, or closed. */
-void io_handle_opened(struct io_thread *io);
+/* A handle of the loop was closed. */
 void io_handle_closed(struct io_thread *io);
 /* Ends an I/O thread that is closing, once nothing of it is left. */
 void io_check_end(struct io_thread *io);

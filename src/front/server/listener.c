@@ -4,24 +4,10 @@
 
 #define BACKLOG 1024
 
-struct front_listener {
-    struct front *front;
-    struct net_address address;
-    struct front_protocol *protocol; /* NULL: the first bytes tell */
-    bool open;
-    bool pages_only;
-    bool plain; /* is spoken there; */
-    bool tls;   /* is spoken there */
-    union net_handle handle;
-};
-
 static void on_connection(uv_stream_t *stream, int status)
 {
-    struct front_listener *listener = stream->data;
-    struct net_tls *tls = listener->tls ? listener->front->config.tls : NULL;
     if (status == 0)
-        front_socket_accept(listener->front, stream, tls, listener->plain, listener->pages_only,
-                            listener->protocol);
+        front_socket_accept(stream->data, stream);
 }
 
 /* The listener that an earlier URL has made at the same place: the two differ in http and https. */
@@ -52,13 +38,11 @@ static const char *listener_open(struct front_listener *listener, const char *ur
         return "it is in use for another protocol; choose another port";
     if (there != NULL && there->pages_only != listener->pages_only)
         return "it is an address for clients, who get the metrics there too";
-    if (there != NULL) {
-        there->plain |= !listener->address.tls;
-        there->tls |= listener->address.tls;
+    struct front_listener *serving = there != NULL ? there : listener;
+    serving->plain |= !listener->address.tls;
+    serving->tls |= listener->address.tls;
+    if (there != NULL)
         return NULL;
-    }
-    listener->plain = !listener->address.tls;
-    listener->tls = listener->address.tls;
     listener->handle.any.data = listener;
     listener->open = true;
     listener->front->handles++;
@@ -104,23 +88,4 @@ void front_listeners_close(struct front *front)
             uv_close(&listener->handle.any, on_closed);
         listener->open = false;
     }
-}
-
-void front_listeners_free(struct front *front)
-{
-    mem_free(front->mem, front->listeners,
-             (front->config.listen_urls_count + 1) * sizeof *front->listeners);
-}
-
-uint16_t front_port(const struct front *front, uint32_t index)
-{
-    struct sockaddr_storage at;
-    int size = sizeof at;
-    if (index >= front->config.listen_urls_count || !front->listeners[index].open ||
-        front->listeners[index].handle.any.type != UV_TCP ||
-        uv_tcp_getsockname(&front->listeners[index].handle.tcp, (struct sockaddr *)&at, &size) != 0)
-        return 0;
-    uint16_t port = at.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&at)->sin6_port
-                                             : ((struct sockaddr_in *)&at)->sin_port;
-    return ntohs(port);
 }

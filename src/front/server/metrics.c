@@ -1,43 +1,42 @@
-/* The etcd front's own metrics: calls by method under gRPC's usual names and etcd's, reads,
- * watches, connections. doc/operations/metrics.md says how to read each. */
+/* The server's metrics: calls by method under gRPC's usual names and etcd's, connections, budgets.
+ * doc/operations/metrics.md says how to read each. */
 #include "front/server/call.h"
-
-#include <stdio.h>
 
 #define LABELS_MAX 192
 
-/* Over all I/O threads. */
-static uint64_t counted(const struct front *front, size_t method, unsigned stat)
+uint64_t front_counted(const struct front *front, const struct method *method, unsigned stat)
 {
-    uint64_t count = stat_get(&front->core.stats.methods[method + 1][stat]);
+    uint32_t number = method != NULL ? method->number : 0;
+    uint64_t count = front->core.stats[number][stat];
     for (uint32_t i = 0; i < front->threads_count; i++)
-        count += stat_get(&front->threads[i].stats.methods[method + 1][stat]);
+        count += front->threads[i].stats[number][stat];
     return count;
 }
 
-static void add_durations(const struct front *front, size_t method, struct histogram *took)
+static void add_durations(const struct front *front, const struct method *method,
+                          struct histogram *took)
 {
-    took->sum += counted(front, method, METHOD_TOOK_NS);
+    took->sum += front_counted(front, method, METHOD_TOOK_NS);
     for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
-        uint64_t count = counted(front, method, METHOD_TOOK + i);
+        uint64_t count = front_counted(front, method, METHOD_TOOK + i);
         took->buckets[i] += count;
         took->count += count;
     }
 }
 
-static double under_way(const struct front *front, size_t method)
+static double under_way(const struct front *front, const struct method *method)
 {
     struct histogram ended = {0};
     add_durations(front, method, &ended);
-    return (double)counted(front, method, METHOD_STARTED) - (double)ended.count;
+    return (double)front_counted(front, method, METHOD_STARTED) - (double)ended.count;
 }
 
 /* The first of that name. */
-static size_t named(const struct front *front, const char *name)
+static const struct method *named(const struct front *front, const char *name)
 {
     for (size_t i = 0; i < front->methods_count; i++) {
         if (strcmp(front->methods[i].name, name) == 0)
-            return i;
+            return &front->methods[i];
     }
     panic("a metric of a method that does not exist");
 }
@@ -51,13 +50,13 @@ static const char *method_labels(const struct method *method, char labels[LABELS
 }
 
 static void write_by_method(const struct front *front, struct buffer *out, const char *name,
-                            const char *help, enum method_stat stat)
+                            const char *help, enum io_stat stat)
 {
     char labels[LABELS_MAX];
     metric_head(out, METRIC_COUNTER, name, help);
     for (size_t i = 0; i < front->methods_count; i++)
         metric_sample(out, name, method_labels(&front->methods[i], labels),
-                      (double)counted(front, i, stat));
+                      (double)front_counted(front, &front->methods[i], stat));
 }
 
 /* A rate misses the first failures unless it has seen a zero before them. Methods that nobody
@@ -68,10 +67,12 @@ static void write_handled(const struct front *front, struct buffer *out)
     char labels[LABELS_MAX];
     metric_head(out, METRIC_COUNTER, name, "Calls that came to an end, by method and code.");
     for (size_t i = 0; i < front->methods_count; i++) {
-        unsigned codes = counted(front, i, METHOD_STARTED) > 0 ? GRPC_CODES : 1;
+        unsigned codes =
+            front_counted(front, &front->methods[i], METHOD_STARTED) > 0 ? GRPC_CODES : 1;
         method_labels(&front->methods[i], labels);
         for (unsigned code = 0; code < codes; code++)
-            metric_labelled(out, name, (double)counted(front, i, METHOD_HANDLED + code),
+            metric_labelled(out, name,
+                            (double)front_counted(front, &front->methods[i], METHOD_HANDLED + code),
                             "grpc_code=\"%s\",%s", grpc_code_name(code), labels);
     }
 }
@@ -84,12 +85,12 @@ static void write_durations(const struct front *front, struct buffer *out)
     metric_head(out, METRIC_HISTOGRAM, name, "Calls, from headers to end, by method.");
     for (size_t i = 0; i < front->methods_count; i++) {
         struct histogram took = {0};
-        add_durations(front, i, &took);
+        add_durations(front, &front->methods[i], &took);
         if (took.count > 0 && !front->methods[i].waits) /* to wait for a lock is not to be slow */
             metric_buckets(out, name, method_labels(&front->methods[i], labels), &took,
                            SHORT_FIRST_NS / 1e9, 1e9);
         if (!method_lasts(&front->methods[i]))
-            add_durations(front, i, &unary);
+            add_durations(front, &front->methods[i], &unary);
     }
     metric_seconds(out, "synod_front_call_duration_seconds", "Unary calls, from headers to end.",
                    &unary, SHORT_FIRST_NS);
@@ -111,10 +112,10 @@ static void write_single_methods(const struct front *front, struct buffer *out)
         metric_seconds(out, timed[i][1], timed[i][2], &took, SHORT_FIRST_NS);
     }
     metric_counter(out, "etcd_mvcc_txn_total", "Transactions that this member was asked for.",
-                   (double)counted(front, named(front, "Txn"), METHOD_STARTED));
+                   (double)front_counted(front, named(front, "Txn"), METHOD_STARTED));
     metric_counter(out, "etcd_server_learner_promote_successes",
                    "Learners promoted through this member.",
-                   (double)counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
+                   (double)front_counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
     metric_gauge(out, "etcd_disk_defrag_inflight", "Calls of Defragment under way.",
                  under_way(front, named(front, "Defragment")));
     metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
@@ -126,7 +127,8 @@ static void write_calls(const struct front *front, struct buffer *out)
     static const char name[] = "etcd_server_client_requests_total";
     uint64_t started[2] = {0};
     for (size_t i = 0; i < front->methods_count; i++)
-        started[front->methods[i].stream] += counted(front, i, METHOD_STARTED);
+        started[front->methods[i].stream] +=
+            front_counted(front, &front->methods[i], METHOD_STARTED);
     metric_head(out, METRIC_COUNTER, name, "Calls begun, by type.");
     metric_sample(out, name, "type=\"unary\"", (double)started[0]);
     metric_sample(out, name, "type=\"stream\"", (double)started[1]);
@@ -168,9 +170,6 @@ static void write_protocols(struct front *front, struct buffer *out)
 void front_metrics_write(void *owner, struct buffer *out)
 {
     struct front *front = owner;
-    struct front_stats summed;
-    const struct front_stats *stats = &summed;
-    front_stats(front, &summed);
     if (front->config.api != NULL) {
         write_calls(front, out);
         front->config.api->metrics(front, out);
@@ -178,23 +177,24 @@ void front_metrics_write(void *owner, struct buffer *out)
     write_certificates(front, out);
     write_protocols(front, out);
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
-                   "Bytes received from clients.", (double)stats->bytes_received);
+                   "Bytes received from clients.",
+                   (double)front_counted(front, NULL, BYTES_RECEIVED));
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients.",
-                   (double)stats->bytes_sent);
+                   (double)front_counted(front, NULL, BYTES_SENT));
     metric_gauge(out, "synod_front_connections", "Connections of clients.",
-                 (double)stats->connections);
+                 (double)front->connections);
     metric_counter(out, "synod_front_connections_accepted_total", "Connections since the start.",
-                   (double)stats->connections_accepted);
+                   (double)front_counted(front, NULL, CONNECTIONS_ACCEPTED));
     metric_counter(out, "synod_front_connections_refused_total", "There were too many.",
-                   (double)stats->connections_refused);
+                   (double)front_counted(front, NULL, CONNECTIONS_REFUSED));
     metric_counter(out, "synod_front_connections_abused_total", "Closed for flooding.",
-                   (double)stats->connections_abused);
-    metric_gauge(out, "synod_front_calls", "Calls under way.", (double)stats->calls);
+                   (double)front_counted(front, NULL, CONNECTIONS_ABUSED));
+    metric_gauge(out, "synod_front_calls", "Calls under way.", (double)front->calls);
     metric_gauge(out, "synod_front_input_bytes", "Held of requests that still arrive, or wait.",
-                 (double)stats->input_bytes);
+                 (double)front->input_bytes);
     metric_gauge(out, "synod_front_held_bytes", "Held of answers that wait for their clients.",
-                 (double)stats->held_bytes);
+                 (double)front->held_bytes);
     metric_counter(out, "synod_front_calls_cut_total",
                    "Calls that ended because their clients did not read.",
-                   (double)stats->calls_cut);
+                   (double)front->calls_cut);
 }

@@ -16,7 +16,7 @@ static void on_probe(struct timer *timer)
 
 struct stream *raw_open(struct front_socket *socket)
 {
-    socket->session = front_session_open_plain(socket, NULL);
+    socket->session = front_session_open_plain(socket);
     struct stream *stream = stream_new(socket->session, 1);
     stream->method = &socket->protocol->method;
     stream->responding = true; /* there are no headers to send */
@@ -41,8 +41,7 @@ void raw_read(struct stream *stream, bool allowed)
 static void hand_over(struct stream *stream, enum news news, struct bytes bytes)
 {
     stream->held = true;
-    stream->known = true;
-    io_tell(stream->session->io, news, container_of(stream, struct call, stream), bytes);
+    stream_tell(stream, news, bytes);
 }
 
 void raw_receive(struct stream *stream, struct bytes bytes)

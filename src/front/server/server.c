@@ -2,22 +2,48 @@
 #include "front/server/call.h"
 
 #define MIB (UINT64_C(1024) * 1024)
-#define NS_PER_SECOND UINT64_C(1000000000)
 #define TURN_NS UINT64_C(4000000) /* for calls that go on before the turn ends */
 
 const struct replica_status *front_status(struct front *front)
 {
-    if (!front->standing.fresh) {
-        replica_status(front->replica, &front->standing.status);
-        front->standing.fresh = true;
+    if (!front->status_fresh) {
+        replica_status(front->replica, &front->status);
+        front->status_fresh = true;
     }
-    return &front->standing.status;
+    return &front->status;
 }
 
 bool front_leaderless(struct front *front)
 {
     const struct replica_status *status = front_status(front);
     return status->leader == 0 && status->leaderless_ns > front->config.leaderless_ns_max;
+}
+
+bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind)
+{
+    uint32_t count;
+    const struct alarm *alarms = machine_alarms(front_machine(front), &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (alarms[i].kind == kind && alarms[i].member == member)
+            return true;
+    }
+    return false;
+}
+
+bool front_corrupt(struct front *front)
+{
+    const struct replica_status *status = front_status(front);
+    return status->diverged || front_has_alarm(front, status->member, ALARM_CORRUPT);
+}
+
+enum refusal front_admit(struct front *front, const struct command *command, size_t size)
+{
+    if (front_corrupt(front) && command->kind != COMMAND_ALARM)
+        return REFUSAL_CORRUPT;
+    enum refusal refusal = command_check(command, front->config.txn_ops_max);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    return size > front->config.request_bytes_max ? REFUSAL_TOO_LARGE : REFUSAL_NONE;
 }
 
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields)
@@ -47,7 +73,7 @@ static void run_calls(struct front *front)
 
 void front_turn(struct front *front)
 {
-    front->standing.fresh = false;
+    front->status_fresh = false;
     io_go_on(&front->core);
     if (front->api_due)
         front->api_due = front->config.api->turn(front);
@@ -72,8 +98,7 @@ static void on_leader_check(struct timer *timer)
         timer_set(front_timers(front), &front->leader_timer, FRONT_LEADER_CHECK_MS);
 }
 
-/* --- Other I/O threads
- * ------------------------------------------------------------------------------*/
+/* --- Other I/O threads -------------------------------------------------------------------------*/
 
 struct io_thread *front_io_for(struct front *front)
 {
@@ -128,16 +153,9 @@ static enum status front_start_threads(struct front *front, struct text *error)
 
 /* --- Beginning --------------------------------------------------------------------------------*/
 
-static void default_u64(uint64_t *value, uint64_t otherwise)
+static uint64_t or_else(uint64_t value, uint64_t otherwise)
 {
-    if (*value == 0)
-        *value = otherwise;
-}
-
-static void default_u32(uint32_t *value, uint32_t otherwise)
-{
-    if (*value == 0)
-        *value = otherwise;
+    return value != 0 ? value : otherwise;
 }
 
 /* What may wait for clients follows the memory that there is, as the quota does. */
@@ -153,25 +171,16 @@ static uint64_t output_bytes(struct replica *replica)
 
 static void config_complete(struct front_config *config)
 {
-    default_u64(&config->request_bytes_max, 3 * MIB / 2);
-    default_u32(&config->txn_ops_max, 128);
-    default_u32(&config->streams_max, 65536);
-    default_u32(&config->connections_max, 16384);
-    default_u64(&config->progress_interval_ns, 600 * NS_PER_SECOND);
-    default_u64(&config->leaderless_ns_max, 3 * NS_PER_SECOND);
-    default_u64(&config->input_bytes_max, 256 * MIB);
-    default_u64(&config->output_bytes_max, output_bytes(config->replica));
-    default_u64(&config->token_ttl_s, 300);
-    default_u32(&config->bcrypt_cost, 10);
-}
-
-static void front_init_memory(struct front *front)
-{
-    arena_init(&front->arena, front->mem);
-    arena_init(&front->slice, front->mem);
-    buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
-    logins_init(&front->logins, front->mem);
-    passwords_init(&front->passwords);
+    config->request_bytes_max = or_else(config->request_bytes_max, 3 * MIB / 2);
+    config->txn_ops_max = (uint32_t)or_else(config->txn_ops_max, 128);
+    config->streams_max = (uint32_t)or_else(config->streams_max, 65536);
+    config->connections_max = (uint32_t)or_else(config->connections_max, 16384);
+    config->progress_interval_ns = or_else(config->progress_interval_ns, 600 * SECOND);
+    config->leaderless_ns_max = or_else(config->leaderless_ns_max, 3 * SECOND);
+    config->input_bytes_max = or_else(config->input_bytes_max, 256 * MIB);
+    config->output_bytes_max = or_else(config->output_bytes_max, output_bytes(config->replica));
+    config->token_ttl_s = or_else(config->token_ttl_s, 300);
+    config->bcrypt_cost = (uint32_t)or_else(config->bcrypt_cost, 10);
 }
 
 static void add_service(struct front *front, const struct grpc_service *service)
@@ -185,12 +194,6 @@ static void add_service(struct front *front, const struct grpc_service *service)
         method->number = front->methods_count;
         ensure(method->types != NULL);
     }
-}
-
-/* Keys and values are a third longer in JSON. */
-static size_t body_bytes_max(const struct front *front)
-{
-    return (size_t)(front->config.request_bytes_max + FRONT_MESSAGE_SLACK) * 3 / 2;
 }
 
 bool front_hold(void *owner, size_t more, size_t less)
@@ -209,12 +212,15 @@ enum status front_open(const struct front_config *config, struct text *error,
     front->loop = config->loop;
     front->replica = config->replica;
     front->mem = config->mem;
-    front->standing.fresh = false;
     list_init(&front->woken);
     list_init(&front->holders);
     list_init(&front->leader_calls);
     timer_init(&front->leader_timer, on_leader_check);
-    front_init_memory(front);
+    arena_init(&front->arena, front->mem);
+    arena_init(&front->slice, front->mem);
+    buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
+    logins_init(&front->logins, front->mem);
+    list_init(&front->passwords.waiting);
     if (config->api != NULL) {
         for (const struct grpc_service *at = config->api->services; at->type != NULL; at++)
             add_service(front, at);
@@ -222,6 +228,8 @@ enum status front_open(const struct front_config *config, struct text *error,
     }
     io_open(&front->core, front, front->loop, front->mem);
     front->handles = 1; /* that I/O thread */
+    /* Keys and values are a third longer in JSON. */
+    size_t body_bytes = (size_t)(front->config.request_bytes_max + FRONT_MESSAGE_SLACK) * 3 / 2;
     front->http =
         http_front_new(&(struct http_front_config){.replica = config->replica,
                                                    .monitor = config->monitor,
@@ -230,7 +238,7 @@ enum status front_open(const struct front_config *config, struct text *error,
                                                    .owner = front,
                                                    .metrics = front_metrics_write,
                                                    .post = config->no_gateway ? NULL : gateway_post,
-                                                   .body_bytes_max = body_bytes_max(front),
+                                                   .body_bytes_max = body_bytes,
                                                    .hold = front_hold});
     enum status status = front_session_setup(front);
     if (status == STATUS_OK)
@@ -272,7 +280,8 @@ static void front_free(struct front *front)
     if (front->config.api != NULL)
         front->config.api->free(front);
     front_session_teardown(front);
-    front_listeners_free(front);
+    mem_free(front->mem, front->listeners,
+             (front->config.listen_urls_count + 1) * sizeof *front->listeners);
     http_front_free(front->http);
     arena_release(&front->arena);
     arena_release(&front->slice);
@@ -301,28 +310,4 @@ void front_close(struct front *front, void (*closed)(void *owner), void *owner)
     if (front->threads != NULL && front->threads_left == 0)
         uv_close((uv_handle_t *)&front->wake, on_wake_closed);
     io_close(&front->core);
-}
-
-static void stats_add(const struct io_stats *io, struct front_stats *stats)
-{
-    stats->connections_accepted += stat_get(&io->connections_accepted);
-    stats->connections_refused += stat_get(&io->connections_refused);
-    stats->connections_abused += stat_get(&io->connections_abused);
-    stats->calls_finished += stat_get(&io->calls_finished);
-    stats->calls_failed += stat_get(&io->calls_failed);
-    stats->bytes_received += stat_get(&io->bytes_received);
-    stats->bytes_sent += stat_get(&io->bytes_sent);
-}
-
-void front_stats(const struct front *front, struct front_stats *ret_stats)
-{
-    *ret_stats = (struct front_stats){.connections = front_connections(front),
-                                      .calls = front->calls,
-
-                                      .input_bytes = front->input_bytes,
-                                      .held_bytes = front->held_bytes,
-                                      .calls_cut = front->calls_cut};
-    stats_add(&front->core.stats, ret_stats);
-    for (uint32_t i = 0; i < front->threads_count; i++)
-        stats_add(&front->threads[i].stats, ret_stats);
 }

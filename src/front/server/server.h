@@ -26,7 +26,7 @@ struct monitor;
 enum access {
     ACCESS_ROOT,  /* what the table does not say is for root alone */
     ACCESS_USER,  /* any of them */
-    ACCESS_ASKED, /* it depends on what is asked for: its handler asks (access.h), or the machine */
+    ACCESS_ASKED, /* it depends on what is asked for: its handler asks (access.c), or the machine */
     ACCESS_ANYBODY, /* nobody has to say who he is */
 };
 
@@ -41,7 +41,7 @@ struct method {
     /* Its one message waits until the local state is linearizable. Who may ask is judged on that:
      * a member that was cut off does not know yet whether anybody has to say who he is. */
     bool fresh;
-    bool raw; /* not in the table: it is a whole connection of another protocol (raw.h) */
+    bool raw; /* not in the table: it is a whole connection of another protocol */
     /* A message arrived. A unary call gets one at most; a call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
     /* In its place: gets the message decoded, as the type that proto/ names. */
@@ -107,7 +107,7 @@ enum audit_mode {
     AUDIT_ALL,
 };
 
-/* Another protocol, whose connections this front carries (raw.h). */
+/* Another protocol, whose connections this front carries. */
 struct front_protocol {
     struct method method; /* its name is the scheme of the protocol's URLs; with an "s", in TLS */
     uint8_t first_byte;   /* by which its clients are known on a port that is shared */
@@ -157,8 +157,7 @@ struct front_config {
     uint32_t bcrypt_cost; /* of new passwords: each more doubles the work; 10 */
     /* Connections of clients are carried by so many threads besides the core's; 0: by that one. */
     uint32_t threads;
-    struct mem
-        threads_mem; /* template of an allocator for them: its functions are for any thread */
+    struct mem threads_mem; /* a template: its functions are for any thread */
 };
 
 /* Listens on every URL. On failure `error` says which address and why. */
@@ -169,24 +168,5 @@ enum status front_open(const struct front_config *config, struct text *error,
 void front_stop(struct front *front);
 /* Ends everything now; frees the front when the loop has let go of it, then calls `closed`. */
 void front_close(struct front *front, void (*closed)(void *owner), void *owner);
-/* The port that the listener of a URL got (for URLs with port 0). */
-uint16_t front_port(const struct front *front, uint32_t index);
-
-struct front_stats {
-    uint64_t connections;          /* open now */
-    uint64_t connections_accepted; /* since the start */
-    uint64_t connections_refused;  /* there were too many */
-    uint64_t connections_abused;   /* closed for flooding */
-    uint64_t calls;                /* under way now */
-    uint64_t calls_finished;
-    uint64_t calls_failed; /* of those, with another code than 0 */
-    uint64_t bytes_received;
-    uint64_t bytes_sent;
-    uint64_t input_bytes; /* held now of requests that still arrive, or wait */
-    uint64_t held_bytes;  /* by calls whose answers wait for their clients */
-    uint64_t calls_cut;   /* for what they held, since the start */
-};
-
-void front_stats(const struct front *front, struct front_stats *ret_stats);
 
 #endif

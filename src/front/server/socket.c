@@ -39,7 +39,7 @@ static void on_closed(struct net_stream *stream)
     struct io_thread *io = socket->io;
     bool detached = stream->detached;
     list_remove(&socket->link);
-    if (!socket->moved)
+    if (!socket->uncounted)
         atomic_fetch_sub_explicit(&io->front->connections, 1, memory_order_relaxed);
     mem_free(io->mem, socket, sizeof *socket);
     io_check_end(io);
@@ -83,23 +83,19 @@ static void receive_http(struct front_socket *socket, struct bytes bytes)
         timer_set(&socket->io->timers, &socket->timer, HANDSHAKE_MS);
 }
 
-static void receive_http2(struct front_socket *socket, struct bytes bytes)
-{
-    if (!front_session_receive(socket->session, bytes))
-        socket->ending = true;
-    front_socket_touch(socket);
-}
-
 static void receive_known(struct front_socket *socket, struct bytes bytes)
 {
     if (bytes.size == 0 || socket->ending)
         return;
-    if (socket->raw != NULL)
+    if (socket->raw != NULL) {
         raw_receive(socket->raw, bytes);
-    else if (socket->session != NULL)
-        receive_http2(socket, bytes);
-    else
+    } else if (socket->session != NULL) {
+        if (!front_session_receive(socket->session, bytes))
+            socket->ending = true;
+        front_socket_touch(socket);
+    } else {
         receive_http(socket, bytes);
+    }
 }
 
 static void socket_open_session(struct front_socket *socket)
@@ -109,7 +105,7 @@ static void socket_open_session(struct front_socket *socket)
         return;
     }
     socket->raw = raw_open(socket);
-    front_socket_established(socket);
+    timer_clear(&socket->io->timers, &socket->timer);
 }
 
 /* Lets another I/O thread have the connection, with what was read of it; false: it stays here. */
@@ -124,11 +120,9 @@ static bool socket_move(struct front_socket *socket, struct bytes bytes)
     buffer_append(mail, bytes_of(&passage, sizeof passage));
     buffer_append(mail, bytes_of(socket->sniffed, socket->sniffed_size));
     buffer_append(mail, bytes);
-    io_order(io,
-             &(struct mail){
-                 .kind = ORDER_ADOPT, .about = socket->protocol, .size = (uint32_t)mail->size},
+    io_order(io, &(struct mail){.kind = ORDER_ADOPT, .about = socket->protocol},
              buffer_bytes(mail));
-    socket->moved = true;
+    socket->uncounted = true;
     front_socket_close(socket);
     return true;
 }
@@ -138,14 +132,12 @@ static void refusing(struct io_thread *io)
 {
     struct front *front = io->front;
     uint64_t now = uv_now(io->loop);
-    stat_add(&io->stats.connections_refused, 1);
+    io_count(io, NULL, CONNECTIONS_REFUSED, 1);
     if (now < front->refusing_ms)
         return;
     front->refusing_ms = now + REFUSING_MS;
     char line[64];
-    struct text fields = text_of(line, sizeof line);
-    text_add(&fields, ",\"connections\":");
-    text_u64(&fields, front_connections(front));
+    snprintf(line, sizeof line, ",\"connections\":%u", front_connections(front));
     front_log(front, LOG_WARN, "refusing clients: as many are connected as this member may have",
               line);
 }
@@ -185,16 +177,11 @@ static void receive_unknown(struct front_socket *socket, struct bytes bytes)
 
 void front_socket_receive(struct front_socket *socket, struct bytes bytes)
 {
-    stat_add(&socket->io->stats.bytes_received, bytes.size);
+    io_count(socket->io, NULL, BYTES_RECEIVED, bytes.size);
     if (socket->session == NULL && socket->http == NULL)
         receive_unknown(socket, bytes);
     else
         receive_known(socket, bytes);
-}
-
-void front_socket_established(struct front_socket *socket)
-{
-    timer_clear(&socket->io->timers, &socket->timer);
 }
 
 static uv_buf_t on_room(struct net_stream *stream)
@@ -221,11 +208,9 @@ static void rejecting(struct front_socket *socket, int error)
     struct text peer = text_of(host, sizeof host);
     struct text fields = text_of(line, sizeof line);
     net_stream_peer(&socket->stream, &peer);
-    text_add(&fields, ",\"remote-addr\":\"");
-    text_add(&fields, host);
-    text_add(&fields, "\",\"error\":\"");
-    text_add(&fields, net_loop_why(&socket->io->net, error));
-    text_add(&fields, "\"");
+    describe_text(&fields, "remote-addr", bytes_text(host));
+    text_add(&fields, ",\"error\":");
+    text_json(&fields, bytes_text(net_loop_why(&socket->io->net, error)));
     front_log(front, LOG_WARN, "rejected connection on client endpoint", line);
 }
 
@@ -276,7 +261,7 @@ static void on_written(struct net_stream *stream)
 static bool socket_write(struct front_socket *socket, struct bytes bytes)
 {
     uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.size);
-    stat_add(&socket->io->stats.bytes_sent, bytes.size);
+    io_count(socket->io, NULL, BYTES_SENT, bytes.size);
     int waits = net_stream_write(&socket->stream, &buf, 1, true);
     if (waits > 0) {
         (void)net_stream_read(&socket->stream, false);
@@ -340,51 +325,31 @@ void front_socket_flush(struct front_socket *socket)
 static const struct net_events events = {
     .room = on_room, .read = on_read, .written = on_written, .lost = on_lost, .closed = on_closed};
 
-struct refused {
-    struct net_stream stream;
-    struct io_thread *io;
-};
-
-static void on_refused(struct net_stream *stream)
-{
-    struct refused *refused = container_of(stream, struct refused, stream);
-    struct io_thread *io = refused->io;
-    mem_free(io->mem, refused, sizeof *refused);
-    io_handle_closed(io);
-}
-
-/* A connection too many: taken out of the kernel's queue and closed without a word, so that its
+/* A connection too many is taken out of the kernel's queue and closed without a word, so that its
  * client can try another member at once. */
-static void socket_refuse(struct io_thread *io, uv_stream_t *listener)
+void front_socket_accept(const struct front_listener *listener, uv_stream_t *queue)
 {
-    static const struct net_events refused_events = {.closed = on_refused};
-    struct refused *refused = mem_zero(io->mem, sizeof *refused);
-    refused->io = io;
-    io_handle_opened(io);
-    if (!io->stopping)
-        refusing(io);
-    (void)net_stream_accept(&refused->stream, &io->net, listener, &refused_events);
-    net_stream_close(&refused->stream);
-}
-
-void front_socket_accept(struct front *front, uv_stream_t *listener, struct net_tls *tls,
-                         bool plain_too, bool pages_only, struct front_protocol *protocol)
-{
+    struct front *front = listener->front;
     struct io_thread *io = &front->core;
+    struct net_tls *tls = listener->tls ? front->config.tls : NULL;
+    struct front_protocol *protocol = listener->protocol;
     uint32_t probes = protocol == NULL ? PROBES_MAX : 0;
+    struct front_socket *socket = socket_new(io);
+    io->handles++;
+    int error = net_stream_accept(&socket->stream, &io->net, queue, &events);
     if (io->stopping || front_connections(front) >= front->config.connections_max + probes) {
-        socket_refuse(io, listener);
+        if (!io->stopping)
+            refusing(io);
+        socket->uncounted = true;
+        front_socket_close(socket);
         return;
     }
-    struct front_socket *socket = socket_new(io);
     atomic_fetch_add_explicit(&front->connections, 1, memory_order_relaxed);
-    socket->pages_only = pages_only;
+    io_count(io, NULL, CONNECTIONS_ACCEPTED, 1);
+    socket->pages_only = listener->pages_only;
     socket->protocol = protocol;
-    stat_add(&io->stats.connections_accepted, 1);
-    io_handle_opened(io);
-    int error = net_stream_accept(&socket->stream, &io->net, listener, &events);
     if (tls != NULL)
-        net_stream_secure(&socket->stream, tls, plain_too);
+        net_stream_secure(&socket->stream, tls, listener->plain);
     if (error != 0 || net_stream_read(&socket->stream, true) != 0) {
         front_socket_close(socket);
         return;
@@ -402,7 +367,7 @@ void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
                         struct front_protocol *protocol, struct bytes bytes)
 {
     struct front_socket *socket = socket_new(io);
-    io_handle_opened(io);
+    io->handles++;
     if (net_stream_enter(&socket->stream, &io->net, passage, &events) != 0) {
         front_socket_close(socket);
         return;

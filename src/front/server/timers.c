@@ -7,7 +7,7 @@ static void timers_arm(struct timers *timers);
 
 static void on_timer(uv_timer_t *handle)
 {
-    struct timers *timers = handle->data;
+    struct timers *timers = container_of(handle, struct timers, handle);
     uint64_t now = uv_now(handle->loop);
     timers->armed_ms = 0;
     struct heap_item *top;
@@ -35,12 +35,6 @@ void timers_init(struct timers *timers, uv_loop_t *loop, struct mem *mem)
     timers->armed_ms = 0;
     timers->count = 0;
     (void)uv_timer_init(loop, &timers->handle);
-    timers->handle.data = timers;
-}
-
-void timers_release(struct timers *timers)
-{
-    heap_release(&timers->heap);
 }
 
 void timer_init(struct timer *timer, void (*fire)(struct timer *timer))

@@ -327,7 +327,7 @@ static void a_read_by_a_lease_that_ran_out_is_made_again(void **state)
     rig->replica->leases_lapsed = 2;
     assert_value(call_range(rig, "k"), "v");
     assert_int_equal(rig->replica->reads_checked, 3);
-    assert_int_equal(rig_stats(rig).calls, 0);
+    assert_int_equal(rig->front->calls, 0);
     rig_close(rig);
 }
 
@@ -368,7 +368,7 @@ static void a_call_that_the_client_resets_is_forgotten(void **state)
     rig_turn(rig);
     rig_reset(exchange);
     rig_turn(rig);
-    assert_int_equal(rig_stats(rig).calls, 0);
+    assert_int_equal(rig->front->calls, 0);
     fake_replica_release(rig->replica);
     rig_turn(rig);
     rig_close(rig);
@@ -382,7 +382,7 @@ static void a_closed_connection_takes_its_calls_with_it(void **state)
     for (int i = 0; i < 10; i++)
         (void)call_put(rig, "k", "v");
     rig_reconnect(rig);
-    assert_int_equal(rig_stats(rig).calls, 0);
+    assert_int_equal(rig->front->calls, 0);
     fake_replica_release(rig->replica);
     rig_close(rig);
 }
@@ -476,7 +476,7 @@ static void a_client_that_resets_and_resets_is_sent_away(void **state)
     }
     assert_true(rig->went_away);
     assert_int_equal(rig->went_away_code, NGHTTP2_ENHANCE_YOUR_CALM);
-    assert_int_equal(rig_stats(rig).connections_abused, 1);
+    assert_int_equal(front_counted(rig->front, NULL, CONNECTIONS_ABUSED), 1);
     rig_close(rig);
 }
 
@@ -493,7 +493,7 @@ static void requests_that_never_end_are_held_up_to_a_limit(void **state)
     }
     assert_false(exchanges[0]->closed);
     rig_assert_failed(exchanges[2], 8, "etcdserver: too many requests");
-    assert_true(rig_stats(rig).input_bytes <= 100000);
+    assert_true(rig->front->input_bytes <= 100000);
     rig_close(rig);
 }
 
@@ -533,7 +533,7 @@ static void requests_that_wait_are_held_up_to_a_limit(void **state)
         fake_replica_release(rig->replica);
         rig_turn(rig);
         assert_int_equal(exchanges[0]->grpc_status, 0);
-        assert_int_equal(rig_stats(rig).input_bytes, 0);
+        assert_int_equal(rig->front->input_bytes, 0);
     }
     rig_close(rig);
 }
@@ -562,7 +562,7 @@ static void answers_in_json_are_held_up_to_a_limit(void **state)
     assert_memory_equal(answers[0].data, "HTTP/1.1 200", 12);
     assert_memory_equal(answers[2].data, "HTTP/1.1 429", 12);
     rig_turn(rig);
-    assert_int_equal(rig_stats(rig).input_bytes, 0);
+    assert_int_equal(rig->front->input_bytes, 0);
     for (int i = 0; i < 3; i++)
         buffer_release(&answers[i]);
     rig_close(rig);
@@ -656,7 +656,7 @@ static void a_client_too_many_is_closed_and_a_probe_is_heard(void **state)
     assert_int_equal(front_connections(rig->front), 2);
     front_socket_receive(socket, bytes_text("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
     assert_int_equal(front_connections(rig->front), 1);
-    assert_int_equal(rig_stats(rig).connections_refused, 1);
+    assert_int_equal(front_counted(rig->front, NULL, CONNECTIONS_REFUSED), 1);
     struct buffer answer = raw_answer(rig, "GET /version HTTP/1.1\r\nHost: a\r\n\r\n", 100);
     assert_memory_equal(answer.data, "HTTP/1.1 200 OK", 15);
     buffer_release(&answer);

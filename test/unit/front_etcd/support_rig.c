@@ -258,13 +258,6 @@ static void rig_turn_front(struct rig *rig)
     }
 }
 
-struct front_stats rig_stats(const struct rig *rig)
-{
-    struct front_stats stats;
-    front_stats(rig->front, &stats);
-    return stats;
-}
-
 void rig_turn(struct rig *rig)
 {
     bool moved = true;

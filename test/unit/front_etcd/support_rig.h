@@ -56,7 +56,6 @@ void rig_close(struct rig *rig);
 /* The client alone: what it would send and what it is sent is up to the caller. */
 void rig_open_client(struct rig *rig);
 void rig_close_client(struct rig *rig);
-struct front_stats rig_stats(const struct rig *rig);
 /* A new connection in place of the first. */
 void rig_reconnect(struct rig *rig);
 /* Carries bytes until nothing moves any more. */

@@ -173,6 +173,14 @@ static void on_stop(uv_async_t *stop)
     front_close(server->front, on_front_closed, server);
 }
 
+static uint16_t port_of(const struct front *front)
+{
+    struct sockaddr_in at;
+    int size = sizeof at;
+    assert_int_equal(uv_tcp_getsockname(&front->listeners->handle.tcp, (void *)&at, &size), 0);
+    return ntohs(at.sin_port);
+}
+
 static void server_open(struct server *server, struct front_config config)
 {
     static const char *const urls[] = {"http://127.0.0.1:0"};
@@ -226,7 +234,7 @@ static void crowd_run(struct crowd *crowd)
 {
     struct server *server = crowd->server;
     for (unsigned i = 0; i < CLIENTS; i++) {
-        crowd->clients[i].port = front_port(server->front, 0);
+        crowd->clients[i].port = port_of(server->front);
         crowd->clients[i].number = i;
         assert_int_equal(uv_thread_create(&crowd->threads[i], client_main, &crowd->clients[i]), 0);
     }

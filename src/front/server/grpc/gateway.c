@@ -2,6 +2,8 @@
  * message by message. */
 #include "front/server/call.h"
 
+#include <strings.h>
+
 #define MESSAGE_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
 struct gateway {
@@ -32,6 +34,53 @@ static const struct method *route_find(const struct front *front, struct bytes p
     return NULL;
 }
 
+/* --- Origins -----------------------------------------------------------------------------------*/
+
+/* Any page in a browser may post to wherever its reader can reach. Browsers, and nothing else, say
+ * which page it is, and only this member's own dashboard is let in.
+ *
+ * That the origin is the host that was asked is not enough: a foreign page can have its own name
+ * resolve to this member (DNS rebinding). So the name must be one that no stranger controls. */
+
+static bool is_advertised(const struct front_config *config, const char *host)
+{
+    struct net_address address;
+    for (uint32_t i = 0; i < config->client_urls_count; i++) {
+        if (net_address_parse(config->client_urls[i], &address) == NULL &&
+            strcasecmp(address.host, host) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool origin_allowed(const struct front_socket *socket, const struct http_request *request)
+{
+    const struct front_config *config = &socket->io->front->config;
+    char url[NET_HOST_MAX + 32];
+    struct text text = text_of(url, sizeof url);
+    struct net_address address;
+    struct sockaddr_storage numeric;
+    if (!request->from_page)
+        return true;
+    text_bytes(&text, request->origin);
+    const char *host = strstr(url, "://");
+    if (host == NULL || !bytes_equal(bytes_text(host + 3), request->host))
+        return false;
+    if (net_address_parse(url, &address) != NULL)
+        text_add(&text, ":80"); /* a browser leaves out the usual port */
+    if (text.truncated || net_address_parse(url, &address) != NULL)
+        return false;
+    for (size_t i = 0; i < config->hosts_count; i++) {
+        if (strcasecmp(config->hosts[i], address.host) == 0)
+            return true; /* with either scheme: a proxy may end TLS */
+    }
+    if (address.tls != (socket->stream.secure != NULL))
+        return false;
+    /* Over TLS the browser has found the name in this member's certificate. */
+    return address.tls || net_address_numeric(&address, &numeric) ||
+           is_advertised(config, address.host);
+}
+
 /* --- Errors -----------------------------------------------------------------------------------*/
 
 static unsigned status_of(enum grpc_code code)
@@ -57,16 +106,11 @@ static unsigned status_of(enum grpc_code code)
 /* As etcd 3.4 and 3.5 say it, and as 3.6 does. */
 static void add_error(struct buffer *json, enum grpc_code code, const char *text)
 {
-    char number[32];
-    struct text end = text_of(number, sizeof number);
     buffer_append(json, bytes_text("{\"error\":"));
     json_quoted(json, bytes_text(text));
     buffer_append(json, bytes_text(",\"message\":"));
     json_quoted(json, bytes_text(text));
-    text_add(&end, ",\"code\":");
-    text_u64(&end, code);
-    text_add(&end, "}");
-    buffer_append(json, bytes_text(number));
+    buffer_print(json, ",\"code\":%d}", code);
 }
 
 static void refuse(struct gateway *gateway, enum grpc_code code, const char *text)
@@ -87,7 +131,7 @@ static struct gateway *gateway_of(struct front_socket *socket)
         return socket->gateway;
     struct gateway *gateway = mem_zero(mem, sizeof *gateway);
     gateway->socket = socket;
-    gateway->session = front_session_open_plain(socket, gateway);
+    gateway->session = front_session_open_plain(socket);
     buffer_init(&gateway->json, mem, MESSAGE_BYTES_MAX * 2);
     framing_init(&gateway->framing, mem, MESSAGE_BYTES_MAX);
     socket->gateway = gateway;
@@ -169,7 +213,7 @@ bool gateway_post(void *owner, const struct http_request *request, struct bytes 
     struct buffer messages;
     buffer_init(&messages, socket->io->mem, INT32_MAX);
     timer_clear(&socket->io->timers, &socket->timer); /* the call has its own limits */
-    if (!gateway_origin_allowed(socket, request))
+    if (!origin_allowed(socket, request))
         refuse(gateway, GRPC_PERMISSION_DENIED,
                "synod: only this member's own page may send requests: open it by its address, or "
                "add its name to --host-whitelist");
@@ -282,8 +326,7 @@ bool gateway_busy(const struct gateway *gateway)
 
 void gateway_stop(struct gateway *gateway)
 {
-    if (gateway_busy(gateway) && gateway->stream->method != NULL &&
-        method_lasts(gateway->stream->method))
+    if (gateway_busy(gateway) && method_lasts(gateway->stream->method))
         stream_fail(gateway->stream, failure_stopped);
 }
 

@@ -1,10 +1,11 @@
 /* No message is ever unfolded: JSON becomes the encoded form at once, and back. */
+#include "front/http/exposition.h"
 #include "front/server/grpc/encoding.h"
 
 #include "front/server/users/token.h"
 
+#include <ctype.h>
 #include <openssl/evp.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #define DEPTH_MAX 32u
@@ -24,10 +25,8 @@ static bool same_name(const char *a, const char *b)
             a++;
         while (*b == '_')
             b++;
-        char x = *a >= 'A' && *a <= 'Z' ? (char)(*a + 32) : *a;
-        char y = *b >= 'A' && *b <= 'Z' ? (char)(*b + 32) : *b;
-        if (x != y || x == '\0')
-            return x == y;
+        if (tolower((uint8_t)*a) != tolower((uint8_t)*b) || *a == '\0')
+            return *a == *b;
     }
 }
 
@@ -140,18 +139,12 @@ static bool put_value(struct buffer *out, const ProtobufCFieldDescriptor *field,
 static bool put_field(struct buffer *out, const ProtobufCFieldDescriptor *field,
                       const json_t *value, unsigned depth, struct text *error)
 {
-    size_t i;
-    json_t *element;
     if (field->label != PROTOBUF_C_LABEL_REPEATED)
         return put_value(out, field, value, depth, error);
-    if (!json_is_array(value))
-        return false;
-    json_array_foreach(value, i, element)
-    {
-        if (!put_value(out, field, element, depth, error))
-            return false;
-    }
-    return true;
+    bool good = json_is_array(value);
+    for (size_t i = 0; good && i < json_array_size(value); i++)
+        good = put_value(out, field, json_array_get(value, i), depth, error);
+    return good;
 }
 
 static bool put_object(struct buffer *out, const json_t *object,
@@ -185,11 +178,6 @@ bool json_to_message(const json_t *object, const ProtobufCMessageDescriptor *typ
 
 /* --- Messages into JSON -----------------------------------------------------------------------*/
 
-static void add(struct buffer *out, const char *text)
-{
-    buffer_append(out, bytes_text(text));
-}
-
 /* Texts are UTF-8, which needs no escapes but for the quote, the backslash and control characters.
  */
 void json_quoted(struct buffer *out, struct bytes text)
@@ -197,15 +185,12 @@ void json_quoted(struct buffer *out, struct bytes text)
     buffer_u8(out, '"');
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
-        char escaped[8];
         if (c == '"' || c == '\\')
             buffer_u8(out, '\\');
-        if (c >= ' ') {
+        if (c >= ' ')
             buffer_u8(out, c);
-        } else {
-            snprintf(escaped, sizeof escaped, "\\u%04x", c);
-            add(out, escaped);
-        }
+        else
+            buffer_print(out, "\\u%04x", c);
     }
     buffer_u8(out, '"');
 }
@@ -223,23 +208,20 @@ static void add_base64(struct buffer *out, struct bytes bytes)
 
 static void add_number(struct buffer *out, const ProtobufCFieldDescriptor *field, uint64_t value)
 {
-    char number[32];
     const ProtobufCEnumValue *name = NULL;
     if (field->type == PROTOBUF_C_TYPE_ENUM)
         name = protobuf_c_enum_descriptor_get_value(field->descriptor, (int)value);
-    if (field->type == PROTOBUF_C_TYPE_BOOL)
-        snprintf(number, sizeof number, "%s", value != 0 ? "true" : "false");
-    else if (field->type == PROTOBUF_C_TYPE_INT64)
-        snprintf(number, sizeof number, "\"%lld\"", (long long)value);
-    else if (field->type == PROTOBUF_C_TYPE_UINT64)
-        snprintf(number, sizeof number, "\"%llu\"", (unsigned long long)value);
-    else
-        snprintf(number, sizeof number, "%lld",
-                 field->type == PROTOBUF_C_TYPE_UINT32 ? (long long)value : (int)value);
     if (name != NULL)
         json_quoted(out, bytes_text(name->name));
+    else if (field->type == PROTOBUF_C_TYPE_BOOL)
+        buffer_print(out, "%s", value != 0 ? "true" : "false");
+    else if (field->type == PROTOBUF_C_TYPE_INT64)
+        buffer_print(out, "\"%lld\"", (long long)value);
+    else if (field->type == PROTOBUF_C_TYPE_UINT64)
+        buffer_print(out, "\"%llu\"", (unsigned long long)value);
     else
-        add(out, number);
+        buffer_print(out, "%lld",
+                     field->type == PROTOBUF_C_TYPE_UINT32 ? (long long)value : (int)value);
 }
 
 static bool add_packed(struct buffer *out, const ProtobufCFieldDescriptor *field,
@@ -247,7 +229,7 @@ static bool add_packed(struct buffer *out, const ProtobufCFieldDescriptor *field
 {
     struct reader r = reader_of(numbers);
     for (const char *comma = ""; reader_left(&r) > 0 && !r.failed; comma = ",") {
-        add(out, comma);
+        buffer_append(out, bytes_text(comma));
         add_number(out, field, read_varint(&r));
     }
     return !r.failed;

@@ -1,5 +1,5 @@
 /* The glue between nghttp2 and the calls: its callbacks, what a session may cost, and the two ways
- * that bytes go through it. See session.h for how the windows work. */
+ * that bytes go through it. */
 #include "front/server/call.h"
 
 #define CALLS_MAX 262144U
@@ -45,7 +45,7 @@ static void session_charge(struct front_session *session, uint32_t *left)
     static const char too_many[] = "too_many_pings"; /* gRPC clients look for it */
     bool pings = left == &session->pings;
     session->abused = true;
-    stat_add(&session->io->stats.connections_abused, 1);
+    io_count(session->io, NULL, CONNECTIONS_ABUSED, 1);
     (void)nghttp2_submit_goaway(
         session->http2, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(session->http2),
         NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)too_many, pings ? sizeof too_many - 1 : 0);
@@ -53,15 +53,15 @@ static void session_charge(struct front_session *session, uint32_t *left)
 
 /* --- Callbacks: what came in ------------------------------------------------------------------*/
 
-static struct stream *session_stream(nghttp2_session *http2, int32_t id)
+static bool is_request(const nghttp2_frame *frame)
 {
-    return nghttp2_session_get_stream_user_data(http2, id);
+    return frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST;
 }
 
 static int on_begin_headers(nghttp2_session *http2, const nghttp2_frame *frame, void *user)
 {
     struct front_session *session = user;
-    if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+    if (!is_request(frame))
         return 0;
     if (atomic_load_explicit(&session->io->front->calls, memory_order_relaxed) >= CALLS_MAX)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
@@ -76,7 +76,7 @@ static int on_header(nghttp2_session *http2, const nghttp2_frame *frame, const u
 {
     (void)flags;
     (void)user;
-    struct stream *stream = session_stream(http2, frame->hd.stream_id);
+    struct stream *stream = nghttp2_session_get_stream_user_data(http2, frame->hd.stream_id);
     if (stream == NULL)
         return 0;
     /* 32 bytes a field, as HTTP/2 counts them; trailers count as well. */
@@ -84,17 +84,9 @@ static int on_header(nghttp2_session *http2, const nghttp2_frame *frame, const u
     if (cost > HEADER_BYTES_MAX - stream->header_bytes)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     stream->header_bytes += (uint32_t)cost;
-    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST)
+    if (is_request(frame))
         stream_header(stream, bytes_of(name, name_size), bytes_of(value, value_size));
     return 0;
-}
-
-static void on_headers_complete(struct stream *stream, const nghttp2_frame *frame)
-{
-    if (frame->headers.cat == NGHTTP2_HCAT_REQUEST)
-        stream_begin(stream);
-    if (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
-        stream_half_close(stream);
 }
 
 static void on_alive(struct front_session *session)
@@ -108,19 +100,19 @@ static void on_alive(struct front_session *session)
 static int on_frame(nghttp2_session *http2, const nghttp2_frame *frame, void *user)
 {
     struct front_session *session = user;
-    struct stream *stream =
-        frame->hd.stream_id == 0 ? NULL : session_stream(http2, frame->hd.stream_id);
+    struct stream *stream = frame->hd.stream_id == 0
+                                ? NULL
+                                : nghttp2_session_get_stream_user_data(http2, frame->hd.stream_id);
     switch (frame->hd.type) {
     case NGHTTP2_HEADERS:
-        if (stream != NULL)
-            on_headers_complete(stream, frame);
-        break;
     case NGHTTP2_DATA:
+        if (stream != NULL && is_request(frame))
+            stream_begin(stream);
         if (stream != NULL && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
             stream_half_close(stream);
         break;
     case NGHTTP2_SETTINGS:
-        front_socket_established(session->socket);
+        timer_clear(&session->io->timers, &session->socket->timer); /* the handshake is over */
         break;
     case NGHTTP2_RST_STREAM:
         session_charge(session, &session->resets);
@@ -142,7 +134,7 @@ static int on_data(nghttp2_session *http2, uint8_t flags, int32_t id, const uint
 {
     (void)flags;
     (void)user;
-    struct stream *stream = session_stream(http2, id);
+    struct stream *stream = nghttp2_session_get_stream_user_data(http2, id);
     (void)nghttp2_session_consume_connection(http2, size);
     if (stream != NULL)
         stream_data(stream, bytes_of(data, size));
@@ -153,7 +145,7 @@ static int on_stream_close(nghttp2_session *http2, int32_t id, uint32_t error, v
 {
     (void)error;
     (void)user;
-    struct stream *stream = session_stream(http2, id);
+    struct stream *stream = nghttp2_session_get_stream_user_data(http2, id);
     if (stream != NULL)
         stream_gone(stream);
     return 0;
@@ -171,13 +163,9 @@ static int on_send_data(nghttp2_session *http2, nghttp2_frame *frame, const uint
     struct buffer *gather = &session->io->gather;
     if (gather->size >= FRONT_GATHER_SIZE)
         return NGHTTP2_ERR_WOULDBLOCK;
-    size_t padding = frame->data.padlen;
+    ensure(frame->data.padlen == 0); /* nobody asks nghttp2 for any */
     buffer_append(gather, bytes_of(head, 9));
-    if (padding > 0)
-        buffer_u8(gather, (uint8_t)(padding - 1));
     buffer_append(gather, bytes_of(stream->output.data + stream->output_sent, size));
-    for (size_t i = 1; i < padding; i++)
-        buffer_u8(gather, 0);
     stream_output_taken(stream, size);
     session->pings = PINGS_BURST; /* who is being answered may measure the way */
     return 0;
@@ -189,7 +177,7 @@ static int on_frame_sent(nghttp2_session *http2, const nghttp2_frame *frame, voi
     (void)user;
     if (frame->hd.type != NGHTTP2_HEADERS || !(frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
         return 0;
-    struct stream *stream = session_stream(http2, frame->hd.stream_id);
+    struct stream *stream = nghttp2_session_get_stream_user_data(http2, frame->hd.stream_id);
     if (stream != NULL)
         stream->delivered = stream->code == GRPC_OK;
     if (stream != NULL && !stream->half_closed)
@@ -246,13 +234,12 @@ static struct bytes certified_name(const struct front_socket *socket, bool whole
     return bytes_of(memcpy(mem_alloc(socket->io->mem, name.size), room, name.size), name.size);
 }
 
-struct front_session *front_session_open_plain(struct front_socket *socket, struct gateway *gateway)
+struct front_session *front_session_open_plain(struct front_socket *socket)
 {
     struct front_session *session = mem_zero(socket->io->mem, sizeof *session);
     session->socket = socket;
     session->io = socket->io;
-    session->gateway = gateway;
-    if (gateway == NULL)
+    if (socket->http == NULL) /* a page in a browser must not act by its certificate */
         session->certified = certified_name(socket, false);
     if (socket->protocol != NULL)
         session->subject = certified_name(socket, true);
@@ -270,15 +257,14 @@ struct front_session *front_session_open(struct front_socket *socket)
 {
     struct io_thread *io = socket->io;
     const struct front *front = io->front;
-    struct front_session *session = front_session_open_plain(socket, NULL);
+    struct front_session *session = front_session_open_plain(socket);
     session->resets = RESETS_BURST;
     session->pings = PINGS_BURST;
     session->bucket_ms = uv_now(io->loop);
-    session_memory_open(&session->memory, io->mem);
-    nghttp2_mem memory = session_memory_functions(&session->memory);
+    nghttp2_mem memory = session_memory_open(&session->memory, io->mem);
     int failed = nghttp2_session_server_new3(&session->http2, front->callbacks, session,
                                              front->options, &memory);
-    session_memory_opened(&session->memory);
+    session->memory.opening = false;
     ensure(failed == 0); /* only for want of memory, which our allocator does not report */
     nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, front->config.streams_max},

@@ -90,31 +90,18 @@ static void *memory_resize(void *at, size_t size, void *user)
     return block + 1;
 }
 
-void session_memory_open(struct session_memory *memory, struct mem *mem)
+nghttp2_mem session_memory_open(struct session_memory *memory, struct mem *mem)
 {
     void *pages =
         mmap(NULL, PAGES_SIZE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     *memory = (struct session_memory){.mem = mem, .back = PAGES_SIZE};
     memory->pages = pages == MAP_FAILED ? NULL : pages;
     memory->opening = memory->pages != NULL;
-}
-
-void session_memory_opened(struct session_memory *memory)
-{
-    memory->opening = false;
+    return (nghttp2_mem){memory, memory_alloc, memory_free, memory_zero, memory_resize};
 }
 
 void session_memory_close(struct session_memory *memory)
 {
     if (memory->pages != NULL)
         (void)munmap(memory->pages, PAGES_SIZE);
-}
-
-nghttp2_mem session_memory_functions(struct session_memory *memory)
-{
-    return (nghttp2_mem){.mem_user_data = memory,
-                         .malloc = memory_alloc,
-                         .free = memory_free,
-                         .calloc = memory_zero,
-                         .realloc = memory_resize};
 }

@@ -6,22 +6,16 @@
 #include <openssl/crypto.h>
 
 #define CALLS_FREE_MAX 1024U
-#define NS_PER_MS UINT64_C(1000000)
 
 static struct io_thread *stream_io(const struct stream *stream)
 {
     return stream->session->io;
 }
 
-static struct call *stream_call(struct stream *stream)
-{
-    return container_of(stream, struct call, stream);
-}
-
-static void stream_tell(struct stream *stream, enum news news, struct bytes bytes)
+void stream_tell(struct stream *stream, enum news news, struct bytes bytes)
 {
     stream->known = true;
-    io_tell(stream_io(stream), news, stream_call(stream), bytes);
+    io_tell(stream_io(stream), news, container_of(stream, struct call, stream), bytes);
 }
 
 /* --- Beginning and end ------------------------------------------------------------------------*/
@@ -133,7 +127,7 @@ void stream_release(struct stream *stream)
     ensure(stream->gone);
     token_release(stream);
     blob_drop(stream->text);
-    block_give_back(io, stream_call(stream));
+    block_give_back(io, container_of(stream, struct call, stream));
     front_session_let_go(session);
     io_check_end(io);
 }
@@ -164,12 +158,13 @@ static bool is_text(struct bytes bytes, const char *text)
     return bytes_equal(bytes, bytes_text(text));
 }
 
+/* One that is too long, or would end early, is none. */
 static void header_path(struct stream *stream, struct bytes value)
 {
-    stream->path_too_long = value.size > sizeof stream->path;
-    if (!stream->path_too_long && value.size > 0)
-        memcpy(stream->path, value.data, value.size);
-    stream->path_size = stream->path_too_long ? 0 : (uint8_t)value.size;
+    struct text path = text_of(stream->path, sizeof stream->path);
+    text_bytes(&path, value);
+    if (strlen(stream->path) != value.size)
+        text_cut(&path, 0);
 }
 
 static void header_method(struct stream *stream, struct bytes value)
@@ -242,18 +237,45 @@ static bool is_path(struct bytes path)
 static void begin_page(struct stream *stream)
 {
     char room[160];
-    struct text request = text_of(room, sizeof room);
-    struct bytes path = bytes_of(stream->path, stream->path_size);
+    struct bytes path = bytes_text(stream->path);
     if (!is_path(path)) {
         fail_http(stream, "404");
         return;
     }
-    text_add(&request, "GET ");
-    text_bytes(&request, path);
-    text_add(&request, " HTTP/1.1\r\nHost: synod\r\n\r\n");
+    snprintf(room, sizeof room, "GET %s HTTP/1.1\r\nHost: synod\r\n\r\n", stream->path);
     stream->method = &page_method;
     stream->taken = true;
-    stream_tell(stream, NEWS_MESSAGE, bytes_of(room, request.size));
+    stream_tell(stream, NEWS_MESSAGE, bytes_text(room));
+}
+
+/* The path is "/service/method". */
+static void begin_method(struct stream *stream)
+{
+    const struct front *front = stream_io(stream)->front;
+    char why[160];
+    char *service = stream->path + 1;
+    char *name = strrchr(service, '/');
+    bool service_known = false;
+    if (stream->path[0] != '/' || name == NULL) {
+        snprintf(why, sizeof why, "malformed method name: \"%s\"", stream->path);
+        stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, why});
+        return;
+    }
+    *name++ = '\0';
+    for (uint32_t i = 0; i < front->methods_count; i++) {
+        if (strcmp(service, front->methods[i].service->type->name) != 0)
+            continue;
+        if (strcmp(name, front->methods[i].name) == 0) {
+            stream_begin_call(stream, &front->methods[i]);
+            return;
+        }
+        service_known = true;
+    }
+    if (service_known)
+        snprintf(why, sizeof why, "unknown method %s for service %s", name, service);
+    else
+        snprintf(why, sizeof why, "unknown service %s", service);
+    stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, why});
 }
 
 void stream_begin(struct stream *stream)
@@ -278,20 +300,13 @@ void stream_begin(struct stream *stream)
         fail_http(stream, stream->post ? "415" : "405");
         return;
     }
-    char room[160];
-    struct text refusal = text_of(room, sizeof room);
-    const struct method *method =
-        method_find(stream_io(stream)->front, bytes_of(stream->path, stream->path_size), &refusal);
-    if (method == NULL)
-        stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, room});
-    else
-        stream_begin_call(stream, method);
+    begin_method(stream);
 }
 
 void stream_begin_call(struct stream *stream, const struct method *method)
 {
     stream->method = method;
-    stat_method(&stream_io(stream)->stats, stream->method, METHOD_STARTED, 1);
+    io_count(stream_io(stream), stream->method, METHOD_STARTED, 1);
     if (stream_io(stream)->stopping) {
         stream_fail(stream, failure_stopped);
         return;
@@ -303,7 +318,7 @@ void stream_begin_call(struct stream *stream, const struct method *method)
     }
     if (stream->timeout_ns > 0)
         timer_set(&stream_io(stream)->timers, &stream->deadline,
-                  stream->timeout_ns / NS_PER_MS + (stream->timeout_ns % NS_PER_MS != 0));
+                  stream->timeout_ns / MILLISECOND + (stream->timeout_ns % MILLISECOND != 0));
     if (stream->requires_leader)
         stream_tell(stream, NEWS_LEADER, BYTES_EMPTY);
 }
@@ -313,28 +328,22 @@ void stream_begin_call(struct stream *stream, const struct method *method)
 static void fail_compressed(struct stream *stream)
 {
     char room[128];
-    struct text text = text_of(room, sizeof room);
     if (stream->encoding[0] == '\0') {
         stream_fail(stream,
                     (struct failure){GRPC_INTERNAL,
                                      "grpc: compressed flag set with identity or empty encoding"});
         return;
     }
-    text_add(&text, "grpc: Decompressor is not installed for grpc-encoding \"");
-    text_add(&text, stream->encoding);
-    text_add(&text, "\"");
+    snprintf(room, sizeof room, "grpc: Decompressor is not installed for grpc-encoding \"%s\"",
+             stream->encoding);
     stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, room});
 }
 
 static void fail_too_large(struct stream *stream)
 {
     char room[128];
-    struct text text = text_of(room, sizeof room);
-    text_add(&text, "grpc: received message larger than max (");
-    text_u64(&text, stream->framing.size);
-    text_add(&text, " vs. ");
-    text_u64(&text, stream->framing.message.limit);
-    text_add(&text, ")");
+    snprintf(room, sizeof room, "grpc: received message larger than max (%u vs. %zu)",
+             stream->framing.size, stream->framing.message.limit);
     stream_fail(stream, (struct failure){GRPC_RESOURCE_EXHAUSTED, room});
 }
 
@@ -345,7 +354,7 @@ static void hand_over(struct stream *stream, struct bytes message)
         stream->held = true;
     else
         stream->taken = true;
-    stat_method(&stream_io(stream)->stats, stream->method, METHOD_RECEIVED, 1);
+    io_count(stream_io(stream), stream->method, METHOD_RECEIVED, 1);
     stream_tell(stream, NEWS_MESSAGE, message);
     if (stream->taken)
         input_release(stream);
@@ -464,3 +473,40 @@ void stream_run_woken(struct stream *stream)
     }
     input_check_end(stream);
 }
+
+/* --- Pages -------------------------------------------------------------------------------------*/
+
+/* Pages over HTTP/2. A browser or a probe that finds out in TLS that HTTP/2 is spoken uses it, and
+ * asks for the same pages as over HTTP/1.1. So it is asked in its words, and answered by the same
+ * session: here on the core thread, in a call that is none of gRPC's. */
+
+struct page {
+    struct call *call;
+    struct http_session *session;
+};
+
+static void on_answered(void *owner)
+{
+    const struct page *page = owner;
+    call_write(page->call, buffer_bytes(http_session_output(page->session)));
+    call_finish(page->call);
+}
+
+static void call_page(struct call *call, struct bytes request)
+{
+    struct page *page = call_state(call, sizeof *page);
+    page->call = call;
+    page->session = http_session_new(call->front->http, page, on_answered);
+    (void)http_session_receive(page->session, request);
+    if (!http_session_waiting(page->session))
+        on_answered(page);
+}
+
+static void call_page_over(struct call *call)
+{
+    const struct page *page = call->state;
+    http_session_free(page->session);
+}
+
+const struct method page_method = {
+    .name = "GET", .access = ACCESS_ANYBODY, .message = call_page, .over = call_page_over};

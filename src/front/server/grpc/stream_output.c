@@ -86,8 +86,7 @@ void stream_output_taken(struct stream *stream, size_t size)
     stream->output_sent = 0;
     buffer_release(&stream->output); /* streams wait by the thousand, with nothing to say */
     if (!stream->finished)
-        io_tell(stream->session->io, NEWS_DRAINED, container_of(stream, struct call, stream),
-                BYTES_EMPTY);
+        stream_tell(stream, NEWS_DRAINED, BYTES_EMPTY);
 }
 
 /* --- What the core orders ---------------------------------------------------------------------*/
@@ -153,16 +152,14 @@ void stream_output_drop(struct stream *stream)
 
 void stream_count_end(struct stream *stream, enum grpc_code code)
 {
-    struct io_stats *stats = &stream->session->io->stats;
+    struct io_thread *io = stream->session->io;
     uint64_t took = uv_hrtime() - stream->began_ns;
     unsigned bucket = 0;
     while (bucket + 1 < HISTOGRAM_BUCKETS && took >= (uint64_t)SHORT_FIRST_NS << bucket)
         bucket++;
-    stat_add(&stats->calls_finished, 1);
-    stat_add(&stats->calls_failed, code != GRPC_OK);
-    stat_method(stats, stream->method, METHOD_HANDLED + (unsigned)code, 1);
-    stat_method(stats, stream->method, METHOD_TOOK + bucket, 1);
-    stat_method(stats, stream->method, METHOD_TOOK_NS, took);
+    io_count(io, stream->method, METHOD_HANDLED + (unsigned)code, 1);
+    io_count(io, stream->method, METHOD_TOOK + bucket, 1);
+    io_count(io, stream->method, METHOD_TOOK_NS, took);
 }
 
 void stream_finish(struct stream *stream, enum grpc_code code, struct bytes text)

@@ -5,9 +5,10 @@
  * Invariant: a token is only taken if it names our method. So none can choose a weaker one. */
 #include "front/server/users/token.h"
 
+#include "front/http/exposition.h"
 #include "front/server/grpc/encoding.h"
 
-#include <jansson.h>
+#include <inttypes.h>
 #include <openssl/bio.h>
 #include <openssl/crypto.h>
 #include <openssl/ecdsa.h>
@@ -244,15 +245,6 @@ static bool verify(const struct jwt *jwt, struct bytes content, struct bytes sig
 
 /* --- Tokens -----------------------------------------------------------------------------------*/
 
-static void add_number(struct buffer *json, const char *name, uint64_t value)
-{
-    char room[48];
-    struct text text = text_of(room, sizeof room);
-    text_add(&text, name);
-    text_u64(&text, value);
-    buffer_append(json, bytes_text(room));
-}
-
 bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s,
               struct buffer *text)
 {
@@ -262,14 +254,12 @@ bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s
     if (!jwt->signs)
         return false;
     buffer_init(&json, text->mem, INT32_MAX);
-    buffer_append(&json, bytes_text("{\"alg\":\""));
-    buffer_append(&json, bytes_text(jwt->method->name));
-    buffer_append(&json, bytes_text("\",\"typ\":\"JWT\"}"));
+    buffer_print(&json, "{\"alg\":\"%s\",\"typ\":\"JWT\"}", jwt->method->name);
     base64url_encode(buffer_bytes(&json), text);
     buffer_clear(&json);
-    add_number(&json, "{\"exp\":", now_s + jwt->ttl_s);
-    add_number(&json, ",\"revision\":", who->revision);
-    buffer_append(&json, bytes_text(",\"username\":"));
+    buffer_print(&json,
+                 "{\"exp\":%" PRIu64 ",\"revision\":%" PRIu64 ",\"username\":", now_s + jwt->ttl_s,
+                 who->revision);
     json_quoted(&json, who->name);
     buffer_u8(&json, '}');
     buffer_u8(text, '.');
@@ -281,19 +271,12 @@ bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s
     return size > 0;
 }
 
-/* Where the next dot is; the size if there is none. */
-static size_t dot(struct bytes text)
+/* What stands between the two, in the room until that is used again. Empty: it is no base64. */
+static struct bytes decode(const uint8_t *begin, const uint8_t *end, struct buffer *room)
 {
-    const uint8_t *found = text.size == 0 ? NULL : memchr(text.data, '.', text.size);
-    return found == NULL ? text.size : (size_t)(found - text.data);
-}
-
-static struct bytes decode(struct bytes piece, struct buffer *room)
-{
-    size_t begin = room->size;
-    if (!base64url_decode(piece, room))
-        return BYTES_EMPTY;
-    return bytes_of(room->data + begin, room->size - begin);
+    buffer_clear(room);
+    bool good = base64url_decode(bytes_of(begin, (size_t)(end - begin)), room);
+    return good ? buffer_bytes(room) : BYTES_EMPTY;
 }
 
 static json_t *load(struct bytes json)
@@ -342,23 +325,13 @@ static bool names_method(const struct jwt *jwt, struct bytes json)
 bool jwt_verify(const struct jwt *jwt, struct bytes text, uint64_t now_s, struct buffer *room,
                 struct jwt_claims *ret_claims)
 {
-    size_t head = dot(text);
-    size_t claims =
-        head < text.size ? dot(bytes_of(text.data + head + 1, text.size - head - 1)) : 0;
-    size_t signed_size = head + 1 + claims;
-    if (signed_size >= text.size)
+    const uint8_t *first = text.size == 0 ? NULL : memchr(text.data, '.', text.size);
+    const uint8_t *last = first == NULL ? NULL : memrchr(text.data, '.', text.size);
+    if (first == last || !names_method(jwt, decode(text.data, first, room)) ||
+        !verify(jwt, bytes_of(text.data, (size_t)(last - text.data)),
+                decode(last + 1, text.data + text.size, room)))
         return false;
-    /* Whatever is decoded is smaller than the text: nothing moves what was read before. */
-    buffer_clear(room);
-    (void)buffer_extend(room, 4 * text.size + 64);
-    buffer_clear(room);
-    if (!names_method(jwt, decode(bytes_of(text.data, head), room)))
-        return false;
-    struct bytes signature =
-        decode(bytes_of(text.data + signed_size + 1, text.size - signed_size - 1), room);
-    if (!verify(jwt, bytes_of(text.data, signed_size), signature))
-        return false;
-    json_t *said = load(decode(bytes_of(text.data + head + 1, claims), room));
+    json_t *said = load(decode(first + 1, last, room));
     bool good = read_claims(said, now_s, room, ret_claims);
     json_decref(said);
     return good;

@@ -8,11 +8,6 @@
 #define MS_PER_SECOND 1000U
 #define LIFE_MAX_S (UINT64_C(1) << 40)
 
-static uint64_t wall_s(void)
-{
-    return (uint64_t)time(NULL);
-}
-
 void logins_init(struct logins *logins, struct mem *mem)
 {
     logins->mem = mem;
@@ -76,7 +71,7 @@ static bool token_read(struct front *front, struct bytes token, struct principal
 {
     const struct users *users = front_users(front);
     struct buffer *room = &front->logins.room;
-    uint64_t now = wall_s();
+    uint64_t now = (uint64_t)time(NULL);
     if (front->config.jwt != NULL) {
         struct jwt_claims claims = {0};
         bool good = jwt_verify(front->config.jwt, token, now, room, &claims);
@@ -103,7 +98,6 @@ static struct login *login_check(struct front *front, uint64_t key, struct bytes
            (logins->known.count >= LOGINS_MAX || login_oldest(logins)->until_ms <= now))
         login_forget(logins, login_oldest(logins));
     struct login *login = login_add(logins, key, token, &who);
-    login->ends = front->config.jwt != NULL;
     login->until_ms = left_s > LIFE_MAX_S ? UINT64_MAX : now + left_s * MS_PER_SECOND;
     return login;
 }
@@ -124,7 +118,7 @@ struct login *login_open(struct front *front, struct bytes token)
         login = login_check(front, key, token);
     if (login == NULL)
         return NULL;
-    if (!login->ends)
+    if (front->config.jwt == NULL)
         login->until_ms = now + front->config.token_ttl_s * MS_PER_SECOND;
     list_remove(&login->used);
     list_push(&logins->used, &login->used);
@@ -140,7 +134,7 @@ bool login_needs_secret(const struct front *front)
 bool login_issue(struct front *front, const struct principal *who, struct buffer *text)
 {
     const struct users *users = front_users(front);
-    struct token_claims claims = {*who, wall_s()};
+    struct token_claims claims = {*who, (uint64_t)time(NULL)};
     if (front->config.jwt != NULL)
         return jwt_sign(front->config.jwt, who, claims.issued_s, text);
     token_sign(users->secret, &claims, text);

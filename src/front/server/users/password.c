@@ -27,13 +27,6 @@ struct password_job {
     char hash[PASSWORD_HASH_SIZE + 1];
 };
 
-void passwords_init(struct passwords *passwords)
-{
-    list_init(&passwords->waiting);
-    passwords->waiting_count = 0;
-    passwords->running = 0;
-}
-
 /* --- On a thread of the pool ------------------------------------------------------------------*/
 
 static void on_work(uv_work_t *work)
@@ -121,8 +114,7 @@ static bool turn_of(struct passwords *passwords, const struct call *call, uint32
            of_connection < WAITING_OF_CONNECTION_MAX;
 }
 
-static struct password_job *job_begin(struct call *call, const char *password,
-                                      password_done_fn done)
+struct password_job *password_hash(struct call *call, const char *password, password_done_fn done)
 {
     struct front *front = call->front;
     struct passwords *passwords = &front->passwords;
@@ -146,15 +138,10 @@ static struct password_job *job_begin(struct call *call, const char *password,
     return job;
 }
 
-struct password_job *password_hash(struct call *call, const char *password, password_done_fn done)
-{
-    return job_begin(call, password, done);
-}
-
 struct password_job *password_compare(struct call *call, const char *password, struct bytes hash,
                                       password_done_fn done)
 {
-    struct password_job *job = job_begin(call, password, done);
+    struct password_job *job = password_hash(call, password, done);
     if (job == NULL)
         return NULL;
     job->compares = true;

@@ -2,6 +2,7 @@
  * of these under the secret. */
 #include "front/server/users/token.h"
 
+#include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/hmac.h>
 
@@ -20,13 +21,6 @@ void base64url_encode(struct bytes bytes, struct buffer *text)
     for (size_t i = 0; i < size; i++)
         at[i] = at[i] == '+' ? '-' : at[i] == '/' ? '_' : at[i];
     text->size -= 1 + (3 - bytes.size % 3) % 3;
-}
-
-static bool base64_has(uint8_t letter)
-{
-    return (letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z') ||
-           (letter >= '0' && letter <= '9') || letter == '-' || letter == '_' || letter == '+' ||
-           letter == '/';
 }
 
 bool base64url_decode(struct bytes text, struct buffer *bytes)
@@ -49,7 +43,7 @@ bool base64_decode(struct bytes text, struct buffer *bytes)
         return false;
     for (size_t i = 0; i < text.size; i++) {
         uint8_t letter = text.data[i];
-        if (!base64_has(letter))
+        if (!isalnum(letter) && memchr("-_+/", letter, 4) == NULL)
             return false;
         at[i] = letter == '-' ? '+' : letter == '_' ? '/' : letter;
     }

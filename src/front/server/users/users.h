@@ -1,5 +1,5 @@
 /* Access: who a call comes from, and whether he may have what he asks for. Every handler that shows
- * or changes something asks here, or says in the table of methods what it needs (method.h); the
+ * or changes something asks here, or says in the table of methods what it needs; the
  * rules themselves are those of service/users/authorize.h. */
 #ifndef SYNOD_FRONT_SERVER_USERS_USERS_H
 #define SYNOD_FRONT_SERVER_USERS_USERS_H
@@ -35,13 +35,12 @@ enum refusal access_role(struct call *call, struct bytes role);
  * use, at the member where it is used.
  *
  * Here is only who somebody is. What he may do, and whether he is that user still, is decided in
- * access.h. */
+ * access.c. */
 
 struct login {
     struct principal who;
     struct list used;  /* in logins->used, or in no list once it is forgotten */
     uint64_t until_ms; /* by the loop's clock */
-    bool ends;         /* then, however it is used */
     uint64_t key;      /* in logins->known */
     uint32_t holds;    /* the calls that have it, and logins */
     size_t token_size;
@@ -86,7 +85,6 @@ struct passwords {
  * made. The job is over. */
 typedef void (*password_done_fn)(struct call *call, const char *hash);
 
-void passwords_init(struct passwords *passwords);
 /* At the end of a turn: begins what has waited and can be done now. */
 void passwords_go_on(struct front *front);
 /* Makes a hash. NULL: too many wait. */

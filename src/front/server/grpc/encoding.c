@@ -1,5 +1,4 @@
-/* gRPC's framing, its percent-encoding and its way to write a duration: the pure half of the
- * protocol, which knows no connection. See framing.h for the invariant. */
+/* gRPC's framing, its percent-encoding and its way to write a duration; and reading protobuf. */
 #include "front/server/grpc/encoding.h"
 
 void framing_init(struct framing *framing, struct mem *mem, size_t size_max)
@@ -35,25 +34,19 @@ static bool framing_read_head(struct framing *framing, struct bytes *input)
     if (part.size > 0)
         memcpy(framing->head + framing->head_size, part.data, part.size);
     framing->head_size = (uint8_t)(framing->head_size + part.size);
-    const uint8_t *head = framing->head;
-    framing->size = (uint32_t)head[1] << 24 | (uint32_t)head[2] << 16 | (uint32_t)head[3] << 8 |
-                    (uint32_t)head[4];
+    framing->size = __builtin_bswap32(load_u32(framing->head + 1));
     return framing->head_size == FRAMING_HEAD_SIZE;
-}
-
-static void framing_restart(struct framing *framing)
-{
-    if (framing->message.size > 0)
-        buffer_release(&framing->message);
-    framing->head_size = 0;
-    framing->delivered = false;
 }
 
 enum framing_event framing_next(struct framing *framing, struct bytes *input,
                                 struct bytes *ret_message)
 {
-    if (framing->delivered)
-        framing_restart(framing);
+    if (framing->delivered) {
+        if (framing->message.size > 0)
+            buffer_release(&framing->message);
+        framing->head_size = 0;
+        framing->delivered = false;
+    }
     if (framing->head_size < FRAMING_HEAD_SIZE && !framing_read_head(framing, input))
         return FRAMING_MORE;
     if (framing->head[0] != 0)
@@ -79,10 +72,7 @@ enum framing_event framing_next(struct framing *framing, struct bytes *input,
 void framing_head_store(uint8_t at[FRAMING_HEAD_SIZE], uint32_t size)
 {
     at[0] = 0;
-    at[1] = (uint8_t)(size >> 24);
-    at[2] = (uint8_t)(size >> 16);
-    at[3] = (uint8_t)(size >> 8);
-    at[4] = (uint8_t)size;
+    store_u32(at + 1, __builtin_bswap32(size));
 }
 
 size_t percent_encode(const char *text, char *at, size_t size)
@@ -105,41 +95,80 @@ size_t percent_encode(const char *text, char *at, size_t size)
     return used;
 }
 
-static uint64_t timeout_unit_ns(uint8_t unit)
-{
-    switch (unit) {
-    case 'H':
-        return UINT64_C(3600000000000);
-    case 'M':
-        return UINT64_C(60000000000);
-    case 'S':
-        return UINT64_C(1000000000);
-    case 'm':
-        return UINT64_C(1000000);
-    case 'u':
-        return UINT64_C(1000);
-    case 'n':
-        return 1;
-    default:
-        return 0;
-    }
-}
-
 bool grpc_timeout_parse(struct bytes text, uint64_t *ret_ns)
 {
-    /* At most eight digits, so nothing overflows before the unit is applied. */
-    if (text.size < 2 || text.size > 9)
+    static const char units[] = "HMSmun";
+    static const uint64_t ns[] = {3600 * SECOND, 60 * SECOND, SECOND, MILLISECOND, 1000, 1};
+    if (text.size < 2 || text.size > 9) /* at most eight digits */
         return false;
-    uint64_t value = 0;
-    for (size_t i = 0; i + 1 < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
-            return false;
-        value = value * 10 + (uint64_t)(text.data[i] - '0');
-    }
-    uint64_t unit = timeout_unit_ns(text.data[text.size - 1]);
-    if (unit == 0)
+    struct reader r = reader_of(text);
+    uint64_t value = read_digits(&r, 10, UINT64_MAX);
+    const char *unit = memchr(units, read_u8(&r), sizeof units - 1);
+    if (!reader_done(&r) || unit == NULL)
         return false;
-    if (__builtin_mul_overflow(value, unit, ret_ns))
+    if (__builtin_mul_overflow(value, ns[unit - units], ret_ns))
         *ret_ns = UINT64_MAX;
     return true;
+}
+
+/* --- Protobuf ----------------------------------------------------------------------------------*/
+
+bool field_next(struct reader *r, struct field_seen *ret)
+{
+    if (r->failed || reader_left(r) == 0)
+        return false;
+    uint64_t tag = read_varint(r);
+    *ret = (struct field_seen){.number = tag >> 3, .wire = (enum wire)(tag & 7)};
+    r->failed |= ret->number == 0;
+    switch (ret->wire) {
+    case WIRE_VARINT:
+        ret->value = read_varint(r);
+        break;
+    case WIRE_FIXED64:
+        (void)read_bytes(r, 8);
+        break;
+    case WIRE_BYTES:
+        ret->content = read_sized(r);
+        break;
+    case WIRE_FIXED32:
+        (void)read_bytes(r, 4);
+        break;
+    default:
+        r->failed = true;
+    }
+    return !r->failed;
+}
+
+/* Decoding stops at a budget: a few bytes of a message can stand for a large structure, and a
+ * hostile one consists of nothing else. */
+#define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
+
+struct unfolding {
+    struct arena *arena;
+    size_t left;
+};
+
+static void *unfold_alloc(void *owner, size_t size)
+{
+    struct unfolding *unfolding = owner;
+    if (size > unfolding->left)
+        return NULL;
+    unfolding->left -= size;
+    return arena_alloc(unfolding->arena, size);
+}
+
+static void unfold_free(void *owner, void *at)
+{
+    (void)owner;
+    (void)at;
+}
+
+void *message_unfold(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
+                     struct bytes message)
+{
+    struct unfolding unfolding = {.arena = arena, .left = UNFOLDED_BYTES_MAX};
+    ProtobufCAllocator allocator = {unfold_alloc, unfold_free, &unfolding};
+    static const uint8_t nothing[1];
+    const uint8_t *data = message.size > 0 ? message.data : nothing;
+    return protobuf_c_message_unpack(descriptor, &allocator, message.size, data);
 }
