@@ -355,5 +355,5 @@ const struct method auth_methods[] = {
      .request = call_role_grant_permission},
     {"RoleRevokePermission", "/v3/auth/role/revoke", ACCESS_ASKED,
      .request = call_role_revoke_permission},
-    {NULL},
+    {0},
 };

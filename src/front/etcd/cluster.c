@@ -241,5 +241,5 @@ const struct method cluster_methods[] = {
      .request = call_member_update},
     {"MemberPromote", "/v3/cluster/member/promote", ACCESS_ROOT, .fresh = true,
      .request = call_member_promote},
-    {NULL},
+    {0},
 };

@@ -22,14 +22,58 @@ static const struct grpc_service offered[] = {
     {&synod__v1__tree__descriptor, tree_methods, NULL},
     {&synod__cluster__descriptor, agreement_methods, NULL},
     {&grpc__health__v1__health__descriptor, health_methods, NULL},
-    {NULL},
+    {0},
 };
+
+static double under_way(const struct front *front, const struct method *method)
+{
+    struct histogram ended = {0};
+    front_add_durations(front, method, &ended);
+    return (double)front_counted(front, method, METHOD_STARTED) - (double)ended.count;
+}
+
+/* The first of that name. */
+static const struct method *named(const struct front *front, const char *name)
+{
+    for (size_t i = 0; i < front->methods_count; i++) {
+        if (strcmp(front->methods[i].name, name) == 0)
+            return &front->methods[i];
+    }
+    panic("a metric of a method that does not exist");
+}
+
+/* What etcd counts once more, under names of their own. */
+static void write_single_methods(const struct front *front, struct buffer *out)
+{
+    static const char *const timed[][3] = {
+        {"Range", "etcd_server_range_duration_seconds", "Calls of Range."},
+        {"Hash", "etcd_mvcc_hash_duration_seconds", "Calls of Hash."},
+        {"HashKV", "etcd_mvcc_hash_rev_duration_seconds", "Calls of HashKV."},
+        {"Defragment", "etcd_disk_backend_defrag_duration_seconds", "Calls of Defragment."},
+        {"Snapshot", "etcd_disk_backend_snapshot_duration_seconds", "Backups sent to clients."},
+    };
+    for (size_t i = 0; i < sizeof timed / sizeof timed[0]; i++) {
+        struct histogram took = {0};
+        front_add_durations(front, named(front, timed[i][0]), &took);
+        metric_seconds(out, timed[i][1], timed[i][2], &took, SHORT_FIRST_NS);
+    }
+    metric_counter(out, "etcd_mvcc_txn_total", "Transactions that this member was asked for.",
+                   (double)front_counted(front, named(front, "Txn"), METHOD_STARTED));
+    metric_counter(out, "etcd_server_learner_promote_successes",
+                   "Learners promoted through this member.",
+                   (double)front_counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
+    metric_gauge(out, "etcd_disk_defrag_inflight", "Calls of Defragment under way.",
+                 under_way(front, named(front, "Defragment")));
+    metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
+                 under_way(front, named(front, "Watch")));
+}
 
 static void etcd_metrics(struct front *front, struct buffer *out)
 {
     static const char name[] = "synod_front_reads_total";
     static const char *const kinds[READ_KINDS] = {"quorum", "lease", "bounded", "serializable"};
     uint64_t all = 0;
+    write_single_methods(front, out);
     metric_head(out, METRIC_COUNTER, name, "Reads of keys, by what vouched for their freshness.");
     for (unsigned i = 0; i < READ_KINDS; i++) {
         metric_labelled(out, name, (double)etcd_of(front)->reads[i], "kind=\"%s\"", kinds[i]);

@@ -73,5 +73,5 @@ const struct method health_methods[] = {
     {"Check", NULL, ACCESS_ANYBODY, .request = call_health_check},
     {"Watch", NULL, ACCESS_ANYBODY, .stream = true, .request = call_health_watch,
      .over = call_health_watch_over},
-    {NULL},
+    {0},
 };

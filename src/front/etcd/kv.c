@@ -103,5 +103,5 @@ const struct method kv_methods[] = {
     {"Txn", "/v3/kv/txn", ACCESS_ASKED, .message = call_txn, .woken = call_txn_woken},
     {"DeleteRange", "/v3/kv/deleterange", ACCESS_ASKED, .message = call_delete_range},
     {"Compact", "/v3/kv/compaction", ACCESS_ASKED, .fresh = true, .request = call_compact},
-    {NULL},
+    {0},
 };

@@ -156,5 +156,5 @@ const struct method lease_methods[] = {
      .old_route = "/v3/kv/lease/timetolive"},
     {"LeaseLeases", "/v3/lease/leases", ACCESS_USER, .message = call_lease_leases,
      .old_route = "/v3/kv/lease/leases"},
-    {NULL},
+    {0},
 };

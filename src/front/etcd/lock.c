@@ -412,7 +412,7 @@ static void call_arrive(struct call *call, const void *message)
 const struct method etcd_lock_methods[] = {
     {"Lock", "/v3/lock/lock", ACCESS_ASKED, .request = call_lock, IN_LINE},
     {"Unlock", "/v3/lock/unlock", ACCESS_ASKED, .request = call_unlock},
-    {NULL},
+    {0},
 };
 
 const struct method election_methods[] = {
@@ -423,7 +423,7 @@ const struct method election_methods[] = {
      .woken = call_observe_woken, .over = call_observe_over},
     {"Observe", "/v3/election/observe", ACCESS_ASKED, .stream = true, .waits = true, .fresh = true,
      .request = call_observe, .woken = call_observe_woken, .over = call_observe_over},
-    {NULL},
+    {0},
 };
 
 const struct method lock_methods[] = {
@@ -431,10 +431,10 @@ const struct method lock_methods[] = {
     {"Hold", "/synod/v1/lock/hold", ACCESS_ASKED, .stream = true, .request = call_acquire,
      .alive = call_wait_alive, IN_LINE},
     {"Release", "/synod/v1/lock/release", ACCESS_ASKED, .request = call_release},
-    {NULL},
+    {0},
 };
 
 const struct method barrier_methods[] = {
     {"Arrive", "/synod/v1/barrier/arrive", ACCESS_ASKED, .request = call_arrive, IN_LINE},
-    {NULL},
+    {0},
 };

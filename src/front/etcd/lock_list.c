@@ -125,5 +125,5 @@ void lock_metrics_write(struct front *front, struct buffer *out)
 const struct method lock_list_methods[] = {
     {"List", "/synod/v1/lock/list", ACCESS_USER, .fresh = true, .message = call_lock_list,
      .woken = call_lock_list_woken},
-    {NULL},
+    {0},
 };

@@ -221,5 +221,5 @@ const struct method maintenance_methods[] = {
      .woken = call_hash_woken},
     {"Defragment", "/v3/maintenance/defragment", ACCESS_ROOT, .message = call_defragment},
     {"MoveLeader", "/v3/maintenance/transfer-leadership", ACCESS_ROOT, .request = call_move_leader},
-    {NULL},
+    {0},
 };

@@ -337,5 +337,5 @@ const struct method range_methods[] = {
      .over = call_range_over},
     {"RangeStream", NULL, ACCESS_ASKED, .stream = true, .message = call_range,
      .woken = call_range_woken, .over = call_range_over},
-    {NULL},
+    {0},
 };

@@ -499,5 +499,5 @@ static void call_snapshot_over(struct call *call)
 const struct method snapshot_methods[] = {
     {"Snapshot", "/v3/maintenance/snapshot", ACCESS_ROOT, .stream = true, .message = call_snapshot,
      .woken = call_snapshot_woken, .over = call_snapshot_over},
-    {NULL},
+    {0},
 };

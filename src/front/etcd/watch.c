@@ -520,5 +520,5 @@ static void call_watch_over(struct call *call)
 const struct method watch_methods[] = {
     {"Watch", "/v3/watch", ACCESS_ASKED, .stream = true, .duplex = true, .message = call_watch,
      .half_closed = call_watch_half_closed, .woken = call_watch_woken, .over = call_watch_over},
-    {NULL},
+    {0},
 };

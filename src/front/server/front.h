@@ -139,6 +139,8 @@ void front_turn(struct front *front);
 void front_handle_closed(struct front *front);
 /* The sum over all I/O threads of what io_count was told. */
 uint64_t front_counted(const struct front *front, const struct method *method, unsigned stat);
+void front_add_durations(const struct front *front, const struct method *method,
+                         struct histogram *took);
 /* Writes the front's own metrics (http.h's hook). */
 void front_metrics_write(void *owner, struct buffer *out);
 

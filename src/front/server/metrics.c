@@ -13,8 +13,8 @@ uint64_t front_counted(const struct front *front, const struct method *method, u
     return count;
 }
 
-static void add_durations(const struct front *front, const struct method *method,
-                          struct histogram *took)
+void front_add_durations(const struct front *front, const struct method *method,
+                         struct histogram *took)
 {
     took->sum += front_counted(front, method, METHOD_TOOK_NS);
     for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
@@ -22,23 +22,6 @@ static void add_durations(const struct front *front, const struct method *method
         took->buckets[i] += count;
         took->count += count;
     }
-}
-
-static double under_way(const struct front *front, const struct method *method)
-{
-    struct histogram ended = {0};
-    add_durations(front, method, &ended);
-    return (double)front_counted(front, method, METHOD_STARTED) - (double)ended.count;
-}
-
-/* The first of that name. */
-static const struct method *named(const struct front *front, const char *name)
-{
-    for (size_t i = 0; i < front->methods_count; i++) {
-        if (strcmp(front->methods[i].name, name) == 0)
-            return &front->methods[i];
-    }
-    panic("a metric of a method that does not exist");
 }
 
 static const char *method_labels(const struct method *method, char labels[LABELS_MAX])
@@ -85,41 +68,15 @@ static void write_durations(const struct front *front, struct buffer *out)
     metric_head(out, METRIC_HISTOGRAM, name, "Calls, from headers to end, by method.");
     for (size_t i = 0; i < front->methods_count; i++) {
         struct histogram took = {0};
-        add_durations(front, &front->methods[i], &took);
+        front_add_durations(front, &front->methods[i], &took);
         if (took.count > 0 && !front->methods[i].waits) /* to wait for a lock is not to be slow */
             metric_buckets(out, name, method_labels(&front->methods[i], labels), &took,
                            SHORT_FIRST_NS / 1e9, 1e9);
         if (!method_lasts(&front->methods[i]))
-            add_durations(front, &front->methods[i], &unary);
+            front_add_durations(front, &front->methods[i], &unary);
     }
     metric_seconds(out, "synod_front_call_duration_seconds", "Unary calls, from headers to end.",
                    &unary, SHORT_FIRST_NS);
-}
-
-/* What etcd counts once more, under names of their own. */
-static void write_single_methods(const struct front *front, struct buffer *out)
-{
-    static const char *const timed[][3] = {
-        {"Range", "etcd_server_range_duration_seconds", "Calls of Range."},
-        {"Hash", "etcd_mvcc_hash_duration_seconds", "Calls of Hash."},
-        {"HashKV", "etcd_mvcc_hash_rev_duration_seconds", "Calls of HashKV."},
-        {"Defragment", "etcd_disk_backend_defrag_duration_seconds", "Calls of Defragment."},
-        {"Snapshot", "etcd_disk_backend_snapshot_duration_seconds", "Backups sent to clients."},
-    };
-    for (size_t i = 0; i < sizeof timed / sizeof timed[0]; i++) {
-        struct histogram took = {0};
-        add_durations(front, named(front, timed[i][0]), &took);
-        metric_seconds(out, timed[i][1], timed[i][2], &took, SHORT_FIRST_NS);
-    }
-    metric_counter(out, "etcd_mvcc_txn_total", "Transactions that this member was asked for.",
-                   (double)front_counted(front, named(front, "Txn"), METHOD_STARTED));
-    metric_counter(out, "etcd_server_learner_promote_successes",
-                   "Learners promoted through this member.",
-                   (double)front_counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
-    metric_gauge(out, "etcd_disk_defrag_inflight", "Calls of Defragment under way.",
-                 under_way(front, named(front, "Defragment")));
-    metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
-                 under_way(front, named(front, "Watch")));
 }
 
 static void write_calls(const struct front *front, struct buffer *out)
@@ -138,7 +95,6 @@ static void write_calls(const struct front *front, struct buffer *out)
     write_by_method(front, out, "grpc_server_msg_sent_total", "Messages to clients.", METHOD_SENT);
     write_handled(front, out);
     write_durations(front, out);
-    write_single_methods(front, out);
 }
 
 /* So that somebody is warned before clients and members turn away. */

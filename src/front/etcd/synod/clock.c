@@ -86,5 +86,5 @@ static void call_as_of(struct call *call, const void *message)
 const struct method clock_methods[] = {
     {"Moment", "/synod/v1/clock/moment", ACCESS_USER, .fresh = true, .request = call_moment},
     {"AsOf", "/synod/v1/clock/asof", ACCESS_USER, .fresh = true, .request = call_as_of},
-    {NULL},
+    {0},
 };

@@ -111,5 +111,5 @@ const struct method agreement_methods[] = {
     {"Health", NULL, ACCESS_ANYBODY, .request = call_cluster_health},
     {"Agreement", NULL, ACCESS_USER, .request = call_agreement},
     {"Change", NULL, ACCESS_ROOT, .fresh = true, .request = call_change},
-    {NULL},
+    {0},
 };

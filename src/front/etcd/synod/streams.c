@@ -622,5 +622,5 @@ const struct method stream_methods[] = {
      .request = call_stream_describe},
     {"Delete", "/synod/v1/stream/delete", ACCESS_ASKED, .request = call_stream_delete},
     {"Retry", "/synod/v1/stream/retry", ACCESS_ASKED, .request = call_stream_retry},
-    {NULL},
+    {0},
 };

@@ -25,7 +25,7 @@ static enum refusal identify(struct call *call)
     const struct users *users = front_users(call->front);
     struct bytes token = buffer_bytes(&call->stream.token);
     struct bytes certified = call->stream.session->certified;
-    if (call->proved)
+    if (!users->enabled || call->proved)
         return REFUSAL_NONE;
     if (token.size > 0)
         return identify_token(call, token);
@@ -43,24 +43,20 @@ const struct principal *access_who(const struct call *call)
 
 /* --- What -------------------------------------------------------------------------------------*/
 
-/* What the rules are asked on. False: nobody has to be anybody. */
-static bool guarded(struct call *call, struct authority *ret_authority)
+/* What the rules are asked on. While users are disabled they allow everything. */
+static struct authority authority_of(struct front *front)
 {
-    struct front *front = call->front;
-    const struct users *users = front_users(call->front);
-    if (!users->enabled)
-        return false;
-    arena_reset(&front->slice);
-    *ret_authority =
-        (struct authority){.users = users, .store = front_store(front), .arena = &front->slice};
-    return true;
+    if (front->slice.used > 0)
+        arena_reset(&front->slice);
+    return (struct authority){
+        .users = front_users(front), .store = front_store(front), .arena = &front->slice};
 }
 
 enum refusal access_command(struct call *call, const struct command *command)
 {
-    struct authority authority;
-    if (!guarded(call, &authority))
+    if (!front_users(call->front)->enabled)
         return REFUSAL_NONE;
+    struct authority authority = authority_of(call->front);
     enum refusal refusal = identify(call);
     struct command asked = *command;
     asked.who = &call->who;
@@ -69,44 +65,33 @@ enum refusal access_command(struct call *call, const struct command *command)
 
 enum refusal access_range_still(struct call *call, const struct key_range *range)
 {
-    struct authority authority;
-    if (!guarded(call, &authority))
-        return REFUSAL_NONE;
+    struct authority authority = authority_of(call->front);
     return authorize_range(&authority, &call->who, range, PERMISSION_READ);
 }
 
 enum refusal access_range(struct call *call, const struct key_range *range)
 {
-    struct authority authority;
-    if (!guarded(call, &authority))
-        return REFUSAL_NONE;
     enum refusal refusal = identify(call);
     return refusal == REFUSAL_NONE ? access_range_still(call, range) : refusal;
 }
 
 enum refusal access_lease(struct call *call, int64_t id, enum permission_kind kind)
 {
-    struct authority authority;
-    if (!guarded(call, &authority))
-        return REFUSAL_NONE;
+    struct authority authority = authority_of(call->front);
     enum refusal refusal = identify(call);
     return refusal == REFUSAL_NONE ? authorize_lease(&authority, &call->who, id, kind) : refusal;
 }
 
 enum refusal access_any_user(struct call *call)
 {
-    struct authority authority;
-    if (!guarded(call, &authority))
-        return REFUSAL_NONE;
+    struct authority authority = authority_of(call->front);
     enum refusal refusal = identify(call);
     return refusal == REFUSAL_NONE ? authorize_user(&authority, &call->who) : refusal;
 }
 
 static enum refusal access_root(struct call *call)
 {
-    struct authority authority;
-    if (!guarded(call, &authority))
-        return REFUSAL_NONE;
+    struct authority authority = authority_of(call->front);
     enum refusal refusal = identify(call);
     return refusal == REFUSAL_NONE ? authorize_root(&authority, &call->who) : refusal;
 }
