@@ -4,7 +4,6 @@
  * ZooKeeper's library takes four system calls for a request, and would measure itself; and it
  * sleeps before it connects again. Here a read takes all answers that have come and a write sends
  * as many requests. A session that loses its connection asks the same server until it is let in. */
-#include "base/big_endian.h"
 #include "base/duration.h"
 #include "base/prng.h"
 #include "cli/bench/histogram.h"

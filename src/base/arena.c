@@ -83,10 +83,14 @@ void *arena_zero(struct arena *arena, size_t size)
 
 struct bytes arena_copy(struct arena *arena, struct bytes bytes)
 {
-    uint8_t *at = arena_alloc(arena, bytes.size);
-    if (bytes.size > 0)
-        memcpy(at, bytes.data, bytes.size);
-    return bytes_of(at, bytes.size);
+    return bytes_copy(arena_alloc(arena, bytes.size), bytes);
+}
+
+char *arena_string(struct arena *arena, struct bytes bytes)
+{
+    char *string = arena_zero(arena, bytes.size + 1);
+    bytes_copy(string, bytes);
+    return string;
 }
 
 void *arena_more(struct arena *arena, void *items, size_t count, size_t size)

@@ -1,6 +1,6 @@
 /* Arena: bump allocation for what lives as long as one request, one step, one apply.
  *
- * Blocks are kept over a reset up to `keep` bytes, so a busy loop allocates nothing. */
+ * One block is kept over a reset, so a busy loop allocates nothing. */
 #ifndef SYNOD_BASE_ARENA_H
 #define SYNOD_BASE_ARENA_H
 
@@ -27,5 +27,7 @@ void *arena_zero(struct arena *arena, size_t size);
 void *arena_more(struct arena *arena, void *items, size_t count, size_t size);
 /* A copy of the bytes that lives in the arena. */
 struct bytes arena_copy(struct arena *arena, struct bytes bytes);
+/* The same as a C string. */
+char *arena_string(struct arena *arena, struct bytes bytes);
 
 #endif

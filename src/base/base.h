@@ -4,7 +4,6 @@
 #define SYNOD_BASE_BASE_H
 
 #include "base/arena.h"
-#include "base/big_endian.h"
 #include "base/blob.h"
 #include "base/buffer.h"
 #include "base/bytes.h"

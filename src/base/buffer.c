@@ -9,6 +9,12 @@ void buffer_init(struct buffer *buffer, struct mem *mem, size_t limit)
     *buffer = (struct buffer){.mem = mem, .limit = limit};
 }
 
+struct buffer buffer_over(void *array, size_t size)
+{
+    ensure(array != NULL);
+    return (struct buffer){.data = array, .capacity = size, .limit = size};
+}
+
 void buffer_release(struct buffer *buffer)
 {
     mem_free(buffer->mem, buffer->data, buffer->capacity);
@@ -34,9 +40,7 @@ uint8_t *buffer_extend(struct buffer *buffer, size_t size)
     }
     size_t needed = buffer->size + size;
     if (needed > buffer->capacity || buffer->data == NULL) {
-        size_t capacity = buffer->capacity < 256 ? 256 : buffer->capacity * 2;
-        if (capacity < needed)
-            capacity = needed;
+        size_t capacity = max_u64(needed, buffer->capacity < 256 ? 256 : buffer->capacity * 2);
         buffer->data = mem_resize(buffer->mem, buffer->data, buffer->capacity, capacity);
         buffer->capacity = capacity;
     }
@@ -60,6 +64,18 @@ void buffer_append(struct buffer *buffer, struct bytes bytes)
     uint8_t *at = buffer_extend(buffer, bytes.size);
     if (at != NULL)
         memcpy(at, bytes.data, bytes.size);
+}
+
+void buffer_text(struct buffer *buffer, const char *text)
+{
+    buffer_append(buffer, bytes_text(text));
+}
+
+void buffer_zeros(struct buffer *buffer, size_t size)
+{
+    uint8_t *at = buffer_extend(buffer, size);
+    if (at != NULL)
+        memset(at, 0, size);
 }
 
 void buffer_u8(struct buffer *buffer, uint8_t value)

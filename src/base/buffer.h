@@ -16,6 +16,8 @@ struct buffer {
 };
 
 void buffer_init(struct buffer *buffer, struct mem *mem, size_t limit);
+/* A buffer in the caller's array: it never grows, and is not released. */
+struct buffer buffer_over(void *array, size_t size);
 void buffer_release(struct buffer *buffer);
 /* Empties it; keeps the memory; forgets a failure. */
 void buffer_clear(struct buffer *buffer);
@@ -30,6 +32,8 @@ void buffer_u32(struct buffer *buffer, uint32_t value);
 void buffer_u64(struct buffer *buffer, uint64_t value);
 void buffer_varint(struct buffer *buffer, uint64_t value);
 void buffer_append(struct buffer *buffer, struct bytes bytes);
+void buffer_text(struct buffer *buffer, const char *text);
+void buffer_zeros(struct buffer *buffer, size_t size);
 /* A varint length, then the bytes. */
 void buffer_sized(struct buffer *buffer, struct bytes bytes);
 

@@ -21,9 +21,6 @@ bool bytes_equal(struct bytes a, struct bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
-/* Even adding zero to NULL is undefined, so a cursor over nothing starts here. */
-static uint8_t nothing[1];
-
 size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end)
 {
     while (size > 0 && key[size - 1] == 0xff)
@@ -41,6 +38,53 @@ bool bytes_begin(struct bytes bytes, struct bytes prefix)
 {
     return bytes.size >= prefix.size && bytes_equal(bytes_of(bytes.data, prefix.size), prefix);
 }
+
+bool bytes_is(struct bytes bytes, const char *text)
+{
+    return bytes_equal(bytes, bytes_text(text));
+}
+
+struct bytes bytes_copy(void *to, struct bytes bytes)
+{
+    if (bytes.size > 0)
+        memcpy(to, bytes.data, bytes.size);
+    return bytes_of(to, bytes.size);
+}
+
+bool bytes_to_string(struct bytes bytes, char *ret_string, size_t capacity)
+{
+    size_t size = min_u64(bytes.size, capacity - 1);
+    bytes_copy(ret_string, bytes_of(bytes.data, size));
+    ret_string[size] = '\0';
+    return strlen(ret_string) == bytes.size;
+}
+
+struct bytes bytes_take(struct bytes *rest, size_t size)
+{
+    struct bytes taken = bytes_of(rest->data, min_u64(size, rest->size));
+    if (taken.size > 0)
+        *rest = bytes_from(*rest, taken.size);
+    return taken;
+}
+
+struct bytes bytes_cut(struct bytes *rest, char separator)
+{
+    const uint8_t *at = rest->size == 0 ? NULL : memchr(rest->data, separator, rest->size);
+    struct bytes taken = bytes_take(rest, at == NULL ? rest->size : (size_t)(at - rest->data));
+    bytes_take(rest, 1);
+    return taken;
+}
+
+int hex_value(int character)
+{
+    int letter = character | 0x20;
+    if (character >= '0' && character <= '9')
+        return character - '0';
+    return letter >= 'a' && letter <= 'f' ? letter - 'a' + 10 : -1;
+}
+
+/* Even adding zero to NULL is undefined, so a cursor over nothing starts here. */
+static uint8_t nothing[1];
 
 struct reader reader_of(struct bytes bytes)
 {
@@ -123,8 +167,7 @@ uint64_t read_digits(struct reader *r, unsigned base, uint64_t max)
     const uint8_t *first = r->at;
     uint64_t value = 0;
     for (; !r->failed && reader_left(r) > 0; r->at++) {
-        unsigned letter = (*r->at | 0x20U) - 'a';
-        unsigned digit = *r->at <= '9' ? *r->at - (unsigned)'0' : letter < 6 ? 10 + letter : base;
+        unsigned digit = (unsigned)hex_value(*r->at);
         if (digit >= base)
             break;
         r->failed = digit > max || value > (max - digit) / base;
@@ -136,12 +179,19 @@ uint64_t read_digits(struct reader *r, unsigned base, uint64_t max)
 
 struct bytes read_sized(struct reader *r)
 {
-    uint64_t size = read_varint(r);
-    if (size > reader_left(r)) {
-        r->failed = true;
-        return BYTES_EMPTY;
-    }
-    return read_bytes(r, (size_t)size);
+    return read_bytes(r, read_varint(r));
+}
+
+struct bytes read_rest(struct reader *r)
+{
+    return read_bytes(r, reader_left(r));
+}
+
+bool read_if(struct reader *r, const char *text)
+{
+    bool there = !r->failed && bytes_begin(bytes_of(r->at, reader_left(r)), bytes_text(text));
+    r->at += there ? strlen(text) : 0;
+    return there;
 }
 
 struct writer writer_of(void *data, size_t size)

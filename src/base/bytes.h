@@ -9,6 +9,20 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define COUNT_OF(array) (sizeof(array) / sizeof *(array))
+/* Has the compiler check the arguments behind the format, which is the n-th. */
+#define PRINTF_LIKE(n) __attribute__((format(printf, n, (n) + 1)))
+
+static inline uint64_t min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 /* A borrowed span; data may be NULL when size is 0. */
 struct bytes {
     const uint8_t *data;
@@ -28,6 +42,17 @@ struct bytes bytes_text(const char *text);
 int bytes_compare(struct bytes a, struct bytes b);
 bool bytes_equal(struct bytes a, struct bytes b);
 bool bytes_begin(struct bytes bytes, struct bytes prefix);
+bool bytes_is(struct bytes bytes, const char *text);
+/* Copies them, which memcpy may not do with empty ones. Returns the copy. */
+struct bytes bytes_copy(void *to, struct bytes bytes);
+/* As a C string, cut to fit. False: it was cut, or has a zero in it. */
+bool bytes_to_string(struct bytes bytes, char *ret_string, size_t capacity);
+/* Takes `size` bytes from the front of `rest`, or all that it has. */
+struct bytes bytes_take(struct bytes *rest, size_t size);
+/* Takes what stands before the first separator, or all. The separator is dropped. */
+struct bytes bytes_cut(struct bytes *rest, char separator);
+/* 0 to 15; -1 if it is no hexadecimal digit. */
+int hex_value(int character);
 
 /* What stands from `offset` on, if anything does. */
 static inline struct bytes bytes_from(struct bytes bytes, size_t offset)
@@ -62,6 +87,9 @@ uint64_t read_digits(struct reader *r, unsigned base, uint64_t max);
 struct bytes read_bytes(struct reader *r, size_t size);
 /* A varint length and that many bytes. */
 struct bytes read_sized(struct reader *r);
+struct bytes read_rest(struct reader *r);
+/* Passes over the text if it comes next. That it does not is no failure. */
+bool read_if(struct reader *r, const char *text);
 
 struct writer {
     uint8_t *at;
@@ -106,6 +134,17 @@ static inline void store_u64(uint8_t *at, uint64_t value)
 {
     store_u32(at, (uint32_t)value);
     store_u32(at + 4, (uint32_t)(value >> 32));
+}
+
+/* With the highest byte first: in keys, where the order of bytes is that of numbers. */
+static inline uint64_t load_be64(const uint8_t *at)
+{
+    return __builtin_bswap64(load_u64(at));
+}
+
+static inline void store_be64(uint8_t *at, uint64_t value)
+{
+    store_u64(at, __builtin_bswap64(value));
 }
 
 #define VARINT_SIZE_MAX 10

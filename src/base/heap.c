@@ -70,12 +70,8 @@ void heap_set(struct heap *heap, struct heap_item *item, uint64_t key, uint64_t 
     item->key = key;
     item->key2 = key2;
     if (!heap_contains(item)) {
-        if (heap->count == heap->capacity) {
-            uint32_t capacity = heap->capacity == 0 ? 16 : heap->capacity * 2;
-            heap->items = mem_resize(heap->mem, heap->items, heap->capacity * sizeof *heap->items,
-                                     capacity * sizeof *heap->items);
-            heap->capacity = capacity;
-        }
+        heap->items =
+            mem_grow(heap->mem, heap->items, &heap->capacity, heap->count + 1, sizeof *heap->items);
         heap_put(heap, heap->count++, item);
     }
     heap_up(heap, item);

@@ -39,6 +39,13 @@ static inline void list_remove(struct list *item)
     list_init(item);
 }
 
+/* Takes `item` out of its list, and puts it at the end of this one. */
+static inline void list_move(struct list *list, struct list *item)
+{
+    list_remove(item);
+    list_push(list, item);
+}
+
 /* Moves all items of `from` to the end of `list`; `from` is empty afterwards. */
 static inline void list_splice(struct list *list, struct list *from)
 {
@@ -53,6 +60,9 @@ static inline void list_splice(struct list *list, struct list *from)
 
 /* The element of `type` whose member `field` is at `link`. */
 #define container_of(link, type, field) ((type *)((char *)(link)-offsetof(type, field)))
+/* The first element; NULL if the list is empty. */
+#define list_first(list, type, field)                                                              \
+    (list_empty(list) ? NULL : container_of((list)->next, type, field))
 
 /* Walks a list whose current element may be removed inside the loop. */
 /* NOLINTBEGIN(bugprone-macro-parentheses): the first argument is a name that is declared here */

@@ -1,5 +1,6 @@
 #include "base/mem.h"
 
+#include "base/bytes.h"
 #include "base/panic.h"
 
 #include <string.h>
@@ -26,6 +27,16 @@ void *mem_zero(struct mem *mem, size_t size)
     if (size > 0)
         memset(at, 0, size);
     return at;
+}
+
+void *mem_grow(struct mem *mem, void *items, uint32_t *capacity, size_t needed, size_t size)
+{
+    size_t before = *capacity;
+    if (needed <= before)
+        return items;
+    ensure(needed <= INT32_MAX);
+    *capacity = (uint32_t)max_u64(needed, before == 0 ? 16 : before * 2);
+    return mem_resize(mem, items, before * size, *capacity * size);
 }
 
 void mem_free(struct mem *mem, void *at, size_t size)

@@ -6,6 +6,7 @@
 #define SYNOD_BASE_MEM_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 struct mem {
     /* Like realloc: size 0 frees and returns NULL; NULL means that memory ran out. */
@@ -19,6 +20,9 @@ void *mem_alloc(struct mem *mem, size_t size);
 void *mem_zero(struct mem *mem, size_t size);
 /* Never NULL for size_new > 0; contents up to the smaller size are kept. */
 void *mem_resize(struct mem *mem, void *at, size_t size_old, size_t size_new);
+/* An array of items of `size` bytes with room for `needed`: if it has less, it is at least doubled.
+ */
+void *mem_grow(struct mem *mem, void *items, uint32_t *capacity, size_t needed, size_t size);
 /* `at` may be NULL. `size` is the size that was asked for. */
 void mem_free(struct mem *mem, void *at, size_t size);
 

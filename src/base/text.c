@@ -2,7 +2,7 @@
 
 #include "base/panic.h"
 
-#include <string.h>
+#include <stdio.h>
 
 struct text text_of(char *data, size_t capacity)
 {
@@ -13,13 +13,9 @@ struct text text_of(char *data, size_t capacity)
 
 void text_bytes(struct text *text, struct bytes more)
 {
-    size_t room = text->capacity - 1 - text->size;
-    size_t taken = more.size < room ? more.size : room;
-    if (taken < more.size)
-        text->truncated = true;
-    if (taken > 0)
-        memcpy(text->data + text->size, more.data, taken);
-    text->size += taken;
+    struct bytes taken = bytes_take(&more, text->capacity - 1 - text->size);
+    text->truncated |= more.size > 0;
+    text->size += bytes_copy(text->data + text->size, taken).size;
     text->data[text->size] = '\0';
 }
 
@@ -34,6 +30,32 @@ void text_cut(struct text *text, size_t size)
 void text_add(struct text *text, const char *more)
 {
     text_bytes(text, bytes_text(more));
+}
+
+void text_vprint(struct text *text, const char *format, va_list values)
+{
+    size_t room = text->capacity - text->size;
+    int size = vsnprintf(text->data + text->size, room, format, values);
+    text->truncated |= (size_t)size >= room;
+    text->size += size < 0 ? 0 : min_u64((size_t)size, room - 1);
+    text->data[text->size] = '\0';
+}
+
+void text_print(struct text *text, const char *format, ...)
+{
+    va_list values;
+    va_start(values, format);
+    text_vprint(text, format, values);
+    va_end(values);
+}
+
+bool text_fail(struct text *text, const char *format, ...)
+{
+    va_list values;
+    va_start(values, format);
+    text_vprint(text, format, values);
+    va_end(values);
+    return false;
 }
 
 static void text_number(struct text *text, uint64_t value, unsigned radix)
@@ -64,8 +86,7 @@ void text_hex(struct text *text, uint64_t value)
     text_number(text, value, 16);
 }
 
-/* Length of the UTF-8 sequence at the start of the bytes; 0 if there is none. */
-static size_t utf8_size(struct bytes bytes)
+size_t utf8_size(struct bytes bytes)
 {
     static const uint32_t least[5] = {0, 0, 0x80, 0x800, 0x10000};
     uint8_t first = bytes.data[0];

@@ -8,26 +8,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The size of the well-formed UTF-8 character at the start of `bytes`; 0 if there is none. Overlong
- * forms, surrogates and what is beyond U+10FFFF are not well formed. */
-static size_t utf8_size(struct bytes bytes)
-{
-    uint8_t first = bytes.data[0];
-    if (first < 0x80)
-        return 1;
-    size_t size = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
-    if (first < 0xc2 || first > 0xf4 || bytes.size < size)
-        return 0;
-    for (size_t i = 1; i < size; i++)
-        if ((bytes.data[i] & 0xc0) != 0x80)
-            return 0;
-    uint8_t second = bytes.data[1];
-    if ((first == 0xe0 && second < 0xa0) || (first == 0xed && second >= 0xa0) ||
-        (first == 0xf0 && second < 0x90) || (first == 0xf4 && second >= 0x90))
-        return 0;
-    return size;
-}
-
 /* C0 and C1 controls and DEL. */
 static bool is_control(struct bytes bytes)
 {

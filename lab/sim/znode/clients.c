@@ -7,7 +7,6 @@
 
 #define DRAW_STREAM 24u
 #define REQUESTS_MAX 600u /* in a run; then they only ping */
-#define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 
 /* The last is not written to. */
 static const char *const paths[] = {"/a",   "/a",   "/b",     "/b",  "/a/x",

@@ -58,8 +58,8 @@ struct repeat {
 
 static void code_repeat(struct codec *c, struct repeat *repeat)
 {
-    code_u64(c, &repeat->at);
-    code_u64(c, &repeat->delayed);
+    code_v64(c, &repeat->at);
+    code_v64(c, &repeat->delayed);
     code_id(c, &repeat->id);
 }
 

@@ -20,9 +20,9 @@ uint64_t apply_number(struct apply *a)
     struct bytes value;
     uint64_t number = 0;
     if (keyspace_get(a->keys, KEY(0, ROW_NUMBER), &value))
-        code_u64(READING(value), &number);
+        code_v64(READING(value), &number);
     number++;
-    code_u64(&a->value, &number);
+    code_v64(&a->value, &number);
     apply_put(a, KEY(0, ROW_NUMBER));
     return number;
 }

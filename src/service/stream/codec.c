@@ -15,7 +15,7 @@ static uint64_t code(struct codec *c, uint64_t value, uint64_t max)
     return value > max ? 0 : value;
 }
 
-void code_u64(struct codec *c, uint64_t *value)
+void code_v64(struct codec *c, uint64_t *value)
 {
     *value = code(c, *value, UINT64_MAX);
 }
@@ -51,8 +51,8 @@ void code_bytes(struct codec *c, struct bytes *value)
 
 void code_id(struct codec *c, struct stream_id *id)
 {
-    code_u64(c, &id->ms);
-    code_u64(c, &id->seq);
+    code_v64(c, &id->ms);
+    code_v64(c, &id->seq);
 }
 
 void code_fields(struct codec *c, struct stream_fields *fields)
@@ -64,15 +64,15 @@ void code_fields(struct codec *c, struct stream_fields *fields)
 static void code_settings(struct codec *c, struct stream_settings *settings)
 {
     code_bool(c, &settings->queue);
-    code_u64(c, &settings->max_length);
-    code_u64(c, &settings->max_bytes);
-    code_u64(c, &settings->max_age_ms);
-    code_u64(c, &settings->repeat_window_ms);
+    code_v64(c, &settings->max_length);
+    code_v64(c, &settings->max_bytes);
+    code_v64(c, &settings->max_age_ms);
+    code_v64(c, &settings->repeat_window_ms);
 }
 
 static void code_group_settings(struct codec *c, struct group_settings *settings)
 {
-    code_u64(c, &settings->hold_ms);
+    code_v64(c, &settings->hold_ms);
     code_u32(c, &settings->max_deliveries);
     code_u32(c, &settings->max_pending);
     code_bytes(c, &settings->dead);
@@ -82,23 +82,23 @@ static void code_group_settings(struct codec *c, struct group_settings *settings
 
 void code_stream(struct codec *c, struct stream_info *stream)
 {
-    code_u64(c, &stream->number);
-    code_u64(c, &stream->run);
+    code_v64(c, &stream->number);
+    code_v64(c, &stream->run);
     code_settings(c, &stream->settings);
     code_id(c, &stream->first);
     code_id(c, &stream->last);
     code_id(c, &stream->max_deleted);
     code_id(c, &stream->trimmed);
-    code_u64(c, &stream->length);
-    code_u64(c, &stream->delayed);
-    code_u64(c, &stream->bytes);
-    code_u64(c, &stream->added);
-    code_u64(c, &stream->groups);
+    code_v64(c, &stream->length);
+    code_v64(c, &stream->delayed);
+    code_v64(c, &stream->bytes);
+    code_v64(c, &stream->added);
+    code_v64(c, &stream->groups);
 }
 
 void code_entry(struct codec *c, struct stream_entry *entry)
 {
-    code_u64(c, &entry->added_ms);
+    code_v64(c, &entry->added_ms);
     code_fields(c, &entry->fields);
     if (c->out != NULL ? entry->only_for.data != NULL : reader_left(&c->in.r) > 0)
         code_bytes(c, &entry->only_for);
@@ -106,30 +106,30 @@ void code_entry(struct codec *c, struct stream_entry *entry)
 
 void code_group(struct codec *c, struct group_info *group)
 {
-    code_u64(c, &group->number);
+    code_v64(c, &group->number);
     code_group_settings(c, &group->settings);
     code_id(c, &group->place);
     code_i64(c, &group->entries_read);
-    code_u64(c, &group->consumers);
-    code_u64(c, &group->pending);
-    code_u64(c, &group->dead);
-    code_u64(c, &group->redeliveries);
+    code_v64(c, &group->consumers);
+    code_v64(c, &group->pending);
+    code_v64(c, &group->dead);
+    code_v64(c, &group->redeliveries);
 }
 
 void code_consumer(struct codec *c, struct consumer_info *consumer)
 {
-    code_u64(c, &consumer->number);
-    code_u64(c, &consumer->seen_ms);
+    code_v64(c, &consumer->number);
+    code_v64(c, &consumer->seen_ms);
     code_time(c, &consumer->active_ms);
 }
 
 void code_pending(struct codec *c, struct pending_info *pending)
 {
-    code_u64(c, &pending->consumer);
+    code_v64(c, &pending->consumer);
     code_i64(c, &pending->given_ms);
     code_time(c, &pending->due_ms);
-    code_u64(c, &pending->deliveries);
-    code_u64(c, &pending->token);
+    code_v64(c, &pending->deliveries);
+    code_v64(c, &pending->token);
     code_bool(c, &pending->dead);
 }
 
@@ -201,16 +201,16 @@ static void item_taker(struct codec *c, void *item)
     code_bytes(c, &taker->consumer);
     code_u32(c, &taker->count);
     code_u32(c, &taker->total);
-    code_u64(c, &taker->bytes);
+    code_v64(c, &taker->bytes);
 }
 
 static void item_settlement(struct codec *c, void *item)
 {
     struct stream_settlement *settlement = item;
     code_id(c, &settlement->id);
-    code_u64(c, &settlement->token);
+    code_v64(c, &settlement->token);
     settlement->outcome = (enum stream_outcome)code(c, settlement->outcome, OUTCOME_RETURN);
-    code_u64(c, &settlement->ms);
+    code_v64(c, &settlement->ms);
 }
 
 /* --- Commands -------------------------------------------------------------------------------- */
@@ -235,9 +235,9 @@ static void code_trim(struct codec *c, struct stream_trim *trim)
     trim->references = (enum stream_references)code(c, trim->references, REFERENCES_ACKED);
     if (trim->by == TRIM_NONE)
         return;
-    code_u64(c, &trim->length);
+    code_v64(c, &trim->length);
     code_id(c, &trim->least);
-    code_u64(c, &trim->limit);
+    code_v64(c, &trim->limit);
     code_u32(c, &trim->block);
 }
 
@@ -247,7 +247,7 @@ static void code_add(struct codec *c, struct stream_add *add)
     code_bool(c, &add->no_create);
     code_trim(c, &add->trim);
     code_bytes(c, &add->producer);
-    code_u64(c, &add->delay_ms);
+    code_v64(c, &add->delay_ms);
     const struct txn own = {.compares = add->guards, .compares_count = add->guards_count};
     const struct txn *guards = code_txn(c, add->guards_count > 0 ? &own : NULL);
     if (guards == NULL)
@@ -262,7 +262,7 @@ static void code_take(struct codec *c, struct stream_take *take)
     CODE_LIST(c, take->sources, item_source);
     CODE_LIST(c, take->takers, item_taker);
     code_bool(c, &take->claim);
-    code_u64(c, &take->idle_ms);
+    code_v64(c, &take->idle_ms);
     code_bool(c, &take->no_ack);
     code_bool(c, &take->first_only);
     code_bool(c, &take->make_group);
@@ -275,14 +275,14 @@ static void code_settle(struct codec *c, struct stream_settle *settle)
     settle->references = (enum stream_references)code(c, settle->references, REFERENCES_ACKED);
     code_bool(c, &settle->force);
     code_bool(c, &settle->set_deliveries);
-    code_u64(c, &settle->deliveries);
+    code_v64(c, &settle->deliveries);
     settle->txn = code_txn(c, settle->txn);
 }
 
 static void code_claim(struct codec *c, struct stream_claim *claim)
 {
     code_bytes(c, &claim->consumer);
-    code_u64(c, &claim->idle_ms);
+    code_v64(c, &claim->idle_ms);
     CODE_LIST(c, claim->ids, item_id);
     code_bool(c, &claim->scan);
     code_id(c, &claim->start);
@@ -290,9 +290,9 @@ static void code_claim(struct codec *c, struct stream_claim *claim)
     code_bool(c, &claim->force);
     code_bool(c, &claim->just_id);
     code_bool(c, &claim->set_deliveries);
-    code_u64(c, &claim->deliveries);
+    code_v64(c, &claim->deliveries);
     code_bool(c, &claim->given_by_wall);
-    code_u64(c, &claim->given_ms);
+    code_v64(c, &claim->given_ms);
     code_id(c, &claim->place);
 }
 
@@ -344,7 +344,7 @@ static void code_command(struct codec *c, enum command_kind kind, struct stream_
         code_bytes(c, &command->payload);
     }
     if (command_type(kind)->capped)
-        code_u64(c, &command->ceiling);
+        code_v64(c, &command->ceiling);
 }
 
 void stream_encode(struct buffer *buffer, const struct command *command)

@@ -15,7 +15,7 @@ struct codec {
 
 #define READING(bytes) (&(struct codec){.in = {.r = reader_of(bytes)}})
 
-void code_u64(struct codec *c, uint64_t *value);
+void code_v64(struct codec *c, uint64_t *value);
 void code_bytes(struct codec *c, struct bytes *value);
 void code_id(struct codec *c, struct stream_id *id);
 void code_fields(struct codec *c, struct stream_fields *fields);

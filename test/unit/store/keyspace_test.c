@@ -1,5 +1,4 @@
 /* A keyspace without history against an array, with savers under way; and its memory. */
-#include "base/big_endian.h"
 #include "store/store.h"
 #include "store/support_store.h"
 
