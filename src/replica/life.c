@@ -171,10 +171,11 @@ void replica_start(struct replica *r)
     replica_turn(r);
 }
 
-void replica_halt(struct replica *r)
+void replica_retire(struct replica *r)
 {
-    r->started = false;
     r->failed = true;
+    r->role = ROLE_FOLLOWER;
+    r->leader = NODE_NONE;
     handover_cancel(r);
     snapshots_cancel(r);
     catchup_release(r);
@@ -184,6 +185,12 @@ void replica_halt(struct replica *r)
     proposals_fail_all(r, STATUS_STOPPED);
     waiting_stop(r);
     znodes_stop(r);
+}
+
+void replica_halt(struct replica *r)
+{
+    r->started = false;
+    replica_retire(r);
 }
 
 void replica_close(struct replica *r)

@@ -29,11 +29,30 @@ void replica_fail(struct replica *r, const char *what)
     r->config.on_fatal(r->config.owner, what);
 }
 
+/* A state that is wrong must not lead, end leases or be copied; so for the others this member is
+ * dead, as soon as its last digest has had time to reach them. The process stays to say why. */
+static void diverge(struct replica *r)
+{
+    r->diverged = true;
+    r->retire_ns = replica_clock(r) + 2 * r->config.heartbeat_ns;
+}
+
+bool replica_alarmed(const struct replica *r, enum alarm_kind kind, uint64_t member)
+{
+    uint32_t count;
+    const struct alarm *alarms = machine_alarms(r->machine, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (alarms[i].kind == kind && (member == 0 || alarms[i].member == member))
+            return true;
+    }
+    return false;
+}
+
 enum status replica_serving(const struct replica *r)
 {
-    if (r->failed || r->stopped != NULL)
-        return STATUS_STOPPED;
-    return r->diverged ? STATUS_CORRUPT : STATUS_OK;
+    if (r->diverged)
+        return STATUS_CORRUPT;
+    return r->failed || r->stopped != NULL ? STATUS_STOPPED : STATUS_OK;
 }
 
 /* Of its log it claims no more than what the engine needs, or members would tell each other for
@@ -62,7 +81,7 @@ void replica_send(struct replica *r, uint16_t to, const struct message *message,
 
 uint16_t replica_proposer(const struct replica *r)
 {
-    return r->ops->proposer(r->engine);
+    return r->failed ? NODE_NONE : r->ops->proposer(r->engine);
 }
 
 bool replica_proposes(const struct replica *r)
@@ -100,23 +119,14 @@ static void effect_persist(struct replica *r, const struct effect *fx)
     r->counts.entries_accepted += blob_bytes(fx->entry).size > 0;
 }
 
-/* States this member's digest at the points where every member does. */
-static void state_digest(struct replica *r)
+/* Every voter does so at the same points of the log. */
+static void state_digest(struct replica *r, uint64_t slot, uint64_t digest)
 {
-    uint64_t slot;
-    uint64_t digest;
-    if (r->booting || !members_vote(r) || catchup_fetches(r) ||
-        machine_slot(r->machine) % MACHINE_DIGEST_INTERVAL)
-        return;
-    machine_digest_point(r->machine, &slot, &digest);
-    if (slot == r->digest_slot)
+    if (r->booting || r->diverged || !members_vote(r) || slot <= r->digest_slot)
         return;
     r->digest_slot = slot;
-    struct command command = {.kind = COMMAND_DIGEST};
-    command.digest.member = identity_member(r->config.identity, r->config.identity->self)->id;
-    command.digest.slot = slot;
-    command.digest.digest = digest;
-    propose_internal(r, &command);
+    uint64_t id = members_id(r, r->config.identity->self);
+    propose_internal(r, &(struct command){COMMAND_DIGEST, .digest = {id, slot, digest}});
 }
 
 #define APPLY_SLOW_NS (100 * MILLISECOND)
@@ -148,7 +158,12 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     snapshots_on_applied(r, entry.size);
     /* At boot there are no turns, and the log may hold more than there ever was at once. */
     r->store_work = !r->booting || store_work(machine_store(r->machine), STORE_WORK_BUDGET);
-    state_digest(r);
+    if (fx->slot % MACHINE_DIGEST_INTERVAL == 0 && !catchup_fetches(r)) {
+        uint64_t slot;
+        uint64_t digest;
+        machine_digest_point(r->machine, &slot, &digest);
+        state_digest(r, slot, digest);
+    }
 }
 
 static void log_leader(struct replica *r)
@@ -201,7 +216,7 @@ static void effect_conflict(struct replica *r, const struct effect *fx)
                 "lost or put back at once, and it stops serving; keep its data directory, see what "
                 "the others have, and start it with an empty one",
                 line);
-    r->diverged = true;
+    diverge(r);
 }
 
 static void effect_execute(struct replica *r, const struct effect *fx)
@@ -291,14 +306,14 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
     struct replica *r = owner;
     struct message message;
     int place = configuration_place(&r->era.configuration, from);
-    if (!r->started || r->failed)
+    if (!r->started)
         return;
     enum status status = message_decode(head, &message);
     if (status == STATUS_UNSUPPORTED)
         level_on_unknown(r, from);
     if (status == STATUS_OK && message.kind == MESSAGE_REPORT && place >= 0)
         contact_on_report(r, place, &message);
-    if (status != STATUS_OK || message.kind == MESSAGE_REPORT)
+    if (status != STATUS_OK || r->failed || message.kind == MESSAGE_REPORT)
         return;
     /* Whoever asks for what is chosen may have it, met or not: it may be too far behind to greet.
      * And the end of an answer is heard by who has become a member in the middle of it. */
@@ -355,9 +370,11 @@ static void on_peer(void *owner, uint16_t node, bool up)
 {
     struct replica *r = owner;
     int place = configuration_place(&r->era.configuration, node);
-    if (r->started && up && members_outside(r))
+    if (!r->started || r->failed)
+        return;
+    if (up && members_outside(r))
         catchup_reaches(r, node);
-    if (!r->started || place < 0)
+    if (place < 0)
         return;
     if (up) {
         members_on_peer(r);
@@ -459,6 +476,8 @@ void replica_turn(struct replica *r)
     if (r->store_work)
         compact_slice(r);
     snapshots_consider(r);
+    if (r->diverged && now >= r->retire_ns && r->stopped == NULL)
+        replica_retire(r);
     if (!r->failed)
         arm(r);
 }
@@ -511,6 +530,8 @@ static void on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome)
 static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t others)
 {
     struct replica *r = owner;
+    if (r->diverged)
+        return;
     char line[160];
     struct text fields = text_of(line, sizeof line);
     text_add(&fields, ",\"slot\":");
@@ -525,7 +546,8 @@ static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t oth
         "this member's state differs from that of the majority, and it stops serving; keep its "
         "data directory, see what the others have, and start it with an empty one",
         line);
-    r->diverged = true;
+    state_digest(r, slot, own); /* or no alarm names it */
+    diverge(r);
 }
 
 static void on_lessor(void *owner, uint16_t node, uint64_t round)

@@ -50,7 +50,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .leading = replica_speaker(r) == identity->self,
         .serving = replica_serving(r) == STATUS_OK,
         .diverged = r->diverged,
-        .votes = standing_votes(r),
+        .votes = standing_votes(r) && !r->diverged,
         .engine = r->ops->name,
         .slot_proposed = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
         .slot_chosen = engine.delivered_upto,

@@ -36,7 +36,8 @@ void lessor_init(struct replica *r)
  * counts for as long as the office lasts, and would end what was renewed since. */
 static bool in_office(const struct replica *r)
 {
-    return r->lessor.node == r->config.identity->self && r->lessor.round == r->lessor.claimed;
+    return r->lessor.node == r->config.identity->self && r->lessor.round == r->lessor.claimed &&
+           !r->diverged;
 }
 
 uint16_t lessor_node(const struct replica *r)
@@ -136,6 +137,8 @@ void lessor_release(struct replica *r)
 
 void lessor_claim(struct replica *r)
 {
+    if (r->diverged)
+        return;
     struct command command = {.kind = COMMAND_LESSOR};
     uint64_t round = r->lessor.round + 1;
     command.lessor.node = r->config.identity->self;

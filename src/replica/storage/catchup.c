@@ -305,12 +305,15 @@ static void serve_snapshot(struct serve *s)
 static void serve_without_log(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
-    if (snapshots_newest(r)->slot >= slot) {
+    /* Started again, a member may not know that it has diverged; the alarm does. */
+    bool suspect = replica_alarmed(r, ALARM_CORRUPT, members_id(r, r->config.identity->self));
+    bool covered = snapshots_newest(r)->slot >= slot;
+    if (!covered)
+        snapshots_demand(r);
+    if (covered && !suspect)
         serve_snapshot(s);
-        return;
-    }
-    snapshots_demand(r);
-    serve_nothing(s);
+    else
+        serve_nothing(s);
 }
 
 static void log_read(struct serve *s, uint64_t slot);
@@ -464,7 +467,7 @@ void catchup_on_message(struct replica *r, uint16_t from, const struct message *
                         struct blob *payload)
 {
     if (m->kind == MESSAGE_FETCH || m->kind == MESSAGE_SNAPSHOT_READ) {
-        struct serve *s = serve_of(r, from);
+        struct serve *s = r->diverged ? NULL : serve_of(r, from);
         if (s != NULL && m->kind == MESSAGE_FETCH)
             serve_fetch(r, s, m);
         else if (s != NULL)

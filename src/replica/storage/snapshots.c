@@ -213,7 +213,8 @@ void snapshots_consider(struct replica *r)
     uint64_t slots = c->snapshot_slots != 0 ? c->snapshot_slots : SNAPSHOT_SLOTS_DEFAULT;
     if (bytes < s->newest.size && c->snapshot_bytes == 0)
         bytes = s->newest.size; /* no more is written in snapshots than in the log */
-    if (s->slot_begun != 0 || catchup_receives(r) || r->failed || replica_clock(r) < s->retry_ns)
+    if (s->slot_begun != 0 || catchup_receives(r) || r->failed || r->diverged ||
+        replica_clock(r) < s->retry_ns)
         return;
     /* What a compaction gives back cannot be given back while a snapshot is written: it has the
      * turn between two of them, or it would never have one under load. */

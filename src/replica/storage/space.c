@@ -46,17 +46,6 @@ bool space_scarce(const struct replica *r)
     return quota != 0 && size >= quota / 8 * 7 && store_compacting(store);
 }
 
-static bool is_alarmed(const struct replica *r)
-{
-    uint32_t count;
-    const struct alarm *alarms = machine_alarms(r->machine, &count);
-    for (uint32_t i = 0; i < count; i++) {
-        if (alarms[i].kind == ALARM_NO_SPACE)
-            return true;
-    }
-    return false;
-}
-
 static void on_raised(struct request *request, enum status status, const struct result *result)
 {
     (void)status; /* the next refusal tries again */
@@ -67,7 +56,8 @@ static void on_raised(struct request *request, enum status status, const struct 
 static void on_fresh(struct request *request, enum status status, const struct result *result)
 {
     struct replica *r = container_of(request, struct replica, space.request);
-    if (status != STATUS_OK || !is_full(r, r->space.cost) || is_alarmed(r)) {
+    if (status != STATUS_OK || !is_full(r, r->space.cost) ||
+        replica_alarmed(r, ALARM_NO_SPACE, 0)) {
         on_raised(request, status, result);
         return;
     }
@@ -164,7 +154,8 @@ bool space_for(struct replica *r, uint64_t cost)
         return false;
     if (!is_full(r, cost))
         return true;
-    if (!r->space.raising && !is_alarmed(r) && !store_compacting(machine_store(r->machine))) {
+    if (!r->space.raising && !replica_alarmed(r, ALARM_NO_SPACE, 0) &&
+        !store_compacting(machine_store(r->machine))) {
         r->space.raising = true;
         r->space.cost = cost;
         request_init(&r->space.request, on_fresh);

@@ -147,6 +147,11 @@ static void end(void *owner, uint64_t argument)
     sim->over = true;
 }
 
+void cluster_without(struct cluster *c, const char *oracle)
+{
+    c->sim.options.without = oracle;
+}
+
 void cluster_run(struct cluster *c, uint64_t ns)
 {
     struct sim *sim = &c->sim;

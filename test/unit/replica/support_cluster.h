@@ -68,6 +68,8 @@ void cluster_fill_disk(struct cluster *cluster, uint32_t member, bool full);
 void cluster_break_disk(struct cluster *cluster, uint32_t member);
 /* A bit of the newest snapshot of a dead member rots, if it has an older one to fall back to. */
 bool cluster_damage_snapshot(struct cluster *cluster, uint32_t member);
+/* That oracle is not asked any more. */
+void cluster_without(struct cluster *cluster, const char *oracle);
 /* What a live member has written to its log so far cannot be read back. */
 void cluster_damage_log(struct cluster *cluster, uint32_t member);
 
