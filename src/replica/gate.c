@@ -11,86 +11,81 @@ struct held_message {
     enum message_kind kind;
     uint16_t to;
     struct blob *entry;
-    size_t head_size;
-    uint8_t head[];
+    struct bytes head; /* behind this structure, while it is held */
 };
 
 #define ENGINE_HEAD_MAX 8192
 
-/* Wraps the engine's head into the message that travels. */
-static void send_wrapped(struct replica *r, enum message_kind kind, uint32_t era, uint16_t to,
-                         struct bytes head, struct blob *entry)
+/* Of its log it claims no more than what the engine needs, or members would tell each other for
+ * ever that the record of the last telling is durable. */
+static void transmit(struct replica *r, uint16_t to, struct message *message, struct blob *payload)
 {
-    uint8_t raw[MESSAGE_ENGINE_OVERHEAD + ENGINE_HEAD_MAX];
-    struct writer w = writer_of(raw, sizeof raw);
-    struct message message = {.kind = kind, .inner = head};
-    replica_sign(r, &message);
-    message.era = era;
-    message_encode(&w, &message);
-    ensure(!w.failed);
-    r->world->ops->send(r->world, to, writer_bytes(&w), entry);
+    uint8_t raw[MESSAGE_HEAD_MAX + ENGINE_HEAD_MAX];
+    message->start = metadata_start(r);
+    message->log = min_u64(r->claimed, journal_durable(r->journal));
+    r->world->ops->send(r->world, to, message_encode(message, raw, sizeof raw), payload);
 }
 
-void gate_send_now(struct replica *r, uint16_t to, struct bytes head, struct blob *entry)
+void replica_send(struct replica *r, uint16_t to, struct message *message, struct blob *payload)
 {
-    send_wrapped(r, MESSAGE_ENGINE, r->era.number, to, head, entry);
+    message->era = r->era.number;
+    if (r->started)
+        transmit(r, to, message, payload);
 }
 
-static void gate_show(const struct replica *r, enum message_kind kind, uint16_t to, uint64_t lsn)
+static void gate_pass(struct replica *r, const struct held_message *held)
 {
-    const struct replica_observer *observer = r->config.observer;
-    if (kind == MESSAGE_ENGINE && observer != NULL && observer->on_release != NULL)
-        observer->on_release(observer->owner, to, lsn);
+    struct message message = {.kind = held->kind, .era = held->era, .inner = held->head};
+    if (held->kind == MESSAGE_ENGINE && r->observer.on_release != NULL)
+        r->observer.on_release(r->observer.owner, held->to, held->lsn);
+    transmit(r, held->to, &message, held->entry);
 }
 
 void gate_init(struct replica *r)
 {
-    list_init(&r->gate.held);
+    list_init(&r->gate);
 }
 
 void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes head,
                struct blob *entry)
 {
     uint64_t lsn = journal_last(r->journal);
+    struct held_message said = {
+        .lsn = lsn, .era = r->era.number, .kind = kind, .to = to, .entry = entry, .head = head};
     if (journal_durable(r->journal) >= lsn) {
-        ensure(list_empty(&r->gate.held));
-        gate_show(r, kind, to, lsn);
-        send_wrapped(r, kind, r->era.number, to, head, entry);
+        ensure(list_empty(&r->gate));
+        gate_pass(r, &said);
         return;
     }
-    ensure(list_empty(&r->gate.held) ||
-           container_of(r->gate.held.prev, struct held_message, link)->lsn <= lsn);
+    ensure(list_empty(&r->gate) ||
+           container_of(r->gate.prev, struct held_message, link)->lsn <= lsn);
     struct held_message *held = mem_alloc(r->mem, sizeof *held + head.size);
-    *held = (struct held_message){
-        .lsn = lsn, .era = r->era.number, .kind = kind, .to = to, .head_size = head.size};
+    *held = said;
     held->entry = blob_keep(entry);
-    if (head.size > 0)
-        memcpy(held->head, head.data, head.size);
-    list_push(&r->gate.held, &held->link);
+    held->head = bytes_copy(held + 1, head);
+    list_push(&r->gate, &held->link);
 }
 
 static void gate_release(struct replica *r, struct held_message *held)
 {
     list_remove(&held->link);
     blob_drop(held->entry);
-    mem_free(r->mem, held, sizeof *held + held->head_size);
+    mem_free(r->mem, held, sizeof *held + held->head.size);
 }
 
 void gate_open(struct replica *r, uint64_t lsn_durable)
 {
-    list_each (at, &r->gate.held) {
+    list_each (at, &r->gate) {
         struct held_message *held = container_of(at, struct held_message, link);
         if (held->lsn > lsn_durable)
             break;
-        gate_show(r, held->kind, held->to, held->lsn);
-        send_wrapped(r, held->kind, held->era, held->to, bytes_of(held->head, held->head_size),
-                     held->entry);
+        gate_pass(r, held);
         gate_release(r, held);
     }
 }
 
 void gate_clear(struct replica *r)
 {
-    list_each (at, &r->gate.held)
+    list_each (at, &r->gate)
         gate_release(r, container_of(at, struct held_message, link));
 }

@@ -3,6 +3,8 @@
  * or an error. */
 #include "replica/identity.h"
 
+#include "base/codec.h"
+
 #include "journal/journal.h"
 
 #define IDENTITY_MAGIC UINT64_C(0x314449444f4e5953) /* "SYNODID1" */
@@ -11,123 +13,81 @@
  * it runs: what is new comes with a level (quorum/era.h). */
 #define LINK_FORMAT 3
 
-static void write_string(struct writer *w, const char *string)
+static void code_member(struct codec *c, struct identity_member *member)
 {
-    write_sized(w, bytes_text(string));
+    code_u64(c, &member->id);
+    code_u16(c, &member->node);
+    code_string(c, member->name, sizeof member->name);
+    code_u32(c, &member->peer_urls_count);
+    code_check(c, member->peer_urls_count <= IDENTITY_URLS_MAX);
+    for (uint32_t u = 0; !c->in.failed && u < member->peer_urls_count; u++)
+        code_string(c, member->peer_urls[u], sizeof member->peer_urls[u]);
 }
 
-static void read_string(struct reader *r, char *into, size_t capacity)
+static void code_identity(struct codec *c, uint32_t version, struct identity *identity)
 {
-    struct bytes bytes = read_sized(r);
-    if (r->failed || bytes.size >= capacity) {
-        r->failed = true;
-        return;
+    bool has_self = false;
+    code_u64(c, &identity->cluster);
+    code_u64(c, &identity->disk);
+    if (version > 1)
+        code_u64(c, &identity->log);
+    if (version > 3)
+        code_u64(c, &identity->generation);
+    code_u32(c, &identity->era);
+    code_u16(c, &identity->engine);
+    code_u16(c, &identity->self);
+    code_u32(c, &identity->founders);
+    if (version > 2)
+        code_u32(c, &identity->members_count);
+    else
+        identity->members_count = identity->founders;
+    code_check(c, identity->founders > 0 && identity->founders <= identity->members_count &&
+                      identity->members_count <= MEMBERS_MAX);
+    for (uint32_t i = 0; !c->in.failed && i < identity->members_count; i++) {
+        code_member(c, &identity->members[i]);
+        has_self |= identity->members[i].node == identity->self;
     }
-    if (bytes.size > 0)
-        memcpy(into, bytes.data, bytes.size);
-    into[bytes.size] = '\0';
+    code_check(c, has_self);
 }
 
-bool identity_encode(struct writer *w, const struct identity *identity)
+bool identity_encode(struct buffer *out, const struct identity *identity)
 {
-    write_u64(w, IDENTITY_MAGIC);
-    write_u32(w, IDENTITY_VERSION);
-    write_u64(w, identity->cluster);
-    write_u64(w, identity->disk);
-    write_u64(w, identity->log);
-    write_u64(w, identity->generation);
-    write_u32(w, identity->era);
-    write_u16(w, identity->engine);
-    write_u16(w, identity->self);
-    write_u32(w, identity->founders);
-    write_u32(w, identity->members_count);
-    for (uint32_t i = 0; i < identity->members_count; i++) {
-        const struct identity_member *member = &identity->members[i];
-        write_u64(w, member->id);
-        write_u16(w, member->node);
-        write_string(w, member->name);
-        write_u32(w, member->peer_urls_count);
-        for (uint32_t u = 0; u < member->peer_urls_count; u++)
-            write_string(w, member->peer_urls[u]);
-    }
-    write_u32(w, crc32c(0, writer_bytes(w)));
-    return !w->failed;
-}
-
-static bool members_equal(const struct identity_member *a, const struct identity_member *b)
-{
-    if (a->id != b->id || a->node != b->node || strcmp(a->name, b->name) != 0 ||
-        a->peer_urls_count != b->peer_urls_count)
-        return false;
-    for (uint32_t i = 0; i < a->peer_urls_count; i++) {
-        if (strcmp(a->peer_urls[i], b->peer_urls[i]) != 0)
-            return false;
-    }
-    return true;
-}
-
-bool identity_equal(const struct identity *a, const struct identity *b)
-{
-    if (a->cluster != b->cluster || a->disk != b->disk || a->log != b->log ||
-        a->generation != b->generation || a->era != b->era || a->engine != b->engine ||
-        a->self != b->self || a->founders != b->founders || a->members_count != b->members_count)
-        return false;
-    for (uint32_t i = 0; i < a->members_count; i++) {
-        if (!members_equal(&a->members[i], &b->members[i]))
-            return false;
-    }
-    return true;
-}
-
-static void decode_member(struct reader *r, struct identity_member *member)
-{
-    member->id = read_u64(r);
-    member->node = read_u16(r);
-    read_string(r, member->name, sizeof member->name);
-    member->peer_urls_count = read_u32(r);
-    if (member->peer_urls_count > IDENTITY_URLS_MAX)
-        r->failed = true;
-    for (uint32_t u = 0; !r->failed && u < member->peer_urls_count; u++)
-        read_string(r, member->peer_urls[u], sizeof member->peer_urls[u]);
+    size_t before = out->size;
+    buffer_u64(out, IDENTITY_MAGIC);
+    buffer_u32(out, IDENTITY_VERSION);
+    code_identity(&(struct codec){.out = out}, IDENTITY_VERSION, (struct identity *)identity);
+    buffer_u32(out, crc32c(0, bytes_from(buffer_bytes(out), before)));
+    return !out->failed;
 }
 
 enum status identity_decode(struct bytes file, struct identity *identity)
 {
     if (file.size < 16 || load_u64(file.data) != IDENTITY_MAGIC)
         return STATUS_INVALID;
-    if (load_u32(file.data + file.size - 4) != crc32c(0, bytes_of(file.data, file.size - 4)))
+    file.size -= 4;
+    if (load_u32(file.data + file.size) != crc32c(0, file))
         return STATUS_CORRUPT;
-    struct reader r = reader_of(bytes_of(file.data, file.size - 4));
-    read_u64(&r);
-    uint32_t version = read_u32(&r);
+    struct codec c = {.in = reader_of(bytes_from(file, 8))};
+    uint32_t version = read_u32(&c.in);
     if (version == 0 || version > IDENTITY_VERSION)
         return STATUS_UNSUPPORTED;
-    memset(identity, 0, sizeof *identity);
-    identity->cluster = read_u64(&r);
-    identity->disk = read_u64(&r);
-    identity->log = version > 1 ? read_u64(&r) : 0;
-    identity->generation = version > 3 ? read_u64(&r) : 0;
-    identity->outdated = version < IDENTITY_VERSION;
-    identity->era = read_u32(&r);
-    identity->engine = read_u16(&r);
-    identity->self = read_u16(&r);
-    identity->founders = version > 2 ? read_u32(&r) : UINT32_MAX;
-    identity->members_count = read_u32(&r);
-    if (identity->members_count == 0 || identity->members_count > MEMBERS_MAX)
-        return STATUS_INVALID;
-    if (version < 3)
-        identity->founders = identity->members_count;
-    if (identity->founders == 0 || identity->founders > identity->members_count)
-        return STATUS_INVALID;
-    for (uint32_t i = 0; !r.failed && i < identity->members_count; i++)
-        decode_member(&r, &identity->members[i]);
-    if (!reader_done(&r))
-        return STATUS_INVALID;
-    for (uint32_t i = 0; i < identity->members_count; i++) {
-        if (identity->members[i].node == identity->self)
-            return STATUS_OK;
-    }
-    return STATUS_INVALID;
+    *identity = (struct identity){.outdated = version < IDENTITY_VERSION};
+    code_identity(&c, version, identity);
+    return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
+}
+
+static struct bytes file_of(const struct identity *identity, uint8_t room[IDENTITY_SIZE_MAX])
+{
+    struct buffer out = buffer_over(room, IDENTITY_SIZE_MAX);
+    bool fits = identity_encode(&out, identity);
+    ensure(fits);
+    return buffer_bytes(&out);
+}
+
+bool identity_equal(const struct identity *a, const struct identity *b)
+{
+    uint8_t room[2][IDENTITY_SIZE_MAX];
+    return bytes_equal(file_of(a, room[0]), file_of(b, room[1]));
 }
 
 static enum status disk_op(struct world *world, struct disk_job *job, enum disk_op op)
@@ -144,7 +104,6 @@ enum status identity_load(struct world *world, struct text *error, struct identi
     if (status == STATUS_NOT_FOUND)
         return status;
     if (status == STATUS_OK) {
-        job.offset = 0;
         job.size = sizeof file;
         job.into = file;
         status = disk_op(world, &job, DISK_READ);
@@ -153,13 +112,12 @@ enum status identity_load(struct world *world, struct text *error, struct identi
         if (status == STATUS_OK)
             status = identity_decode(bytes_of(file, size), ret_identity);
     }
-    if (status != STATUS_OK) {
-        text_add(error, "the file \"identity\" in the data directory cannot be used: ");
-        text_add(error, status_text(status));
-        text_add(error, status == STATUS_UNSUPPORTED
-                            ? "; it was written by another version of synod: use that one"
-                            : "");
-    }
+    if (status != STATUS_OK)
+        text_print(error, "the file \"identity\" in the data directory cannot be used: %s%s",
+                   status_text(status),
+                   status == STATUS_UNSUPPORTED
+                       ? "; it was written by another version of synod: use that one"
+                       : "");
     return status;
 }
 
@@ -180,12 +138,9 @@ static struct writing *writing_new(struct world *world, struct mem *mem,
                                    const struct identity *identity)
 {
     struct writing *writing = mem_zero(mem, sizeof *writing);
-    struct writer w = writer_of(writing->file, sizeof writing->file);
-    bool fits = identity_encode(&w, identity);
-    ensure(fits);
     writing->world = world;
     writing->mem = mem;
-    writing->bytes = writer_bytes(&w);
+    writing->bytes = file_of(identity, writing->file);
     writing->job = (struct disk_job){.name = "identity.tmp",
                                      .to = "identity",
                                      .parts = &writing->bytes,
@@ -217,15 +172,15 @@ enum status identity_write(struct world *world, struct mem *mem, const struct id
         writing->job.status = world->ops->disk_run(world, &writing->job);
     enum status status = writing->status;
     mem_free(mem, writing, sizeof *writing);
-    if (status != STATUS_OK) {
-        text_add(error, "cannot write the file \"identity\" in the data directory: ");
-        text_add(error, status_text(status));
-    }
+    if (status != STATUS_OK)
+        text_print(error, "cannot write the file \"identity\" in the data directory: %s",
+                   status_text(status));
     return status;
 }
 
-static void writing_go_on(struct writing *writing)
+static void writing_go_on(struct disk_job *job)
 {
+    struct writing *writing = container_of(job, struct writing, job);
     if (writing_next(writing)) {
         writing->world->ops->disk_submit(writing->world, DISK_QUEUE_BULK, &writing->job);
         return;
@@ -234,20 +189,14 @@ static void writing_go_on(struct writing *writing)
     mem_free(writing->mem, writing, sizeof *writing);
 }
 
-static void on_written(struct disk_job *job)
-{
-    writing_go_on(job->owner);
-}
-
 void identity_write_later(struct world *world, struct mem *mem, const struct identity *identity,
                           void (*done)(void *owner, enum status status), void *owner)
 {
     struct writing *writing = writing_new(world, mem, identity);
-    writing->job.done = on_written;
-    writing->job.owner = writing;
+    writing->job.done = writing_go_on;
     writing->done = done;
     writing->owner = owner;
-    writing_go_on(writing);
+    writing_go_on(&writing->job);
 }
 
 enum status identity_begin_anew(struct world *world, struct mem *mem, struct identity *identity,
@@ -287,21 +236,20 @@ static bool is_anothers(const struct identity *found, const struct identity *wan
     const struct identity_member *self = self_of(found);
     if (wanted->members_count == 0 || strcmp(self_of(wanted)->name, self->name) == 0)
         return false;
-    bool moved = same_address(self, self_of(wanted));
+    const struct identity_member *asked = self_of(wanted);
+    bool another = !same_address(self, asked);
     for (uint32_t i = 0; i < found->members_count; i++) {
         const struct identity_member *other = &found->members[i];
-        if (moved && (other == self || (strcmp(other->name, self_of(wanted)->name) != 0 &&
-                                        !same_address(other, self_of(wanted)))))
-            continue;
-        text_add(error, "the data directory is that of the member \"");
-        text_add(error, self->name);
-        text_add(error, "\", and this is to be \"");
-        text_add(error, self_of(wanted)->name);
-        text_add(error, "\": start it with the directory of its own, or with an empty one; then it "
-                        "learns everything from the others");
-        return true;
+        another |=
+            other != self && (strcmp(other->name, asked->name) == 0 || same_address(other, asked));
     }
-    return false;
+    if (another)
+        text_print(error,
+                   "the data directory is that of the member \"%s\", and this is to be \"%s\": "
+                   "start it with the directory of its own, or with an empty one; then it learns "
+                   "everything from the others",
+                   self->name, asked->name);
+    return another;
 }
 
 /* The log comes first: a member with an identity and no log has lost one. */
@@ -355,9 +303,12 @@ const struct identity_member *identity_member(const struct identity *identity, u
     return NULL;
 }
 
-bool identity_founds(const struct identity *identity)
+int identity_founder(const struct identity *identity, uint16_t node)
 {
-    return self_of(identity) - identity->members < identity->founders;
+    const struct identity_member *member = identity_member(identity, node);
+    return member != NULL && member < identity->members + identity->founders
+               ? (int)(member - identity->members)
+               : -1;
 }
 
 uint64_t identity_log_owner(const struct identity *identity)

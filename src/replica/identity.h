@@ -49,7 +49,7 @@ enum status identity_load(struct world *world, struct text *error,
                           struct identity *ret_identity) MUST_CHECK;
 /* The same bytes, for a member that is about to join: `self` is its number. False if they do not
  * fit, or are none. */
-bool identity_encode(struct writer *w, const struct identity *identity);
+bool identity_encode(struct buffer *out, const struct identity *identity);
 bool identity_equal(const struct identity *a, const struct identity *b);
 enum status identity_decode(struct bytes file, struct identity *ret_identity) MUST_CHECK;
 /* Written beside, synced, renamed: there is a whole file, the old one or none. */
@@ -73,8 +73,8 @@ enum status identity_separate(struct world *world, struct mem *mem, struct ident
                               struct text *error) MUST_CHECK;
 /* The member with this node number; never NULL for identity->self. */
 const struct identity_member *identity_member(const struct identity *identity, uint16_t node);
-/* Is this one of the members with which the cluster began? */
-bool identity_founds(const struct identity *identity);
+/* Its place among the members with which the cluster began; -1: it came later. */
+int identity_founder(const struct identity *identity, uint16_t node);
 /* Whose log this is, as its files say: this member's, since it last began anew. */
 uint64_t identity_log_owner(const struct identity *identity);
 /* By what the links of members know each other: of one cluster and one generation of it, which

@@ -15,25 +15,23 @@
  * quartz does. */
 #define LEASE_DRIFT 10000U
 
+#define COMPLAINT_NS (5 * SECOND) /* between two lines of the log about the same trouble */
+#define RECORD_METADATA (RECORD_HOST + 1)
+#define RECORD_ERA (RECORD_HOST + 2)
+#define RECORD_FOUNDING (RECORD_HOST + 3)
+
 enum request_kind {
     REQUEST_NONE,
     REQUEST_WRITE,
     REQUEST_READ,
     REQUEST_RENEW,
     REQUEST_QUERY,
-    REQUEST_TRANSFER,
 };
 
-struct gate {
-    struct list held; /* in order; the lsn they wait for never falls */
-};
-
-struct contacts {
-    struct contact {
-        uint16_t node;  /* whose it is: places change with the era */
-        uint64_t stamp; /* of its last report, by its own clock */
-        struct replica_contact known;
-    } of[MEMBERS_MAX];
+struct contact {
+    uint16_t node;  /* whose it is: places change with the era */
+    uint64_t stamp; /* of its last report, by its own clock */
+    struct replica_contact known;
 };
 
 struct waiting {
@@ -50,6 +48,8 @@ struct replica {
     struct replica_config config;
     struct world *world;
     struct mem *mem;
+    struct replica_observer observer;
+    uint16_t self;     /* its node number */
     struct era era;    /* that the engine is of */
     uint64_t alive_ns; /* when it was opened */
     const struct engine_ops *ops;
@@ -78,15 +78,16 @@ struct replica {
     uint64_t request_timeout_ns;
 
     struct members members;     /* members.c */
-    struct level level;         /* level.c */
-    struct contacts contacts;   /* contact.c */
-    struct votes votes;         /* votes.c */
-    struct ranks ranks;         /* ranks.c */
+    uint64_t level_complain_ns; /* level.c */
+    struct contact contacts[MEMBERS_MAX];
+    struct changes changes;     /* change.c */
+    struct handover handover;   /* handover.c */
+    uint64_t rank_ns;           /* nothing is done for the sake of a rank before */
     struct metadata metadata;   /* metadata.c, standing.c */
     struct greetings greetings; /* standing.c */
     struct founding founding;   /* founding.c */
     uint64_t claimed;           /* the last record of the engine, or what was found at the start */
-    struct gate gate;           /* gate.c */
+    struct list gate;           /* gate.c */
     struct proposals proposals; /* propose.c */
     struct reads reads;         /* read.c */
     struct lessor lessor;       /* lessor.c */
@@ -100,42 +101,32 @@ struct replica {
     bool store_work;      /* compaction has more to do */
 
     struct request publish; /* makes this member's name and addresses known */
-    struct list transfers;  /* at most one request to hand the leadership over */
-    uint16_t transfer_node;
-    uint64_t transfer_round;    /* in which this member led when it was asked */
-    uint64_t transfer_again_ns; /* the engine is not told again before */
     void *stop_owner;
     void (*stopped)(void *owner);
     uint64_t stop_deadline;
-    uint64_t durable_seen; /* the lsn that was durable, */
-    uint64_t durable_ns;   /* and since when nothing more is though something waits */
 
-    uint64_t batches_applied;
-    uint64_t commands_applied;
-    uint64_t reads_served;
-    uint64_t read_rounds;
-    uint64_t writes_failed;
     struct replica_counts counts;
     uint64_t compact_began_ns; /* 0: no compaction is under way */
-    struct histogram batch_commands;
-    struct histogram commit_ns;
-    struct replica_stages stages;
-    uint64_t apply_began_ns; /* of the entry that is being applied */
+    uint64_t apply_began_ns;   /* of the entry that is being applied */
 };
 
 /* replica.c */
-/* What the observer is told, if there is one and it wants to know. */
-void replica_show_installed(const struct replica *r);
-uint64_t replica_clock(const struct replica *r);
 void replica_step(struct replica *r, struct input input);
 /* Sends off what was collected. Called once a turn of the loop, and after the timer. */
 void replica_turn(struct replica *r);
-void replica_send(struct replica *r, uint16_t to, const struct message *message,
-                  struct blob *payload);
-/* Says from which start of this member the message is. */
-void replica_sign(const struct replica *r, struct message *message);
-void replica_log(const struct replica *r, enum log_level level, const char *message,
-                 const char *fields);
+void replica_log(const struct replica *r, enum log_level level, const char *message);
+/* With members of a JSON object, each behind a comma. */
+void replica_log_with(const struct replica *r, enum log_level level, const char *message,
+                      const char *format, ...) PRINTF_LIKE(4);
+/* Has the time `next_ns` come? Then it comes again after the pause. */
+bool time_for(uint64_t *next_ns, uint64_t now, uint64_t pause_ns);
+struct engine_status replica_engine(const struct replica *r);
+/* What the engine knows of that member; zeros if it is no peer. */
+struct engine_peer replica_peer(const struct replica *r, uint16_t node);
+/* When it will have been without a leader for so long; TIME_NEVER: it has one. */
+uint64_t replica_cut_off_at(const struct replica *r, uint64_t patience_ns);
+/* Appends a record of the host's own to the log; returns its lsn. */
+uint64_t replica_record(struct replica *r, uint8_t type, struct bytes head, struct blob *entry);
 /* Who takes proposals now; NODE_NONE: nobody. And is it this member? */
 uint16_t replica_proposer(const struct replica *r);
 bool replica_proposes(const struct replica *r);
@@ -154,39 +145,36 @@ enum status replica_serving(const struct replica *r);
 /* As replica_halt, but it goes on telling how it is. */
 void replica_retire(struct replica *r);
 
-/* handover.c */
-void handover_tick(struct replica *r, uint64_t now);
-/* When handover_tick() has a deadline to look at; TIME_NEVER if none. */
-uint64_t handover_wake(const struct replica *r);
-/* Answers a waiting request for a transfer with STOPPED. */
-void handover_cancel(struct replica *r);
-
 /* request.c */
 void request_finish(struct request *request, enum status status, const struct result *result);
-/* Fails those whose deadline is not behind `until` (TIME_NEVER: all), oldest first. */
+/* Done with OK, and a result that has only that. */
+void request_refuse(struct request *request, enum refusal refusal);
+/* A `done` for who need not know. */
+void request_ignore(struct request *request, enum status status, const struct result *result);
+/* Gives it its kind and its deadline. False: this member does not serve, and it was told so. */
+bool request_admit(struct replica *r, struct request *request, enum request_kind kind);
+/* Fails those whose deadline is not behind `until` (TIME_NEVER: all), oldest first; with STOPPED if
+ * this member has. */
 void requests_fail(struct replica *r, struct list *requests, uint64_t until, enum status status);
 /* The earlier of `wake` and the first deadline. */
 uint64_t requests_wake(const struct list *requests, uint64_t wake);
 
 /* status.c */
+/* A report has come from the member at this place of the era. */
+void contact_on_report(struct replica *r, int place, const struct message *message);
 /* Who speaks for the cluster: its leader, and where the engine has none, the lessor of leases. */
 uint16_t replica_speaker(const struct replica *r);
 void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value);
 
 /* gate.c */
+/* At once. Era, start and log are filled in. */
+void replica_send(struct replica *r, uint16_t to, struct message *message, struct blob *payload);
 /* What an engine says: `kind` is MESSAGE_ENGINE or MESSAGE_FOUNDING. */
 void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes head,
                struct blob *entry);
 void gate_open(struct replica *r, uint64_t lsn_durable);
 void gate_clear(struct replica *r);
-void gate_send_now(struct replica *r, uint16_t to, struct bytes head, struct blob *entry);
 void gate_init(struct replica *r);
-
-/* contact.c */
-/* A report has come from the member at this place of the era. */
-void contact_on_report(struct replica *r, int place, const struct message *message);
-/* Of a member of the era; NULL: it has not reported. */
-const struct replica_contact *contact_with(const struct replica *r, uint16_t node);
 
 /* stream/waiting.c */
 void waiting_init(struct replica *r);

@@ -5,7 +5,6 @@
 
 #define REQUEST_TIMEOUT_NS (5 * SECOND) /* and two election timeouts, as etcd's clients expect */
 #define SEGMENT_BYTES_DEFAULT (UINT64_C(16) * 1024 * 1024)
-#define RECORD_BYTES_DEFAULT (ENTRY_BYTES_MAX + ENTRY_RECORD_OVERHEAD)
 
 static void on_durable(void *owner, uint64_t lsn)
 {
@@ -13,7 +12,7 @@ static void on_durable(void *owner, uint64_t lsn)
     if (r->failed)
         return;
     gate_open(r, lsn);
-    standing_on_durable(r);
+    standing_greet(r);
     replica_step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {lsn}});
     snapshots_on_durable(r, lsn);
     catchup_on_durable(r, lsn);
@@ -44,17 +43,17 @@ static enum status boot_journal(struct replica *r, struct text *error)
 {
     const struct replica_config *c = &r->config;
     const struct identity *identity = c->identity;
-    struct journal_config config = {
-        .world = r->world,
-        .mem = r->mem,
-        .cluster = identity->cluster,
-        .member = identity_log_owner(identity),
-        .segment_size = c->segment_bytes != 0 ? c->segment_bytes : SEGMENT_BYTES_DEFAULT,
-        .record_size_max = c->record_bytes != 0 ? c->record_bytes : RECORD_BYTES_DEFAULT,
-        .snapshot_slot = snapshots_newest(r)->slot,
-        .owner = r,
-        .on_durable = on_durable,
-        .on_failure = on_journal_failure};
+    struct journal_config config = {.world = r->world,
+                                    .mem = r->mem,
+                                    .cluster = identity->cluster,
+                                    .member = identity_log_owner(identity),
+                                    .segment_size = c->segment_bytes != 0 ? c->segment_bytes
+                                                                          : SEGMENT_BYTES_DEFAULT,
+                                    .record_size_max = c->record_bytes,
+                                    .snapshot_slot = snapshots_newest(r)->slot,
+                                    .owner = r,
+                                    .on_durable = on_durable,
+                                    .on_failure = on_journal_failure};
     return journal_open(&config, on_record, error, &r->journal);
 }
 
@@ -63,23 +62,16 @@ static enum status boot(struct replica *r, struct text *error)
 {
     struct snapshot_info info;
     enum status status = snapshots_boot(r, error, &info);
+    if (status == STATUS_OK)
+        status = eras_boot(r, error);
     if (status != STATUS_OK)
         return status;
-    status = eras_boot(r, error);
-    if (status != STATUS_OK)
-        return status;
-    lessor_adopt(r, r->machine);
-    replica_listen(r);
-    catchup_init(r);
     catchup_adopt(r, &info);
-    if (info.slot != 0) {
-        replica_show_installed(r);
+    if (info.slot != 0)
         snapshots_tell(r);
-    }
     status = boot_journal(r, error);
-    const struct replica_observer *observer = r->config.observer;
-    if (status == STATUS_OK && observer != NULL && observer->on_recovered != NULL)
-        observer->on_recovered(observer->owner, journal_last(r->journal));
+    if (status == STATUS_OK && r->observer.on_recovered != NULL)
+        r->observer.on_recovered(r->observer.owner, journal_last(r->journal));
     return status;
 }
 
@@ -88,8 +80,13 @@ static enum status open_once(const struct replica_config *config, struct text *e
 {
     struct replica *r = mem_zero(config->mem, sizeof *r);
     r->config = *config;
+    r->self = config->identity->self;
+    if (config->observer != NULL)
+        r->observer = *config->observer;
     if (config->level == 0)
         r->config.level = ERA_LEVEL;
+    if (config->record_bytes == 0)
+        r->config.record_bytes = ENTRY_BYTES_MAX + ENTRY_RECORD_OVERHEAD;
     r->world = config->world;
     r->mem = config->mem;
     r->effects = mem_zero(config->mem, sizeof *r->effects);
@@ -100,8 +97,7 @@ static enum status open_once(const struct replica_config *config, struct text *e
     r->armed = TIME_NEVER;
     r->booting = true;
     gate_init(r);
-    list_init(&r->transfers);
-    request_init(&r->publish, NULL);
+    handover_init(r);
     proposals_init(r);
     reads_init(r);
     lessor_init(r);
@@ -126,7 +122,7 @@ enum status replica_open(const struct replica_config *config, struct text *error
     bool earlier = status == STATUS_MISMATCH && identity->log != 0;
     if (identity->members_count == 1 || config->alone || (status != STATUS_CORRUPT && !earlier))
         return status;
-    replica_log(*ret_replica, LOG_ERROR, error->data + before, "");
+    replica_log(*ret_replica, LOG_ERROR, error->data + before);
     replica_close(*ret_replica);
     *ret_replica = NULL;
     text_cut(error, before);
@@ -163,7 +159,7 @@ static void publish(struct replica *r)
 void replica_start(struct replica *r)
 {
     r->started = true;
-    r->leaderless_since = replica_clock(r);
+    r->leaderless_since = replica_now(r);
     standing_begin(r);
     replica_listen(r);
     journal_flush(r->journal);
@@ -176,13 +172,13 @@ void replica_retire(struct replica *r)
     r->failed = true;
     r->role = ROLE_FOLLOWER;
     r->leader = NODE_NONE;
-    handover_cancel(r);
+    handover_stop(r);
     snapshots_cancel(r);
     catchup_release(r);
-    reads_fail_all(r, STATUS_STOPPED);
-    lessor_fail_all(r, STATUS_STOPPED);
-    timekeeper_fail_all(r, STATUS_STOPPED);
-    proposals_fail_all(r, STATUS_STOPPED);
+    reads_expire(r, TIME_NEVER);
+    lessor_stop(r);
+    timekeeper_stop(r);
+    propose_expire(r, TIME_NEVER);
     waiting_stop(r);
     znodes_stop(r);
 }
@@ -205,11 +201,9 @@ void replica_close(struct replica *r)
     if (r->engine != NULL)
         r->ops->release(r->engine);
     mem_free(r->mem, r->engine, r->engine_size);
-    if (r->effects != NULL)
-        effects_clear(r->effects);
+    effects_clear(r->effects);
     mem_free(r->mem, r->effects, sizeof *r->effects);
-    if (r->machine != NULL)
-        machine_free(r->machine);
+    machine_free(r->machine);
     lessor_release(r);
     mem_free(r->mem, r, sizeof *r);
 }

@@ -29,14 +29,14 @@ enum message_kind {
     MESSAGE_FULL = 13,     /* its sender's disk is full: for some seconds it takes no entries */
     MESSAGE_FOUNDING = 14, /* inner: a head of Paxos at the first start; payload: a charter */
     MESSAGE_REPORT = 15,   /* id: its sender's clock; echo, wall_ms; inner: how its sender is */
+    MESSAGE_KIND_LAST = MESSAGE_REPORT,
 };
 
 struct message {
     enum message_kind kind;
-    uint32_t era; /* on every message: the one that the sender is in, */
-    uint64_t
-        start;    /* on every message: this start of the sender, unlike any other of its starts, */
-    uint64_t log; /* and a record up to which its log is durable */
+    uint32_t era;   /* on every message: the one that the sender is in, */
+    uint64_t start; /* which start of it this is, */
+    uint64_t log;   /* and a record up to which its log is durable */
     uint64_t id;
     uint64_t slot;
     uint64_t offset;
@@ -49,14 +49,13 @@ struct message {
     int64_t lease;
     int64_t ttl;
     int64_t ttl_granted;
-    bool ask;         /* for an answer of the same kind */
-    uint8_t standing; /* the replica's, */
-    bool behind;      /* but it still lacks what the others had when it got its vote back */
-    uint64_t disk;    /* number of the sender's data directory */
-    uint64_t
-        previous; /* the sender's last start with a vote that the receiver holds, and the records */
-    uint64_t records; /* that its log had in the end: so it continues that one */
-    bool recall;      /* the sender is about to get its vote back in this start */
+    bool ask;          /* for an answer of the same kind */
+    uint8_t standing;  /* the replica's, */
+    bool behind;       /* but it still lacks what the others had when it got its vote back */
+    uint64_t disk;     /* number of the sender's data directory */
+    uint64_t previous; /* its last start with a vote that the receiver holds, and the records */
+    uint64_t records;  /* that its log had in the end: so it continues that one */
+    bool recall;       /* the sender is about to get its vote back in this start */
     uint64_t met;   /* the last start of the receiver that it has met; 0: none. The last in which */
     uint64_t voted; /* the receiver may have had a vote, and how far its log was durable then, as */
     uint64_t met_log; /* it said itself */
@@ -68,11 +67,9 @@ struct message {
 
 /* Of every head, without what is in `inner`. */
 #define MESSAGE_HEAD_MAX 112
-/* Of ENGINE's, without `inner`. */
-#define MESSAGE_ENGINE_OVERHEAD 23
 
-/* Writes the head; w->failed if it does not fit. */
-void message_encode(struct writer *w, const struct message *message);
+/* Writes the head, which has to fit. */
+struct bytes message_encode(const struct message *message, uint8_t *room, size_t size);
 /* `inner` borrows from the head. INVALID or UNSUPPORTED (a kind that is not known). */
 enum status message_decode(struct bytes head, struct message *ret_message) MUST_CHECK;
 

@@ -7,17 +7,44 @@
 #include "replica/internal.h"
 
 #define STORE_WORK_BUDGET 2000
+#define APPLY_SLOW_NS (100 * MILLISECOND)
 #define STEPS_A_TURN_MAX 64
 
-uint64_t replica_clock(const struct replica *r)
+uint64_t replica_now(const struct replica *r)
 {
     return r->world->ops->now(r->world);
 }
 
-void replica_log(const struct replica *r, enum log_level level, const char *message,
-                 const char *fields)
+bool time_for(uint64_t *next_ns, uint64_t now, uint64_t pause_ns)
 {
-    r->world->ops->log(r->world, level, message, fields);
+    if (now < *next_ns)
+        return false;
+    *next_ns = now + pause_ns;
+    return true;
+}
+
+void replica_log(const struct replica *r, enum log_level level, const char *message)
+{
+    r->world->ops->log(r->world, level, message, "");
+}
+
+void replica_log_with(const struct replica *r, enum log_level level, const char *message,
+                      const char *format, ...)
+{
+    char line[256];
+    struct text fields = text_of(line, sizeof line);
+    va_list values;
+    va_start(values, format);
+    text_vprint(&fields, format, values);
+    va_end(values);
+    r->world->ops->log(r->world, level, message, line);
+}
+
+uint64_t replica_record(struct replica *r, uint8_t type, struct bytes head, struct blob *entry)
+{
+    struct journal_record record = {
+        .type = type, .era = r->era.number, .head = head, .entry = entry};
+    return journal_append(r->journal, &record);
 }
 
 void replica_fail(struct replica *r, const char *what)
@@ -25,7 +52,7 @@ void replica_fail(struct replica *r, const char *what)
     if (r->failed)
         return;
     r->failed = true;
-    replica_log(r, LOG_ERROR, what, "");
+    replica_log(r, LOG_ERROR, what);
     r->config.on_fatal(r->config.owner, what);
 }
 
@@ -34,7 +61,7 @@ void replica_fail(struct replica *r, const char *what)
 static void diverge(struct replica *r)
 {
     r->diverged = true;
-    r->retire_ns = replica_clock(r) + 2 * r->config.heartbeat_ns;
+    r->retire_ns = replica_now(r) + 2 * r->config.heartbeat_ns;
 }
 
 bool replica_alarmed(const struct replica *r, enum alarm_kind kind, uint64_t member)
@@ -55,30 +82,6 @@ enum status replica_serving(const struct replica *r)
     return r->failed || r->stopped != NULL ? STATUS_STOPPED : STATUS_OK;
 }
 
-/* Of its log it claims no more than what the engine needs, or members would tell each other for
- * ever that the record of the last telling is durable. */
-void replica_sign(const struct replica *r, struct message *message)
-{
-    uint64_t durable = journal_durable(r->journal);
-    message->era = r->era.number;
-    message->start = metadata_start(r);
-    message->log = r->claimed < durable ? r->claimed : durable;
-}
-
-void replica_send(struct replica *r, uint16_t to, const struct message *message,
-                  struct blob *payload)
-{
-    if (!r->started)
-        return;
-    uint8_t raw[MESSAGE_HEAD_MAX + ENTRY_RECORD_OVERHEAD + REPORT_SIZE_MAX];
-    struct writer w = writer_of(raw, sizeof raw);
-    struct message signed_message = *message;
-    replica_sign(r, &signed_message);
-    message_encode(&w, &signed_message);
-    ensure(!w.failed);
-    r->world->ops->send(r->world, to, writer_bytes(&w), payload);
-}
-
 uint16_t replica_proposer(const struct replica *r)
 {
     return r->failed ? NODE_NONE : r->ops->proposer(r->engine);
@@ -86,7 +89,30 @@ uint16_t replica_proposer(const struct replica *r)
 
 bool replica_proposes(const struct replica *r)
 {
-    return replica_proposer(r) == r->config.identity->self;
+    return replica_proposer(r) == r->self;
+}
+
+uint64_t replica_cut_off_at(const struct replica *r, uint64_t patience_ns)
+{
+    bool alone = r->leaderless_since != 0 && replica_proposer(r) == NODE_NONE;
+    return alone ? r->leaderless_since + patience_ns : TIME_NEVER;
+}
+
+struct engine_status replica_engine(const struct replica *r)
+{
+    struct engine_status status;
+    r->ops->status(r->engine, &status);
+    return status;
+}
+
+struct engine_peer replica_peer(const struct replica *r, uint16_t node)
+{
+    struct engine_status status = replica_engine(r);
+    for (uint32_t i = 0; i < status.peers_count; i++) {
+        if (status.peers[i].node == node)
+            return status.peers[i];
+    }
+    return (struct engine_peer){0};
 }
 
 bool replica_disk_lags(const struct replica *r)
@@ -94,13 +120,6 @@ bool replica_disk_lags(const struct replica *r)
     uint64_t max = r->config.pending_bytes;
     return journal_starves(r->journal) ||
            journal_pending_bytes(r->journal) > (max != 0 ? max : space_backlog(r));
-}
-
-void replica_show_installed(const struct replica *r)
-{
-    const struct replica_observer *observer = r->config.observer;
-    if (observer != NULL && observer->on_installed != NULL)
-        observer->on_installed(observer->owner, machine_slot(r->machine), r->machine);
 }
 
 /* --- Effects --------------------------------------------------------------------------------- */
@@ -125,36 +144,28 @@ static void state_digest(struct replica *r, uint64_t slot, uint64_t digest)
     if (r->booting || r->diverged || !members_vote(r) || slot <= r->digest_slot)
         return;
     r->digest_slot = slot;
-    uint64_t id = members_id(r, r->config.identity->self);
+    uint64_t id = members_id(r, r->self);
     propose_internal(r, &(struct command){COMMAND_DIGEST, .digest = {id, slot, digest}});
-}
-
-#define APPLY_SLOW_NS (100 * MILLISECOND)
-
-static void count_applied(struct replica *r)
-{
-    uint64_t took = replica_clock(r) - r->apply_began_ns;
-    histogram_add(&r->counts.apply_ns, SHORT_FIRST_NS, took);
-    r->counts.applies_slow += took > APPLY_SLOW_NS;
-    r->counts.entries_agreed++;
 }
 
 static void effect_deliver(struct replica *r, const struct effect *fx)
 {
-    const struct replica_observer *observer = r->config.observer;
     struct bytes entry = blob_bytes(fx->entry);
     ensure(fx->head.size <= SNAPSHOT_MARK_MAX);
     r->mark.size = (uint8_t)fx->head.size;
-    if (fx->head.size > 0)
-        memcpy(r->mark.data, fx->head.data, fx->head.size);
-    r->apply_began_ns = replica_clock(r);
+    bytes_copy(r->mark.data, fx->head);
+    r->apply_began_ns = replica_now(r);
     machine_apply(r->machine, fx->slot, entry);
     if (level_surpassed(r))
         return;
-    if (observer != NULL && observer->on_applied != NULL)
-        observer->on_applied(observer->owner, fx->slot, r->machine);
-    if (!r->booting && entry.size > 0)
-        count_applied(r);
+    if (r->observer.on_applied != NULL)
+        r->observer.on_applied(r->observer.owner, fx->slot, r->machine);
+    if (!r->booting && entry.size > 0) {
+        uint64_t took = replica_now(r) - r->apply_began_ns;
+        histogram_add(&r->counts.apply_ns, SHORT_FIRST_NS, took);
+        r->counts.applies_slow += took > APPLY_SLOW_NS;
+        r->counts.entries_agreed++;
+    }
     snapshots_on_applied(r, entry.size);
     /* At boot there are no turns, and the log may hold more than there ever was at once. */
     r->store_work = !r->booting || store_work(machine_store(r->machine), STORE_WORK_BUDGET);
@@ -166,17 +177,6 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     }
 }
 
-static void log_leader(struct replica *r)
-{
-    char line[128];
-    struct text fields = text_of(line, sizeof line);
-    text_add(&fields, ",\"leader\":\"");
-    text_hex(&fields, members_id(r, r->leader));
-    text_add(&fields, "\",\"term\":");
-    text_u64(&fields, r->ballot.round);
-    replica_log(r, LOG_INFO, r->role == ROLE_LEADER ? "became leader" : "found a leader", line);
-}
-
 static void effect_role(struct replica *r, const struct effect *fx)
 {
     bool moved =
@@ -185,14 +185,16 @@ static void effect_role(struct replica *r, const struct effect *fx)
     r->role = fx->role;
     r->leader = fx->to;
     r->ballot = fx->ballot;
-    r->term = r->ballot.round > r->term ? r->ballot.round : r->term;
+    r->term = max_u64(r->term, r->ballot.round);
     if (r->booting || !moved)
         return;
     if (r->leader != NODE_NONE) {
         r->leaderless_since = 0;
-        log_leader(r);
+        replica_log_with(r, LOG_INFO, r->role == ROLE_LEADER ? "became leader" : "found a leader",
+                         ",\"leader\":\"%" PRIx64 "\",\"term\":%" PRIu64, members_id(r, r->leader),
+                         r->ballot.round);
     } else if (r->leaderless_since == 0) {
-        r->leaderless_since = replica_clock(r);
+        r->leaderless_since = replica_now(r);
     }
     propose_resend(r);
     lessor_ask_again(r);
@@ -205,25 +207,21 @@ static void effect_role(struct replica *r, const struct effect *fx)
 
 static void effect_conflict(struct replica *r, const struct effect *fx)
 {
-    char line[IDENTITY_NAME_MAX + 64];
-    struct text fields = text_of(line, sizeof line);
     if (r->diverged)
         return;
-    text_add(&fields, ",\"slot\":");
-    text_u64(&fields, fx->slot);
-    replica_log(r, LOG_ERROR,
-                "another member decided otherwise where this one had decided: too many disks were "
-                "lost or put back at once, and it stops serving; keep its data directory, see what "
-                "the others have, and start it with an empty one",
-                line);
+    replica_log_with(
+        r, LOG_ERROR,
+        "another member decided otherwise where this one had decided: too many disks were "
+        "lost or put back at once, and it stops serving; keep its data directory, see what "
+        "the others have, and start it with an empty one",
+        ",\"slot\":%" PRIu64, fx->slot);
     diverge(r);
 }
 
 static void effect_execute(struct replica *r, const struct effect *fx)
 {
-    const struct replica_observer *observer = r->config.observer;
-    if (observer != NULL && observer->on_effect != NULL)
-        observer->on_effect(observer->owner, fx);
+    if (r->observer.on_effect != NULL)
+        r->observer.on_effect(r->observer.owner, fx);
     switch (fx->kind) {
     case EFFECT_PERSIST:
         effect_persist(r, fx);
@@ -233,7 +231,8 @@ static void effect_execute(struct replica *r, const struct effect *fx)
         break;
     case EFFECT_SEND_EARLY:
         if (reads_hold(r, fx->until))
-            gate_send_now(r, fx->to, fx->head, fx->entry);
+            replica_send(r, fx->to, &(struct message){MESSAGE_ENGINE, .inner = fx->head},
+                         fx->entry);
         break;
     case EFFECT_DELIVER:
         effect_deliver(r, fx);
@@ -272,14 +271,13 @@ void replica_step(struct replica *r, struct input input)
     if (r->failed)
         return;
     r->stepping = true;
-    input.now = replica_clock(r);
-    const struct replica_observer *observer = r->config.observer;
+    input.now = replica_now(r);
     struct effects *fx = r->effects;
     uint64_t applied = machine_slot(r->machine);
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
-    if (observer != NULL && observer->on_input != NULL)
-        observer->on_input(observer->owner, &input);
+    if (r->observer.on_input != NULL)
+        r->observer.on_input(r->observer.owner, &input);
     r->counts.entries_seen += !r->booting && blob_bytes(input.entry).size > 0;
     engine_step(r->ops, r->engine, &input, fx);
     for (uint32_t i = 0; i < fx->count && !r->failed; i++) {
@@ -305,7 +303,7 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
 {
     struct replica *r = owner;
     struct message message;
-    int place = configuration_place(&r->era.configuration, from);
+    int place = members_place(r, from);
     if (!r->started)
         return;
     enum status status = message_decode(head, &message);
@@ -323,12 +321,16 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
         members_on_stranger(r, from, &message, entry);
         return;
     }
+    bool met = metadata_of(r, from).start == message.start;
     if (message.kind == MESSAGE_GREET) {
-        members_on_greet(r, from, &message);
+        standing_on_greet(r, place, &message);
+        if (!met && members_outside(r)) /* now it has a link to here, and can answer */
+            catchup_reaches(r, from);
         return;
     }
+    /* A batch counts once, whatever this member forgets of who sent it. */
     if (!metadata_trusts(r, place, message.start, message.log) &&
-        !propose_takes(r, from, &message)) {
+        !(met && message.kind == MESSAGE_FORWARD)) {
         if (members_outside(r)) /* it passes eras of others, and meets nobody on its way */
             members_on_stranger(r, from, &message, entry);
         return;
@@ -369,7 +371,7 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
 static void on_peer(void *owner, uint16_t node, bool up)
 {
     struct replica *r = owner;
-    int place = configuration_place(&r->era.configuration, node);
+    int place = members_place(r, node);
     if (!r->started || r->failed)
         return;
     if (up && members_outside(r))
@@ -387,27 +389,7 @@ static void on_peer(void *owner, uint16_t node, bool up)
         lessor_ask_again(r);
 }
 
-static void on_unknown(void *owner, uint16_t node)
-{
-    members_on_unknown(owner, node);
-}
-
-static void on_caller(void *owner, uint16_t node)
-{
-    members_on_caller(owner, node);
-}
-
-static bool on_question(void *owner, struct bytes question, struct buffer *answer)
-{
-    return members_on_question(owner, question, answer);
-}
-
 /* --- The turn -------------------------------------------------------------------------------- */
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static void compact_slice(struct replica *r)
 {
@@ -417,11 +399,11 @@ static void compact_slice(struct replica *r)
         r->compact_began_ns = 0;
         return;
     }
-    uint64_t began = replica_clock(r);
+    uint64_t began = replica_now(r);
     if (r->compact_began_ns == 0)
         r->compact_began_ns = began;
     r->store_work = store_work(store, STORE_WORK_BUDGET);
-    uint64_t now = replica_clock(r);
+    uint64_t now = replica_now(r);
     histogram_add(&r->counts.compact_slice_ns, SHORT_FIRST_NS, now - began);
     if (store_compacting(store))
         return;
@@ -433,20 +415,20 @@ static void compact_slice(struct replica *r)
 static void arm(struct replica *r)
 {
     uint64_t wake = r->ops->wake(r->engine);
-    wake = earlier(wake, standing_wake(r));
-    wake = earlier(wake, members_wake(r));
-    wake = earlier(wake, propose_wake(r));
-    wake = earlier(wake, reads_wake(r));
-    wake = earlier(wake, lessor_wake(r));
-    wake = earlier(wake, timekeeper_wake(r));
-    wake = earlier(wake, waiting_wake(r));
-    wake = earlier(wake, znodes_wake(r));
-    wake = earlier(wake, catchup_wake(r));
-    wake = earlier(wake, snapshots_wake(r));
-    wake = earlier(wake, space_wake(r));
-    wake = earlier(wake, handover_wake(r));
+    wake = min_u64(wake, standing_wake(r));
+    wake = min_u64(wake, members_wake(r));
+    wake = min_u64(wake, propose_wake(r));
+    wake = min_u64(wake, reads_wake(r));
+    wake = min_u64(wake, lessor_wake(r));
+    wake = min_u64(wake, timekeeper_wake(r));
+    wake = min_u64(wake, waiting_wake(r));
+    wake = min_u64(wake, znodes_wake(r));
+    wake = min_u64(wake, catchup_wake(r));
+    wake = min_u64(wake, snapshots_wake(r));
+    wake = min_u64(wake, space_wake(r));
+    wake = min_u64(wake, handover_wake(r));
     if (r->store_work)
-        wake = earlier(wake, replica_clock(r) + MILLISECOND);
+        wake = min_u64(wake, replica_now(r) + MILLISECOND);
     if (wake != r->armed) {
         r->armed = wake;
         r->world->ops->arm(r->world, wake);
@@ -457,7 +439,7 @@ void replica_turn(struct replica *r)
 {
     if (!r->started || r->failed)
         return;
-    uint64_t now = replica_clock(r);
+    uint64_t now = replica_now(r);
     standing_tick(r, now);
     members_tick(r, now);
     for (int i = 0; i < STEPS_A_TURN_MAX && r->ops->wake(r->engine) <= now; i++)
@@ -492,7 +474,7 @@ static void on_timer(void *owner)
     struct replica *r = owner;
     if (!r->started || r->failed)
         return;
-    uint64_t now = replica_clock(r);
+    uint64_t now = replica_now(r);
     if (r->role == ROLE_LEADER && r->armed != 0 && now > r->armed &&
         now - r->armed > r->config.heartbeat_ns)
         r->counts.heartbeats_late++;
@@ -509,61 +491,38 @@ struct world_events replica_events(struct replica *r)
                                  .on_timer = on_timer,
                                  .on_message = on_message,
                                  .on_peer = on_peer,
-                                 .on_unknown = on_unknown,
-                                 .on_caller = on_caller,
-                                 .on_question = on_question,
+                                 .on_unknown = members_on_unknown,
+                                 .on_caller = members_on_caller,
+                                 .on_question = members_on_question,
                                  .on_turn = on_turn};
 }
 
 /* --- The machine's word ---------------------------------------------------------------------- */
-
-static void on_result(void *owner, uint64_t sequence, uint32_t index, const struct result *result)
-{
-    propose_on_result(owner, sequence, index, result);
-}
-
-static void on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome)
-{
-    propose_on_batch(owner, sequence, outcome);
-}
 
 static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t others)
 {
     struct replica *r = owner;
     if (r->diverged)
         return;
-    char line[160];
-    struct text fields = text_of(line, sizeof line);
-    text_add(&fields, ",\"slot\":");
-    text_u64(&fields, slot);
-    text_add(&fields, ",\"own-digest\":\"");
-    text_hex(&fields, own);
-    text_add(&fields, "\",\"others-digest\":\"");
-    text_hex(&fields, others);
-    text_add(&fields, "\"");
-    replica_log(
+    replica_log_with(
         r, LOG_ERROR,
         "this member's state differs from that of the majority, and it stops serving; keep its "
         "data directory, see what the others have, and start it with an empty one",
-        line);
+        ",\"slot\":%" PRIu64 ",\"own-digest\":\"%" PRIx64 "\",\"others-digest\":\"%" PRIx64 "\"",
+        slot, own, others);
     state_digest(r, slot, own); /* or no alarm names it */
     diverge(r);
-}
-
-static void on_lessor(void *owner, uint16_t node, uint64_t round)
-{
-    lessor_on_office(owner, node, round);
 }
 
 void replica_listen(struct replica *r)
 {
     struct machine_events events = {.owner = r,
-                                    .node = r->config.identity->self,
+                                    .node = r->self,
                                     .incarnation = metadata_start(r),
-                                    .on_result = on_result,
-                                    .on_batch = on_batch,
+                                    .on_result = propose_on_result,
+                                    .on_batch = propose_on_batch,
                                     .on_divergence = on_divergence,
-                                    .on_lessor = on_lessor,
+                                    .on_lessor = lessor_on_office,
                                     .on_znode = znodes_on_change,
                                     .on_unseated = znodes_on_unseated,
                                     .on_stream = waiting_on_stream,

@@ -211,13 +211,21 @@ struct replica_counts {
     uint64_t entries_accepted; /* written to its log */
     uint64_t entries_agreed;   /* chosen, and applied */
     uint64_t applies_slow;     /* entries that took over 100 ms to apply */
+    uint64_t batches;          /* of its own, applied */
+    uint64_t commands;
+    uint64_t proposals_failed;
+    uint64_t reads;
     uint64_t reads_failed;
+    uint64_t read_rounds;
     uint64_t read_rounds_slow; /* over 500 ms */
     uint64_t heartbeats_late;  /* it led, and woke more than a heartbeat interval too late */
     uint64_t leases_revoked;
     uint64_t leases_renewed; /* while it was the lessor; the next too */
     uint64_t leases_expired;
-    uint64_t compacted_ms;              /* when the last compaction ended, since 1970; 0: never */
+    uint64_t compacted_ms; /* when the last compaction ended, since 1970; 0: never */
+    struct replica_stages stages;
+    struct histogram batch_commands;    /* commands a batch; first bucket 1 */
+    struct histogram commit_ns;         /* from submit to applied; short */
     struct histogram lease_ttl_s;       /* of those granted; first bucket 1 */
     struct histogram apply_ns;          /* of each entry; short */
     struct histogram read_round_ns;     /* short */
@@ -242,20 +250,12 @@ struct replica_status {
     uint64_t slot_applied;
     uint64_t snapshot_slot;
     uint64_t proposals_pending;
-    uint64_t proposals_failed;
-    uint64_t batches;
-    uint64_t commands;
-    uint64_t reads;
-    uint64_t read_rounds;
     uint64_t leader_changes;
     uint64_t elections;
     uint64_t ballots_burned;
     uint64_t leaderless_ns; /* for how long no leader has been known; 0: there is one */
     uint64_t disk_wait_ns;  /* for how long records have waited, and none became durable */
     uint64_t quota_bytes;
-    struct histogram batch_commands; /* commands a batch; first bucket 1 */
-    struct histogram commit_ns;      /* from submit to applied; first bucket 100 microseconds */
-    struct replica_stages stages;
     struct journal_stats journal;
     struct replica_counts counts;
     bool receives_snapshot;
@@ -264,7 +264,7 @@ struct replica_status {
 };
 
 void replica_status(struct replica *replica, struct replica_status *ret_status);
-/* Milliseconds and seconds that fronts need: the lease's least TTL in seconds. */
+/* The least time to live of a lease, in seconds. */
 int64_t replica_lease_ttl_min(const struct replica *replica);
 uint64_t replica_now(const struct replica *replica);
 uint64_t replica_random(struct replica *replica);

@@ -12,9 +12,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct message message;
     if (size > sizeof raw || message_decode(bytes_of(data, size), &message) != STATUS_OK)
         return 0;
-    struct writer w = writer_of(raw, sizeof raw);
-    message_encode(&w, &message);
-    ensure(!w.failed);
-    ensure(bytes_equal(writer_bytes(&w), bytes_of(data, size)));
+    ensure(bytes_equal(message_encode(&message, raw, sizeof raw), bytes_of(data, size)));
     return 0;
 }

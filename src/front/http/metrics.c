@@ -31,7 +31,7 @@ static void write_server(const struct replica_status *status, struct buffer *out
     metric_gauge(out, "etcd_server_proposals_pending", "Writes waiting to be applied.",
                  (double)status->proposals_pending);
     metric_counter(out, "etcd_server_proposals_failed_total", "Writes that came to nothing.",
-                   (double)status->proposals_failed);
+                   (double)status->counts.proposals_failed);
     metric_gauge(out, "etcd_server_quota_backend_bytes", "The memory quota of the store.",
                  (double)status->quota_bytes);
 }
@@ -223,17 +223,19 @@ static void write_consensus(const struct replica_status *status, struct buffer *
     metric_counter(out, "synod_elections_total", "Elections begun.", (double)status->elections);
     metric_counter(out, "synod_ballots_burned_total", "Ballots that came to nothing.",
                    (double)status->ballots_burned);
-    metric_counter(out, "synod_batches_total", "Batches proposed.", (double)status->batches);
-    metric_counter(out, "synod_commands_total", "Commands proposed.", (double)status->commands);
-    metric_counter(out, "synod_reads_total", "Linearizable reads.", (double)status->reads);
+    metric_counter(out, "synod_batches_total", "Batches proposed.", (double)status->counts.batches);
+    metric_counter(out, "synod_commands_total", "Commands proposed.",
+                   (double)status->counts.commands);
+    metric_counter(out, "synod_reads_total", "Linearizable reads.", (double)status->counts.reads);
     metric_counter(out, "synod_read_rounds_total", "Rounds that confirmed them.",
-                   (double)status->read_rounds);
+                   (double)status->counts.read_rounds);
     metric_gauge(out, "synod_diverged", "Whether this member's state differs from the others'.",
                  flag(status->diverged));
-    metric_histogram(out, "synod_batch_commands", "Commands in a batch.", &status->batch_commands,
-                     1, 1);
+    metric_histogram(out, "synod_batch_commands", "Commands in a batch.",
+                     &status->counts.batch_commands, 1, 1);
     metric_histogram(out, "synod_commit_duration_seconds",
-                     "From submitting a write to applying it.", &status->commit_ns, 1e-4, NS);
+                     "From submitting a write to applying it.", &status->counts.commit_ns, 1e-4,
+                     NS);
 }
 
 static void write_stages(const struct replica_stages *stages, struct buffer *out)
@@ -363,7 +365,7 @@ void http_metrics_write(struct http_front *front, struct buffer *out)
     http_stream_metrics(replica, out);
     write_journal(&status.journal, out);
     write_consensus(&status, out);
-    write_stages(&status.stages, out);
+    write_stages(&status.counts.stages, out);
     write_peers(&status, replica_now(replica), out);
     write_round_trips(&status, out);
     http_health_metrics(front, out);

@@ -23,12 +23,8 @@ bool eras_accept(struct replica *r, uint16_t from, const struct message *message
 /* What a member says that ends for this reason. */
 extern const char level_unknown[];
 
-struct level {
-    uint64_t complain_ns; /* not before */
-};
-
 /* May what came with this level be proposed, now or behind an era that has it? If not, `why`
- * says who is in the way; NULL: nobody wants to know. */
+ * says who is in the way. */
 bool level_known(const struct replica *r, uint16_t level, struct text *why);
 /* Before a command is proposed: lets the cluster have the level that it needs. False: some member
  * does not know it. */
@@ -54,6 +50,12 @@ struct members {
     struct configuration before; /* of the era before, for those that have left */
 };
 
+/* Its place in this era, or -1. */
+int members_place(const struct replica *r, uint16_t node);
+/* Who has that peer address, other than the member with the id `but`; or NULL. */
+const struct member *members_at(const struct replica *r, struct bytes url, uint64_t but);
+/* Their names, with commas between. */
+void members_names(const struct replica *r, member_set whom, struct text *names);
 /* The id of a member of this or the last era; 0 for nobody. */
 uint64_t members_id(const struct replica *r, uint16_t node);
 /* Its name as far as it is known; borrowed until the next apply. */
@@ -70,72 +72,70 @@ bool members_outside(const struct replica *r);
 /* A message of somebody who is not in this era: it may lag, or be ahead. */
 void members_on_stranger(struct replica *r, uint16_t from, const struct message *message,
                          struct blob *payload);
-/* A greeting of a member of this era. */
-void members_on_greet(struct replica *r, uint16_t from, const struct message *message);
 /* The log has passed to another era; these were the members before. */
 void members_on_era(struct replica *r, const struct configuration *before);
 /* A snapshot came, and with it whatever has changed since. */
 void members_on_snapshot(struct replica *r);
 /* Proposes something that changes nothing, so that the log moves on. */
 void members_nudge(struct replica *r);
-/* Who is there, has a vote, and all but a window of the log, as far as this member hears. */
-member_set members_heard(const struct replica *r, const struct configuration *configuration);
-/* Could those that are there, and have all but a window of the log, go on in that form? And without
- * these? */
-bool members_survive(const struct replica *r, const struct era *next);
-bool members_survive_without(const struct replica *r, const struct era *next, member_set but);
-/* Is that one there, was it met, and has it all but a window of the log? */
-bool members_caught_up(const struct replica *r, uint16_t node);
-/* Gives the member at that place its vote in an era that is thought out, or says why not. */
-enum refusal members_promote(const struct replica *r, struct era *next, uint32_t place);
-/* Completes an era that is to follow the present one; the command refers to it. */
-struct command members_propose(const struct replica *r, struct era *next);
 /* That peer says that this member belongs to no cluster of its; or there is a link with one. */
-void members_on_unknown(struct replica *r, uint16_t node);
+void members_on_unknown(void *owner, uint16_t node);
 void members_on_peer(struct replica *r);
 /* Somebody calls himself member `node` of this cluster, and has no place in it here. */
-void members_on_caller(struct replica *r, uint16_t node);
+void members_on_caller(void *owner, uint16_t node);
 /* With which a member ends that was to begin a cluster alone, and is called by a later member. */
 extern const char members_forgotten[];
 /* Somebody without a place asks by his address who he is: his identity, as its file has it. False:
  * he is nobody here, or his flags say it. */
-bool members_on_question(struct replica *r, struct bytes url, struct buffer *answer);
+bool members_on_question(void *owner, struct bytes url, struct buffer *answer);
 void members_tick(struct replica *r, uint64_t now);
 uint64_t members_wake(const struct replica *r);
 
-/* --- votes.c: votes that the log gives without being asked ------------------------------------ */
+/* --- change.c: thinking out the next era ------------------------------------------------------ */
 
-struct votes {
-    uint64_t propose_ns; /* nothing is proposed before: the last one is on its way */
+struct changes {
+    uint64_t propose_ns; /* no vote is given before: the last one is on its way */
     uint64_t lost_ns; /* since when a member waits for its vote though it could have it; 0: none */
+    bool wants_rank;  /* it was started first, with a rank of its own */
 };
 
-void votes_tick(struct replica *r, uint64_t now);
-
-/* --- ranks.c: who is to lead, of those that can ----------------------------------------------- */
-
-/* This member has handed over to that one, which has not led for long since. */
-struct heir {
-    uint16_t node; /* NONE: nobody */
-    uint64_t since_ns;
-};
-
-struct ranks {
-    uint64_t since_ns[MEMBERS_MAX]; /* a peer, by place, has kept up since then; 0: it does not */
-    uint64_t next_ns;               /* nothing is handed over before */
-    struct heir heirs[MEMBERS_MAX]; /* by place */
-    bool wishes;                    /* it was started first, with a rank of its own */
-};
-
-/* Which member of these is to lead: of those with the highest rank the first. `set` is not empty.
- */
-uint16_t ranks_highest(const struct configuration *configuration, member_set set);
-/* To whom a leader hands over that cannot go on; NONE: its engine may choose. */
-uint16_t ranks_heir(const struct replica *r);
-void ranks_begin(struct replica *r);
-/* Members have other places. */
-void ranks_on_era(struct replica *r);
+/* Who is there, has a vote, and all but a window of the log, as far as this member hears. */
+member_set change_heard(const struct replica *r, const struct configuration *configuration);
+/* Completes and proposes an era that is to follow the present one. `request` and `joins` may be
+ * NULL. */
+void change_propose(struct replica *r, struct request *request, struct era *next,
+                    const struct command_member *joins);
+void change_begin(struct replica *r);
 /* Once a heartbeat. */
-void ranks_tick(struct replica *r, uint64_t now);
+void change_tick(struct replica *r, uint64_t now);
+
+/* --- handover.c: who is to lead, of those that can -------------------------------------------- */
+
+struct handover {
+    uint64_t since_ns[MEMBERS_MAX]; /* a peer, by place, has kept up since then; 0: it does not */
+    struct heir {      /* this member has handed over to it, and it has not led for long since */
+        uint16_t node; /* NONE: nobody */
+        uint64_t since_ns;
+    } heirs[MEMBERS_MAX];  /* by place */
+    struct list asked;     /* at most one request to hand over, */
+    uint16_t node;         /* to this member */
+    uint64_t round;        /* in which this member led when it was asked */
+    uint64_t again_ns;     /* the engine is not told again before */
+    uint64_t durable_seen; /* the lsn that was durable, */
+    uint64_t durable_ns;   /* and since when nothing more is though something waits */
+};
+
+void handover_init(struct replica *r);
+/* Which member of these is to lead: of those with the highest rank the first. */
+uint16_t handover_highest(const struct configuration *configuration, member_set set);
+/* Members have other places. */
+void handover_on_era(struct replica *r);
+/* Once a heartbeat. */
+void handover_by_rank(struct replica *r, uint64_t now);
+/* For how long records have waited, and none became durable. */
+uint64_t handover_disk_wait(const struct replica *r);
+void handover_tick(struct replica *r, uint64_t now);
+uint64_t handover_wake(const struct replica *r);
+void handover_stop(struct replica *r);
 
 #endif

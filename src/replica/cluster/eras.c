@@ -15,15 +15,13 @@
  * Invariant: the engine is that of r->era, and at the end of every step the machine is in it. */
 #include "replica/internal.h"
 
-#define RECORD_ERA (RECORD_HOST + 2)
-
 /* A member that is not in its era, not yet or no more, learns all the same: it gets a place behind
  * the others, in no quorum, that nobody else knows of. One that gives the others up is in all
  * quorums. */
 static void adopt(struct replica *r)
 {
     struct configuration *configuration = &r->era.configuration;
-    uint16_t self = r->config.identity->self;
+    uint16_t self = r->self;
     r->era = *machine_era(r->machine);
     if (configuration_place(configuration, self) < 0) {
         ensure(configuration->count < MEMBERS_MAX);
@@ -68,24 +66,17 @@ static void engine_make(struct replica *r)
     if (config.direct_acks && config.local_reads)
         replica_log(r, LOG_WARN,
                     "--read-mode local works as lease while acknowledgements are direct; to read "
-                    "locally: synod member acks leader",
-                    "");
+                    "locally: synod member acks leader");
     r->engine_size = r->ops->size(&config);
     r->engine = mem_zero(r->mem, r->engine_size);
     r->ops->init(r->engine, &config);
-}
-
-static void tell(const struct replica *r)
-{
-    const struct replica_observer *observer = r->config.observer;
-    if (observer != NULL && observer->on_era != NULL)
-        observer->on_era(observer->owner, machine_era(r->machine));
+    if (r->observer.on_era != NULL)
+        r->observer.on_era(r->observer.owner, machine_era(r->machine));
 }
 
 static void engine_end(struct replica *r)
 {
-    struct engine_status status;
-    r->ops->status(r->engine, &status);
+    struct engine_status status = replica_engine(r);
     r->counters.leader_changes += status.counters.leader_changes;
     r->counters.elections += status.counters.elections;
     r->counters.ballots_burned += status.counters.ballots_burned;
@@ -95,7 +86,7 @@ static void engine_end(struct replica *r)
 
 enum status eras_boot(struct replica *r, struct text *error)
 {
-    r->alive_ns = replica_clock(r);
+    r->alive_ns = replica_now(r);
     adopt(r);
     if (engine_of(r, &r->era) == NULL) {
         text_add(error, "the cluster uses a consensus engine that this version of synod does not "
@@ -103,7 +94,6 @@ enum status eras_boot(struct replica *r, struct text *error)
         return STATUS_UNSUPPORTED;
     }
     engine_make(r);
-    tell(r);
     return STATUS_OK;
 }
 
@@ -144,50 +134,35 @@ bool eras_over(const struct replica *r)
 static void write_end(struct replica *r)
 {
     uint8_t raw[12];
-    struct writer w = writer_of(raw, sizeof raw);
-    write_u32(&w, r->era.number);
-    write_u64(&w, r->era.slot);
-    struct journal_record record = {
-        .type = RECORD_ERA, .era = r->era.number, .head = writer_bytes(&w)};
-    journal_append(r->journal, &record);
-}
-
-static void log_era(const struct replica *r)
-{
-    char line[128];
-    struct text fields = text_of(line, sizeof line);
-    text_add(&fields, ",\"era\":");
-    text_u64(&fields, r->era.number);
-    text_add(&fields, ",\"engine\":\"");
-    text_add(&fields, r->ops->name);
-    text_add(&fields, "\",\"voters\":");
-    text_u64(&fields, (uint64_t)__builtin_popcountll(configuration_voters(&r->era.configuration)));
-    replica_log(r, LOG_INFO, "the cluster has changed its members, quorums, engine or level", line);
+    store_u32(raw, r->era.number);
+    store_u64(raw + 4, r->era.slot);
+    replica_record(r, RECORD_ERA, bytes_of(raw, sizeof raw), NULL);
 }
 
 void eras_enter(struct replica *r, bool delivered)
 {
     ensure(!r->stepping && machine_era(r->machine)->number > r->era.number); /* none comes back */
     if (engine_of(r, machine_era(r->machine)) == NULL) {
-        replica_fail(r,
-                     "the cluster has changed to what this version of synod does not know: use a "
-                     "newer one");
+        replica_fail(
+            r,
+            "the cluster has changed to what this version of synod does not know: use a newer one");
         return;
     }
     struct configuration before = r->era.configuration;
     engine_end(r);
     adopt(r);
     engine_make(r);
-    tell(r);
     members_on_era(r, &before);
     if (r->booting)
         return;
     if (delivered)
         write_end(r);
-    log_era(r);
+    replica_log_with(r, LOG_INFO, "the cluster has changed its members, quorums, engine or level",
+                     ",\"era\":%u,\"engine\":\"%s\",\"voters\":%d", r->era.number, r->ops->name,
+                     __builtin_popcountll(configuration_voters(&r->era.configuration)));
     r->role = ROLE_FOLLOWER;
     r->leader = NODE_NONE;
-    r->leaderless_since = replica_clock(r);
+    r->leaderless_since = replica_now(r);
     standing_on_era(r);
     reads_ask_again(r);
     lessor_ask_again(r);

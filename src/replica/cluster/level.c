@@ -10,8 +10,6 @@
  * applies nothing behind it. */
 #include "replica/internal.h"
 
-#define COMPLAINT_NS (5 * SECOND)
-
 const char level_unknown[] =
     "the cluster uses what this version of synod does not know: use a newer one";
 
@@ -20,37 +18,26 @@ static bool knows(const struct replica *r, uint32_t place, uint16_t level)
 {
     bool votes = configuration_voters(&r->era.configuration) >> place & 1;
     uint16_t node = r->era.configuration.members[place].node;
-    uint16_t told = node == r->config.identity->self ? r->config.level : metadata_level(r, node);
+    uint16_t told = node == r->self ? r->config.level : metadata_of(r, node).level;
     return told >= level || (told == 0 && !votes);
 }
 
 bool level_known(const struct replica *r, uint16_t level, struct text *why)
 {
-    const struct configuration *configuration = &r->era.configuration;
-    uint32_t older = 0;
-    if (level <= machine_era(r->machine)->level)
+    member_set older = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        older |= (member_set)!knows(r, i, level) << i;
+    if (older == 0 || level <= machine_era(r->machine)->level)
         return true;
-    for (uint32_t i = 0; i < configuration->count; i++) {
-        if (knows(r, i, level))
-            continue;
-        if (why != NULL) {
-            text_add(why,
-                     older == 0 ? "the cluster has members of an older version: upgrade " : ", ");
-            text_bytes(why, members_name(r, configuration->members[i].node));
-        }
-        older++;
-    }
-    if (older > 0 && why != NULL)
-        text_add(why, " first");
-    return older == 0;
+    text_add(why, "the cluster has members of an older version: upgrade ");
+    members_names(r, older, why);
+    return text_fail(why, " first");
 }
 
 static void complain(struct replica *r, const char *what)
 {
-    if (replica_clock(r) < r->level.complain_ns)
-        return;
-    r->level.complain_ns = replica_clock(r) + COMPLAINT_NS;
-    replica_log(r, LOG_WARN, what, "");
+    if (time_for(&r->level_complain_ns, replica_now(r), COMPLAINT_NS))
+        replica_log(r, LOG_WARN, what);
 }
 
 bool level_reach(struct replica *r, uint16_t level)
@@ -66,8 +53,7 @@ bool level_reach(struct replica *r, uint16_t level)
     /* By an era, which is refused if another came first: nobody gets a vote in between. */
     struct era next = *machine_era(r->machine);
     next.level = level;
-    struct command raise = members_propose(r, &next);
-    propose_internal(r, &raise);
+    change_propose(r, NULL, &next, NULL);
     return true;
 }
 

@@ -64,8 +64,7 @@ void task_init(struct task *task, struct locks *locks, void (*run)(struct task *
 void task_wake(void *owner)
 {
     struct task *task = owner;
-    list_remove(&task->link);
-    list_push(&task->locks->ready, &task->link);
+    list_move(&task->locks->ready, &task->link);
     task->locks->wakeup.call(task->locks->wakeup.owner);
 }
 
@@ -90,9 +89,8 @@ struct watcher *locks_watch(struct store *store, struct watch_spec spec, struct 
  * member may have slept in it. */
 uint64_t locks_tolerance(const struct locks *locks)
 {
-    const uint64_t *took = locks->took_ns;
-    uint64_t tolerance = 2 * (ROUND_INTERVAL_NS + (took[0] < took[1] ? took[0] : took[1]));
-    return tolerance < TOLERANCE_MAX_NS ? tolerance : TOLERANCE_MAX_NS;
+    uint64_t took = min_u64(locks->took_ns[0], locks->took_ns[1]);
+    return min_u64(2 * (ROUND_INTERVAL_NS + took), TOLERANCE_MAX_NS);
 }
 
 bool locks_confirms(struct wait *wait)
@@ -104,8 +102,7 @@ bool locks_confirms(struct wait *wait)
         return true;
     locks->counts.delayed++;
     wait->state.step = STEP_CONFIRM;
-    list_remove(&wait->task.link);
-    list_push(&locks->unconfirmed, &wait->task.link);
+    list_move(&locks->unconfirmed, &wait->task.link);
     return false;
 }
 

@@ -322,11 +322,9 @@ static struct wait *wait_copy(struct locks *locks, struct wait draft)
     for (size_t i = 0; i < 4; i++)
         draft.size += borrowed[i]->size;
     struct wait *wait = mem_alloc(&locks->mem, draft.size);
-    uint8_t *at = (uint8_t *)(wait + 1);
-    for (size_t i = 0; i < 4; at += borrowed[i++]->size) {
-        if (borrowed[i]->size > 0)
-            borrowed[i]->data = memcpy(at, borrowed[i]->data, borrowed[i]->size);
-    }
+    struct writer room = writer_of(wait + 1, draft.size - sizeof draft);
+    for (size_t i = 0; i < 4; i++)
+        *borrowed[i] = write_copy(&room, *borrowed[i]);
     if (command->who != NULL)
         command->who = &wait->who;
     *wait = draft;
@@ -378,8 +376,7 @@ void wait_free(struct wait *wait)
     ensure(wait->ended && wait->watcher == NULL && wait->line == NULL);
     replica_cancel(&wait->request);
     replica_cancel(&wait->renewal);
-    if (heap_contains(&wait->timer))
-        heap_remove(&locks->timers, &wait->timer);
+    heap_remove(&locks->timers, &wait->timer);
     list_remove(&wait->task.link);
     list_remove(&wait->link);
     locks->counts.waits--;

@@ -16,6 +16,14 @@
 #define REMOTE_ASKS_MAX 100000u
 #define EXPIRE_AGAIN_NS SECOND /* propose the end of a lease again when the log did not take it */
 
+struct lease_clock {
+    struct id_node lease;
+    struct heap_item due;
+    int64_t ttl;
+    uint64_t generation;
+    bool expiring; /* its end was proposed at `due.key` less a pause: no renewal any more */
+};
+
 struct remote_ask {
     struct request request;
     struct replica *replica;
@@ -36,8 +44,7 @@ void lessor_init(struct replica *r)
  * counts for as long as the office lasts, and would end what was renewed since. */
 static bool in_office(const struct replica *r)
 {
-    return r->lessor.node == r->config.identity->self && r->lessor.round == r->lessor.claimed &&
-           !r->diverged;
+    return r->lessor.node == r->self && r->lessor.round == r->lessor.claimed && !r->diverged;
 }
 
 uint16_t lessor_node(const struct replica *r)
@@ -60,13 +67,12 @@ static struct lease_clock *clock_of(const struct replica *r, int64_t lease)
 static void clock_wind(struct replica *r, struct lease_clock *clock)
 {
     clock->expiring = false;
-    heap_set(&r->lessor.due, &clock->due, replica_clock(r) + (uint64_t)clock->ttl * SECOND,
+    heap_set(&r->lessor.due, &clock->due, replica_now(r) + (uint64_t)clock->ttl * SECOND,
              (uint64_t)clock->lease.id);
 }
 
-void lessor_on_grant(void *owner, const struct lease_info *lease)
+static void clock_new(struct replica *r, const struct lease_info *lease)
 {
-    struct replica *r = owner;
     ensure(clock_of(r, lease->id) == NULL);
     struct lease_clock *clock = mem_alloc(r->mem, sizeof *clock);
     *clock = (struct lease_clock){
@@ -76,37 +82,35 @@ void lessor_on_grant(void *owner, const struct lease_info *lease)
     clock_wind(r, clock);
 }
 
-void lessor_on_revoke(void *owner, int64_t id)
+static void clock_free(struct replica *r, struct lease_clock *clock)
 {
-    struct replica *r = owner;
-    struct lease_clock *clock = clock_of(r, id);
-    if (clock == NULL)
-        return;
     id_tree_remove(&r->lessor.clocks, &clock->lease);
     heap_remove(&r->lessor.due, &clock->due);
     mem_free(r->mem, clock, sizeof *clock);
 }
 
 /* Forgets every lease: the machine is about to be replaced, or freed. */
-void lessor_clear(struct replica *r)
+static void lessor_clear(struct replica *r)
 {
     struct heap_item *top;
     while ((top = heap_top(&r->lessor.due)) != NULL)
-        lessor_on_revoke(r, container_of(top, struct lease_clock, due)->lease.id);
+        clock_free(r, container_of(top, struct lease_clock, due));
 }
 
 static void on_granted(void *owner, const struct lease_info *lease)
 {
     struct replica *r = owner;
     histogram_add(&r->counts.lease_ttl_s, 1, (uint64_t)lease->ttl);
-    lessor_on_grant(r, lease);
+    clock_new(r, lease);
 }
 
 static void on_revoked(void *owner, int64_t id)
 {
     struct replica *r = owner;
     r->counts.leases_revoked++;
-    lessor_on_revoke(r, id);
+    struct lease_clock *clock = clock_of(r, id);
+    if (clock != NULL)
+        clock_free(r, clock);
 }
 
 void lessor_adopt(struct replica *r, struct machine *machine)
@@ -121,7 +125,7 @@ void lessor_adopt(struct replica *r, struct machine *machine)
     r->lessor.claimed = 0;
     lessor_clear(r);
     for (uint32_t i = 0; i < count; i++)
-        lessor_on_grant(r, &leases[i]);
+        clock_new(r, &leases[i]);
     arena_release(&arena);
     struct lease_events events = {.owner = r, .on_grant = on_granted, .on_revoke = on_revoked};
     store_lease_listen(store, &events);
@@ -137,58 +141,47 @@ void lessor_release(struct replica *r)
 
 void lessor_claim(struct replica *r)
 {
+    struct lessor *l = &r->lessor;
     if (r->diverged)
         return;
-    struct command command = {.kind = COMMAND_LESSOR};
-    uint64_t round = r->lessor.round + 1;
-    command.lessor.node = r->config.identity->self;
-    command.lessor.round = r->ballot.round > round ? r->ballot.round : round;
-    command.lessor.era = r->era.number;
-    r->lessor.claimed = command.lessor.round;
-    r->lessor.claimed_era = command.lessor.era;
-    r->lessor.claim_ns = replica_clock(r) + r->config.election_ns;
+    l->claimed = max_u64(r->ballot.round, l->round + 1);
+    l->claimed_era = r->era.number;
+    l->claim_ns = replica_now(r) + r->config.election_ns;
+    struct command command = {
+        .kind = COMMAND_LESSOR,
+        .lessor = {.node = r->self, .round = l->claimed, .era = l->claimed_era}};
     propose_internal(r, &command);
-}
-
-static bool engine_hears(const struct engine_status *status, uint16_t node)
-{
-    for (uint32_t i = 0; i < status->peers_count; i++)
-        if (status->peers[i].node == node)
-            return status->peers[i].up;
-    return false;
 }
 
 /* Nobody leads, by design: is the holder gone, and this member the first that is there? */
 static bool vacant(const struct replica *r)
 {
-    struct engine_status status;
-    uint16_t self = r->config.identity->self;
-    r->ops->status(r->engine, &status);
-    if (r->lessor.node == self)
+    if (r->lessor.node == r->self)
         return true; /* an earlier life of this one held it */
-    bool gone = !engine_hears(&status, r->lessor.node);
-    for (uint32_t i = 0; r->era.configuration.members[i].node != self; i++)
-        gone &= !engine_hears(&status, r->era.configuration.members[i].node);
+    bool gone = !replica_peer(r, r->lessor.node).up;
+    for (uint32_t i = 0; r->era.configuration.members[i].node != r->self; i++)
+        gone &= !replica_peer(r, r->era.configuration.members[i].node).up;
     return gone;
 }
 
 /* A leader's claim may have been lost with the batch that it was in. */
 static void claim_if_due(struct replica *r, uint64_t now)
 {
-    if (in_office(r) || !replica_proposes(r) || now < r->lessor.claim_ns)
+    if (in_office(r) || !replica_proposes(r) ||
+        !time_for(&r->lessor.claim_ns, now, r->config.election_ns))
         return;
-    r->lessor.claim_ns = now + r->config.election_ns;
     if (r->role == ROLE_LEADER || (r->leader == NODE_NONE && vacant(r)))
         lessor_claim(r);
 }
 
-void lessor_on_office(struct replica *r, uint16_t node, uint64_t round)
+void lessor_on_office(void *owner, uint16_t node, uint64_t round)
 {
+    struct replica *r = owner;
     struct lessor *l = &r->lessor;
     l->node = node;
     l->round = round;
     lessor_ask_again(r);
-    if (node != r->config.identity->self)
+    if (node != r->self)
         return;
     /* Every deadline changes: take all out of the heap, and wind each clock anew. */
     uint32_t count = l->due.count;
@@ -208,19 +201,12 @@ void lessor_ask_again(struct replica *r)
 
 /* --- Asking ---------------------------------------------------------------------------------- */
 
-static void lessor_answer(struct replica *r, struct request *request);
-
 static void lease_request(struct replica *r, struct request *request, int64_t id,
                           enum request_kind kind)
 {
-    enum status status = replica_serving(r);
-    if (status != STATUS_OK) {
-        request_finish(request, status, NULL);
+    if (!request_admit(r, request, kind))
         return;
-    }
     request->lease = id;
-    request->kind = (uint8_t)kind;
-    request->deadline = replica_clock(r) + r->request_timeout_ns;
     request->sequence = 0; /* not asked yet */
     list_push(&r->lessor.asks, &request->link);
     r->lessor.ask_retry_ns = 0;
@@ -268,11 +254,40 @@ int64_t *replica_leases(struct replica *r, struct arena *arena, uint32_t *ret_co
     return ids;
 }
 
-/* Numbers are never zero: that means "not asked". */
-static uint64_t ask_number(struct lessor *l)
+static void answer_value(struct replica *r, struct request *request, struct lease_clock *clock)
 {
-    l->ask_next += 2;
-    return l->ask_next;
+    bool renew = request->kind == REQUEST_RENEW;
+    if (clock == NULL) {
+        request->value.ttl_granted = 0;
+        request->value.ttl = renew ? 0 : -1;
+        return;
+    }
+    if (renew)
+        clock_wind(r, clock);
+    uint64_t now = replica_now(r);
+    uint64_t left = clock->due.key > now ? clock->due.key - now : 0;
+    r->counts.leases_renewed += renew;
+    request->value.ttl_granted = clock->ttl;
+    request->value.ttl = renew ? clock->ttl : (int64_t)(left / SECOND);
+}
+
+/* A read round has shown the office as it was when it was asked. Too early if the lease's clock has
+ * run out: its end is on its way to the log, unless another lessor wound it. */
+static void lessor_answer(struct replica *r, struct request *request)
+{
+    struct lease_clock *clock = clock_of(r, request->lease);
+    bool ending = clock != NULL && (clock->expiring || clock->due.key <= replica_now(r));
+    if (!in_office(r) || ending) {
+        request->sequence = 0;
+        list_push(r->lessor.asks.next, &request->link); /* in front: it has waited longest */
+        r->lessor.ask_retry_ns = replica_now(r) + 5 * MILLISECOND;
+        return;
+    }
+    answer_value(r, request, clock);
+    if (replica_read_holds(r, request))
+        request_finish(request, STATUS_OK, NULL);
+    else
+        reads_add(r, request, lessor_answer);
 }
 
 /* Sends each waiting ask where it can be answered: into a read round here, or to the lessor. */
@@ -286,7 +301,7 @@ static void asks_dispatch(struct replica *r)
             list_remove(&request->link);
             reads_add(r, request, lessor_answer);
         } else if (r->lessor.node != NODE_NONE) {
-            request->sequence = ask_number(&r->lessor);
+            request->sequence = r->lessor.ask_next += 2; /* odd: 0 is "not asked" */
             struct message ask = {.kind = MESSAGE_LEASE_ASK,
                                   .id = request->sequence,
                                   .lease = request->lease,
@@ -294,55 +309,6 @@ static void asks_dispatch(struct replica *r)
             replica_send(r, r->lessor.node, &ask, NULL);
         }
     }
-}
-
-static void answer_value(struct replica *r, struct request *request, struct lease_clock *clock)
-{
-    bool renew = request->kind == REQUEST_RENEW;
-    if (clock == NULL) {
-        request->value.ttl_granted = 0;
-        request->value.ttl = renew ? 0 : -1;
-        return;
-    }
-    if (renew)
-        clock_wind(r, clock);
-    uint64_t now = replica_clock(r);
-    uint64_t left = clock->due.key > now ? clock->due.key - now : 0;
-    r->counts.leases_renewed += renew;
-    request->value.ttl_granted = clock->ttl;
-    request->value.ttl = renew ? clock->ttl : (int64_t)(left / SECOND);
-}
-
-static bool ending(const struct replica *r, const struct lease_clock *clock)
-{
-    return clock->expiring || clock->due.key <= replica_clock(r);
-}
-
-/* In front of the others, for it has waited longest. */
-static void answer_later(struct replica *r, struct request *request)
-{
-    list_remove(&request->link);
-    request->sequence = 0;
-    list_push(r->lessor.asks.next, &request->link);
-    r->lessor.ask_retry_ns = replica_clock(r) + 5 * MILLISECOND;
-}
-
-/* A read round has shown the office as it was when it was asked. Too early if the lease's clock has
- * run out: its end is on its way to the log, unless another lessor wound it. */
-static void lessor_answer(struct replica *r, struct request *request)
-{
-    struct lease_clock *clock = clock_of(r, request->lease);
-    if (!in_office(r) || (clock != NULL && ending(r, clock))) {
-        answer_later(r, request);
-        return;
-    }
-    answer_value(r, request, clock);
-    if (!replica_read_holds(r, request)) {
-        list_remove(&request->link);
-        reads_add(r, request, lessor_answer);
-        return;
-    }
-    request_finish(request, STATUS_OK, NULL);
 }
 
 static void remote_done(struct request *request, enum status status, const struct result *result)
@@ -365,12 +331,10 @@ void lessor_on_ask(struct replica *r, uint16_t from, const struct message *messa
 {
     if (r->lessor.remote_count == REMOTE_ASKS_MAX)
         return; /* it asks again */
-    struct remote_ask *ask = mem_zero(r->mem, sizeof *ask);
+    struct remote_ask *ask = mem_alloc(r->mem, sizeof *ask);
+    *ask = (struct remote_ask){.replica = r, .from = from, .id = message->id};
     r->lessor.remote_count++;
     request_init(&ask->request, remote_done);
-    ask->replica = r;
-    ask->from = from;
-    ask->id = message->id;
     ask->request.lease = message->lease;
     if (in_office(r))
         lease_request(r, &ask->request, message->lease,
@@ -391,7 +355,7 @@ void lessor_on_tell(struct replica *r, const struct message *message)
             request_finish(request, STATUS_OK, NULL);
         } else {
             request->sequence = 0;
-            r->lessor.ask_retry_ns = replica_clock(r) + 10 * MILLISECOND;
+            r->lessor.ask_retry_ns = replica_now(r) + 10 * MILLISECOND;
         }
         return;
     }
@@ -420,7 +384,7 @@ static void expire_due(struct replica *r, uint64_t now)
     command.expire.ids = ids;
     command.expire.generations = generations;
     command.expire.count = count;
-    command.expire.node = r->config.identity->self;
+    command.expire.node = r->self;
     command.expire.round = r->lessor.round;
     command.expire.era = r->lessor.claimed_era;
     propose_internal(r, &command);
@@ -430,10 +394,8 @@ void lessor_tick(struct replica *r, uint64_t now)
 {
     struct lessor *l = &r->lessor;
     requests_fail(r, &r->lessor.asks, now, STATUS_TIMEOUT);
-    if (now >= l->ask_again_ns) {
-        l->ask_again_ns = now + ASK_AGAIN_NS;
+    if (time_for(&l->ask_again_ns, now, ASK_AGAIN_NS))
         lessor_ask_again(r);
-    }
     if (now >= l->ask_retry_ns)
         asks_dispatch(r);
     claim_if_due(r, now);
@@ -445,23 +407,18 @@ void lessor_tick(struct replica *r, uint64_t now)
         expire_due(r, now);
 }
 
-void lessor_fail_all(struct replica *r, enum status status)
+void lessor_stop(struct replica *r)
 {
-    requests_fail(r, &r->lessor.asks, TIME_NEVER, status);
+    requests_fail(r, &r->lessor.asks, TIME_NEVER, STATUS_STOPPED);
 }
 
 uint64_t lessor_wake(const struct replica *r)
 {
     const struct lessor *l = &r->lessor;
-    uint64_t wake = TIME_NEVER;
-    struct heap_item *top = in_office(r) ? heap_top(&l->due) : NULL;
-    if (top != NULL)
-        wake = top->key > l->expire_ns ? top->key : l->expire_ns;
-    wake = requests_wake(&l->asks, wake);
-    if (!list_empty(&l->asks)) {
-        wake = l->ask_again_ns < wake ? l->ask_again_ns : wake;
-        if (l->ask_retry_ns > replica_clock(r) && l->ask_retry_ns < wake)
-            wake = l->ask_retry_ns;
-    }
-    return wake;
+    const struct heap_item *top = in_office(r) ? heap_top(&l->due) : NULL;
+    uint64_t wake = top != NULL ? max_u64(top->key, l->expire_ns) : TIME_NEVER;
+    if (list_empty(&l->asks))
+        return wake;
+    wake = requests_wake(&l->asks, min_u64(wake, l->ask_again_ns));
+    return l->ask_retry_ns > replica_now(r) ? min_u64(wake, l->ask_retry_ns) : wake;
 }

@@ -8,6 +8,19 @@
  * machine, which takes them only in that order, can always go on. */
 #include "replica/internal.h"
 
+/* A closed batch of this member, from its first sending until it is applied here. */
+struct batch {
+    struct list link;
+    struct list requests; /* those still waiting, in index order */
+    struct blob *entry;
+    uint64_t weight; /* in backlog_bytes: the entry, and the values that it will copy */
+    uint64_t sequence;
+    uint64_t opened_ns; /* when its first command came */
+    uint64_t sent_ns;   /* last time */
+    bool sent;          /* false: to be sent (again) */
+    uint32_t count;
+};
+
 struct forwarded_batch {
     struct list link;
     struct blob *entry;
@@ -17,7 +30,7 @@ struct forwarded_batch {
 static void open_batch(struct replica *r, size_t size_last)
 {
     struct proposals *p = &r->proposals;
-    blob_begin(&p->open, 2 * size_last < p->batch_target ? 2 * size_last : p->batch_target);
+    blob_begin(&p->open, min_u64(2 * size_last, p->batch_target));
     buffer_extend(&p->open, BATCH_HEADER_SIZE);
     list_init(&p->open_requests);
     p->open_count = 0;
@@ -32,22 +45,23 @@ void proposals_init(struct replica *r)
     list_init(&p->forwarded);
     p->sequence_next = 1;
     p->resend_pause = RESEND_NS;
-    uint64_t record_max = r->config.record_bytes;
-    p->entry_max = ENTRY_BYTES_MAX;
-    if (record_max != 0 && record_max - ENTRY_RECORD_OVERHEAD < ENTRY_BYTES_MAX)
-        p->entry_max = (size_t)(record_max - ENTRY_RECORD_OVERHEAD);
-    p->entry_usual = p->entry_max < ENTRY_BYTES_USUAL ? p->entry_max : ENTRY_BYTES_USUAL;
+    p->entry_max = min_u64(r->config.record_bytes - ENTRY_RECORD_OVERHEAD, ENTRY_BYTES_MAX);
+    p->entry_usual = min_u64(p->entry_max, ENTRY_BYTES_USUAL);
     p->batch_target = p->entry_usual / 8;
     open_batch(r, BATCH_HEADER_SIZE);
 }
 
-static void forwarded_drop(struct replica *r, struct forwarded_batch *batch)
+/* The oldest; the reference is the caller's. */
+static struct blob *forwarded_take(struct replica *r)
 {
-    ensure(r->proposals.forwarded_bytes >= batch->entry->size);
+    struct proposals *p = &r->proposals;
+    struct forwarded_batch *batch = container_of(p->forwarded.next, struct forwarded_batch, link);
+    struct blob *entry = batch->entry;
+    ensure(p->forwarded_bytes >= entry->size);
+    p->forwarded_bytes -= entry->size;
     list_remove(&batch->link);
-    r->proposals.forwarded_bytes -= batch->entry->size;
-    blob_drop(batch->entry);
     mem_free(r->mem, batch, sizeof *batch);
+    return entry;
 }
 
 static void batch_free(struct replica *r, struct batch *batch)
@@ -62,37 +76,21 @@ static void batch_free(struct replica *r, struct batch *batch)
     mem_free(r->mem, batch, sizeof *batch);
 }
 
-void proposals_fail_all(struct replica *r, enum status status)
-{
-    struct proposals *p = &r->proposals;
-    list_each (at, &p->batches)
-        requests_fail(r, &container_of(at, struct batch, link)->requests, TIME_NEVER, status);
-    requests_fail(r, &p->open_requests, TIME_NEVER, status);
-}
-
 /* What was closed under the old number cannot be sent any more, and its outcome is not known. */
 void proposals_renew(struct replica *r)
 {
     struct proposals *p = &r->proposals;
-    while (!list_empty(&p->batches)) {
-        struct batch *batch = container_of(p->batches.next, struct batch, link);
-        requests_fail(r, &batch->requests, TIME_NEVER, STATUS_TIMEOUT);
-        batch_free(r, batch);
-    }
+    propose_skip(r, UINT64_MAX);
     p->timed = p->timed == p->sequence_next ? 1 : 0;
     p->sequence_next = 1;
-    list_each (at, &p->open_requests)
-        container_of(at, struct request, link)->sequence = p->sequence_next;
 }
 
 void proposals_release(struct replica *r)
 {
-    struct proposals *p = &r->proposals;
-    while (!list_empty(&p->batches))
-        batch_free(r, container_of(p->batches.next, struct batch, link));
-    while (!list_empty(&p->forwarded))
-        forwarded_drop(r, container_of(p->forwarded.next, struct forwarded_batch, link));
-    buffer_release(&p->open);
+    propose_skip(r, UINT64_MAX);
+    while (!list_empty(&r->proposals.forwarded))
+        blob_drop(forwarded_take(r));
+    buffer_release(&r->proposals.open);
 }
 
 /* The open batch gets its number and waits to be sent; a new one opens. */
@@ -100,7 +98,7 @@ static void close_batch(struct replica *r)
 {
     struct proposals *p = &r->proposals;
     ensure(p->open_count > 0 && p->open_count <= REPLICA_TOGETHER_MAX + 1);
-    struct batch_header header = {.origin = r->config.identity->self,
+    struct batch_header header = {.origin = r->self,
                                   .incarnation = metadata_start(r),
                                   .sequence = p->sequence_next++,
                                   .wall_ms = r->world->ops->wall_ms(r->world),
@@ -142,7 +140,7 @@ static enum status open_add(struct replica *r, struct request *const *requests,
         (blob_begun(&p->open) >= p->batch_target || p->open_count + count >= BATCH_COMMANDS_MAX))
         close_batch(r);
     if (p->open_count == 0)
-        p->open_ns = replica_clock(r);
+        p->open_ns = replica_now(r);
     size_t before = p->open.size;
     bool tick = false;
     for (uint32_t i = 0; i < count && p->timed != p->sequence_next; i++)
@@ -161,11 +159,10 @@ static enum status open_add(struct replica *r, struct request *const *requests,
         p->timed_ns = p->open_ns;
         p->open_count++;
     }
-    uint64_t deadline = requests != NULL ? replica_clock(r) + r->request_timeout_ns : 0;
+    uint64_t deadline = requests != NULL ? replica_now(r) + r->request_timeout_ns : 0;
     for (uint32_t i = 0; i < count && requests != NULL; i++) {
         requests[i]->kind = REQUEST_WRITE;
         requests[i]->deadline = deadline;
-        requests[i]->sequence = p->sequence_next;
         requests[i]->index = p->open_count + i;
         list_push(&p->open_requests, &requests[i]->link);
     }
@@ -198,13 +195,6 @@ bool propose_crowded(const struct replica *r)
     return p->backlog_bytes + blob_begun(&p->open) > space_backlog(r) / 2;
 }
 
-/* Only a write of keys: the other services count on the usual size when they answer. */
-static bool may_be_large(const struct proposals *p, const struct command *commands, uint32_t count)
-{
-    return count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT) &&
-           p->entry_max > p->entry_usual;
-}
-
 /* UNSUPPORTED: some member is too old for them. */
 static enum status submit_at(struct replica *r, uint16_t level, struct request *const *requests,
                              const struct command *commands, uint32_t count)
@@ -213,7 +203,10 @@ static enum status submit_at(struct replica *r, uint16_t level, struct request *
     if (!level_reach(r, level))
         return STATUS_UNSUPPORTED;
     enum status status = open_add(r, requests, commands, count, p->entry_usual);
-    if (status != STATUS_TOO_LARGE || !may_be_large(p, commands, count))
+    /* Only a write of keys may be larger: other services count on the usual size when they answer.
+     */
+    bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
+    if (status != STATUS_TOO_LARGE || !of_keys || p->entry_max == p->entry_usual)
         return status;
     if (!level_reach(r, ERA_LEVEL_LARGE))
         return STATUS_UNSUPPORTED;
@@ -235,15 +228,14 @@ void replica_submit_together(struct replica *r, struct request *const *requests,
     for (const struct command *command = commands; command < commands + count; command++) {
         if (status == STATUS_OK && !space_admits(r, command))
             status = STATUS_NO_SPACE;
-        uint16_t needed = command_level(command);
-        level = needed > level ? needed : level;
+        level = (uint16_t)max_u64(level, command_level(command));
     }
     if (status == STATUS_OK)
         status = submit_at(r, level, requests, commands, count);
     if (status == STATUS_OK)
         return;
     bool old = status == STATUS_UNSUPPORTED;
-    r->writes_failed += old ? 0 : count;
+    r->counts.proposals_failed += old ? 0 : count;
     for (uint32_t i = 0; i < count; i++)
         request_finish(requests[i], old ? STATUS_OK : status, old ? &old_members : NULL);
 }
@@ -260,10 +252,10 @@ static uint16_t way(const struct replica *r)
     const struct proposals *p = &r->proposals;
     uint16_t proposer = replica_proposer(r);
     if (p->timed == 0 || proposer == NODE_NONE || proposer == r->leader || r->leader == NODE_NONE ||
-        r->leader == r->config.identity->self)
+        r->leader == r->self)
         return proposer;
     bool under_way = p->timed + p->batches_count >= p->sequence_next;
-    return under_way || replica_clock(r) < p->timed_ns + SECOND ? r->leader : proposer;
+    return under_way || replica_now(r) < p->timed_ns + SECOND ? r->leader : proposer;
 }
 
 static void propose_now(struct replica *r, struct blob *entry)
@@ -271,15 +263,6 @@ static void propose_now(struct replica *r, struct blob *entry)
     struct blob *stamped = timekeeper_stamp(r, entry);
     replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = stamped});
     blob_drop(stamped);
-}
-
-/* Hands a batch to whoever proposes; proposer_takes() holds. */
-static void batch_send(struct replica *r, uint16_t to, struct blob *entry)
-{
-    if (to == r->config.identity->self)
-        propose_now(r, entry);
-    else
-        replica_send(r, to, &(struct message){.kind = MESSAGE_FORWARD}, entry);
 }
 
 /* Proposing. The others may be faster than this member's own disk: what waits for it is bounded. */
@@ -300,10 +283,7 @@ static void dispatch_forwarded(struct replica *r)
 {
     struct proposals *p = &r->proposals;
     while (!list_empty(&p->forwarded) && replica_proposes(r) && log_has_room(r)) {
-        struct forwarded_batch *batch =
-            container_of(p->forwarded.next, struct forwarded_batch, link);
-        struct blob *entry = blob_keep(batch->entry);
-        forwarded_drop(r, batch);
+        struct blob *entry = forwarded_take(r);
         if (forwarded_is_new(r, entry))
             propose_now(r, entry);
         blob_drop(entry);
@@ -324,12 +304,6 @@ static struct batch *first_unsent(struct replica *r)
     return NULL;
 }
 
-/* Does it take batches now? */
-static bool proposer_takes(const struct replica *r, uint16_t to)
-{
-    return to == r->config.identity->self ? log_has_room(r) : to != NODE_NONE;
-}
-
 void propose_dispatch(struct replica *r)
 {
     struct proposals *p = &r->proposals;
@@ -340,7 +314,7 @@ void propose_dispatch(struct replica *r)
         propose_resend(r);
     }
     dispatch_forwarded(r);
-    for (uint16_t to = way(r); proposer_takes(r, to); to = way(r)) {
+    for (uint16_t to = way(r); to == r->self ? log_has_room(r) : to != NODE_NONE; to = way(r)) {
         struct batch *batch = first_unsent(r);
         if (batch == NULL) {
             if (p->open_count == 0 || p->batches_count >= BATCHES_INFLIGHT_MAX)
@@ -350,8 +324,11 @@ void propose_dispatch(struct replica *r)
         }
         ensure(!batch->sent);
         batch->sent = true;
-        batch->sent_ns = replica_clock(r);
-        batch_send(r, to, batch->entry); /* which may apply this batch, and so free it */
+        batch->sent_ns = replica_now(r);
+        if (to == r->self)
+            propose_now(r, batch->entry); /* which may apply this batch, and so free it */
+        else
+            replica_send(r, to, &(struct message){.kind = MESSAGE_FORWARD}, batch->entry);
     }
 }
 
@@ -359,17 +336,8 @@ void propose_resend(struct replica *r)
 {
     list_each (at, &r->proposals.batches)
         container_of(at, struct batch, link)->sent = false;
-    if (r->role == ROLE_FOLLOWER) {
-        while (!list_empty(&r->proposals.forwarded))
-            forwarded_drop(r,
-                           container_of(r->proposals.forwarded.next, struct forwarded_batch, link));
-    }
-}
-
-/* It counts once, whatever this member forgets of who sent it. */
-bool propose_takes(const struct replica *r, uint16_t from, const struct message *message)
-{
-    return message->kind == MESSAGE_FORWARD && metadata_met(r, from) == message->start;
+    while (r->role == ROLE_FOLLOWER && !list_empty(&r->proposals.forwarded))
+        blob_drop(forwarded_take(r));
 }
 
 /* A leader that is not ready yet keeps what comes; anybody else drops it, and the origin sends
@@ -396,9 +364,9 @@ static struct batch *batch_find(struct replica *r, uint64_t sequence)
     return NULL;
 }
 
-void propose_on_result(struct replica *r, uint64_t sequence, uint32_t index,
-                       const struct result *result)
+void propose_on_result(void *owner, uint64_t sequence, uint32_t index, const struct result *result)
 {
+    struct replica *r = owner;
     struct batch *batch = batch_find(r, sequence);
     if (batch == NULL || list_empty(&batch->requests))
         return;
@@ -411,16 +379,17 @@ void propose_on_result(struct replica *r, uint64_t sequence, uint32_t index,
 
 static void batch_measure(struct replica *r, const struct batch *batch, uint64_t now)
 {
-    histogram_add(&r->batch_commands, 1, batch->count);
-    histogram_add(&r->commit_ns, 100000, now - batch->opened_ns);
-    histogram_add(&r->stages.queue_ns, STAGE_FIRST, batch->sent_ns - batch->opened_ns);
-    histogram_add(&r->stages.agree_ns, STAGE_FIRST, r->apply_began_ns - batch->sent_ns);
-    histogram_add(&r->stages.apply_ns, STAGE_FIRST, now - r->apply_began_ns);
+    histogram_add(&r->counts.batch_commands, 1, batch->count);
+    histogram_add(&r->counts.commit_ns, SHORT_FIRST_NS, now - batch->opened_ns);
+    histogram_add(&r->counts.stages.queue_ns, STAGE_FIRST, batch->sent_ns - batch->opened_ns);
+    histogram_add(&r->counts.stages.agree_ns, STAGE_FIRST, r->apply_began_ns - batch->sent_ns);
+    histogram_add(&r->counts.stages.apply_ns, STAGE_FIRST, now - r->apply_began_ns);
 }
 
-void propose_on_batch(struct replica *r, uint64_t sequence, enum batch_outcome outcome)
+void propose_on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome)
 {
-    uint64_t now = replica_clock(r);
+    struct replica *r = owner;
+    uint64_t now = replica_now(r);
     struct batch *batch = batch_find(r, sequence);
     if (batch == NULL)
         return;
@@ -428,8 +397,8 @@ void propose_on_batch(struct replica *r, uint64_t sequence, enum batch_outcome o
     case BATCH_APPLIED:
         ensure(list_empty(&batch->requests));
         batch_measure(r, batch, now);
-        r->commands_applied += batch->count;
-        r->batches_applied++;
+        r->counts.commands += batch->count;
+        r->counts.batches++;
         r->proposals.resend_pause = RESEND_NS;
         batch_free(r, batch);
         break;
@@ -488,11 +457,9 @@ uint64_t propose_wake(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
     uint64_t wake = requests_wake(&p->open_requests, TIME_NEVER);
-    for (struct list *at = p->batches.next; at != &p->batches; at = at->next) {
+    list_each (at, &p->batches) {
         const struct batch *batch = container_of(at, struct batch, link);
-        wake = requests_wake(&batch->requests, wake);
-        if (resend_at(r, batch) < wake)
-            wake = resend_at(r, batch);
+        wake = requests_wake(&batch->requests, min_u64(wake, resend_at(r, batch)));
     }
     return wake;
 }

@@ -21,7 +21,6 @@ void reads_init(struct replica *r)
     list_init(&r->reads.recent);
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
         list_init(&r->reads.rounds[i].requests);
-    r->reads.token_next = 1;
 }
 
 void reads_add(struct replica *r, struct request *request,
@@ -34,29 +33,17 @@ void reads_add(struct replica *r, struct request *request,
 
 static void read_confirmed(struct replica *r, struct request *request)
 {
-    r->reads_served++;
+    r->counts.reads++;
     request_finish(request, replica_serving(r), NULL);
 }
 
 void replica_read(struct replica *r, struct request *request)
 {
-    enum status status = replica_serving(r);
-    if (status != STATUS_OK) {
-        request_finish(request, status, NULL);
-        return;
-    }
-    request->kind = REQUEST_READ;
-    request->deadline = replica_clock(r) + r->request_timeout_ns;
-    reads_add(r, request, read_confirmed);
+    if (request_admit(r, request, REQUEST_READ))
+        reads_add(r, request, read_confirmed);
 }
 
 /* --- How old the state is -------------------------------------------------------------------- */
-
-/* Within this a leader that has fallen silent is replaced. */
-static uint64_t patience(const struct replica *r)
-{
-    return 2 * r->config.election_ns;
-}
 
 /* How old the state was at that time by this member's clock, at most: the clock may be slow. */
 static uint64_t age_at(const struct replica *r, uint64_t now)
@@ -67,7 +54,7 @@ static uint64_t age_at(const struct replica *r, uint64_t now)
 
 bool replica_age(const struct replica *r, uint64_t *ret_ns)
 {
-    *ret_ns = age_at(r, replica_clock(r));
+    *ret_ns = age_at(r, replica_now(r));
     return r->config.staleness_ns != 0 && r->reads.fresh_ns != 0;
 }
 
@@ -79,20 +66,19 @@ bool replica_recent(const struct replica *r)
 
 void replica_read_recent(struct replica *r, struct request *request)
 {
-    uint64_t now = replica_clock(r);
-    enum status status = replica_serving(r);
-    bool alone = replica_proposer(r) == NODE_NONE && r->leaderless_since != 0;
-    /* If it has been alone for long, its client had better ask another member at once. */
-    request->deadline = (alone ? r->leaderless_since : now) + patience(r);
-    if (status == STATUS_OK && !replica_recent(r) && request->deadline <= now)
-        status = STATUS_STALE;
-    if (status != STATUS_OK || replica_recent(r)) {
-        request_finish(request, status, NULL);
+    uint64_t now = replica_now(r);
+    uint64_t patience = 2 * r->config.election_ns; /* in which a silent leader is replaced */
+    if (!request_admit(r, request, REQUEST_READ))
         return;
-    }
-    request->kind = REQUEST_READ;
+    /* If it has been alone for long, its client had better ask another member at once. */
+    request->deadline = min_u64(now + patience, replica_cut_off_at(r, patience));
     request->came_ns = now;
-    list_push(&r->reads.recent, &request->link);
+    if (replica_recent(r))
+        request_finish(request, STATUS_OK, NULL);
+    else if (request->deadline <= now)
+        request_finish(request, STATUS_STALE, NULL);
+    else
+        list_push(&r->reads.recent, &request->link);
 }
 
 /* All that was complete at that time is applied. Who came later than the bound allows waits for the
@@ -100,8 +86,7 @@ void replica_read_recent(struct replica *r, struct request *request)
 static void state_is_of(struct replica *r, uint64_t asked_ns)
 {
     struct reads *reads = &r->reads;
-    if (reads->fresh_ns < asked_ns)
-        reads->fresh_ns = asked_ns;
+    reads->fresh_ns = max_u64(reads->fresh_ns, asked_ns);
     while (!list_empty(&reads->recent)) {
         struct request *request = container_of(reads->recent.next, struct request, link);
         if (age_at(r, request->came_ns) > r->config.staleness_ns)
@@ -113,7 +98,7 @@ static void state_is_of(struct replica *r, uint64_t asked_ns)
 static bool refresh_due(const struct replica *r)
 {
     const struct reads *reads = &r->reads;
-    if (r->config.staleness_ns == 0 || replica_clock(r) < reads->refresh_ns)
+    if (r->config.staleness_ns == 0 || replica_now(r) < reads->refresh_ns)
         return false;
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++) {
         if (reads->rounds[i].token != 0)
@@ -141,27 +126,25 @@ void reads_retry(struct replica *r)
 void reads_dispatch(struct replica *r)
 {
     struct reads *reads = &r->reads;
-    uint64_t now = replica_clock(r);
+    uint64_t now = replica_now(r);
     if ((list_empty(&reads->waiting) && !refresh_due(r)) || now < reads->retry_ns)
         return;
-    if (replica_proposer(r) == NODE_NONE)
-        return;
     struct read_round *round = round_find(r, 0);
-    if (round == NULL)
+    if (round == NULL || replica_proposer(r) == NODE_NONE)
         return;
-    round->token = reads->token_next++;
+    round->token = ++reads->token_last;
     round->confirmed = false;
     round->asked_ns = now;
     reads->refresh_ns = now + r->config.staleness_ns / 2;
     list_splice(&round->requests, &reads->waiting);
-    r->read_rounds++;
+    r->counts.read_rounds++;
     replica_step(r, (struct input){.kind = INPUT_READ, .token = round->token});
 }
 
 static void round_serve(struct replica *r, struct read_round *round)
 {
     struct list requests;
-    uint64_t took = replica_clock(r) - round->asked_ns;
+    uint64_t took = replica_now(r) - round->asked_ns;
     histogram_add(&r->counts.read_round_ns, SHORT_FIRST_NS, took);
     r->counts.read_rounds_slow += took > ROUND_SLOW_NS;
     ensure(round->confirmed);
@@ -171,6 +154,7 @@ static void round_serve(struct replica *r, struct read_round *round)
     state_is_of(r, round->asked_ns);
     while (!list_empty(&requests)) {
         struct request *request = container_of(requests.next, struct request, link);
+        list_remove(&request->link);
         request->until = round->until;
         request->confirmed(r, request);
     }
@@ -218,7 +202,7 @@ void reads_on_fail(struct replica *r, uint64_t token)
     if (round == NULL)
         return;
     round_undo(r, round);
-    r->reads.retry_ns = replica_clock(r) + 5 * MILLISECOND;
+    r->reads.retry_ns = replica_now(r) + 5 * MILLISECOND;
     r->reads.refresh_ns = r->reads.retry_ns;
 }
 
@@ -249,18 +233,10 @@ void reads_expire(struct replica *r, uint64_t now)
         requests_fail(r, &r->reads.rounds[i].requests, now, STATUS_TIMEOUT);
 }
 
-void reads_fail_all(struct replica *r, enum status status)
-{
-    requests_fail(r, &r->reads.recent, TIME_NEVER, status);
-    requests_fail(r, &r->reads.waiting, TIME_NEVER, status);
-    for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
-        requests_fail(r, &r->reads.rounds[i].requests, TIME_NEVER, status);
-}
-
 uint64_t reads_wake(const struct replica *r)
 {
     const struct reads *reads = &r->reads;
-    uint64_t now = replica_clock(r);
+    uint64_t now = replica_now(r);
     uint64_t wake = requests_wake(&reads->waiting, requests_wake(&reads->recent, TIME_NEVER));
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
         wake = requests_wake(&reads->rounds[i].requests, wake);

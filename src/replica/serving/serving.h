@@ -16,19 +16,6 @@
 #define RESEND_NS (2 * SECOND)   /* and twice as long with every time in vain, up to */
 #define RESEND_NS_MAX (32 * SECOND)
 
-/* A closed batch of this member, from its first sending until it is applied here. */
-struct batch {
-    struct list link;
-    struct list requests; /* those still waiting, in index order */
-    struct blob *entry;
-    uint64_t weight; /* in backlog_bytes: the entry, and the values that it will copy */
-    uint64_t sequence;
-    uint64_t opened_ns; /* when its first command came */
-    uint64_t sent_ns;   /* last time */
-    bool sent;          /* false: to be sent (again) */
-    uint32_t count;
-};
-
 struct proposals {
     uint64_t sequence_next; /* of the batch that is open */
     struct buffer open;     /* the open batch: a blob that is begun */
@@ -52,7 +39,6 @@ struct proposals {
 };
 
 void proposals_init(struct replica *r);
-void proposals_fail_all(struct replica *r, enum status status);
 void proposals_release(struct replica *r);
 /* This start of the member goes on under another number. */
 void proposals_renew(struct replica *r);
@@ -63,12 +49,9 @@ bool propose_crowded(const struct replica *r);
 void propose_dispatch(struct replica *r);
 /* The way to the leader changed: what is under way must be sent again, in order. */
 void propose_resend(struct replica *r);
-/* Is it a batch of a member that is known, though not yet on the disk? */
-bool propose_takes(const struct replica *r, uint16_t from, const struct message *message);
 void propose_forwarded(struct replica *r, struct blob *entry);
-void propose_on_result(struct replica *r, uint64_t sequence, uint32_t index,
-                       const struct result *result);
-void propose_on_batch(struct replica *r, uint64_t sequence, enum batch_outcome outcome);
+void propose_on_result(void *owner, uint64_t sequence, uint32_t index, const struct result *result);
+void propose_on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome);
 /* A snapshot was installed: batches up to this sequence were applied without their results. */
 void propose_skip(struct replica *r, uint64_t sequence);
 void propose_expire(struct replica *r, uint64_t now);
@@ -94,7 +77,7 @@ struct read_round {
 struct reads {
     struct list waiting; /* not in a round yet */
     struct read_round rounds[READ_ROUNDS_MAX];
-    uint64_t token_next;
+    uint64_t token_last;
     uint64_t retry_ns; /* no round is asked for before */
     /* How old the state is, for whoever takes an older one (replica_config.staleness_ns). */
     struct list recent;  /* they wait until it is younger */
@@ -113,7 +96,6 @@ void reads_on_applied(struct replica *r);
 /* Nothing that was confirmed so far counts any more. */
 void reads_ask_again(struct replica *r);
 void reads_expire(struct replica *r, uint64_t now);
-void reads_fail_all(struct replica *r, enum status status);
 uint64_t reads_wake(const struct replica *r);
 /* The next round need not wait. */
 void reads_retry(struct replica *r);
@@ -122,14 +104,6 @@ void reads_retry(struct replica *r);
 bool reads_hold(const struct replica *r, uint64_t until);
 
 /* --- lessor.c: who times the leases, and asking it -------------------------------------------- */
-
-struct lease_clock {
-    struct id_node lease;
-    struct heap_item due;
-    int64_t ttl;
-    uint64_t generation;
-    bool expiring; /* its end was proposed at `due.key` less a pause: no renewal any more */
-};
 
 struct lessor {
     uint16_t node; /* who holds the office, as the log says; 0: nobody yet */
@@ -151,18 +125,15 @@ void lessor_init(struct replica *r);
 void lessor_release(struct replica *r);
 /* Keeps the clocks of another machine from here on. */
 void lessor_adopt(struct replica *r, struct machine *machine);
-void lessor_on_grant(void *owner, const struct lease_info *lease);
-void lessor_on_revoke(void *owner, int64_t id);
-void lessor_on_office(struct replica *r, uint16_t node, uint64_t round);
+void lessor_on_office(void *owner, uint16_t node, uint64_t round);
 /* Proposes that this member is the lessor. */
 void lessor_claim(struct replica *r);
 void lessor_on_ask(struct replica *r, uint16_t from, const struct message *message);
 void lessor_on_tell(struct replica *r, const struct message *message);
 void lessor_ask_again(struct replica *r);
 void lessor_tick(struct replica *r, uint64_t now);
-void lessor_clear(struct replica *r);
 uint64_t lessor_wake(const struct replica *r);
-void lessor_fail_all(struct replica *r, enum status status);
+void lessor_stop(struct replica *r);
 /* Who holds the office, as this member has applied the log (NODE_NONE: nobody yet), and its round.
  */
 uint16_t lessor_node(const struct replica *r);
@@ -178,13 +149,12 @@ struct timekeeper {
     uint64_t seen_ns;  /* and when that, or the shift, was first seen */
     uint64_t used_ns;  /* when it last stamped for a client */
     uint64_t tick_ns;  /* no TICK before */
-    bool ticking;
     struct request tick;
     struct list waits; /* for the wall clock, by request.until in milliseconds */
 };
 
 void timekeeper_init(struct replica *r);
-void timekeeper_fail_all(struct replica *r, enum status status);
+void timekeeper_stop(struct replica *r);
 /* This member has become the leader. */
 void timekeeper_take_office(struct replica *r);
 /* A reference to what is to be proposed now: the batch, or a stamped copy if it has a TICK. */

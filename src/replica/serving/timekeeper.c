@@ -18,12 +18,12 @@
 void timekeeper_init(struct replica *r)
 {
     list_init(&r->timekeeper.waits);
-    r->timekeeper.seen_ns = replica_clock(r);
+    r->timekeeper.seen_ns = replica_now(r);
 }
 
-void timekeeper_fail_all(struct replica *r, enum status status)
+void timekeeper_stop(struct replica *r)
 {
-    requests_fail(r, &r->timekeeper.waits, TIME_NEVER, status);
+    requests_fail(r, &r->timekeeper.waits, TIME_NEVER, STATUS_STOPPED);
 }
 
 /* --- The log's clock ------------------------------------------------------------------------- */
@@ -32,7 +32,7 @@ void timekeeper_fail_all(struct replica *r, enum status status)
 void timekeeper_take_office(struct replica *r)
 {
     r->timekeeper.keeper = 0;
-    r->timekeeper.used_ns = replica_clock(r);
+    r->timekeeper.used_ns = replica_now(r);
 }
 
 static void observe(struct replica *r, uint64_t now)
@@ -47,22 +47,17 @@ static void observe(struct replica *r, uint64_t now)
     t->seen = clock->now;
 }
 
-static bool keeps_time(const struct replica *r)
-{
-    return r->timekeeper.keeper != 0 && r->timekeeper.keeper == machine_clock(r->machine)->keeper;
-}
-
 struct blob *timekeeper_stamp(struct replica *r, struct blob *entry)
 {
     struct timekeeper *t = &r->timekeeper;
     size_t place = stamp_place(blob_bytes(entry));
     if (place == 0)
         return blob_keep(entry);
-    uint64_t now = replica_clock(r);
+    uint64_t now = replica_now(r);
     observe(r, now);
     if (t->keeper == 0)
         t->keeper = r->world->ops->random(r->world) | 1;
-    if (!t->ticking)
+    if (t->tick.kind == REQUEST_NONE)
         t->used_ns = now;
     struct stamp stamp = {t->keeper, t->shift, (now - t->shift_ns) / MILLISECOND};
     struct blob *stamped = blob_copy(r->mem, blob_bytes(entry));
@@ -75,30 +70,30 @@ uint64_t replica_log_time(const struct replica *r)
     const struct timekeeper *t = &r->timekeeper;
     const struct clock *clock = machine_clock(r->machine);
     bool seen = clock->shift == t->shift && clock->now == t->seen;
-    return clock->now + (seen ? (replica_clock(r) - t->seen_ns) / MILLISECOND : 0);
+    return clock->now + (seen ? (replica_now(r) - t->seen_ns) / MILLISECOND : 0);
 }
 
 static uint64_t tick_at(const struct replica *r)
 {
     const struct timekeeper *t = &r->timekeeper;
-    if (r->role != ROLE_LEADER || t->ticking || !machine_needs_time(r->machine))
+    if (r->role != ROLE_LEADER || t->tick.kind != REQUEST_NONE || !machine_needs_time(r->machine))
         return TIME_NEVER;
     uint64_t due = machine_due(r->machine);
-    if (!keeps_time(r) || due <= t->seen)
+    bool keeps_time = t->keeper != 0 && t->keeper == machine_clock(r->machine)->keeper;
+    if (!keeps_time || due <= t->seen)
         return t->tick_ns;
     uint64_t pause = t->seen_ns > t->used_ns ? (t->seen_ns - t->used_ns) / 8 : 0;
-    pause = pause < IDLE_NS_MIN ? IDLE_NS_MIN : pause > IDLE_NS_MAX ? IDLE_NS_MAX : pause;
+    pause = min_u64(max_u64(pause, IDLE_NS_MIN), IDLE_NS_MAX);
     if (due - t->seen < pause / MILLISECOND)
         pause = (due - t->seen) * MILLISECOND;
-    return t->seen_ns + pause > t->tick_ns ? t->seen_ns + pause : t->tick_ns;
+    return max_u64(t->seen_ns + pause, t->tick_ns);
 }
 
 static void on_ticked(struct request *request, enum status status, const struct result *result)
 {
     struct replica *r = container_of(request, struct replica, timekeeper.tick);
     (void)result;
-    r->timekeeper.ticking = false;
-    r->timekeeper.tick_ns = replica_clock(r) + (status == STATUS_OK ? 0 : TICK_AGAIN_NS);
+    r->timekeeper.tick_ns = replica_now(r) + (status == STATUS_OK ? 0 : TICK_AGAIN_NS);
 }
 
 /* --- The wall clock -------------------------------------------------------------------------- */
@@ -159,23 +154,17 @@ bool replica_close_moment(struct replica *r, struct request *request, uint64_t m
     return true;
 }
 
-static struct request *first_wait(const struct replica *r)
-{
-    const struct list *waits = &r->timekeeper.waits;
-    return list_empty(waits) ? NULL : container_of(waits->next, struct request, link);
-}
-
 void timekeeper_tick(struct replica *r, uint64_t now)
 {
     struct timekeeper *t = &r->timekeeper;
     struct request *request;
     observe(r, now);
     if (tick_at(r) <= now) {
-        t->ticking = true;
         request_init(&t->tick, on_ticked);
         submit_tick(r, &t->tick);
     }
-    while ((request = first_wait(r)) != NULL && request->until < wall_ms(r)) {
+    while ((request = list_first(&t->waits, struct request, link)) != NULL &&
+           request->until < wall_ms(r)) {
         list_remove(&request->link);
         if (request->confirmed != NULL)
             request->confirmed(r, request);
@@ -186,12 +175,11 @@ void timekeeper_tick(struct replica *r, uint64_t now)
 
 uint64_t timekeeper_wake(const struct replica *r)
 {
-    const struct request *request = first_wait(r);
+    const struct request *request = list_first(&r->timekeeper.waits, struct request, link);
     uint64_t wake = tick_at(r);
     if (request == NULL)
         return wake;
     uint64_t wall = wall_ms(r);
     uint64_t left = request->until < wall ? 0 : request->until - wall + 1;
-    uint64_t at = replica_clock(r) + (left < 1000 ? left : 1000) * MILLISECOND; /* it may be set */
-    return at < wake ? at : wake;
+    return min_u64(wake, replica_now(r) + min_u64(left, 1000) * MILLISECOND); /* it may be set */
 }

@@ -20,28 +20,28 @@
 #define NS_PER_BYTE 20
 #define UNDER_WAY_MAX (16u * 1024 * 1024)
 
-void catchup_init(struct replica *r)
-{
-    r->catchup.id_next = 1;
-}
-
 /* The state is that of this snapshot: what the log holds before it may never have been chosen. */
 void catchup_adopt(struct replica *r, const struct snapshot_info *info)
 {
     r->mark = info->mark;
     r->catchup.log_from = info->slot + 1;
+    lessor_adopt(r, r->machine);
+    members_on_snapshot(r);
+    if (info->slot != 0 && r->observer.on_installed != NULL)
+        r->observer.on_installed(r->observer.owner, info->slot, r->machine);
+    replica_listen(r);
 }
 
 bool catchup_fetches(const struct replica *r)
 {
-    return r->catchup.fetch.active;
+    return r->catchup.fetch.from != NODE_NONE;
 }
 
 bool catchup_sends_snapshot(const struct replica *r)
 {
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         const struct serve *s = &r->catchup.serves[i];
-        if (s->chunk_ns != 0 && replica_clock(r) - s->chunk_ns < 2 * FETCH_TIMEOUT_NS)
+        if (s->chunk_ns != 0 && replica_now(r) - s->chunk_ns < 2 * FETCH_TIMEOUT_NS)
             return true;
     }
     return false;
@@ -55,14 +55,7 @@ bool catchup_receives(const struct replica *r)
 /* What may be under way between this member and a peer beyond what is asked for first. */
 static uint64_t under_way(struct replica *r, uint16_t node)
 {
-    struct engine_status status;
-    r->ops->status(r->engine, &status);
-    for (uint32_t i = 0; i < status.peers_count; i++) {
-        uint64_t bytes = status.peers[i].round_trip_ns / NS_PER_BYTE;
-        if (status.peers[i].node == node)
-            return bytes < UNDER_WAY_MAX ? bytes : UNDER_WAY_MAX;
-    }
-    return 0;
+    return min_u64(replica_peer(r, node).round_trip_ns / NS_PER_BYTE, UNDER_WAY_MAX);
 }
 
 /* --- Fetching -------------------------------------------------------------------------------- */
@@ -78,7 +71,7 @@ static void fetch_end(struct replica *r)
 static void fetch_ask(struct replica *r)
 {
     struct fetch *f = &r->catchup.fetch;
-    f->deadline = replica_clock(r) + FETCH_TIMEOUT_NS;
+    f->deadline = replica_now(r) + FETCH_TIMEOUT_NS;
     f->first = f->slot;
     struct message ask = {.kind = MESSAGE_FETCH, .id = f->id, .slot = f->slot};
     replica_send(r, f->from, &ask, NULL);
@@ -89,7 +82,7 @@ void catchup_from(struct replica *r, uint16_t from, uint64_t slot)
 {
     struct catchup *c = &r->catchup;
     ensure(slot > machine_slot(r->machine));
-    if (from == NODE_NONE || c->fetch.active || replica_clock(r) < c->retry_ns)
+    if (from == NODE_NONE || catchup_fetches(r) || replica_now(r) < c->retry_ns)
         return;
     /* Timers and heartbeats keep their order, so whoever is named first after a failure may always
      * be the one that cannot help. Chance lets the others have a turn. */
@@ -97,7 +90,7 @@ void catchup_from(struct replica *r, uint16_t from, uint64_t slot)
         return;
     c->failed = false;
     c->in_vain = from;
-    c->fetch = (struct fetch){.active = true, .from = from, .id = c->id_next++, .slot = slot};
+    c->fetch = (struct fetch){.from = from, .id = ++c->id_last, .slot = slot};
     fetch_ask(r);
 }
 
@@ -112,8 +105,7 @@ void catchup_reaches(struct replica *r, uint16_t node)
 
 void catchup_start(struct replica *r, uint64_t slot)
 {
-    struct engine_status status;
-    r->ops->status(r->engine, &status);
+    struct engine_status status = replica_engine(r);
     catchup_from(r, engine_source(&status, r->catchup.in_vain), slot);
 }
 
@@ -124,11 +116,10 @@ static void fetch_on_log(struct replica *r, const struct message *m, struct blob
         return;
     r->catchup.in_vain = NODE_NONE;
     f->slot++;
-    f->deadline = replica_clock(r) + FETCH_TIMEOUT_NS;
+    f->deadline = replica_now(r) + FETCH_TIMEOUT_NS;
+    struct input chosen = {.kind = INPUT_CHOSEN, .slot = m->slot, .head = m->inner, .entry = entry};
     if (m->slot == machine_slot(r->machine) + 1)
-        replica_step(r,
-                     (struct input){
-                         .kind = INPUT_CHOSEN, .slot = m->slot, .head = m->inner, .entry = entry});
+        replica_step(r, chosen);
 }
 
 static void fetch_on_end(struct replica *r, const struct message *m)
@@ -155,11 +146,9 @@ static void chunks_ask(struct replica *r)
 {
     struct fetch *f = &r->catchup.fetch;
     uint64_t offset = snapshot_receive_offset(f->receiver);
-    f->deadline = replica_clock(r) + FETCH_TIMEOUT_NS;
+    f->deadline = replica_now(r) + FETCH_TIMEOUT_NS;
     while (f->asked < f->snapshot_size && f->asked <= offset + f->ahead) {
-        struct message ask = {.kind = MESSAGE_SNAPSHOT_READ,
-                              .id = f->id,
-                              .slot = f->snapshot_slot,
+        struct message ask = {MESSAGE_SNAPSHOT_READ, .id = f->id, .slot = f->snapshot_slot,
                               .offset = f->asked};
         replica_send(r, f->from, &ask, NULL);
         f->asked += CHUNK_SIZE;
@@ -173,10 +162,10 @@ static void fetch_on_snapshot(struct replica *r, const struct message *m)
         return;
     f->snapshot_slot = m->slot;
     f->snapshot_size = m->size;
-    f->snapshot_began_ns = replica_clock(r);
+    f->snapshot_began_ns = replica_now(r);
     f->receiver = snapshot_receive(&r->snapshot_config, m->slot, m->size);
     f->ahead = under_way(r, f->from);
-    replica_log(r, LOG_INFO, "receiving a snapshot: the log of the others begins later", "");
+    replica_log(r, LOG_INFO, "receiving a snapshot: the log of the others begins later");
     chunks_ask(r);
 }
 
@@ -189,33 +178,23 @@ static void install(struct replica *r, const struct snapshot_info *info, struct 
     machine_free(r->machine);
     r->machine = machine;
     catchup_adopt(r, info);
-    lessor_adopt(r, machine);
-    members_on_snapshot(r);
-    replica_show_installed(r);
-    replica_listen(r);
     if (eras_over(r))
         eras_enter(r, false);
     snapshots_installed(r, info);
-    propose_skip(r, machine_session(r->machine, r->config.identity->self, metadata_start(r)));
+    propose_skip(r, machine_session(r->machine, r->self, metadata_start(r)));
     reads_on_applied(r);
-    replica_log(r, LOG_INFO, "installed a snapshot", "");
-}
-
-static enum status load_piece(void *owner, struct bytes piece)
-{
-    struct replica *r = owner;
-    return machine_load_piece(r->catchup.fetch.loader, piece);
+    replica_log(r, LOG_INFO, "installed a snapshot");
 }
 
 static void on_received(void *owner, enum status status, const struct snapshot_info *info)
 {
-    struct replica *r = owner;
+    struct replica *r = ((struct load *)owner)->replica;
     struct fetch *f = &r->catchup.fetch;
-    struct machine *machine = f->machine;
-    enum status loaded = machine_load_end(f->loader);
+    struct machine *machine = f->load.machine;
+    enum status loaded = machine_load_end(f->load.loader);
     bool sound = status == STATUS_OK && loaded == STATUS_OK && machine_slot(machine) == info->slot;
     histogram_add(&r->counts.snapshot_fetch_ns, LONG_FIRST_NS,
-                  replica_clock(r) - f->snapshot_began_ns);
+                  replica_now(r) - f->snapshot_began_ns);
     f->receiver = NULL;
     fetch_end(r);
     bool newer = info->slot > machine_slot(r->machine);
@@ -231,20 +210,9 @@ static void on_received(void *owner, enum status status, const struct snapshot_i
         replica_fail(r, level_unknown);
         return;
     }
-    replica_log(r, LOG_WARN, "a received snapshot was not usable; trying again", "");
-    r->catchup.retry_ns = replica_clock(r) + RETRY_NS;
+    replica_log(r, LOG_WARN, "a received snapshot was not usable; trying again");
+    r->catchup.retry_ns = replica_now(r) + RETRY_NS;
     r->catchup.failed = true;
-}
-
-/* Reading it back takes a while for a large state: a piece at a time, between turns. */
-static void chunks_end(struct replica *r)
-{
-    struct fetch *f = &r->catchup.fetch;
-    f->installing = true;
-    f->deadline = TIME_NEVER;
-    f->machine = snapshots_machine(r);
-    f->loader = machine_load(f->machine, r->config.level);
-    snapshot_receive_end(f->receiver, r, load_piece, on_received);
 }
 
 /* Asks for the next chunk, unless the disk is behind. */
@@ -254,7 +222,12 @@ static void chunk_next(struct replica *r)
     f->waiting = false;
     bool failed = snapshot_receive_failed(f->receiver);
     if (failed || snapshot_receive_offset(f->receiver) == f->snapshot_size) {
-        chunks_end(r);
+        /* Reading it back takes a while for a large state: a piece at a time, between turns. */
+        f->installing = true;
+        f->deadline = TIME_NEVER;
+        f->load.replica = r;
+        snapshots_load_begin(&f->load, f->snapshot_slot);
+        snapshot_receive_end(f->receiver, &f->load, snapshots_load_piece, on_received);
     } else if (snapshot_receive_unwritten(f->receiver) <= UNWRITTEN_MAX) {
         chunks_ask(r);
     } else if (f->asked <= snapshot_receive_offset(f->receiver)) {
@@ -269,7 +242,7 @@ static void fetch_on_chunk(struct replica *r, const struct message *m, struct bl
     if (f->receiver == NULL || f->installing || m->slot != f->snapshot_slot ||
         m->offset != snapshot_receive_offset(f->receiver))
         return;
-    f->deadline = replica_clock(r) + FETCH_TIMEOUT_NS;
+    f->deadline = replica_now(r) + FETCH_TIMEOUT_NS;
     f->retried = false;
     snapshot_receive_chunk(f->receiver, blob_bytes(payload));
     chunk_next(r);
@@ -283,20 +256,10 @@ void catchup_turn(struct replica *r)
 
 /* --- Serving --------------------------------------------------------------------------------- */
 
-static void serve_nothing(struct serve *s)
+static void answer(struct serve *s, struct message message, struct blob *payload)
 {
-    struct message nothing = {.kind = MESSAGE_NOTHING, .id = s->id};
-    replica_send(s->replica, s->node, &nothing, NULL);
-}
-
-static void serve_snapshot(struct serve *s)
-{
-    struct replica *r = s->replica;
-    struct message offer = {.kind = MESSAGE_SNAPSHOT,
-                            .id = s->id,
-                            .slot = snapshots_newest(r)->slot,
-                            .size = snapshots_newest(r)->size};
-    replica_send(r, s->node, &offer, NULL);
+    message.id = s->id;
+    replica_send(s->replica, s->node, &message, payload);
 }
 
 /* The log does not have it (it was trimmed, or an installed snapshot left a hole): the snapshot
@@ -306,24 +269,17 @@ static void serve_without_log(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
     /* Started again, a member may not know that it has diverged; the alarm does. */
-    bool suspect = replica_alarmed(r, ALARM_CORRUPT, members_id(r, r->config.identity->self));
-    bool covered = snapshots_newest(r)->slot >= slot;
-    if (!covered)
+    bool suspect = replica_alarmed(r, ALARM_CORRUPT, members_id(r, r->self));
+    const struct snapshot_info *has = snapshots_newest(r);
+    if (has->slot < slot)
         snapshots_demand(r);
-    if (covered && !suspect)
-        serve_snapshot(s);
+    if (has->slot >= slot && !suspect)
+        answer(s, (struct message){MESSAGE_SNAPSHOT, .slot = has->slot, .size = has->size}, NULL);
     else
-        serve_nothing(s);
+        answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
 }
 
 static void log_read(struct serve *s, uint64_t slot);
-
-/* `more`: the next request will be answered at once. */
-static void serve_log_end(struct serve *s, uint64_t slot, bool more)
-{
-    struct message end = {.kind = MESSAGE_LOG_END, .id = s->id, .slot = slot, .more = more};
-    replica_send(s->replica, s->node, &end, NULL);
-}
 
 static void on_log_read(struct journal_read *read, enum status status,
                         const struct journal_entry *entries, uint32_t count)
@@ -332,36 +288,34 @@ static void on_log_read(struct journal_read *read, enum status status,
     struct replica *r = s->replica;
     s->log_busy = false;
     if (status != STATUS_OK && read->slot > s->log_first) {
-        serve_log_end(s, read->slot, true);
+        answer(s, (struct message){MESSAGE_LOG_END, .slot = read->slot, .more = true}, NULL);
         return;
     }
     if (status != STATUS_OK) {
         serve_without_log(s, read->slot);
         return;
     }
-    bool more = read->slot + count <= r->catchup.log_upto;
+    uint64_t next = read->slot + count;
+    bool more = next <= r->catchup.log_upto; /* the next request will be answered at once */
     for (uint32_t i = 0; i < count; i++) {
-        struct message log = {
-            .kind = MESSAGE_LOG, .id = s->id, .slot = read->slot + i, .inner = entries[i].head};
-        replica_send(r, s->node, &log, entries[i].entry);
+        struct message log = {MESSAGE_LOG, .slot = read->slot + i, .inner = entries[i].head};
+        answer(s, log, entries[i].entry);
         s->log_left -= (int64_t)blob_bytes(entries[i].entry).size;
     }
     /* A snapshot that was installed meanwhile leaves a hole in the log: there may be anything. */
     bool whole = r->catchup.log_from <= s->log_first;
-    if (more && whole && count > 0 && s->log_left > 0) {
-        log_read(s, read->slot + count);
-        return;
-    }
-    serve_log_end(s, read->slot + count, more);
+    if (more && whole && count > 0 && s->log_left > 0)
+        log_read(s, next);
+    else
+        answer(s, (struct message){MESSAGE_LOG_END, .slot = next, .more = more}, NULL);
 }
 
 static void log_read(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
-    uint64_t left = r->catchup.log_upto - slot + 1;
+    uint32_t count = (uint32_t)min_u64(r->catchup.log_upto - slot + 1, SERVE_ENTRIES_MAX);
     s->log = (struct journal_read){.slot = slot,
-                                   .count_max = left < SERVE_ENTRIES_MAX ? (uint32_t)left
-                                                                         : SERVE_ENTRIES_MAX,
+                                   .count_max = count,
                                    .bytes_max = SERVE_BYTES_MAX,
                                    .owner = s,
                                    .done = on_log_read};
@@ -391,7 +345,7 @@ static void serve_fetch(struct replica *r, struct serve *s, const struct message
     uint64_t first = journal_first_slot(r->journal);
     bool logged = first != 0 && first <= m->slot && r->catchup.log_from <= m->slot;
     if (m->slot > machine_slot(r->machine) || m->slot == 0 || (logged && m->slot > upto)) {
-        serve_nothing(s);
+        answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
     } else if (logged) {
         s->log_left = (int64_t)under_way(r, s->node);
         s->log_first = m->slot;
@@ -409,7 +363,7 @@ static struct serve *serve_of(struct replica *r, uint16_t node)
         struct serve *s = &r->catchup.serves[i];
         if (s->node == node)
             return s;
-        bool stays = configuration_place(&r->era.configuration, s->node) >= 0;
+        bool stays = members_place(r, s->node) >= 0;
         if (!stays && !s->log_busy && !s->chunk_busy)
             free = s;
     }
@@ -426,13 +380,12 @@ static void on_chunk_read(struct snapshot_read *read, enum status status, struct
     struct replica *r = s->replica;
     s->chunk_busy = false;
     if (status != STATUS_OK || bytes.size == 0) {
-        serve_nothing(s);
+        answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
         return;
     }
-    struct message chunk = {
-        .kind = MESSAGE_SNAPSHOT_CHUNK, .id = s->id, .slot = read->slot, .offset = read->offset};
+    struct message chunk = {MESSAGE_SNAPSHOT_CHUNK, .slot = read->slot, .offset = read->offset};
     struct blob *payload = blob_copy(r->mem, bytes);
-    replica_send(r, s->node, &chunk, payload);
+    answer(s, chunk, payload);
     blob_drop(payload);
     if (bytes.size == CHUNK_SIZE && read->offset + bytes.size < s->chunks_upto)
         chunk_read(s, read->slot, read->offset + bytes.size);
@@ -444,7 +397,7 @@ static void chunk_read(struct serve *s, uint64_t slot, uint64_t offset)
         .slot = slot, .offset = offset, .size = CHUNK_SIZE, .owner = s, .done = on_chunk_read};
     ensure(!s->chunk_busy);
     s->chunk_busy = true;
-    s->chunk_ns = replica_clock(s->replica);
+    s->chunk_ns = replica_now(s->replica);
     snapshot_read(&s->replica->snapshot_config, &s->chunk);
 }
 
@@ -475,7 +428,7 @@ void catchup_on_message(struct replica *r, uint16_t from, const struct message *
         return;
     }
     struct fetch *f = &r->catchup.fetch;
-    if (!f->active || f->id != m->id || f->from != from)
+    if (f->id != m->id || f->from != from)
         return;
     if (m->kind == MESSAGE_LOG)
         fetch_on_log(r, m, payload);
@@ -492,7 +445,7 @@ void catchup_on_message(struct replica *r, uint16_t from, const struct message *
 void catchup_tick(struct replica *r, uint64_t now)
 {
     struct fetch *f = &r->catchup.fetch;
-    if (!f->active || f->installing || now < f->deadline)
+    if (!catchup_fetches(r) || f->installing || now < f->deadline)
         return;
     if (f->receiver == NULL || f->retried) {
         r->catchup.failed = true;
@@ -508,8 +461,7 @@ void catchup_tick(struct replica *r, uint64_t now)
 
 uint64_t catchup_wake(const struct replica *r)
 {
-    const struct fetch *f = &r->catchup.fetch;
-    return f->active ? f->deadline : TIME_NEVER;
+    return catchup_fetches(r) ? r->catchup.fetch.deadline : TIME_NEVER;
 }
 
 void catchup_release(struct replica *r)

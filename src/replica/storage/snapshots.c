@@ -10,20 +10,13 @@
 #define SNAPSHOTS_KEPT 2
 #define RETRY_NS (10 * SECOND) /* a disk that is full stays full for a while */
 
-struct machine *snapshots_machine(struct replica *r)
+static struct machine *snapshots_machine(struct replica *r)
 {
     struct era first = identity_era(r->config.identity);
     return machine_new(r->mem, &first);
 }
 
-/* The state that is being read, and what reads it. */
-struct load {
-    struct replica *replica;
-    struct machine *machine;
-    struct machine_loader *loader;
-};
-
-static void load_begin(void *owner, uint64_t slot)
+void snapshots_load_begin(void *owner, uint64_t slot)
 {
     struct load *load = owner;
     (void)slot;
@@ -36,7 +29,7 @@ static void load_begin(void *owner, uint64_t slot)
     load->loader = machine_load(load->machine, load->replica->config.level);
 }
 
-static enum status load_piece(void *owner, struct bytes piece)
+enum status snapshots_load_piece(void *owner, struct bytes piece)
 {
     struct load *load = owner;
     return machine_load_piece(load->loader, piece);
@@ -45,7 +38,7 @@ static enum status load_piece(void *owner, struct bytes piece)
 enum status snapshots_boot(struct replica *r, struct text *error, struct snapshot_info *ret_info)
 {
     struct load load = {.replica = r};
-    struct snapshot_reader reader = {&load, load_begin, load_piece};
+    struct snapshot_reader reader = {&load, snapshots_load_begin, snapshots_load_piece};
     enum status status = snapshot_newest(&r->snapshot_config, &reader, error, ret_info);
     r->machine = load.loader != NULL ? load.machine : snapshots_machine(r);
     r->snapshots.newest = *ret_info;
@@ -58,10 +51,9 @@ enum status snapshots_boot(struct replica *r, struct text *error, struct snapsho
         status = end;
     if (status == STATUS_OK && machine_slot(load.machine) != ret_info->slot)
         status = STATUS_INVALID;
-    if (status != STATUS_OK && error->size == 0) {
-        text_add(error, "the content of the snapshot in \"snap\" cannot be used: ");
-        text_add(error, status_text(status));
-    }
+    if (status != STATUS_OK && error->size == 0)
+        text_print(error, "the content of the snapshot in \"snap\" cannot be used: %s",
+                   status_text(status));
     return status;
 }
 
@@ -88,11 +80,15 @@ void snapshots_cancel(struct replica *r)
         snapshot_write_cancel(r->snapshots.writer);
 }
 
+/* What must outlive the log before it is written again; then that log may go. */
 static void published(struct replica *r, const struct snapshot_info *info)
 {
     r->snapshots.newest = *info;
     if (!catchup_sends_snapshot(r)) /* the next one will see to it */
         snapshot_prune(&r->snapshot_config, SNAPSHOTS_KEPT);
+    snapshots_tell(r);
+    r->snapshots.restate_lsn = metadata_write(r);
+    journal_flush(r->journal);
 }
 
 /* Everybody else needs the processor and the disk as well, so a snapshot takes its time: as much as
@@ -103,7 +99,7 @@ static bool paced(const struct replica *r)
 {
     const struct snapshots *s = &r->snapshots;
     return !s->hurry && !space_scarce(r) && s->written > s->bytes_since &&
-           replica_clock(r) < s->pause_ns;
+           replica_now(r) < s->pause_ns;
 }
 
 static bool produce(void *owner, struct buffer *slice)
@@ -136,15 +132,14 @@ static void on_written(void *owner, enum status status, uint64_t size)
         return;
     if (status != STATUS_OK) {
         /* Nothing is lost: the log is still there. A full disk is the likely reason. */
-        replica_log(r, LOG_ERROR, "could not write a snapshot: free some disk space", "");
+        replica_log(r, LOG_ERROR, "could not write a snapshot: free some disk space");
         if (status == STATUS_NO_SPACE)
             snapshot_prune(&r->snapshot_config, 1); /* where the older one is, there may be room */
-        s->retry_ns = replica_clock(r) + RETRY_NS;
+        s->retry_ns = replica_now(r) + RETRY_NS;
         return;
     }
-    histogram_add(&r->counts.snapshot_save_ns, LONG_FIRST_NS, replica_clock(r) - s->begun_ns);
+    histogram_add(&r->counts.snapshot_save_ns, LONG_FIRST_NS, replica_now(r) - s->begun_ns);
     published(r, &info);
-    snapshots_restate(r);
 }
 
 void snapshots_tell(struct replica *r)
@@ -182,25 +177,16 @@ uint64_t snapshots_wake(const struct replica *r)
     return s->held ? s->pause_ns : TIME_NEVER;
 }
 
-void snapshots_restate(struct replica *r)
-{
-    snapshots_tell(r);
-    r->snapshots.restate_lsn = metadata_write(r);
-    journal_flush(r->journal);
-}
-
 void snapshots_installed(struct replica *r, const struct snapshot_info *info)
 {
-    published(r, info);
     r->snapshots.bytes_since = 0;
-    snapshots_restate(r);
+    published(r, info);
 }
 
 void snapshots_demand(struct replica *r)
 {
     if (!r->snapshots.demanded)
-        replica_log(r, LOG_WARN, "a part of the log cannot be read: a snapshot is to replace it",
-                    "");
+        replica_log(r, LOG_WARN, "a part of the log cannot be read: a snapshot is to replace it");
     r->snapshots.demanded = true;
     r->snapshots.hurry = true; /* one that is being written has to end first */
 }
@@ -214,7 +200,7 @@ void snapshots_consider(struct replica *r)
     if (bytes < s->newest.size && c->snapshot_bytes == 0)
         bytes = s->newest.size; /* no more is written in snapshots than in the log */
     if (s->slot_begun != 0 || catchup_receives(r) || r->failed || r->diverged ||
-        replica_clock(r) < s->retry_ns)
+        replica_now(r) < s->retry_ns)
         return;
     /* What a compaction gives back cannot be given back while a snapshot is written: it has the
      * turn between two of them, or it would never have one under load. */
@@ -229,7 +215,7 @@ void snapshots_consider(struct replica *r)
     s->slot_begun = applied;
     s->mark_begun = r->mark;
     s->bytes_since = 0;
-    s->begun_ns = replica_clock(r);
+    s->begun_ns = replica_now(r);
     s->written = 0;
     s->pause_ns = 0;
     s->hurry = s->demanded;

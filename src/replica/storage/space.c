@@ -46,30 +46,19 @@ bool space_scarce(const struct replica *r)
     return quota != 0 && size >= quota / 8 * 7 && store_compacting(store);
 }
 
-static void on_raised(struct request *request, enum status status, const struct result *result)
-{
-    (void)status; /* the next refusal tries again */
-    (void)result;
-    container_of(request, struct replica, space.request)->space.raising = false;
-}
-
 static void on_fresh(struct request *request, enum status status, const struct result *result)
 {
     struct replica *r = container_of(request, struct replica, space.request);
-    if (status != STATUS_OK || !is_full(r, r->space.cost) ||
-        replica_alarmed(r, ALARM_NO_SPACE, 0)) {
-        on_raised(request, status, result);
+    (void)result;
+    if (status != STATUS_OK || !is_full(r, r->space.cost) || replica_alarmed(r, ALARM_NO_SPACE, 0))
         return;
-    }
-    struct command command = {.kind = COMMAND_ALARM};
-    command.alarm.activate = true;
-    command.alarm.member = identity_member(r->config.identity, r->config.identity->self)->id;
-    command.alarm.alarm = ALARM_NO_SPACE;
+    struct command command = {
+        .kind = COMMAND_ALARM,
+        .alarm = {.activate = true, .member = members_id(r, r->self), .alarm = ALARM_NO_SPACE}};
     replica_log(r, LOG_WARN,
                 "the store has used up its quota: alarm NOSPACE; delete, compact, then lower the "
-                "alarm",
-                "");
-    request_init(request, on_raised);
+                "alarm");
+    request_init(request, request_ignore); /* the next refusal tries again */
     replica_submit(r, request, &command);
 }
 
@@ -77,7 +66,7 @@ static void on_fresh(struct request *request, enum status status, const struct r
 
 void space_on_full(struct replica *r, int place)
 {
-    r->space.full_ns[place] = r->space.full_last_ns = replica_clock(r) + FULL_NS;
+    r->space.full_ns[place] = r->space.full_last_ns = replica_now(r) + FULL_NS;
 }
 
 void space_on_era(struct replica *r)
@@ -89,7 +78,7 @@ static void tell_full(struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         uint16_t node = r->era.configuration.members[i].node;
-        if (node != r->config.identity->self)
+        if (node != r->self)
             replica_send(r, node, &(struct message){.kind = MESSAGE_FULL}, NULL);
     }
 }
@@ -102,43 +91,29 @@ member_set space_with_room(const struct replica *r, uint64_t now)
     return room;
 }
 
-/* Are there too few members that take entries for anything to be chosen? */
-static bool peers_full(const struct replica *r, uint64_t now)
+static void note(struct replica *r, bool *known, bool full, const char *begins, const char *ends)
 {
-    return now < r->space.full_last_ns &&
-           !quorum_phase2(&r->era.configuration.quorums, space_with_room(r, now));
-}
-
-static void note_peers(struct replica *r, bool full)
-{
-    if (full == r->space.peers_full)
-        return;
-    r->space.peers_full = full;
-    replica_log(r, full ? LOG_WARN : LOG_INFO,
-                full ? "the disks of other members are full: writes are refused until there is "
-                       "room on them"
-                     : "there is room on the disks of other members again: writes are taken",
-                "");
+    if (full != *known)
+        replica_log(r, full ? LOG_WARN : LOG_INFO, full ? begins : ends);
+    *known = full;
 }
 
 void space_tick(struct replica *r, uint64_t now)
 {
     struct space *s = &r->space;
     bool full = journal_full(r->journal);
-    if (full && now >= s->look_ns) {
-        s->look_ns = now + SECOND;
+    if (full && time_for(&s->look_ns, now, SECOND)) {
         journal_try_again(r->journal);
         if (journal_starves(r->journal))
             tell_full(r);
     }
-    note_peers(r, peers_full(r, now));
-    if (full == s->disk_full)
-        return;
-    s->disk_full = full;
-    replica_log(r, full ? LOG_WARN : LOG_INFO,
-                full ? "the disk is full: this member refuses writes until there is room"
-                     : "there is room on the disk again: this member takes writes",
-                "");
+    note(r, &s->peers_full,
+         now < s->full_last_ns &&
+             !quorum_phase2(&r->era.configuration.quorums, space_with_room(r, now)),
+         "the disks of other members are full: writes are refused until there is room on them",
+         "there is room on the disks of other members again: writes are taken");
+    note(r, &s->disk_full, full, "the disk is full: this member refuses writes until there is room",
+         "there is room on the disk again: this member takes writes");
 }
 
 uint64_t space_wake(const struct replica *r)
@@ -154,9 +129,8 @@ bool space_for(struct replica *r, uint64_t cost)
         return false;
     if (!is_full(r, cost))
         return true;
-    if (!r->space.raising && !replica_alarmed(r, ALARM_NO_SPACE, 0) &&
+    if (r->space.request.kind == REQUEST_NONE && !replica_alarmed(r, ALARM_NO_SPACE, 0) &&
         !store_compacting(machine_store(r->machine))) {
-        r->space.raising = true;
         r->space.cost = cost;
         request_init(&r->space.request, on_fresh);
         replica_read(r, &r->space.request);

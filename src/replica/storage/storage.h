@@ -8,9 +8,15 @@
 
 /* --- catchup.c: fetching what this member missed; serving others ------------------------------ */
 
+/* A state that is being read from a snapshot. */
+struct load {
+    struct replica *replica;
+    struct machine *machine;
+    struct machine_loader *loader;
+};
+
 struct fetch {
-    bool active;
-    uint16_t from;
+    uint16_t from; /* NODE_NONE: nothing is being fetched */
     uint64_t id;
     uint64_t first;    /* the slot that was asked for last */
     uint64_t slot;     /* the next one wanted */
@@ -19,13 +25,12 @@ struct fetch {
     uint64_t snapshot_slot;
     uint64_t snapshot_size;
     uint64_t snapshot_began_ns;
-    uint64_t asked;                /* its bytes before here were asked for, */
-    uint64_t ahead;                /* at most so many before those in front of them are here */
-    bool retried;                  /* asked again, and nothing came since */
-    bool waiting;                  /* for the own disk: the next chunk is not asked for yet */
-    bool installing;               /* all has come; it is read back into: */
-    struct machine *machine;       /* the state to be, */
-    struct machine_loader *loader; /* and how far it is */
+    uint64_t asked;  /* its bytes before here were asked for, */
+    uint64_t ahead;  /* at most so many before those in front of them are here */
+    bool retried;    /* asked again, and nothing came since */
+    bool waiting;    /* for the own disk: the next chunk is not asked for yet */
+    bool installing; /* all has come, and is read back into: */
+    struct load load;
 };
 
 /* What is being read for one peer; one request of it at a time. */
@@ -45,7 +50,7 @@ struct serve {
 
 struct catchup {
     struct fetch fetch;
-    uint64_t id_next;
+    uint64_t id_last;
     uint64_t retry_ns; /* nothing is fetched before: the last snapshot was of no use */
     bool failed;       /* the last question got no answer, or a snapshot that is damaged */
     uint16_t in_vain;  /* who was asked last, if nothing came of it */
@@ -56,7 +61,6 @@ struct catchup {
     uint64_t settle_lsn;              /* once this record is durable */
 };
 
-void catchup_init(struct replica *r);
 /* Asks for chosen entries from that slot on: whoever the engine hears of that has them, */
 void catchup_start(struct replica *r, uint64_t slot);
 /* or this peer. */
@@ -108,10 +112,9 @@ uint64_t snapshots_wake(const struct replica *r);
 void snapshots_on_durable(struct replica *r, uint64_t lsn);
 /* Tells the engine of the newest snapshot. */
 void snapshots_tell(struct replica *r);
-/* Writes again what must outlive the log before the newest snapshot; then that log may go. */
-void snapshots_restate(struct replica *r);
-/* A machine without any state. */
-struct machine *snapshots_machine(struct replica *r);
+/* The owner of these two is a struct load, which may be begun again. */
+void snapshots_load_begin(void *owner, uint64_t slot);
+enum status snapshots_load_piece(void *owner, struct bytes piece);
 /* At boot: reads the newest whole snapshot, if there is one, into the member's machine. */
 enum status snapshots_boot(struct replica *r, struct text *error, struct snapshot_info *ret_info);
 const struct snapshot_info *snapshots_newest(const struct replica *r);
@@ -129,8 +132,7 @@ void snapshots_installed(struct replica *r, const struct snapshot_info *info);
 
 struct space {
     struct request request; /* raises the alarm */
-    bool raising;
-    uint64_t cost; /* of the write that did not fit */
+    uint64_t cost;          /* of the write that did not fit */
     bool disk_full;
     uint64_t look_ns;              /* whether there is room on the disk again: not before */
     uint64_t full_ns[MEMBERS_MAX]; /* until then a peer, by place, takes no entries; */

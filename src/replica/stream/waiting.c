@@ -72,7 +72,7 @@ static struct authority authority_of(const struct replica *r)
 
 static uint64_t after_ms(const struct replica *r, uint64_t ms)
 {
-    return ms <= STREAM_MS_MAX ? replica_clock(r) + ms * MILLISECOND : TIME_NEVER;
+    return ms <= STREAM_MS_MAX ? replica_now(r) + ms * MILLISECOND : TIME_NEVER;
 }
 
 void waiting_init(struct replica *r)
@@ -161,14 +161,13 @@ void waiting_look_again(struct replica *r)
 
 static struct waiter *first_of(const struct list *waiters)
 {
-    return list_empty(waiters) ? NULL : container_of(waiters->next, struct waiter, link);
+    return list_first(waiters, struct waiter, link);
 }
 
 static void waiter_unlink(struct waiter *waiter)
 {
     list_remove(&waiter->link);
-    if (heap_contains(&waiter->deadline))
-        heap_remove(&waiter->line->replica->waiting.deadlines, &waiter->deadline);
+    heap_remove(&waiter->line->replica->waiting.deadlines, &waiter->deadline);
 }
 
 static void waiter_end(struct waiter *waiter, enum status status, const struct result *result)
@@ -199,8 +198,7 @@ void waiting_cancel(struct waiter *waiter)
 
 static void waiter_block(struct waiter *waiter, struct list *blocked)
 {
-    list_remove(&waiter->link);
-    list_push(blocked, &waiter->link);
+    list_move(blocked, &waiter->link);
     waiter->confirmed = true;
     heap_set(&waiter->line->replica->waiting.deadlines, &waiter->deadline, waiter->until_ns, 0);
 }
@@ -215,14 +213,13 @@ static void waiter_add(struct line *line, struct request *request, const struct 
                        uint64_t wait_ms)
 {
     struct waiter *waiter = mem_zero(line->replica->mem, sizeof *waiter + taker->consumer.size);
-    struct writer room = writer_of(waiter->consumer, taker->consumer.size);
     ensure(request->waiter == NULL && list_empty(&request->link));
     heap_item_init(&waiter->deadline);
     waiter->line = line;
     waiter->request = request;
     waiter->until_ns = after_ms(line->replica, wait_ms);
     waiter->taker = *taker;
-    waiter->taker.consumer = write_copy(&room, taker->consumer);
+    waiter->taker.consumer = bytes_copy(waiter->consumer, taker->consumer);
     request->waiter = waiter;
     list_push(&line->newcomers, &waiter->link);
     line_stir(line);
@@ -261,7 +258,7 @@ static void line_pace(struct line *line, bool in_vain)
 
 static bool line_rests(const struct line *line)
 {
-    return replica_clock(line->replica) < line->rest_ns;
+    return replica_now(line->replica) < line->rest_ns;
 }
 
 static struct outlook line_look(const struct line *line, struct list *waiters)
@@ -295,13 +292,6 @@ static struct outlook line_look(const struct line *line, struct list *waiters)
     return o;
 }
 
-static void ignore(struct request *request, enum status status, const struct result *result)
-{
-    (void)request;
-    (void)status;
-    (void)result;
-}
-
 /* What can reach nobody any more. If this fails, it returns when its hold is over. */
 static void give_back(const struct line *line, const struct stream_result *taken)
 {
@@ -317,7 +307,7 @@ static void give_back(const struct line *line, const struct stream_result *taken
                        .group = take->group,
                        .settle = {.items = &item, .items_count = 1}}};
         struct request request;
-        request_init(&request, ignore);
+        request_init(&request, request_ignore);
         if (delivery->due_ms != STREAM_NEVER)
             replica_submit(line->replica, &request, &command);
         replica_cancel(&request);
@@ -352,8 +342,7 @@ static void on_taken(struct request *request, enum status status, const struct r
         } else if (waiter->confirmed || !all->more) {
             waiter_block(waiter, waiter->confirmed ? &blocked : &line->blocked);
         } else {
-            list_remove(&waiter->link);
-            list_push(&newcomers, &waiter->link);
+            list_move(&newcomers, &waiter->link);
         }
     }
     put_in_front(&line->blocked, &blocked);
@@ -499,8 +488,7 @@ static void line_free(struct line *line)
     ensure(line_empty(line));
     for (size_t i = 0; i <= line->command.stream.take.sources_count; i++)
         watch_leave(r, line->interests[i].watch, &line->interests[i].link);
-    if (heap_contains(&line->returns))
-        heap_remove(&r->waiting.returns, &line->returns);
+    heap_remove(&r->waiting.returns, &line->returns);
     replica_cancel(&line->read);
     list_remove(&line->link);
     list_remove(&line->restless);
@@ -525,14 +513,6 @@ static struct line *line_open(struct replica *r, const struct command *command)
     return line;
 }
 
-static bool serves(struct replica *r, struct request *request)
-{
-    enum status status = replica_serving(r);
-    if (status != STATUS_OK)
-        request_finish(request, status, NULL);
-    return status == STATUS_OK;
-}
-
 void replica_take(struct replica *r, struct request *request, const struct command *command,
                   uint64_t wait_ms)
 {
@@ -543,7 +523,7 @@ void replica_take(struct replica *r, struct request *request, const struct comma
         may_wait &= !take->sources[i].history;
     if (!may_wait) {
         replica_submit(r, request, command);
-    } else if (serves(r, request)) {
+    } else if (request_admit(r, request, REQUEST_NONE)) {
         struct command shared = *command;
         shared.who = request->who != NULL ? request->who : command->who;
         shared.stream.name = BYTES_EMPTY;
@@ -556,26 +536,20 @@ void replica_await_entries(struct replica *r, struct request *request,
                            const struct stream_source *sources, uint32_t count, uint64_t wait_ms)
 {
     const struct command command = {.stream.take = {.sources = sources, .sources_count = count}};
-    if (serves(r, request))
+    if (request_admit(r, request, REQUEST_NONE))
         waiter_add(line_new(r, &command, BYTES_EMPTY), request, &(struct stream_taker){0}, wait_ms);
 }
 
 /* --- The turn -------------------------------------------------------------------------------- */
 
-/* From when on those who wait had better ask another member. */
-static uint64_t give_up_at(const struct replica *r)
-{
-    bool alone = replica_proposer(r) == NODE_NONE && r->leaderless_since != 0;
-    return alone ? r->leaderless_since + r->request_timeout_ns : TIME_NEVER;
-}
-
 void waiting_tick(struct replica *r, uint64_t now)
 {
     struct waiting *w = &r->waiting;
     struct heap_item *item;
+    bool cut_off = now >= replica_cut_off_at(r, r->request_timeout_ns); /* others may do better */
     while ((item = heap_top(&w->deadlines)) != NULL) {
         struct waiter *waiter = container_of(item, struct waiter, deadline);
-        enum status status = now >= give_up_at(r) ? STATUS_NO_LEADER : replica_serving(r);
+        enum status status = cut_off ? STATUS_NO_LEADER : replica_serving(r);
         if (status == STATUS_OK && item->key > now)
             break;
         const struct result nothing = result_of(r, REFUSAL_NONE);
@@ -607,10 +581,10 @@ uint64_t waiting_wake(const struct replica *r)
     const struct heap_item *deadline = heap_top(&w->deadlines);
     const struct heap_item *returns = heap_top(&w->returns);
     if (!list_empty(&w->restless) || !list_empty(&w->touched))
-        return replica_clock(r);
+        return replica_now(r);
     if (deadline == NULL)
         return TIME_NEVER;
-    uint64_t wake = deadline->key < give_up_at(r) ? deadline->key : give_up_at(r);
+    uint64_t wake = min_u64(deadline->key, replica_cut_off_at(r, r->request_timeout_ns));
     return returns != NULL && returns->key < wake ? returns->key : wake;
 }
 
@@ -630,7 +604,6 @@ static void subscription_begin(struct replica *r, struct request *request)
     struct subscription *s = container_of(request, struct subscription, request);
     const struct authority authority = authority_of(r);
     if (!replica_read_holds(r, request)) {
-        list_remove(&request->link);
         reads_add(r, request, subscription_begin);
         return;
     }
@@ -648,11 +621,8 @@ void replica_subscribe(struct replica *r, struct subscription *s)
 {
     list_init(&s->link);
     s->watch = NULL;
-    if (!serves(r, &s->request))
-        return;
-    s->request.kind = REQUEST_READ;
-    s->request.deadline = replica_clock(r) + r->request_timeout_ns;
-    reads_add(r, &s->request, subscription_begin);
+    if (request_admit(r, &s->request, REQUEST_READ))
+        reads_add(r, &s->request, subscription_begin);
 }
 
 void replica_unsubscribe(struct replica *r, struct subscription *s)
@@ -671,8 +641,7 @@ static uint64_t tell(struct replica *r, struct list *subscriptions, struct bytes
     list_splice(&rest, subscriptions);
     while (!list_empty(&rest)) {
         struct subscription *s = container_of(rest.next, struct subscription, link);
-        list_remove(&s->link);
-        list_push(subscriptions, &s->link);
+        list_move(subscriptions, &s->link);
         if ((s->matches != NULL ? s->matches : bytes_equal)(s->channel, channel) &&
             may_hear(r, s, channel) == REFUSAL_NONE) {
             s->on_message(s, channel, payload);

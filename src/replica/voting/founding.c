@@ -10,15 +10,13 @@
  * Invariant: only a new member takes part, and what it says waits in the gate for its disk. */
 #include "replica/internal.h"
 
-#define RECORD_FOUNDING (RECORD_HOST + 3)
-
 static void paxos_make(struct replica *r)
 {
     struct founding *f = &r->founding;
     if (f->paxos != NULL)
         return;
     f->founders = identity_era(r->config.identity).configuration;
-    struct engine_config config = {.self = r->config.identity->self,
+    struct engine_config config = {.self = r->self,
                                    .configuration = &f->founders,
                                    .heartbeat_ns = r->config.heartbeat_ns,
                                    .election_ns = r->config.election_ns,
@@ -30,31 +28,25 @@ static void paxos_make(struct replica *r)
     engine_step(&engine_paxos, f->paxos, &(struct input){.kind = INPUT_START}, r->effects);
 }
 
-static void persist(struct replica *r, const struct effect *fx)
-{
-    struct journal_record record = {
-        .type = RECORD_FOUNDING, .era = r->era.number, .head = fx->head, .entry = fx->entry};
-    uint64_t lsn = journal_append(r->journal, &record);
-    ensure(lsn == fx->lsn.value);
-}
-
 static void step(struct replica *r, struct input input)
 {
     struct effects *fx = r->effects;
     struct blob *chosen = NULL;
     ensure(!r->stepping && fx->count == 0);
     paxos_make(r);
-    input.now = replica_clock(r);
+    input.now = replica_now(r);
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
     engine_step(&engine_paxos, r->founding.paxos, &input, fx);
     for (const struct effect *e = fx->items; e < fx->items + fx->count; e++) {
-        if (e->kind == EFFECT_PERSIST)
-            persist(r, e);
-        else if (e->kind == EFFECT_SEND)
+        if (e->kind == EFFECT_PERSIST) {
+            uint64_t lsn = replica_record(r, RECORD_FOUNDING, e->head, e->entry);
+            ensure(lsn == e->lsn.value);
+        } else if (e->kind == EFFECT_SEND) {
             gate_send(r, MESSAGE_FOUNDING, e->to, e->head, e->entry);
-        else if (e->kind == EFFECT_DELIVER)
+        } else if (e->kind == EFFECT_DELIVER) {
             chosen = blob_keep(e->entry);
+        }
     }
     effects_clear(fx);
     if (chosen != NULL)

@@ -8,10 +8,11 @@
  * others know of the loss. */
 #include "replica/internal.h"
 
+#include "base/codec.h"
+
 #define METADATA_SIZE_MAX                                                                          \
     (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8) + LIVES_MAX * 2 * 8 + 1 + 8 * MEMBERS_MAX + 1 +         \
      4 * MEMBERS_MAX + 8)
-#define RECORD_METADATA (RECORD_HOST + 1)
 #define LEASE_NS_BEFORE (100 * MILLISECOND) /* when the record did not say */
 
 /* A start has a number above all earlier ones; its lower half is drawn, so that two starts from
@@ -64,7 +65,7 @@ static bool life_is_held(const struct replica *r, uint64_t start)
 void metadata_begin(struct replica *r, uint64_t above)
 {
     struct metadata *metadata = &r->metadata;
-    metadata->start = start_after(r, above > metadata->start ? above : metadata->start);
+    metadata->start = start_after(r, max_u64(above, metadata->start));
     uint32_t oldest = 0;
     while (metadata->lives_count == LIVES_MAX && life_is_held(r, metadata->lives[oldest].start))
         oldest++;
@@ -93,152 +94,103 @@ void metadata_holds(struct replica *r, int place, const struct life *life)
     metadata->met[place].holds = life->start;
     uint64_t oldest = r->metadata.start;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        bool self = r->era.configuration.members[i].node == r->config.identity->self;
-        if (!self && metadata->met[i].holds < oldest)
-            oldest = metadata->met[i].holds;
+        if (r->era.configuration.members[i].node != r->self)
+            oldest = min_u64(oldest, metadata->met[i].holds);
     }
     while (metadata->lives[0].start < oldest)
         life_forget(metadata, 0);
 }
 
-/* -1: it came later. */
-static int founder(const struct replica *r, uint16_t node)
-{
-    const struct identity *identity = r->config.identity;
-    for (uint32_t i = 0; i < identity->founders; i++) {
-        if (identity->members[i].node == node)
-            return (int)i;
-    }
-    return -1;
-}
-
-uint64_t metadata_first_disk(const struct replica *r, uint16_t node)
-{
-    int at = founder(r, node);
-    return at < 0 ? 0 : r->metadata.disks[at];
-}
-
 /* --- The record ------------------------------------------------------------------------------ */
+
+/* A list by node: of meetings, or of levels. What it says of members that are not in the era is
+ * dropped. */
+static void code_peers(struct codec *c, struct replica *r, bool levels)
+{
+    unsigned count = r->era.configuration.count;
+    code_byte(c, &count, MEMBERS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        uint16_t node = r->era.configuration.members[i].node;
+        code_u16(c, &node);
+        int place = members_place(r, node);
+        int founder = identity_founder(r->config.identity, node);
+        struct meeting *met = place >= 0 ? &r->metadata.met[place] : &(struct meeting){0};
+        if (levels) {
+            code_u16(c, &met->level);
+            continue;
+        }
+        code_u64(c, founder >= 0 ? &r->metadata.disks[founder] : &(uint64_t){0});
+        code_u64(c, &met->start);
+        code_u64(c, &met->voted);
+        code_u64(c, &met->log);
+        code_u64(c, &met->holds);
+    }
+}
+
+static void code_metadata(struct codec *c, struct replica *r)
+{
+    struct metadata *metadata = &r->metadata;
+    code_u64(c, &metadata->start);
+    code_byte(c, &metadata->standing, STANDING_WHOLE);
+    code_u64(c, &metadata->reach);
+    code_bool(c, &metadata->founded);
+    code_peers(c, r, false);
+    code_byte(c, &metadata->lives_count, LIVES_MAX);
+    for (uint32_t i = 0; i < metadata->lives_count; i++) {
+        code_u64(c, &metadata->lives[i].start);
+        code_u64(c, &metadata->lives[i].records);
+    }
+    /* Old records end before any of these; in those of a newer program more may follow. */
+    if (code_more(c, true)) {
+        unsigned founders = r->config.identity->founders;
+        code_byte(c, &founders, MEMBERS_MAX);
+        for (uint32_t i = 0; i < founders; i++)
+            code_u64(c, &metadata->disks[i]); /* also of those that have left */
+    }
+    if (code_more(c, true))
+        code_peers(c, r, true);
+    if (code_more(c, true))
+        code_u64(c, &metadata->lease_ns);
+    else
+        metadata->lease_ns = LEASE_NS_BEFORE;
+}
 
 uint64_t metadata_write(struct replica *r)
 {
     struct metadata *metadata = &r->metadata;
     uint8_t raw[METADATA_SIZE_MAX];
-    struct writer w = writer_of(raw, sizeof raw);
-    write_u64(&w, r->metadata.start);
-    write_u8(&w, (uint8_t)metadata->standing);
-    write_u64(&w, metadata->reach);
-    write_u8(&w, metadata->founded);
-    write_u8(&w, (uint8_t)r->era.configuration.count);
-    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        write_u16(&w, r->era.configuration.members[i].node);
-        write_u64(&w, metadata_first_disk(r, r->era.configuration.members[i].node));
-        write_u64(&w, metadata->met[i].start);
-        write_u64(&w, metadata->met[i].voted);
-        write_u64(&w, metadata->met[i].log);
-        write_u64(&w, metadata->met[i].holds);
-    }
-    write_u8(&w, (uint8_t)metadata->lives_count);
-    for (uint32_t i = 0; i < metadata->lives_count; i++) {
-        write_u64(&w, metadata->lives[i].start);
-        write_u64(&w, metadata->lives[i].records);
-    }
-    write_u8(&w, (uint8_t)r->config.identity->founders);
-    for (uint32_t i = 0; i < r->config.identity->founders; i++)
-        write_u64(&w, metadata->disks[i]); /* also of those that have left */
-    write_u8(&w, (uint8_t)r->era.configuration.count);
-    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        write_u16(&w, r->era.configuration.members[i].node);
-        write_u16(&w, metadata->met[i].level);
-    }
-    write_u64(&w, metadata->lease_ns);
-    ensure(!w.failed);
-    struct journal_record record = {
-        .type = RECORD_METADATA, .era = r->era.number, .head = writer_bytes(&w)};
-    metadata->lsn = journal_append(r->journal, &record);
+    struct buffer out = buffer_over(raw, sizeof raw);
+    code_metadata(&(struct codec){.out = &out}, r);
+    ensure(!out.failed);
+    metadata->lsn = replica_record(r, RECORD_METADATA, buffer_bytes(&out), NULL);
     metadata->era = r->era.number;
-    metadata->written_ns = replica_clock(r);
+    metadata->written_ns = replica_now(r);
     metadata->grown = false;
     return metadata->lsn;
-}
-
-/* Of a member that was made before starts were met: its cluster exists, and it has a vote. */
-static void replay_first_format(struct replica *r, struct bytes head)
-{
-    struct reader reader = reader_of(head);
-    r->metadata.start = read_u64(&reader);
-    r->metadata.standing = STANDING_WHOLE;
-    r->metadata.founded = true;
-}
-
-/* Old records end before, or even before the disks; in those of a newer program more may follow. */
-static void replay_tail(struct replica *r, struct reader *reader)
-{
-    struct metadata *metadata = &r->metadata;
-    uint32_t founders = reader_left(reader) > 0 ? read_u8(reader) : 0;
-    for (uint32_t i = 0; i < founders && i < r->config.identity->founders; i++)
-        metadata->disks[i] = read_u64(reader);
-    uint32_t levels = reader_left(reader) > 0 ? read_u8(reader) : 0;
-    for (uint32_t i = 0; i < levels; i++) {
-        int place = configuration_place(&r->era.configuration, read_u16(reader));
-        uint16_t level = read_u16(reader);
-        if (place >= 0)
-            metadata->met[place].level = level;
-    }
-    metadata->lease_ns = reader_left(reader) > 0 ? read_u64(reader) : LEASE_NS_BEFORE;
 }
 
 void metadata_replay(struct replica *r, const struct journal_record *record)
 {
     struct metadata *metadata = &r->metadata;
+    struct codec c = {.in = reader_of(record->head)};
     if (record->type == RECORD_HOST) {
-        replay_first_format(r, record->head);
-        return;
+        /* From before starts were met: its cluster exists, and it has a vote. */
+        code_u64(&c, &metadata->start);
+        metadata->standing = STANDING_WHOLE;
+        metadata->founded = true;
+    } else if (record->type == RECORD_METADATA) {
+        code_metadata(&c, r);
+        ensure(!c.in.failed);
+        metadata->era = record->era;
+        if (metadata->gap)
+            metadata->standing = STANDING_LOST;
     }
-    if (record->type != RECORD_METADATA)
-        return;
-    struct reader reader = reader_of(record->head);
-    metadata->era = record->era;
-    r->metadata.start = read_u64(&reader);
-    metadata->standing = (enum standing)read_u8(&reader);
-    if (metadata->gap)
-        metadata->standing = STANDING_LOST;
-    metadata->reach = read_u64(&reader);
-    metadata->founded = read_u8(&reader) != 0;
-    uint32_t count = read_u8(&reader);
-    for (uint32_t i = 0; i < count && !reader.failed; i++) {
-        uint16_t node = read_u16(&reader);
-        int place = configuration_place(&r->era.configuration, node);
-        uint64_t disk = read_u64(&reader);
-        if (founder(r, node) >= 0)
-            metadata->disks[founder(r, node)] = disk;
-        struct meeting met = {.start = read_u64(&reader)};
-        met.voted = read_u64(&reader);
-        met.log = read_u64(&reader);
-        met.holds = read_u64(&reader);
-        if (place < 0)
-            continue;
-        metadata->met[place] = met;
-    }
-    metadata->lives_count = read_u8(&reader);
-    ensure(metadata->lives_count <= LIVES_MAX);
-    for (uint32_t l = 0; l < metadata->lives_count; l++) {
-        metadata->lives[l].start = read_u64(&reader);
-        metadata->lives[l].records = read_u64(&reader);
-    }
-    replay_tail(r, &reader);
 }
 
-uint64_t metadata_met(const struct replica *r, uint16_t node)
+struct meeting metadata_of(const struct replica *r, uint16_t node)
 {
-    int place = configuration_place(&r->era.configuration, node);
-    return place < 0 ? 0 : r->metadata.met[place].start;
-}
-
-uint16_t metadata_level(const struct replica *r, uint16_t node)
-{
-    int place = configuration_place(&r->era.configuration, node);
-    return place < 0 ? 0 : r->metadata.met[place].level;
+    int place = members_place(r, node);
+    return place < 0 ? (struct meeting){0} : r->metadata.met[place];
 }
 
 void metadata_move(struct replica *r, const struct configuration *before)

@@ -44,38 +44,20 @@ bool recall_possible(const struct configuration *configuration, const struct gre
     return enough_remember(configuration, whole, &at_once);
 }
 
-/* The last slot that may hold what this member accepted and forgot: nobody with a vote had a longer
- * log. */
-static uint64_t slot_to_reach(const struct greeting *greetings, uint32_t count)
-{
-    uint64_t slot = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct greeting *greeting = &greetings[i];
-        if (greeting->known && greeting->standing == STANDING_WHOLE && greeting->slot > slot)
-            slot = greeting->slot;
-    }
-    return slot;
-}
-
-static struct ballot highest_promise(const struct greeting *greetings, uint32_t count)
-{
-    struct ballot highest = {0};
-    for (uint32_t i = 0; i < count; i++) {
-        const struct greeting *greeting = &greetings[i];
-        if (greeting->known && ballot_compare(greeting->ballot, highest) > 0)
-            highest = greeting->ballot;
-    }
-    return highest;
-}
-
 struct recall recall_judge(const struct configuration *configuration, uint32_t self,
                            const struct greeting *greetings)
 {
     uint32_t count = configuration->count;
     member_set whole = recall_told(greetings, count, STANDING_WHOLE);
     member_set needed = configuration_voters(configuration) & ~((member_set)1 << self);
-    struct recall recall = {.slot = slot_to_reach(greetings, count),
-                            .ballot = highest_promise(greetings, count)};
+    struct recall recall = {0};
+    for (const struct greeting *greeting = greetings; greeting < greetings + count; greeting++) {
+        /* What this member accepted and forgot lies within the longest log of those with a vote. */
+        if (greeting->known && greeting->standing == STANDING_WHOLE && greeting->slot > recall.slot)
+            recall.slot = greeting->slot;
+        if (greeting->known && ballot_compare(greeting->ballot, recall.ballot) > 0)
+            recall.ballot = greeting->ballot;
+    }
     bool met = (needed & ~recall_told(greetings, count, STANDING_NONE)) == 0;
     bool enough = met && enough_remember(configuration, whole, &recall.at_once);
     recall.prepares = enough;

@@ -6,11 +6,11 @@
  *
  * LOST is whom a peer remembers in a later start with a vote, or with a longer log than it found;
  * whose log was damaged; a founder whose disk is not the one with which the cluster began; and who
- * joins later, until the log gives it its first vote (members.c). It learns what is chosen and
+ * joins later, until the log gives it its first vote (change.c). It learns what is chosen and
  * serves its clients, without a vote.
  *
- * The log gives it a vote as well, where one of the others is gone for good (votes.c). Otherwise it
- * gets the vote back when every other member with a vote has met its new start, so that nothing
+ * The log gives it a vote as well, where one of the others is gone for good (change.c). Otherwise
+ * it gets the vote back when every other member with a vote has met its new start, so that nothing
  * that it said before is heard any more, and has told the highest ballot that it promised and the
  * last slot of its log. What was forgotten lies below: any candidate that had its promise, and any
  * leader that had its acceptance, is among them. So it promises that ballot, and votes once it has
@@ -28,15 +28,12 @@
 
 /* How long a start waits for members that may know better, in heartbeats. */
 #define PATIENCE 2
-#define ABSENT_NS                                                                                  \
-    (1200 * MILLISECOND)          /* for members that are said to have no data, or not to be       \
-                                   */
-#define MARKS_NS SECOND           /* between two records of how far the logs of others reach */
-#define COMPLAINT_NS (5 * SECOND) /* between two lines about the same wait */
+#define ABSENT_NS (1200 * MILLISECOND) /* for those said to have no data, or not to be */
+#define MARKS_NS SECOND                /* between two records of how far the logs of others reach */
 
 static uint32_t self_place(const struct replica *r)
 {
-    return (uint32_t)configuration_place(&r->era.configuration, r->config.identity->self);
+    return (uint32_t)members_place(r, r->self);
 }
 
 static member_set others(const struct replica *r)
@@ -67,28 +64,16 @@ static bool plausible(const struct replica *r, int place, const struct message *
 
 /* --- Telling --------------------------------------------------------------------------------- */
 
-/* Names come from flags: what would end a string in JSON is left out. */
-static void say_name(struct text *fields, struct bytes name)
-{
-    for (size_t i = 0; i < name.size; i++) {
-        if (name.data[i] != '"' && name.data[i] != '\\' && name.data[i] >= ' ')
-            text_bytes(fields, bytes_of(name.data + i, 1));
-    }
-}
-
 static void say(const struct replica *r, enum log_level level, const char *what, member_set whom)
 {
-    char line[512];
+    char room[256];
+    char line[6 * sizeof room + 16]; /* if every byte is escaped */
+    struct text names = text_of(room, sizeof room);
     struct text fields = text_of(line, sizeof line);
-    text_add(&fields, whom == 0 ? "" : ",\"members\":\"");
-    for (uint32_t i = 0, said = 0; i < r->era.configuration.count; i++) {
-        if ((whom >> i & 1) == 0 || fields.size + IDENTITY_NAME_MAX + 8 > sizeof line)
-            continue;
-        text_add(&fields, said++ > 0 ? ", " : "");
-        say_name(&fields, members_name(r, r->era.configuration.members[i].node));
-    }
-    text_add(&fields, whom == 0 ? "" : "\"");
-    replica_log(r, level, what, line);
+    members_names(r, whom, &names);
+    text_add(&fields, ",\"members\":");
+    text_json(&fields, bytes_text(room));
+    r->world->ops->log(r->world, level, what, whom != 0 ? line : "");
 }
 
 /* The life that the peer holds for our last with a vote: it has said so, or it is the one before
@@ -120,9 +105,8 @@ static struct bytes first_disks(const struct replica *r, uint8_t into[8 * MEMBER
 static void greet(struct replica *r, uint32_t place, bool ask)
 {
     struct metadata *metadata = &r->metadata;
-    struct engine_status engine;
+    struct engine_status engine = replica_engine(r);
     uint8_t disks[8 * MEMBERS_MAX];
-    r->ops->status(r->engine, &engine);
     bool behind = machine_slot(r->machine) < metadata->reach;
     r->greetings.told_behind |= behind;
     struct life held = last_held(r, place);
@@ -146,7 +130,7 @@ static void greet(struct replica *r, uint32_t place, bool ask)
 }
 
 /* What a greeting says has to be durable first. */
-static void greet_owed(struct replica *r)
+void standing_greet(struct replica *r)
 {
     struct greetings *g = &r->greetings;
     if (g->owed == 0 || journal_durable(r->journal) < r->metadata.lsn)
@@ -220,8 +204,7 @@ static void become_whole(struct replica *r, uint64_t reach)
     struct metadata *metadata = &r->metadata;
     metadata->standing = STANDING_WHOLE;
     metadata->reach = reach;
-    metadata->lives[0] =
-        metadata->lives[metadata->lives_count - 1]; /* what is older was given up */
+    metadata->lives[0] = metadata->lives[metadata->lives_count - 1]; /* older ones were given up */
     metadata->lives_count = 1;
     r->greetings.recalling = false;
     metadata_write(r);
@@ -245,7 +228,7 @@ static void recover_vote(struct replica *r)
     struct greetings *g = &r->greetings;
     g->awaited = 0;
     if (r->metadata.standing != STANDING_LOST || !r->metadata.founded || !members_vote(r) ||
-        replica_clock(r) < g->quiet_ns)
+        replica_now(r) < g->quiet_ns)
         return;
     struct recall recall = recall_judge(&r->era.configuration, self_place(r), g->of);
     if (recall.prepares && !g->recalling) {
@@ -273,7 +256,7 @@ static void found(struct replica *r)
     member_set expected = (others(r) & ~r->config.absent) | self;
     member_set present = told(r, STANDING_NEW) | self;
     bool listens = r->config.absent != 0 || others(r) == 0;
-    if ((expected & (self - 1)) != 0 || (listens && replica_clock(r) < r->greetings.found_ns))
+    if ((expected & (self - 1)) != 0 || (listens && replica_now(r) < r->greetings.found_ns))
         return;
     if ((expected & ~present) != 0 || !quorum_phase2(&founders->quorums, present))
         return;
@@ -292,16 +275,17 @@ static void take_charter(struct replica *r, int place, struct bytes charter)
 {
     struct metadata *metadata = &r->metadata;
     struct reader reader = reader_of(charter);
+    int founder = identity_founder(r->config.identity, r->self);
     for (uint32_t i = 0; i < r->config.identity->founders; i++)
         metadata->disks[i] = read_u64(&reader);
     ensure(reader_done(&reader));
     metadata->founded = true;
     if (metadata->standing != STANDING_NEW) {
         metadata_write(r);
-    } else if (metadata_first_disk(r, r->config.identity->self) == r->config.identity->disk) {
+    } else if (founder >= 0 && metadata->disks[founder] == r->config.identity->disk) {
         metadata->standing = STANDING_WHOLE;
         r->greetings.joined = true;
-        r->greetings.patience_ns = replica_clock(r) + PATIENCE * r->config.heartbeat_ns;
+        r->greetings.patience_ns = replica_now(r) + PATIENCE * r->config.heartbeat_ns;
         metadata_write(r);
         ask(r, others(r));
     } else {
@@ -316,32 +300,17 @@ void standing_on_charter(struct replica *r, struct bytes charter)
     take_charter(r, -1, charter);
 }
 
-/* Somebody knows with which disks the cluster began, or at least that it is there. */
-static void join(struct replica *r, int place, const struct message *m)
-{
-    uint8_t known[8 * MEMBERS_MAX];
-    if (first_disks(r, known).size == 0 &&
-        m->inner.size == 8 * (size_t)r->config.identity->founders)
-        take_charter(r, place, m->inner);
-    if (m->era > r->era.number)
-        standing_on_elder(r);
-}
-
 /* Two clusters of the same members: some of them were told that others never had data, and they
  * had. */
-static bool founded_apart(struct replica *r, int place, const struct message *m)
+static bool founded_apart(struct replica *r, int place, struct bytes disks, const struct message *m)
 {
-    uint8_t known[8 * MEMBERS_MAX];
-    struct bytes disks = first_disks(r, known);
     if (disks.size == 0 || m->inner.size == 0 || bytes_equal(m->inner, disks))
         return false;
-    if (replica_clock(r) >= r->greetings.complain_ns) {
-        r->greetings.complain_ns = replica_clock(r) + COMPLAINT_NS;
+    if (time_for(&r->greetings.complain_ns, replica_now(r), COMPLAINT_NS))
         say(r, LOG_ERROR,
             "this member and another one belong to clusters that began apart: stop the one that is "
             "not to be kept, move its data directory away, and start it again",
             (member_set)1 << place);
-    }
     return true;
 }
 
@@ -436,8 +405,9 @@ static void hear(struct replica *r, int place, const struct message *m)
 
 void standing_on_greet(struct replica *r, int place, const struct message *m)
 {
-    member_set from = (member_set)1 << place;
-    if (!plausible(r, place, m) || founded_apart(r, place, m))
+    uint8_t room[8 * MEMBERS_MAX];
+    struct bytes disks = first_disks(r, room);
+    if (!plausible(r, place, m) || founded_apart(r, place, disks, m))
         return;
     if (has_forgotten(r, m->voted, m->met_log))
         lose(r, place, m->met);
@@ -446,10 +416,14 @@ void standing_on_greet(struct replica *r, int place, const struct message *m)
     hear(r, place, m);
     meet(r, place, m);
     note(r, place, m);
-    join(r, place, m);
+    /* It may know with which disks the cluster began, or at least that it is there. */
+    if (disks.size == 0 && m->inner.size == 8 * (size_t)r->config.identity->founders)
+        take_charter(r, place, m->inner);
+    if (m->era > r->era.number)
+        standing_on_elder(r);
     if (m->ask)
-        r->greetings.owed |= from;
-    standing_tick(r, replica_clock(r));
+        r->greetings.owed |= (member_set)1 << place;
+    standing_tick(r, replica_now(r));
 }
 
 /* --- Time ------------------------------------------------------------------------------------ */
@@ -464,25 +438,25 @@ static member_set wanted(const struct replica *r)
 
 static const char *complaint(const struct replica *r, member_set *ret_whom)
 {
-    bool new = r->metadata.standing == STANDING_NEW;
-    *ret_whom = others(r) & ~told(r, STANDING_NONE) & ~(new ? r->config.absent : 0);
-    if (*ret_whom != 0 && new)
+    bool is_new = r->metadata.standing == STANDING_NEW;
+    *ret_whom = others(r) & ~told(r, STANDING_NONE) & ~(is_new ? r->config.absent : 0);
+    if (*ret_whom != 0 && is_new)
         return "this member is new, and waits for others to say whether there is a cluster; start "
                "them, or name those that never had data in --initial-cluster-without";
     if (*ret_whom != 0)
         return "this member has lost data, and has no vote before these others have answered, or "
                "those that remember have decided without them";
     *ret_whom = told(r, STANDING_LOST);
-    if (new &&*ret_whom != 0)
+    if (is_new && *ret_whom != 0)
         return "nobody remembers how this cluster began, and these members have lost their data: "
                "if it never served anybody, start them with empty directories";
     member_set present = told(r, STANDING_NEW) | (member_set)1 << self_place(r);
-    if (new && !quorum_phase2(&r->era.configuration.quorums, present))
+    if (is_new && !quorum_phase2(&r->era.configuration.quorums, present))
         return "a cluster begins with more than half of its members: start some of those that "
                "--initial-cluster-without names";
-    if (new &&replica_clock(r) < r->greetings.found_ns + COMPLAINT_NS)
+    if (is_new && replica_now(r) < r->greetings.found_ns + COMPLAINT_NS)
         return NULL;
-    if (new)
+    if (is_new)
         return "this member is new, and so are the others that it hears, but one of them waits for "
                "somebody: see their logs, and give all the same --initial-cluster-without";
     if (!recall_possible(&r->era.configuration, r->greetings.of))
@@ -517,8 +491,7 @@ void standing_tick(struct replica *r, uint64_t now)
         (r->metadata.standing == STANDING_LOST ||
          (whole && now >= g->quiet_ns && (ready(r) == others(r) || now >= g->patience_ns))))
         engine_begin(r);
-    if (now >= g->ask_ns) {
-        g->ask_ns = now + r->config.heartbeat_ns;
+    if (time_for(&g->ask_ns, now, r->config.heartbeat_ns)) {
         ask(r, wanted(r));
         complain(r, now);
         if (g->awaited != 0 && !propose_crowded(r))
@@ -535,7 +508,7 @@ void standing_tick(struct replica *r, uint64_t now)
         g->tidy = true;
         damaged_discard(r->world, r->mem);
     }
-    greet_owed(r);
+    standing_greet(r);
 }
 
 uint64_t standing_wake(const struct replica *r)
@@ -544,25 +517,16 @@ uint64_t standing_wake(const struct replica *r)
     uint64_t wake = TIME_NEVER;
     if (wanted(r) != 0 || r->metadata.standing != STANDING_WHOLE)
         wake = g->ask_ns;
-    if (!g->engine_runs && r->metadata.standing == STANDING_WHOLE) {
-        uint64_t begin = g->patience_ns > g->quiet_ns ? g->patience_ns : g->quiet_ns;
-        wake = begin < wake ? begin : wake;
-    }
-    if (r->metadata.grown && r->metadata.written_ns + MARKS_NS < wake)
-        wake = r->metadata.written_ns + MARKS_NS;
-    return wake;
+    if (!g->engine_runs && r->metadata.standing == STANDING_WHOLE)
+        wake = min_u64(wake, max_u64(g->patience_ns, g->quiet_ns));
+    return r->metadata.grown ? min_u64(wake, r->metadata.written_ns + MARKS_NS) : wake;
 }
 
 void standing_on_peer(struct replica *r, int place)
 {
     if (wanted(r) >> place & 1)
         ask(r, (member_set)1 << place);
-    greet_owed(r);
-}
-
-void standing_on_durable(struct replica *r)
-{
-    greet_owed(r);
+    standing_greet(r);
 }
 
 void standing_on_elder(struct replica *r)
@@ -629,7 +593,7 @@ bool standing_votes(const struct replica *r)
 
 bool standing_has_vote(const struct replica *r, uint16_t node)
 {
-    int place = configuration_place(&r->era.configuration, node);
+    int place = members_place(r, node);
     if (place < 0)
         return false;
     if ((configuration_voters(&r->era.configuration) >> place & 1) == 0)
@@ -640,7 +604,7 @@ bool standing_has_vote(const struct replica *r, uint16_t node)
 
 bool standing_has_lost(const struct replica *r, uint16_t node)
 {
-    int place = configuration_place(&r->era.configuration, node);
+    int place = members_place(r, node);
     return place >= 0 && r->greetings.of[place].known && r->greetings.of[place].lost;
 }
 
@@ -652,27 +616,25 @@ static void keep_leases(struct replica *r, uint64_t now, struct ballot ballot)
     uint64_t before = r->metadata.lease_ns;
     if (before > r->config.lease_ns || (before != 0 && ballot.round == 0))
         r->greetings.quiet_ns = now + before + before / 1000000 * LEASE_DRIFT + LEASE_DRIFT;
-    if (before < r->config.lease_ns)
-        r->metadata.lease_ns = r->config.lease_ns;
+    r->metadata.lease_ns = max_u64(before, r->config.lease_ns);
 }
 
 void standing_begin(struct replica *r)
 {
     struct greetings *g = &r->greetings;
-    uint64_t now = replica_clock(r);
+    uint64_t now = replica_now(r);
     /* Nothing was ever decided. It may have a state all the same, with which the cluster begins. */
     bool fresh = r->config.identity->log == 0 && journal_last(r->journal) == 0 &&
                  r->era.number == r->config.identity->era &&
                  machine_slot(r->machine) == r->era.slot;
-    bool founds = identity_founds(r->config.identity);
+    bool founds = identity_founder(r->config.identity, r->self) >= 0;
     if (r->metadata.standing == STANDING_NONE)
         r->metadata.standing = fresh && founds ? STANDING_NEW : STANDING_LOST;
     if (r->metadata.standing == STANDING_LOST && journal_last(r->journal) == 0)
         say_lost(r, 0);
     r->metadata.founded |= !founds || r->era.number > 1;
     outlive_vote(r);
-    struct engine_status engine;
-    r->ops->status(r->engine, &engine);
+    struct engine_status engine = replica_engine(r);
     if (engine.forgot)
         metadata_lose(r);
     if (r->config.alone) { /* what it has forgotten, nobody remembers */
@@ -683,11 +645,10 @@ void standing_begin(struct replica *r)
     keep_leases(r, now, engine.ballot);
     metadata_end_life(r);
     metadata_begin(r, 0);
-    ranks_begin(r);
+    change_begin(r);
     g->patience_ns = now + PATIENCE * r->config.heartbeat_ns;
     g->complain_ns = now + SECOND;
     g->found_ns = now + ABSENT_NS;
-    if (r->era.configuration.count > 1)
-        ask(r, others(r));
+    ask(r, others(r));
     standing_tick(r, now);
 }

@@ -30,14 +30,12 @@ struct metadata {
     uint64_t start;     /* the number of this one; none is used twice */
     uint64_t start_lsn; /* of the record that says so */
     enum standing standing;
-    bool gap; /* replay: the log that was found does not hold all that this member said */
-    uint64_t
-        reach;    /* it got its vote back; nobody may rely on its memory before it has this slot */
-    bool founded; /* it is known with which disks the cluster began: */
+    bool gap;       /* replay: the log that was found does not hold all that this member said */
+    uint64_t reach; /* its vote came back; nobody relies on its memory before this slot */
+    bool founded;   /* it is known with which disks the cluster began: */
     uint64_t disks[MEMBERS_MAX]; /* these, of its founders in their order; 0: without that one */
     struct meeting met[MEMBERS_MAX];
-    uint64_t
-        lease_ns; /* the longest lease for reads that it may have granted, and still holds to */
+    uint64_t lease_ns; /* the longest lease for reads that it may have granted, and holds to */
     uint32_t lives_count;
     struct life lives[LIVES_MAX]; /* oldest first; the last is this one */
     uint64_t lsn;                 /* of the last record of all this, */
@@ -58,12 +56,8 @@ const struct life *metadata_life(const struct replica *r, uint64_t start);
 /* That peer holds this life for the last with a vote: older ones that nobody holds are forgotten.
  */
 void metadata_holds(struct replica *r, int place, const struct life *life);
-/* The disk with which that member was there when the cluster began; 0: none that is known. */
-uint64_t metadata_first_disk(const struct replica *r, uint16_t node);
-/* The last start of that member that was met; 0: none. */
-uint64_t metadata_met(const struct replica *r, uint16_t node);
-/* The level that its program knows; 0: it has not said so yet. */
-uint16_t metadata_level(const struct replica *r, uint16_t node);
+/* What is remembered of that member; zeros if it is not in the era. */
+struct meeting metadata_of(const struct replica *r, uint16_t node);
 /* Members have other places than they had in that configuration. */
 void metadata_move(struct replica *r, const struct configuration *before);
 /* The log that was found does not hold all that this member said. */
@@ -97,7 +91,8 @@ void standing_begin(struct replica *r);
 void standing_on_greet(struct replica *r, int place, const struct message *message);
 /* There is a connection to this peer. */
 void standing_on_peer(struct replica *r, int place);
-void standing_on_durable(struct replica *r);
+/* Sends the greetings that are owed, if it may. */
+void standing_greet(struct replica *r);
 void standing_tick(struct replica *r, uint64_t now);
 uint64_t standing_wake(const struct replica *r);
 /* Another engine takes the place of the one that ran. */

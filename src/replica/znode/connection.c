@@ -38,10 +38,8 @@ void znode_disconnect(struct znode_client *client)
     c->client = NULL;
     if (c->seat != 0)
         id_tree_remove(&z->seated, &c->session);
-    if (heap_contains(&c->due))
-        heap_remove(&z->due, &c->due);
-    list_remove(&c->link);
-    list_push(&z->closed, &c->link);
+    heap_remove(&z->due, &c->due);
+    list_move(&z->closed, &c->link);
 }
 
 void znode_close(struct znode_connection *c, enum znode_closed why)
@@ -85,7 +83,7 @@ void znodes_close_all(struct replica *r)
 /* At a multiple of the pause, so that the touches of many connections share one entry. */
 static void plan_touch(struct znode_connection *c)
 {
-    uint64_t now = replica_clock(c->replica);
+    uint64_t now = replica_now(c->replica);
     bool urgent = c->pings > 0 || now - c->touched_ns > timeout_ns(c) / 3;
     uint64_t pause = urgent ? PING_PAUSE_NS : TOUCH_PAUSE_NS_MAX;
     while (pause > timeout_ns(c) / 6 && pause > MILLISECOND)
@@ -169,15 +167,12 @@ static void on_touched(struct request *request, enum status status, const struct
 
 static uint64_t cut_off_at(const struct replica *r)
 {
-    uint64_t patience = 2 * r->config.election_ns;
-    if (r->leaderless_since == 0 || replica_proposer(r) != NODE_NONE)
-        return TIME_NEVER;
-    return r->leaderless_since + (patience > CUT_OFF_NS_MIN ? patience : CUT_OFF_NS_MIN);
+    return replica_cut_off_at(r, max_u64(2 * r->config.election_ns, CUT_OFF_NS_MIN));
 }
 
 bool znode_cut_off(const struct replica *r)
 {
-    return replica_clock(r) >= cut_off_at(r);
+    return replica_now(r) >= cut_off_at(r);
 }
 
 /* Clients that can write look for another member; read-only ones come back to get a session. */
@@ -234,7 +229,7 @@ void znode_connect(struct replica *r, struct znode_client *client)
     *c = (struct znode_connection){.replica = r,
                                    .client = client,
                                    .number = ++z->connections,
-                                   .touched_ns = replica_clock(r),
+                                   .touched_ns = replica_now(r),
                                    .held = &c->line};
     follow_quorum(r, c->touched_ns);
     list_init(&c->line);
@@ -312,7 +307,7 @@ uint64_t znodes_wake(const struct replica *r)
     if (z == NULL)
         return TIME_NEVER;
     if (!list_empty(&z->closed))
-        return replica_clock(r);
+        return replica_now(r);
     const struct heap_item *top = heap_top(&z->due);
     uint64_t wake = z->cut_off ? TIME_NEVER : cut_off_at(r);
     return top != NULL && top->key < wake ? top->key : wake;

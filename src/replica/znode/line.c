@@ -112,14 +112,6 @@ static enum znode_error error_of(enum status status, const struct result *result
     return denied ? ZNODE_NO_AUTH : ZNODE_OK;
 }
 
-static void warn_of_quota(struct replica *r)
-{
-    if (replica_clock(r) < r->znodes->warn_ns)
-        return;
-    r->znodes->warn_ns = replica_clock(r) + WARN_PAUSE_NS;
-    replica_log(r, LOG_WARN, "znodes exceed a soft quota: see " ZNODE_QUOTA_PATH, "");
-}
-
 static void on_written(struct request *request, enum status status, const struct result *result)
 {
     struct turn *turn = container_of(request, struct turn, request);
@@ -128,8 +120,10 @@ static void on_written(struct request *request, enum status status, const struct
         return;
     c->writes--;
     if (status == STATUS_OK && result->refusal == REFUSAL_NONE) {
-        if (result->znode.over_quota)
-            warn_of_quota(c->replica);
+        struct replica *r = c->replica;
+        if (result->znode.over_quota &&
+            time_for(&r->znodes->warn_ns, replica_now(r), WARN_PAUSE_NS))
+            replica_log(r, LOG_WARN, "znodes exceed a soft quota: see " ZNODE_QUOTA_PATH);
         turn_leave(turn);
         answer_write(turn, &result->znode);
         turn_free(turn);
@@ -221,8 +215,7 @@ static void copy_reads(struct turn *turn, const struct znode_request *asked)
     struct writer paths = writer_of(reads + asked->count, size - asked->count * sizeof *reads);
     for (uint32_t i = 0; i < asked->count; i++) {
         reads[i] = asked->reads[i];
-        reads[i].path.data = paths.at;
-        write_bytes(&paths, asked->reads[i].path);
+        reads[i].path = write_copy(&paths, asked->reads[i].path);
     }
     turn->asked.reads = reads;
     count_bytes(turn, size);

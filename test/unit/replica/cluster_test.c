@@ -409,16 +409,16 @@ static void the_stages_of_a_put_add_up(void **state)
         cluster_run(c, 400 * MS);
     }
     replica_status(cluster_replica(c, (uint32_t)leader), &after);
-    const struct replica_stages *stages = &after.stages;
-    assert_true(after.batches >= before.batches + 5);
-    assert_int_equal(stages->queue_ns.count, after.commit_ns.count);
-    assert_int_equal(stages->agree_ns.count, after.commit_ns.count);
-    assert_int_equal(stages->apply_ns.count, after.commit_ns.count);
+    const struct replica_stages *stages = &after.counts.stages;
+    assert_true(after.counts.batches >= before.counts.batches + 5);
+    assert_int_equal(stages->queue_ns.count, after.counts.commit_ns.count);
+    assert_int_equal(stages->agree_ns.count, after.counts.commit_ns.count);
+    assert_int_equal(stages->apply_ns.count, after.counts.commit_ns.count);
     assert_int_equal(stages->queue_ns.sum + stages->agree_ns.sum + stages->apply_ns.sum,
-                     after.commit_ns.sum);
-    uint64_t agree = stages->agree_ns.sum - before.stages.agree_ns.sum;
+                     after.counts.commit_ns.sum);
+    uint64_t agree = stages->agree_ns.sum - before.counts.stages.agree_ns.sum;
     assert_true(agree >= 50 * MS);
-    assert_true(agree >= 9 * (after.commit_ns.sum - before.commit_ns.sum) / 10);
+    assert_true(agree >= 9 * (after.counts.commit_ns.sum - before.counts.commit_ns.sum) / 10);
     check(c, 53);
     cluster_free(c);
 }

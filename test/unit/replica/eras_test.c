@@ -625,7 +625,7 @@ static void who_was_started_stays_quiet_in_the_next_era(void **state)
     uint32_t whom = cluster_run_until_leader(c, SEC) == 2 ? 1 : 2;
     cluster_crash(c, whom, false);
     cluster_restart(c, whom);
-    uint64_t started = replica_clock(cluster_replica(c, whom));
+    uint64_t started = replica_now(cluster_replica(c, whom));
     cluster_run(c, 100 * MS);
     change(c, 0, "raft");
     cluster_run(c, SEC);

@@ -31,10 +31,10 @@ static struct identity sample(void)
 static struct bytes encode_old(const struct identity *identity, uint32_t version, uint8_t *raw)
 {
     uint8_t newest[IDENTITY_SIZE_MAX];
-    struct writer from = writer_of(newest, sizeof newest);
+    struct buffer from = buffer_over(newest, sizeof newest);
     struct writer w = writer_of(raw, IDENTITY_SIZE_MAX);
     assert_true(identity_encode(&from, identity));
-    struct reader r = reader_of(bytes_of(newest, writer_size(&from) - 4));
+    struct reader r = reader_of(bytes_of(newest, from.size - 4));
     write_u64(&w, read_u64(&r));
     read_u32(&r);
     write_u32(&w, version);

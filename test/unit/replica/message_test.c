@@ -77,10 +77,7 @@ static struct message sample(enum message_kind kind)
 
 static struct bytes encode(const struct message *m, uint8_t raw[MESSAGE_HEAD_MAX])
 {
-    struct writer w = writer_of(raw, MESSAGE_HEAD_MAX);
-    message_encode(&w, m);
-    assert_false(w.failed);
-    return writer_bytes(&w);
+    return message_encode(m, raw, MESSAGE_HEAD_MAX);
 }
 
 static void every_kind_survives_the_round_trip(void **state)

@@ -599,13 +599,12 @@ void cluster_ask_log(struct cluster *c, uint32_t from, uint32_t member, uint64_t
 {
     struct sim_member *m = &c->sim.members[member];
     uint8_t raw[MESSAGE_HEAD_MAX];
-    struct writer w = writer_of(raw, sizeof raw);
     struct message ask = {.kind = MESSAGE_FETCH,
                           .start = c->sim.members[from].replica->metadata.start,
                           .id = slot,
                           .slot = slot};
-    message_encode(&w, &ask);
-    m->world_events.on_message(m->world_events.owner, (uint16_t)(from + 1), writer_bytes(&w), NULL);
+    m->world_events.on_message(m->world_events.owner, (uint16_t)(from + 1),
+                               message_encode(&ask, raw, sizeof raw), NULL);
     member_want_turn(m);
 }
 
