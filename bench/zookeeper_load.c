@@ -4,12 +4,12 @@
  * ZooKeeper's library takes four system calls for a request, and would measure itself; and it
  * sleeps before it connects again. Here a read takes all answers that have come and a write sends
  * as many requests. A session that loses its connection asks the same server until it is let in. */
-#include "base/duration.h"
-#include "base/prng.h"
+#include "base/hash.h"
+#include "base/text.h"
 #include "cli/bench/histogram.h"
-#include "net/address.h"
+#include "net/net.h"
 #include "service/znode/jute.h"
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #include <err.h>
 #include <inttypes.h>

@@ -8,7 +8,7 @@
 #include "cli/json.h"
 #include "cli/options.h"
 #include "lab.h"
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #include <errno.h>
 #include <time.h>

@@ -3,7 +3,7 @@
 #include "front/http/parser.h"
 #include "learn/learn.h"
 #include "learn/library.h"
-#include "net/stream.h"
+#include "net/net.h"
 
 #include <stdlib.h>
 

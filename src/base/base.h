@@ -3,21 +3,11 @@
 #ifndef SYNOD_BASE_BASE_H
 #define SYNOD_BASE_BASE_H
 
-#include "base/arena.h"
-#include "base/blob.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/crc32c.h"
-#include "base/duration.h"
+#include "base/containers.h"
 #include "base/hash.h"
-#include "base/heap.h"
-#include "base/id_tree.h"
-#include "base/list.h"
-#include "base/map.h"
 #include "base/mem.h"
-#include "base/panic.h"
-#include "base/prng.h"
-#include "base/sort.h"
 #include "base/status.h"
 #include "base/text.h"
 

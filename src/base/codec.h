@@ -12,8 +12,8 @@
 #ifndef SYNOD_BASE_CODEC_H
 #define SYNOD_BASE_CODEC_H
 
-#include "base/arena.h"
 #include "base/buffer.h"
+#include "base/mem.h"
 
 /* {.out = buffer} writes; {.in = reader_of(bytes)} reads. */
 struct codec {

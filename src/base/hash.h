@@ -14,4 +14,23 @@ uint64_t hash_bytes(uint64_t hash, struct bytes bytes);
 /* Another function of the same kind, which is faster for hundreds of bytes. */
 uint64_t hash_wide(uint64_t hash, struct bytes bytes);
 
+/* CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), as in iSCSI (RFC 3720) and in etcd's
+ * hashes. Uses the processor's instruction where the build allows it to be detected, and a table
+ * elsewhere. */
+
+/* Continues `crc`, the result of an earlier call; 0 starts. */
+uint32_t crc32c(uint32_t crc, struct bytes bytes);
+
+/* Prng: small seeded pseudo-randomness (xoshiro256**, seeded by splitmix64). State is a value: copy
+ * it and both copies go on alike. */
+
+struct prng {
+    uint64_t state[4];
+};
+
+struct prng prng_seed(uint64_t seed);
+uint64_t prng_next(struct prng *prng);
+/* Uniform in [0, bound); bound > 0. */
+uint64_t prng_below(struct prng *prng, uint64_t bound);
+
 #endif

@@ -1,6 +1,6 @@
-#include "base/heap.h"
+#include "base/containers.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <stddef.h>
 

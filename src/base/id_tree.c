@@ -1,7 +1,7 @@
 /* A digital search tree: what is below a node shares the bits that lead to it. */
-#include "base/id_tree.h"
+#include "base/containers.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 
 /* The turns on the way to an id, the first in the highest bit. Ids in a row part at once, and no
  * two ids have the same: the factor is odd. */

@@ -1,7 +1,7 @@
-#include "base/map.h"
+#include "base/containers.h"
 
 #include "base/hash.h"
-#include "base/panic.h"
+#include "base/status.h"
 
 void map_init(struct map *map, struct mem *mem)
 {

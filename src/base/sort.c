@@ -1,6 +1,6 @@
 /* Bottom-up merge sort: runs of 1, 2, 4, ... are merged back and forth between the items and the
  * scratch. The left run wins ties: that is what makes it stable. */
-#include "base/sort.h"
+#include "base/containers.h"
 
 #include <stdbool.h>
 #include <stdint.h>

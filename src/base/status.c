@@ -1,5 +1,7 @@
 #include "base/status.h"
 
+#include <stddef.h>
+
 const char *status_text(enum status status)
 {
     switch (status) {
@@ -10,4 +12,18 @@ const char *status_text(enum status status)
 #undef STATUS_TEXT
     }
     return "unknown status";
+}
+
+static panic_hook_fn panic_hook;
+
+void panic_set_hook(panic_hook_fn hook)
+{
+    panic_hook = hook;
+}
+
+noreturn void panic_at(const char *file, int line, const char *what)
+{
+    if (panic_hook != NULL)
+        panic_hook(file, line, what);
+    __builtin_trap();
 }

@@ -3,6 +3,8 @@
 #ifndef SYNOD_BASE_STATUS_H
 #define SYNOD_BASE_STATUS_H
 
+#include <stdnoreturn.h>
+
 /* X(name, text): the one list from which the codes and their texts are made. */
 #define STATUS_MAP(X)                                                                              \
     X(OK, "ok")                                                                                    \
@@ -36,5 +38,24 @@ enum status {
 const char *status_text(enum status status);
 
 #define MUST_CHECK __attribute__((warn_unused_result))
+
+/* Panic: the loud end of a process whose own invariant is broken. On in every build.
+ *
+ * ensure(x) states what must hold whatever the world does; it is never used on bytes that came from
+ * a disk, a wire or a client: those get a status. The hook prints and ends the process; a test or
+ * the simulator may install its own, which must not return. */
+
+typedef void (*panic_hook_fn)(const char *file, int line, const char *what);
+
+/* Installs the hook that panic() calls. Without one, panic() traps. */
+void panic_set_hook(panic_hook_fn hook);
+
+noreturn void panic_at(const char *file, int line, const char *what);
+
+#define panic(what) panic_at(__FILE__, __LINE__, (what))
+#define ensure(condition)                                                                          \
+    (__builtin_expect(!!(condition), 1)                                                            \
+         ? (void)0                                                                                 \
+         : panic_at(__FILE__, __LINE__, "broken invariant: " #condition))
 
 #endif

@@ -1,6 +1,6 @@
 #include "base/text.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <stdio.h>
 

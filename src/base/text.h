@@ -35,4 +35,12 @@ void text_json(struct text *text, struct bytes value);
 /* Size of the UTF-8 sequence with which the bytes (not empty) begin; 0 if there is none. */
 size_t utf8_size(struct bytes bytes);
 
+/* Durations are in nanoseconds. */
+
+#define MILLISECOND UINT64_C(1000000)
+#define SECOND (1000 * MILLISECOND)
+
+/* Reads Go's notation: "300ms", "-1.5h", "2h45m". False: it is none, or too long. */
+bool duration_parse(const char *text, int64_t *ret_ns);
+
 #endif

@@ -7,7 +7,7 @@
 #define SYNOD_CLI_HOST_H
 
 #include "client/grpc_client.h"
-#include "net/stream.h"
+#include "net/net.h"
 
 #include <synod.h>
 

@@ -9,9 +9,8 @@
 #ifndef SYNOD_CLIENT_GRPC_CLIENT_H
 #define SYNOD_CLIENT_GRPC_CLIENT_H
 
-#include "net/address.h"
 #include "net/grpc_code.h"
-#include "net/tls.h"
+#include "net/net.h"
 
 #include <protobuf-c/protobuf-c.h>
 #include <pthread.h>

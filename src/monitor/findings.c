@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define FROZEN_MS 7000 /* by then TCP has given up a host that is gone (world/peer.c) */
+#define FROZEN_MS 7000 /* by then TCP has given up a host that is gone (world/peer/peer.c) */
 #define SLOW_SYNC_US 100000
 #define CLOCK_OFF_MS 1000
 #define QUOTA_PERCENT 90

@@ -1,4 +1,4 @@
-#include "net/address.h"
+#include "net/net.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

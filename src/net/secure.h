@@ -7,8 +7,7 @@
 #ifndef SYNOD_NET_SECURE_H
 #define SYNOD_NET_SECURE_H
 
-#include "net/stream.h"
-#include "net/tls.h"
+#include "net/net.h"
 
 #include <openssl/ssl.h>
 

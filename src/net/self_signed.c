@@ -1,5 +1,5 @@
 /* A certificate that vouches for itself: it hides what is said, and proves nothing. */
-#include "net/tls.h"
+#include "net/net.h"
 
 #include <fcntl.h>
 #include <openssl/err.h>

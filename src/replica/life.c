@@ -1,7 +1,7 @@
 /* A replica's life: it is opened from its snapshot and its log, started, halted and closed. */
 #include "replica/internal.h"
 
-#include "journal/damaged.h"
+#include "journal/journal.h"
 
 #define REQUEST_TIMEOUT_NS (5 * SECOND) /* and two election timeouts, as etcd's clients expect */
 #define SEGMENT_BYTES_DEFAULT (UINT64_C(16) * 1024 * 1024)

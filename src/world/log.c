@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -157,4 +158,31 @@ void log_field_u64(struct text *fields, const char *key, uint64_t value)
 {
     log_key(fields, key);
     text_u64(fields, value);
+}
+
+/* What the real program does on a panic: says where and why in one line of the log's format, and
+ * aborts, so that a core can be kept and a supervisor sees an abnormal end. */
+
+static enum log_format panic_format;
+
+static void panic_hook(const char *file, int line, const char *what)
+{
+    char caller_room[256];
+    struct text caller = text_of(caller_room, sizeof caller_room);
+    text_add(&caller, file);
+    text_add(&caller, ":");
+    text_i64(&caller, line);
+
+    char line_room[LOG_LINE_MAX];
+    struct text out = text_of(line_room, sizeof line_room);
+    log_render(&out, panic_format, log_wall_us(), "fatal", caller.data, what, "");
+    ssize_t written = write(STDERR_FILENO, out.data, out.size);
+    (void)written; /* there is nobody left to tell */
+    abort();
+}
+
+void panic_hook_install(enum log_format format)
+{
+    panic_format = format;
+    panic_set_hook(panic_hook);
 }

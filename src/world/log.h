@@ -40,4 +40,12 @@ void log_field_u64(struct text *fields, const char *key, uint64_t value);
 /* Microseconds since 1970. */
 uint64_t log_wall_us(void);
 
+/* Panic hook of the real program: one clear line on stderr, then abort().
+ *
+ * It trusts nothing that the broken program owns: it allocates nothing, takes no lock and writes
+ * straight to the descriptor. */
+
+/* From now on panic() prints its line in this format. */
+void panic_hook_install(enum log_format format);
+
 #endif

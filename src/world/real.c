@@ -5,7 +5,6 @@
  * the memory goes when the count is zero, not before. */
 #include "world/real.h"
 
-#include "world/mem_system.h"
 #include "world/real_internal.h"
 
 #include <signal.h>

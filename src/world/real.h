@@ -6,11 +6,12 @@
 #ifndef SYNOD_WORLD_REAL_H
 #define SYNOD_WORLD_REAL_H
 
-#include "net/address.h"
-#include "net/tls.h"
+#include "base/base.h"
+#include "net/net.h"
 #include "world/log.h"
 #include "world/world.h"
 
+#include <stdint.h>
 #include <uv.h>
 
 #define REAL_WORLD_LISTEN_MAX 8
@@ -63,5 +64,35 @@ void real_world_close(struct real_world *real, void (*drained)(void *owner),
 /* A line of the same log from somebody who is not the inhabitant: `caller` names the place. */
 void real_world_log(struct real_world *real, enum log_level level, const char *caller,
                     const char *message, const char *fields);
+
+/* Ask: a question to a member, from a process that has no place in its cluster yet: a new member
+ * that must learn who it is before it can greet anybody. Format: doc/formats/link.md. */
+
+/* Asks the member at `url` ("http://host:port"; with `tls`, https too), and appends what it says to
+ * `answer` (64 KiB at most). Blocks, for `timeout_ms` milliseconds at most and as long as the name
+ * service takes: for a process in which nothing else runs yet, or a thread of its own. On failure
+ * `answer` is as it was, and `error` says why, for a person: INVALID: the URL is none, or no member
+ * is there; TOO_LARGE: the question has more than 4 KiB, or `answer` no room; UNSUPPORTED: the
+ * member speaks another version; NOT_FOUND: it has no answer, and may have one later; TIMEOUT; IO:
+ * it cannot be reached; CORRUPT. */
+enum status link_ask(const char *url, struct net_tls *tls, struct bytes question,
+                     uint64_t timeout_ms, struct buffer *answer, struct text *error) MUST_CHECK;
+
+/* Mem over malloc: the allocator of the real program.
+ *
+ * One per process, for the core thread: `used` is counted without a lock, and small blocks have no
+ * lock either. A thread that does disk work allocates nothing; one that carries connections has an
+ * allocator of its own. */
+
+/* Always the same one; the first call tunes malloc for a small resident size. */
+struct mem *mem_system(void);
+/* What threads copy that need memory: malloc as it is, for so many of them. */
+struct mem mem_for_threads(uint32_t threads);
+
+/* How much memory there is for this process. */
+
+/* The machine's, or what the control groups that this process is in leave of it (version 1 or 2).
+ * `root` is where /proc and /sys are: "". */
+uint64_t memory_limit(const char *root);
 
 #endif

@@ -6,10 +6,9 @@
 #ifndef SYNOD_WORLD_REAL_INTERNAL_H
 #define SYNOD_WORLD_REAL_INTERNAL_H
 
-#include "net/stream.h"
-#include "world/disk_queue.h"
-#include "world/frame.h"
-#include "world/outbox.h"
+#include "net/net.h"
+#include "world/disk/disk.h"
+#include "world/peer/frame.h"
 #include "world/real.h"
 
 #define RECEIVE_SIZE ((size_t)128 * 1024)

@@ -1,7 +1,7 @@
 /* What is not durable; see changes.h. */
 #include "changes.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <string.h>
 

@@ -11,7 +11,7 @@
  * are counted; anything beyond them fails. */
 #include "story.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>

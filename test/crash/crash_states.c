@@ -10,7 +10,7 @@
 #include "story.h"
 
 #include "base/hash.h"
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>

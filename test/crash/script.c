@@ -5,7 +5,7 @@
  * a published snapshot, and behind records that were written after it. */
 #include "story.h"
 
-#include "journal/snapshot_format.h"
+#include "journal/format.h"
 
 #include <stdlib.h>
 #include <string.h>

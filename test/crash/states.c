@@ -5,7 +5,7 @@
 #include "states.h"
 
 #include "base/hash.h"
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <stdlib.h>
 #include <string.h>

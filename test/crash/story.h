@@ -5,7 +5,6 @@
 #define TEST_CRASH_STORY_H
 
 #include "journal/journal.h"
-#include "journal/snapshot.h"
 #include "journal/support_disk.h"
 
 #define STORY_LSN_MAX 512

@@ -1,6 +1,6 @@
 /* Histories from a file nobody can vouch for: they are read or refused; what is read is written and
  * read back as the same; and both checkers come to a verdict within their budget. */
-#include "base/panic.h"
+#include "base/status.h"
 #include "check/check.h"
 #include "check/history_file.h"
 #include "libc_mem.h"

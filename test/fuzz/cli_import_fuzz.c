@@ -1,12 +1,12 @@
 /* Fuzz: any bytes as a snapshot of ZooKeeper, as its log, and as transactions whose checksums are
  * right. What comes of them is grafted; then the same bytes are requests of a session. The tree
  * must stay a tree, and leave no row behind when its nodes are deleted. */
-#include "base/panic.h"
+#include "base/status.h"
 #include "cli/import/image.h"
 #include "quorum/support_era.h"
 #include "service/machine_internal.h"
 #include "service/service.h"
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #define ROWS_MAX                                                                                   \
     20u /* zxid, count; four nodes in packs, each with its family and a list of three rows */

@@ -2,7 +2,7 @@
  *
  * Raw bytes seldom have the right checksum in their first page. So most inputs are the pages behind
  * a good beginning, and get the numbers that pages have to bear. */
-#include "base/panic.h"
+#include "base/status.h"
 #include "front/etcd/database.h"
 
 #include "front_etcd/support_replica.c" /* NOLINT(bugprone-suspicious-include) */

@@ -3,10 +3,9 @@
  *
  * The input is a list of edits (where, what) of a log and of a snapshot that were written properly,
  * or, by its first byte, the whole content of a file. */
-#include "base/crc32c.h"
+#include "base/hash.h"
+#include "journal/format.h"
 #include "journal/journal.h"
-#include "journal/record.h"
-#include "journal/snapshot.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Whatever members report, there is a verdict, and it promises no more than their quorums allow. */
-#include "base/panic.h"
+#include "base/status.h"
 #include "monitor/verdict.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

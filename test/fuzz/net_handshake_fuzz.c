@@ -8,8 +8,8 @@
 #include "libc_mem.h"
 #include "net/secure.h"
 
-#include "base/list.h"
-#include "base/panic.h"
+#include "base/containers.h"
+#include "base/status.h"
 
 #include <openssl/err.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #ifndef SYNOD_TEST_FUZZ_RAW_RIG_H
 #define SYNOD_TEST_FUZZ_RAW_RIG_H
 
-#include "base/panic.h"
+#include "base/status.h"
 #include "front/server/connection.h"
 #include "libc_mem.h"
 #include "replica/replica.h"

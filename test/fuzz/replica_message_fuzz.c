@@ -1,5 +1,5 @@
 /* Any bytes as a member's message: no crash, and what is taken encodes to the same bytes again. */
-#include "base/panic.h"
+#include "base/status.h"
 #include "replica/message.h"
 
 #include <string.h>

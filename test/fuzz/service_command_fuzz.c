@@ -1,6 +1,6 @@
 /* Fuzz: any bytes as a command, as an entry of the log, as a snapshot. The input is cut by its own
  * first bytes; what applies must leave a state that saves, loads and digests alike. */
-#include "base/panic.h"
+#include "base/status.h"
 #include "libc_mem.h"
 #include "quorum/support_era.h"
 #include "service/service.h"

@@ -1,10 +1,10 @@
 /* Fuzz target: what arrives on a link. The bytes are decoded twice, in one piece and in pieces that
  * the first byte decides; both must agree on every frame, and on where the stream went bad. */
-#include "world/frame.h"
+#include "world/peer/frame.h"
 
 #include "base/hash.h"
-#include "base/panic.h"
-#include "world/mem_system.h"
+#include "base/status.h"
+#include "world/real.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -7,9 +7,8 @@
 #include "cli/json.h"
 #include "cli/options.h"
 #include "cli/session.h"
-#include "journal/names.h"
-#include "journal/scan.h"
-#include "journal/snapshot_format.h"
+#include "journal/files.h"
+#include "journal/format.h"
 
 #include <dirent.h>
 #include <errno.h>

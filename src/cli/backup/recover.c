@@ -10,7 +10,6 @@
 #include "journal/journal.h"
 #include "replica/replica.h"
 #include "service/service.h"
-#include "world/mem_system.h"
 #include "world/real.h"
 
 #include <stdlib.h>

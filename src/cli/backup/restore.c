@@ -6,9 +6,8 @@
 #include "cli/backup/restore.h"
 
 #include "front/etcd/database.h"
-#include "journal/snapshot.h"
+#include "journal/journal.h"
 #include "service/service.h"
-#include "world/mem_system.h"
 #include "world/real.h"
 
 #include <dirent.h>

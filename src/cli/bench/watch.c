@@ -5,7 +5,7 @@
  * one process, so their clocks agree. */
 #include "cli/bench/bench.h"
 
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #include <stdlib.h>
 

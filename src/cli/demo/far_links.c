@@ -4,7 +4,7 @@
  * Invariant: bytes leave a way in the order in which they came, and none before it is due. */
 #include "cli/demo/far_links.h"
 
-#include "world/frame.h"
+#include "world/peer/frame.h"
 
 #include <arpa/inet.h>
 #include <signal.h>

@@ -12,8 +12,6 @@
 #include "journal/journal.h"
 #include "monitor/monitor.h"
 #include "service/service.h"
-#include "world/mem_system.h"
-#include "world/panic_hook.h"
 #include "world/real.h"
 
 #include <signal.h>

@@ -2,7 +2,7 @@
  * or one of its first members that has lost its disk since others came and went. */
 #include "cli/serve/serve.h"
 
-#include "world/ask.h"
+#include "world/real.h"
 
 #define ANSWER_MAX ((size_t)64 * 1024)
 #define TRY_MS 500

@@ -2,7 +2,7 @@
  * are. Invariant: what the member itself needs comes first, and clients get the rest. */
 #include "cli/serve/serve.h"
 
-#include "world/memory_limit.h"
+#include "world/real.h"
 
 #include <sys/resource.h>
 

@@ -8,8 +8,7 @@
 #define SYNOD_CLI_SERVE_H
 
 #include "cli/options.h"
-#include "net/address.h"
-#include "net/tls.h"
+#include "net/net.h"
 #include "replica/replica.h"
 
 #include <uv.h>

@@ -2,7 +2,7 @@
 #include "cli/serve/serve.h"
 
 #include "front/zookeeper/front.h"
-#include "net/address.h"
+#include "net/net.h"
 
 #define TIMEOUT_NS_MIN (100 * MILLISECOND)
 #define TIMEOUT_NS_MAX (INT32_MAX * MILLISECOND)

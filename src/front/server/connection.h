@@ -8,7 +8,7 @@
 
 #include "front/server/front.h"
 #include "front/server/grpc/encoding.h"
-#include "net/stream.h"
+#include "net/net.h"
 
 struct front_socket {
     struct list link;

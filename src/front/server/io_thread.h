@@ -16,7 +16,7 @@
 
 #include "front/server/failure.h"
 #include "front/server/server.h"
-#include "net/stream.h"
+#include "net/net.h"
 
 #include <stdatomic.h>
 

@@ -9,7 +9,7 @@
 
 #include "front/server/failure.h"
 #include "front/server/users/token.h"
-#include "net/tls.h"
+#include "net/net.h"
 #include "replica/request.h"
 #include "world/world.h"
 

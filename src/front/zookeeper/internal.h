@@ -15,7 +15,7 @@
 
 #include "front/server/call.h"
 #include "front/zookeeper/front.h"
-#include "net/address.h"
+#include "net/net.h"
 #include "replica/znode/znodes.h"
 #include "service/znode/jute.h"
 

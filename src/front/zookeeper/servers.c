@@ -6,7 +6,7 @@
 #include "front/zookeeper/internal.h"
 
 #include "front/server/call.h"
-#include "net/address.h"
+#include "net/net.h"
 #include "service/service.h"
 
 #define ANNOUNCE_PAUSE_MS 500

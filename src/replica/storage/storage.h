@@ -2,7 +2,7 @@
 #ifndef SYNOD_REPLICA_STORAGE_H
 #define SYNOD_REPLICA_STORAGE_H
 
-#include "journal/snapshot.h"
+#include "journal/journal.h"
 #include "replica/message.h"
 #include "replica/replica.h"
 

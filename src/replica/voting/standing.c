@@ -24,7 +24,7 @@
  * memory. */
 #include "replica/internal.h"
 
-#include "journal/damaged.h"
+#include "journal/journal.h"
 
 /* How long a start waits for members that may know better, in heartbeats. */
 #define PATIENCE 2

@@ -1,6 +1,6 @@
 /* The arena: allocations that do not overlap, and blocks that are kept or given back. */
-#include "base/arena.h"
-#include "base/prng.h"
+#include "base/hash.h"
+#include "base/mem.h"
 #include "base/support_mem.h"
 #include "test.h"
 

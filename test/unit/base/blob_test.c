@@ -1,5 +1,5 @@
 /* Blobs: counted references to immutable bytes. */
-#include "base/blob.h"
+#include "base/buffer.h"
 #include "base/support_mem.h"
 #include "test.h"
 

@@ -1,6 +1,6 @@
 /* The growable buffer against a plain array, and its limit. */
 #include "base/buffer.h"
-#include "base/prng.h"
+#include "base/hash.h"
 #include "base/support_mem.h"
 #include "test.h"
 

@@ -1,6 +1,6 @@
 /* Spans, cursors and fixed fields. */
 #include "base/bytes.h"
-#include "base/prng.h"
+#include "base/hash.h"
 #include "test.h"
 
 #include <stdio.h>

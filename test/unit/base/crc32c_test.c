@@ -3,7 +3,7 @@
 #include "base/crc32c.c"
 #include "test.h"
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,6 @@
 /* The hash: pinned values, since members compare digests across machines and versions; and enough
  * mixing for tables. */
 #include "base/hash.h"
-#include "base/prng.h"
 #include "test.h"
 
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* The heap of deadlines against a search through all items. */
-#include "base/heap.h"
-#include "base/prng.h"
+#include "base/containers.h"
+#include "base/hash.h"
 #include "base/support_mem.h"
 #include "test.h"
 

@@ -1,8 +1,8 @@
 /* The id tree against a plain array. */
-#include "base/id_tree.h"
+#include "base/containers.h"
 #include "test.h"
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 #include <stdbool.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* The intrusive ring. */
-#include "base/list.h"
+#include "base/containers.h"
 #include "test.h"
 
 #include <stdio.h>

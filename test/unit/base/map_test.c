@@ -1,6 +1,6 @@
 /* The map against an array. */
-#include "base/map.h"
-#include "base/prng.h"
+#include "base/containers.h"
+#include "base/hash.h"
 #include "base/support_mem.h"
 #include "test.h"
 

@@ -1,6 +1,6 @@
 /* The budgeted allocator's accounts, and its end. */
 #include "base/mem.h"
-#include "base/panic.h"
+#include "base/status.h"
 #include "base/support_mem.h"
 #include "test.h"
 

@@ -1,5 +1,5 @@
 /* Pseudo-randomness: the published sequence, and no bias worth mentioning. */
-#include "base/prng.h"
+#include "base/hash.h"
 #include "test.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Sort against the definition: in order, nothing lost, and equal items as they came. */
 
-#include "base/prng.h"
-#include "base/sort.h"
+#include "base/containers.h"
+#include "base/hash.h"
 #include "test.h"
 
 struct item {

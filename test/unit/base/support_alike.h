@@ -4,7 +4,7 @@
 #define SYNOD_TEST_BASE_SUPPORT_ALIKE_H
 
 #include "base/hash.h"
-#include "base/panic.h"
+#include "base/status.h"
 
 /* The next one after `number`, or the first after 0. The hash folds a product, which goes round in
  * a circle while its factor grows: it comes back to the same place after one of three distances. */

@@ -1,5 +1,5 @@
 /* Bolt files: what is written is read, as many pages as were counted, and no damage is believed. */
-#include "base/prng.h"
+#include "base/hash.h"
 #include "bolt/bolt.h"
 #include "libc_mem.h"
 #include "test.h"

@@ -4,7 +4,7 @@
 #ifndef SYNOD_TEST_CHECK_SUPPORT_RANDOM_H
 #define SYNOD_TEST_CHECK_SUPPORT_RANDOM_H
 
-#include "base/prng.h"
+#include "base/hash.h"
 #include "check/history.h"
 
 struct random_plan {

@@ -1,7 +1,7 @@
 /* The histogram against a sorted array of the same values: every percentile within one percent, and
  * nothing lost at the edges. */
 
-#include "base/prng.h"
+#include "base/hash.h"
 #include "cli/bench/histogram.h"
 #include "test.h"
 

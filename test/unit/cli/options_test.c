@@ -1,7 +1,7 @@
 /* The parser of command lines: what it takes, what it refuses, and that a value that was refused is
  * never read. Messages go to stderr and are not compared. */
 
-#include "base/duration.h"
+#include "base/text.h"
 #include "test.h"
 
 #include "cli/options.h"

@@ -1,7 +1,7 @@
 /* The language of synod txn: what each line becomes, and that a wrong one is named by its number.
  */
 
-#include "base/prng.h"
+#include "base/hash.h"
 #include "cli/range.h"
 #include "cli/txn_text.h"
 #include "test.h"

@@ -2,7 +2,7 @@
 #ifndef SYNOD_TEST_CLIENT_SUPPORT_SERVER_H
 #define SYNOD_TEST_CLIENT_SUPPORT_SERVER_H
 
-#include "base/panic.h"
+#include "base/status.h"
 #include "client/task.h"
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #include "consensus/read_lease.h"
 #include "test.h"
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 #define MS UINT64_C(1000000)
 #define MILLION INT64_C(1000000)

@@ -6,7 +6,7 @@
 #include "test.h"
 
 #include "base/hash.h"
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #ifndef TEST_CONSENSUS_SUPPORT_CLUSTER_H
 #define TEST_CONSENSUS_SUPPORT_CLUSTER_H
 
-#include "base/prng.h"
+#include "base/hash.h"
 #include "transcript/engine_host.h"
 
 #define CLUSTER_MAX 5

@@ -3,7 +3,7 @@
 #include "libc_mem.h"
 #include "test.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 #include "consensus/support_cluster.h"
 
 #include <stdio.h>

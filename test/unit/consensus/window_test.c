@@ -3,7 +3,7 @@
 #include "libc_mem.h"
 #include "test.h"
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 #include <stdlib.h>
 

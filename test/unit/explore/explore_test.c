@@ -1,6 +1,6 @@
 /* The explorer: over every engine it finds nothing, over engines with a fault it finds the shortest
  * way to it, and the same options do the same again. */
-#include "base/panic.h"
+#include "base/status.h"
 #include "base/support_effort.h"
 #include "explore/explore.h"
 #include "test.h"

@@ -1,5 +1,5 @@
 /* Locks and barriers through the whole front, with a clock and a log that move when told to. */
-#include "base/duration.h"
+#include "base/text.h"
 #include "front_etcd/support_rig.h"
 #include "service/service.h"
 #include "test.h"

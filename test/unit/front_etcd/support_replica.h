@@ -3,7 +3,7 @@
 #ifndef SYNOD_TEST_FRONT_ETCD_SUPPORT_REPLICA_H
 #define SYNOD_TEST_FRONT_ETCD_SUPPORT_REPLICA_H
 
-#include "base/blob.h"
+#include "base/buffer.h"
 #include "replica/request.h"
 
 struct fake_held;

@@ -1,5 +1,5 @@
 /* Requests in pieces, what is no request, and patterns. */
-#include "base/prng.h"
+#include "base/hash.h"
 #include "base/text.h"
 #include "front/redis/glob.h"
 #include "front/redis/resp.h"

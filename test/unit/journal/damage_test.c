@@ -1,7 +1,7 @@
 /* What recovery makes of a log that the disk has damaged: it is found, wherever it is, and never
  * taken for a write that nobody was told of. */
+#include "journal/format.h"
 #include "journal/journal.h"
-#include "journal/record.h"
 #include "test.h"
 
 #include <stdio.h>

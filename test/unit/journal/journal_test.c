@@ -1,7 +1,7 @@
 /* The journal over a disk that loses, tears and fails. */
 #include "base/support_effort.h"
+#include "journal/format.h"
 #include "journal/journal.h"
-#include "journal/record.h"
 #include "test.h"
 
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* The array from slot to place, against a plain table. */
-#include "journal/positions.h"
+#include "journal/log/log.h"
 #include "libc_mem.h"
 #include "test.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 #define SLOTS 600
 

@@ -1,13 +1,13 @@
 /* Snapshots over a disk that loses, tears and fails. */
-#include "journal/snapshot.h"
+#include "journal/journal.h"
 #include "test.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "base/crc32c.h"
+#include "base/hash.h"
 #include "base/support_effort.h"
-#include "journal/snapshot_format.h"
+#include "journal/format.h"
 #include "support_disk.h"
 
 #define CLUSTER 5

@@ -3,7 +3,7 @@
  * Invariant: each job is done in two halves, and anything may happen between them. */
 #include "support_disk.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <errno.h>
 #include <string.h>

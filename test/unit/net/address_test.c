@@ -1,5 +1,5 @@
 /* What people write as an address, and what is made of it. */
-#include "net/address.h"
+#include "net/net.h"
 #include "test.h"
 
 #include <netinet/in.h>

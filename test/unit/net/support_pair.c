@@ -1,7 +1,7 @@
 #include "net/support_pair.h"
 #include "test.h"
 
-#include "base/list.h"
+#include "base/containers.h"
 
 #include <netinet/in.h>
 #include <signal.h>

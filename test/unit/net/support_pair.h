@@ -3,8 +3,7 @@
 #define SYNOD_TEST_NET_SUPPORT_PAIR_H
 
 #include "base/support_mem.h"
-#include "net/stream.h"
-#include "net/tls.h"
+#include "net/net.h"
 
 struct pair;
 

@@ -3,7 +3,7 @@
 #include "quorum/members.h"
 #include "test.h"
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 static uint32_t count_of(uint64_t set)
 {

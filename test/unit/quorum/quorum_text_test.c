@@ -3,7 +3,7 @@
 #include "quorum/quorum_text.h"
 #include "test.h"
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* The first start is one agreement, whatever the founders were told about each other. */
-#include "base/prng.h"
+#include "base/hash.h"
 #include "base/support_effort.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"

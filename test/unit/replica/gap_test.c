@@ -5,7 +5,7 @@
 #include "replica/support_cluster.h"
 #include "test.h"
 
-#include "base/duration.h"
+#include "base/text.h"
 
 #include <stdio.h>
 #include <stdlib.h>

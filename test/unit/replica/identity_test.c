@@ -1,5 +1,5 @@
 /* The identity file, in the forms that there were, and what keeps members apart by it. */
-#include "base/crc32c.h"
+#include "base/hash.h"
 #include "replica/identity.h"
 #include "test.h"
 

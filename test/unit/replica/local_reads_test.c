@@ -1,6 +1,6 @@
 /* Shares and direct acknowledgements in whole clusters over distances: what happens when members
  * come, go and change. The simulator's oracles judge every read. */
-#include "base/duration.h"
+#include "base/text.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
 #include "test.h"

@@ -4,12 +4,12 @@
 #include "plan/plan.h"
 #include "test.h"
 
-#include "base/duration.h"
+#include "base/text.h"
 #include "quorum/quorum_text.h"
 #include "quorum/regions.h"
 #include "replica/support_cluster.h"
 
-#include "base/prng.h"
+#include "base/hash.h"
 
 #include <math.h>
 #include <stdio.h>

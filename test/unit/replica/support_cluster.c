@@ -9,7 +9,7 @@
 #include "sim/internal.h"
 #include "sim/workload_internal.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 #include "quorum/regions.h"
 
 #include <stdlib.h>

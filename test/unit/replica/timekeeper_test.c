@@ -1,6 +1,6 @@
 /* The log's clock over each engine: it keeps pace whoever asks, timers need no traffic, and it
  * stands while nobody leads. That it is never ahead is for the simulator to show. */
-#include "base/duration.h"
+#include "base/text.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 

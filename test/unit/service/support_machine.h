@@ -3,7 +3,7 @@
 #ifndef SYNOD_TEST_SUPPORT_MACHINE_H
 #define SYNOD_TEST_SUPPORT_MACHINE_H
 
-#include "base/prng.h"
+#include "base/hash.h"
 #include "service/machine.h"
 #include "test.h"
 

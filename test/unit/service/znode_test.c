@@ -1,5 +1,5 @@
 /* The tree in one machine: what the simulator's model leaves out. */
-#include "base/prng.h"
+#include "base/hash.h"
 #include "quorum/support_era.h"
 #include "service/support_machine.h"
 #include "service/znode/edit.h"

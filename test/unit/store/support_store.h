@@ -3,7 +3,7 @@
 #ifndef SYNOD_TEST_SUPPORT_STORE_H
 #define SYNOD_TEST_SUPPORT_STORE_H
 
-#include "base/prng.h"
+#include "base/hash.h"
 #include "store/store.h"
 #include "test.h"
 

@@ -1,10 +1,9 @@
 /* Questions from a process that has no place in the cluster: the asking side on a thread of its
  * own, since it blocks, and a member or somebody else at the other end. */
 #include "test.h"
-#include "world/ask.h"
+#include "world/real.h"
 
-#include "world/frame.h"
-#include "world/mem_system.h"
+#include "world/peer/frame.h"
 #include "world/support_world.h"
 
 #include <arpa/inet.h>

@@ -1,6 +1,6 @@
 /* Direct writes and reads: whatever way bytes go, the file holds what a plain array would.
  */
-#include "base/prng.h"
+#include "base/hash.h"
 #include "test.h"
 #include "world/support_disk.h"
 

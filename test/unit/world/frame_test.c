@@ -1,12 +1,10 @@
 /* Greetings and frames as bytes: what is written is read, however the stream is cut, and what is
  * damaged is noticed. */
-#include "base/crc32c.h"
+#include "base/hash.h"
 #include "test.h"
-#include "world/frame.h"
-#include "world/outbox.h"
+#include "world/peer/frame.h"
 
-#include "base/prng.h"
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #include <stdio.h>
 #include <stdlib.h>

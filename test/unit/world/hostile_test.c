@@ -1,11 +1,11 @@
 /* Links against somebody who does not play by the rules, with plain sockets in the part of member
  * 2: garbage, damage, size, silence, and a reader who does not read. */
-#include "base/crc32c.h"
+#include "base/hash.h"
 #include "test.h"
-#include "world/frame.h"
+#include "world/peer/frame.h"
 #include "world/support_world.h"
 
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -2,8 +2,8 @@
 #include "test.h"
 #include "world/support_world.h"
 
-#include "base/prng.h"
-#include "world/mem_system.h"
+#include "base/hash.h"
+#include "world/real.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,9 +1,8 @@
 /* Lines of the log: their form, their limits, and a reader who does not read. */
 #include "test.h"
 #include "world/log.h"
-#include "world/panic_hook.h"
 
-#include "base/panic.h"
+#include "base/status.h"
 
 #include <fcntl.h>
 #include <signal.h>

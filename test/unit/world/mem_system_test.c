@@ -1,6 +1,6 @@
 /* The allocator of the real program: exact accounts, and no bloat under many small allocations. */
 #include "test.h"
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Control groups as files below a folder: both versions, nested, and seen from a container. */
 #include "test.h"
-#include "world/memory_limit.h"
+#include "world/real.h"
 
 #include <stdio.h>
 #include <stdlib.h>

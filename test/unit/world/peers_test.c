@@ -3,8 +3,8 @@
 #include "test.h"
 #include "world/support_world.h"
 
-#include "base/prng.h"
-#include "world/mem_system.h"
+#include "base/hash.h"
+#include "world/real.h"
 #include "world/real_internal.h"
 
 #include <stdio.h>

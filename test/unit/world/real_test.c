@@ -2,8 +2,8 @@
 #include "test.h"
 #include "world/support_world.h"
 
-#include "world/disk_remains.h"
-#include "world/mem_system.h"
+#include "world/disk/disk.h"
+#include "world/real.h"
 
 #include <dirent.h>
 #include <semaphore.h>

@@ -1,7 +1,7 @@
 /* Slabs: blocks that do not overlap, and pages that go from one size to another. */
-#include "base/prng.h"
+#include "base/hash.h"
 #include "test.h"
-#include "world/slab.h"
+#include "world/memory/slab.h"
 
 #include <stdlib.h>
 #include <string.h>

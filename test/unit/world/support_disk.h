@@ -3,7 +3,7 @@
 #ifndef SYNOD_TEST_WORLD_SUPPORT_DISK_H
 #define SYNOD_TEST_WORLD_SUPPORT_DISK_H
 
-#include "world/disk.h"
+#include "world/disk/disk.h"
 
 extern char disk_base[64]; /* a directory for this test alone */
 extern char disk_root[80]; /* the data directory, in it */

@@ -1,7 +1,7 @@
 #include "world/support_world.h"
 #include "test.h"
 
-#include "world/mem_system.h"
+#include "world/real.h"
 
 #include <arpa/inet.h>
 #include <ftw.h>

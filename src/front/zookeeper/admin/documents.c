@@ -2,7 +2,7 @@
 #include "front/zookeeper/admin/report.h"
 
 #include "front/server/call.h"
-#include "net/address.h"
+#include "net/net.h"
 
 #include <sys/utsname.h>
 

@@ -1,0 +1,75 @@
+/* How much memory there is: the machine's, less where a control group says so. A group may use no
+ * more than any of those above it. In a container the path of the group may be that of the host,
+ * where nothing is to be found here: then the top of what is mounted has the container's limit. */
+#include "world/real.h"
+
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define PATH_SIZE 4096
+
+/* UINT64_MAX: no such file, or no limit ("max"). */
+static uint64_t read_limit(const char *path)
+{
+    char line[32] = "";
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return UINT64_MAX;
+    bool read = fgets(line, sizeof line, file) != NULL;
+    (void)fclose(file);
+    uint64_t limit = read ? strtoull(line, NULL, 10) : 0;
+    return limit == 0 ? UINT64_MAX : limit;
+}
+
+/* The least limit from the group up; shortens the path. */
+static uint64_t least_above(const char *root, const char *tree, char *group, const char *file)
+{
+    uint64_t least = UINT64_MAX;
+    for (;;) {
+        char path[PATH_SIZE];
+        int size = snprintf(path, sizeof path, "%s%s%s/%s", root, tree, group, file);
+        uint64_t limit = size < PATH_SIZE ? read_limit(path) : UINT64_MAX;
+        if (limit < least)
+            least = limit;
+        char *slash = strrchr(group, '/');
+        if (slash == NULL)
+            return least;
+        *slash = '\0';
+    }
+}
+
+/* A line of /proc/self/cgroup: number, controllers, path, with colons between. Version 2 has one
+ * tree, without names of controllers. */
+static uint64_t group_limit(const char *root, char *line)
+{
+    char *controllers = strchr(line, ':');
+    char *group = controllers == NULL ? NULL : strchr(controllers + 1, ':');
+    if (group == NULL)
+        return UINT64_MAX;
+    *group++ = '\0';
+    group[strcspn(group, "\n")] = '\0';
+    if (controllers[1] == '\0')
+        return least_above(root, "/sys/fs/cgroup", group, "memory.max");
+    if (strstr(controllers, "memory") == NULL)
+        return UINT64_MAX;
+    return least_above(root, "/sys/fs/cgroup/memory", group, "memory.limit_in_bytes");
+}
+
+uint64_t memory_limit(const char *root)
+{
+    uint64_t least = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    char line[PATH_SIZE];
+    (void)snprintf(line, sizeof line, "%s/proc/self/cgroup", root);
+    FILE *groups = fopen(line, "re");
+    while (groups != NULL && fgets(line, sizeof line, groups) != NULL) {
+        uint64_t limit = group_limit(root, line);
+        if (limit < least)
+            least = limit;
+    }
+    if (groups != NULL)
+        (void)fclose(groups);
+    return least;
+}

@@ -1,0 +1,162 @@
+/* Small blocks come from slabs, which is what a member's keys and versions are made of; the rest
+ * from malloc, tuned:
+ *   - One arena for the core, one for whatever library threads exist, and one for each thread that
+ *     carries connections. More arenas only hold freed memory that nobody else may use.
+ *   - A fixed threshold for mmap. By default glibc raises it whenever a large block is freed, and
+ *     then large blocks end up between the small ones and pin the heap. Above a megabyte (vectors
+ *     that grow, snapshot pages) blocks come and go by mmap, grow by mremap and leave no hole;
+ *     below it (batches of commands) they are reused without a page fault.
+ *   - Free memory at the top of the heap goes back to the system beyond a few megabytes; so does
+ *     that between blocks in use, of whatever had a few pages (what waited for clients that did
+ *     not read, above all). */
+#include "world/real.h"
+
+#include "world/memory/slab.h"
+
+#include <malloc.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+
+#define MEM_ARENAS 2
+#define MEM_MMAP_THRESHOLD (1024 * 1024)
+#define MEM_TRIM_THRESHOLD (4 * 1024 * 1024)
+/* Blocks from this size on, up to those that are mapped, are accounted for: so much of what they
+ * took stays for others when it was freed. */
+#define BLOCK_MIN (SLAB_MAX + 1)
+#define BLOCKS_KEPT ((size_t)16 * 1024 * 1024)
+#define SYSTEM_PAGE ((uintptr_t)4096)
+
+/* Sanitizers watch what malloc gives, block by block. */
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+#define MEM_SLABS false
+#elif defined(__has_feature)
+#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
+#define MEM_SLABS false
+#endif
+#endif
+#ifndef MEM_SLABS
+#define MEM_SLABS true
+#endif
+
+static struct slabs slabs;
+
+/* --- Blocks of malloc -------------------------------------------------------------------------*/
+
+/* Of all threads. What is resident is the most that was in use, less what was given back: nobody
+ * says where malloc puts the next block, but the sum is right. */
+static _Atomic size_t blocks_used;
+static _Atomic size_t blocks_resident;
+
+static bool accounted(size_t size)
+{
+    return size >= BLOCK_MIN && size < MEM_MMAP_THRESHOLD;
+}
+
+static void *block_alloc(size_t size)
+{
+    if (accounted(size)) {
+        size_t used = atomic_fetch_add_explicit(&blocks_used, size, memory_order_relaxed) + size;
+        if (used > atomic_load_explicit(&blocks_resident, memory_order_relaxed))
+            atomic_store_explicit(&blocks_resident, used, memory_order_relaxed);
+    }
+    return malloc(size);
+}
+
+/* The whole pages inside a block hold nothing of malloc's: without their memory they are as good.
+ */
+static void block_free(void *at, size_t size)
+{
+    if (at != NULL && accounted(size)) {
+        size_t used = atomic_fetch_sub_explicit(&blocks_used, size, memory_order_relaxed) - size;
+        size_t resident = atomic_load_explicit(&blocks_resident, memory_order_relaxed);
+        if (resident > used + BLOCKS_KEPT) {
+            uintptr_t begin = ((uintptr_t)at + SYSTEM_PAGE - 1) & ~(SYSTEM_PAGE - 1);
+            uintptr_t end = ((uintptr_t)at + size) & ~(SYSTEM_PAGE - 1);
+            (void)madvise((uint8_t *)at + (begin - (uintptr_t)at), end - begin, MADV_DONTNEED);
+            atomic_store_explicit(&blocks_resident, resident - size, memory_order_relaxed);
+        }
+    }
+    free(at);
+}
+
+static void *block_resize(void *at, size_t size_old, size_t size_new)
+{
+    if (at != NULL && !accounted(size_old) && !accounted(size_new))
+        return realloc(at, size_new);
+    if (accounted(size_old) && accounted(size_new) && size_new < size_old) {
+        atomic_fetch_sub_explicit(&blocks_used, size_old - size_new, memory_order_relaxed);
+        return realloc(at, size_new); /* it stays where it is */
+    }
+    void *moved = block_alloc(size_new);
+    if (at == NULL || moved == NULL)
+        return moved;
+    memcpy(moved, at, size_old < size_new ? size_old : size_new);
+    block_free(at, size_old);
+    return moved;
+}
+
+/* --- For the core thread ----------------------------------------------------------------------*/
+
+static bool from_slab(size_t size)
+{
+    return MEM_SLABS && slabs_take(size);
+}
+
+static void give_back(void *at, size_t size)
+{
+    if (from_slab(size))
+        slabs_free(&slabs, at, size);
+    else
+        block_free(at, size);
+}
+
+static void *mem_system_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
+{
+    (void)mem;
+    if (size_new == 0) {
+        if (at != NULL)
+            give_back(at, size_old);
+        return NULL;
+    }
+    if (at != NULL && !from_slab(size_old) && !from_slab(size_new))
+        return block_resize(at, size_old, size_new);
+    void *moved = from_slab(size_new) ? slabs_alloc(&slabs, size_new) : block_alloc(size_new);
+    if (at == NULL || moved == NULL)
+        return moved;
+    memcpy(moved, at, size_old < size_new ? size_old : size_new);
+    give_back(at, size_old);
+    return moved;
+}
+
+struct mem *mem_system(void)
+{
+    static struct mem mem = {.resize = mem_system_resize};
+    static bool tuned;
+    if (!tuned) {
+        tuned = true;
+        slabs_init(&slabs);
+        mallopt(M_ARENA_MAX, MEM_ARENAS);
+        mallopt(M_MMAP_THRESHOLD, MEM_MMAP_THRESHOLD);
+        mallopt(M_TRIM_THRESHOLD, MEM_TRIM_THRESHOLD);
+    }
+    return &mem;
+}
+
+/* --- For others ---------------------------------------------------------------------------------
+ */
+
+static void *mem_thread_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
+{
+    (void)mem;
+    if (size_new > 0)
+        return block_resize(at, size_old, size_new);
+    block_free(at, size_old);
+    return NULL;
+}
+
+struct mem mem_for_threads(uint32_t threads)
+{
+    mallopt(M_ARENA_MAX, (int)(MEM_ARENAS + threads));
+    return (struct mem){.resize = mem_thread_resize};
+}

@@ -1,0 +1,208 @@
+/* Ask, on a loop that lives as long as the question: there is no other yet.
+ *
+ * Invariant: it ends at the deadline, however slowly the other side speaks. */
+#include "world/real.h"
+
+#include "net/net.h"
+#include "world/real_internal.h"
+
+#define ASK_REPLY_MAX (GREETING_SIZE + FRAME_HEADER_SIZE + ANSWER_SIZE_MAX)
+
+struct asking {
+    const char *url;
+    struct bytes question;
+    uint64_t deadline; /* of real_world_now */
+    struct text *error;
+    struct net_tls *tls;
+
+    uv_loop_t loop;
+    uv_timer_t timer;
+    struct net_loop net;
+    struct net_stream stream;
+    struct net_address address;
+    struct sockaddr_storage addresses[NET_ADDRESSES_MAX];
+    uint32_t count;
+    uint32_t tried;
+    bool connected;
+    int ended; /* why: UV_EOF, or libuv's number of an error */
+    uint8_t room[4096];
+    struct buffer reply;
+};
+
+static void ask_next(struct asking *ask);
+
+static enum status ask_fail(struct asking *ask, enum status status, const char *what)
+{
+    text_add(ask->error, ask->url);
+    text_add(ask->error, ": ");
+    text_add(ask->error, what);
+    return status;
+}
+
+/* --- The exchange -----------------------------------------------------------------------------*/
+
+static void ask_lost(struct net_stream *stream, int error)
+{
+    struct asking *ask = container_of(stream, struct asking, stream);
+    ask->ended = error;
+    uv_timer_stop(&ask->timer);
+    net_stream_close(stream);
+}
+
+static void ask_timer(uv_timer_t *timer)
+{
+    struct asking *ask = timer->data;
+    ask_lost(&ask->stream, UV_ETIMEDOUT);
+}
+
+static void ask_closed(struct net_stream *stream)
+{
+    struct asking *ask = container_of(stream, struct asking, stream);
+    if (!ask->connected && ask->tried < ask->count)
+        ask_next(ask);
+    else
+        uv_close((uv_handle_t *)&ask->timer, NULL);
+}
+
+static uv_buf_t ask_room(struct net_stream *stream)
+{
+    struct asking *ask = container_of(stream, struct asking, stream);
+    return uv_buf_init((char *)ask->room, sizeof ask->room);
+}
+
+/* The answer ends with the connection. */
+static void ask_read(struct net_stream *stream, struct bytes bytes)
+{
+    struct asking *ask = container_of(stream, struct asking, stream);
+    buffer_append(&ask->reply, bytes);
+    if (ask->reply.failed)
+        ask_lost(stream, UV_EOF); /* nothing of it can be an answer */
+}
+
+static uint64_t ask_left_ms(const struct asking *ask)
+{
+    uint64_t now = real_world_now();
+    return ask->deadline > now ? (ask->deadline - now) / 1000000 : 0;
+}
+
+static void ask_say(struct net_stream *stream)
+{
+    struct asking *ask = container_of(stream, struct asking, stream);
+    uint8_t raw[GREETING_SIZE + FRAME_HEADER_SIZE];
+    const struct greeting greeting = {
+        .version = LINK_VERSION, .kind = GREETING_QUESTION, .message_max = ANSWER_SIZE_MAX};
+    greeting_encode(&greeting, raw);
+    frame_encode_header(ask->question, BYTES_EMPTY, raw + GREETING_SIZE);
+    uv_buf_t vectors[] = {
+        uv_buf_init((char *)raw, sizeof raw),
+        uv_buf_init((char *)(uintptr_t)ask->question.data, (unsigned)ask->question.size)};
+    ask->connected = true;
+    uv_timer_start(&ask->timer, ask_timer, ask_left_ms(ask), 0);
+    int error = net_stream_write(stream, vectors, 2, true);
+    if (error >= 0)
+        error = net_stream_read(stream, true);
+    if (error < 0)
+        ask_lost(stream, error);
+}
+
+static void ask_written(struct net_stream *stream)
+{
+    (void)stream;
+}
+
+static const struct net_events ask_events = {.room = ask_room,
+                                             .read = ask_read,
+                                             .connected = ask_say,
+                                             .written = ask_written,
+                                             .lost = ask_lost,
+                                             .closed = ask_closed};
+
+/* Each address gets its share of the time: the first may lead nowhere. */
+static void ask_next(struct asking *ask)
+{
+    const struct sockaddr_storage *to = &ask->addresses[ask->tried];
+    uv_update_time(&ask->loop);
+    uv_timer_start(&ask->timer, ask_timer, ask_left_ms(ask) / (ask->count - ask->tried), 0);
+    ask->tried++;
+    int error =
+        net_stream_connect(&ask->stream, &ask->net, &ask->address, to, ask->tls, &ask_events);
+    if (error != 0)
+        ask_lost(&ask->stream, error);
+}
+
+/* --- What came of it --------------------------------------------------------------------------*/
+
+static enum status ask_understand(struct asking *ask, struct bytes reply, struct buffer *answer)
+{
+    struct greeting greeting;
+    struct frame_decoder decoder;
+    struct frame frame;
+    bool complete;
+    if (reply.size == 0)
+        return ask_fail(ask, STATUS_NOT_FOUND, "it is there, but gave no answer");
+    if (reply.size < GREETING_SIZE || greeting_decode(reply.data, &greeting) != STATUS_OK)
+        return ask_fail(ask, STATUS_INVALID, "it did not answer as a member");
+    if (greeting.kind != GREETING_WELCOME || greeting.version != LINK_VERSION)
+        return ask_fail(ask, STATUS_UNSUPPORTED, "it speaks another version of the link protocol");
+
+    reply = bytes_of(reply.data + GREETING_SIZE, reply.size - GREETING_SIZE);
+    frame_decoder_init(&decoder, answer->mem, ANSWER_SIZE_MAX);
+    enum status status = frame_decode(&decoder, &reply, &frame, &complete);
+    if (status != STATUS_OK || !complete)
+        status = ask_fail(ask, STATUS_CORRUPT, "its answer is damaged, or broke off");
+    else
+        buffer_append(answer, frame.head);
+    frame_decoder_release(&decoder);
+    if (answer->failed)
+        status = ask_fail(ask, STATUS_TOO_LARGE, "its answer is too long");
+    return status;
+}
+
+static enum status ask_judge(struct asking *ask, struct buffer *answer)
+{
+    if (ask->connected && ask->ended == UV_EOF)
+        return ask_understand(ask, buffer_bytes(&ask->reply), answer);
+    ask_fail(ask, STATUS_IO, ask->connected ? "no answer: " : "cannot connect: ");
+    text_add(ask->error, net_loop_why(&ask->net, ask->ended));
+    return ask->ended == UV_ETIMEDOUT ? STATUS_TIMEOUT : STATUS_IO;
+}
+
+static enum status ask_resolve(struct asking *ask)
+{
+    const char *problem = net_address_parse(ask->url, &ask->address);
+    if (problem != NULL)
+        return ask_fail(ask, STATUS_INVALID, problem);
+    if (ask->address.tls && ask->tls == NULL)
+        return ask_fail(ask, STATUS_INVALID, NO_TLS);
+    if (net_address_resolve(&ask->address, ask->addresses, &ask->count) != 0)
+        return ask_fail(ask, STATUS_IO, "cannot resolve its name");
+    return STATUS_OK;
+}
+
+enum status link_ask(const char *url, struct net_tls *tls, struct bytes question,
+                     uint64_t timeout_ms, struct buffer *answer, struct text *error)
+{
+    struct asking ask = {.url = url,
+                         .question = question,
+                         .deadline = real_world_now() + timeout_ms * 1000000,
+                         .error = error,
+                         .tls = tls};
+    if (question.size > QUESTION_SIZE_MAX)
+        return ask_fail(&ask, STATUS_TOO_LARGE, "the question is too long");
+    enum status status = ask_resolve(&ask);
+    if (status != STATUS_OK)
+        return status;
+    if (uv_loop_init(&ask.loop) != 0)
+        return ask_fail(&ask, STATUS_IO, "there is no memory to ask");
+    net_loop_init(&ask.net, &ask.loop, answer->mem);
+    buffer_init(&ask.reply, answer->mem, ASK_REPLY_MAX);
+    uv_timer_init(&ask.loop, &ask.timer);
+    ask.timer.data = &ask;
+    ask_next(&ask);
+    (void)uv_run(&ask.loop, UV_RUN_DEFAULT);
+    status = ask_judge(&ask, answer);
+    buffer_release(&ask.reply);
+    net_loop_release(&ask.net);
+    (void)uv_loop_close(&ask.loop);
+    return status;
+}
