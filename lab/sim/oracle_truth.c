@@ -323,7 +323,7 @@ static void model_cluster(struct truth *t, const struct command *command)
 
 /* A model for each service that simulated clients use. Bytes, checks and costs are taken from the
  * product's table; what a command does is written a second time, or nothing would be proved. */
-static void (*const models[SERVICES_MAX])(struct truth *t, const struct command *command) = {
+static void (*const models[SERVICES + 1])(struct truth *t, const struct command *command) = {
     [SERVICE_OF(COMMAND_PUT)] = model_kv,
     [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
     [SERVICE_OF(COMMAND_STREAM_ADD)] = stream_model_apply,

@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/codec.h"
 #include "base/containers.h"
 #include "base/hash.h"
 #include "base/mem.h"

@@ -1,22 +1,9 @@
 /* The log's clock, and the timers that run by it. */
-#include "service/clock.h"
-
 #include "service/machine_internal.h"
-#include "service/service.h"
 
 const struct clock *machine_clock(const struct machine *machine)
 {
     return &machine->clock;
-}
-
-uint64_t machine_wall(const struct machine *machine)
-{
-    return machine->wall_ms;
-}
-
-uint64_t machine_token(struct machine *machine)
-{
-    return ++machine->clock.tokens;
 }
 
 /* NULL: no service has a timer. */
@@ -24,8 +11,8 @@ static const struct service *first_due(const struct machine *machine, uint64_t *
 {
     const struct service *first = NULL;
     *ret_due = CLOCK_NEVER;
-    for (unsigned i = 0; i < SERVICES_MAX; i++) {
-        if (services[i] == NULL || services[i]->due == NULL)
+    for (unsigned i = 0; i < SERVICES; i++) {
+        if (services[i]->due == NULL)
             continue;
         uint64_t due = services[i]->due(machine);
         if (due < *ret_due) {
@@ -88,23 +75,4 @@ void stamp_store(uint8_t *at, const struct stamp *stamp)
     store_u64(at, stamp->keeper);
     store_u64(at + 8, stamp->shift);
     store_u64(at + 16, stamp->ms);
-}
-
-void clock_save(const struct clock *clock, struct buffer *buffer)
-{
-    buffer_u64(buffer, clock->now);
-    buffer_u64(buffer, clock->keeper);
-    buffer_u64(buffer, clock->shift);
-    buffer_u64(buffer, clock->base);
-    buffer_u64(buffer, clock->tokens);
-}
-
-void clock_load(struct clock *clock, struct reader *r)
-{
-    clock->now = read_u64(r);
-    clock->keeper = read_u64(r);
-    clock->shift = read_u64(r);
-    clock->base = read_u64(r);
-    clock->tokens = read_u64(r);
-    r->failed |= clock->now > CLOCK_MAX || clock->base > clock->now;
 }

@@ -39,27 +39,19 @@ struct clock {
     uint64_t keeper;
     uint64_t shift;  /* how many have begun */
     uint64_t base;   /* `now` when this one began */
-    uint64_t tokens; /* the last one that was given */
+    uint64_t tokens; /* the last one that was given: each is above all before it */
 };
 
 const struct clock *machine_clock(const struct machine *machine);
 /* When the first timer of any service is due, by the clock; or CLOCK_NEVER. */
 uint64_t machine_due(const struct machine *machine);
 
-/* For a command or a timer that is being applied: the milliseconds since 1970 at the member that
- * made its batch. They name things; they may go back, and nothing may end by them. */
-uint64_t machine_wall(const struct machine *machine);
-/* For the same: a number above all that were given before, from 1. */
-uint64_t machine_token(struct machine *machine);
-
 /* Where in a batch the stamp of its first TICK stands; 0 if it has none. */
 size_t stamp_place(struct bytes entry);
 /* Writes a stamp to such a place. */
 void stamp_store(uint8_t *at, const struct stamp *stamp);
 
-/* For the machine: applies a TICK; the clock in snapshots. */
+/* For the machine: applies a TICK. */
 void clock_tick(struct machine *machine, const struct stamp *stamp);
-void clock_save(const struct clock *clock, struct buffer *buffer);
-void clock_load(struct clock *clock, struct reader *r);
 
 #endif

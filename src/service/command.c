@@ -1,26 +1,20 @@
 /* The table of services, and what is asked of a command by way of it. */
-#include "service/service.h"
+#include "service/machine_internal.h"
 
 /* In front of a command: who asks for it. */
 #define COMMAND_BY 0x0402u
 
-const struct service *const services[SERVICES_MAX] = {
-    [SERVICE_OF(COMMAND_PUT)] = &kv_service,
-    [SERVICE_OF(COMMAND_LEASE_GRANT)] = &lease_service,
-    [SERVICE_OF(COMMAND_LESSOR)] = &cluster_service,
-    [SERVICE_OF(COMMAND_USERS)] = &users_service,
-    [SERVICE_OF(COMMAND_STREAM_ADD)] = &stream_service,
-    [SERVICE_OF(COMMAND_ZNODE_SEAT)] = &znode_service,
-    [SERVICE_OF(COMMAND_LOCK)] = &lock_service,
+const struct service *const services[SERVICES] = {
+    &kv_service,     &lease_service, &cluster_service, &users_service,
+    &stream_service, &znode_service, &lock_service,
 };
 
 const struct command_type *command_type(enum command_kind kind)
 {
-    const struct service *service =
-        SERVICE_OF(kind) < SERVICES_MAX ? services[SERVICE_OF(kind)] : NULL;
-    if (service == NULL || PLACE_OF(kind) >= service->types_count)
+    unsigned row = SERVICE_OF(kind) - 1;
+    if (row >= SERVICES || PLACE_OF(kind) >= services[row]->types_count)
         return NULL;
-    const struct command_type *type = &service->types[PLACE_OF(kind)];
+    const struct command_type *type = &services[row]->types[PLACE_OF(kind)];
     return type->level != 0 ? type : NULL;
 }
 
@@ -35,38 +29,30 @@ void command_encode(struct buffer *buffer, const struct command *command)
         buffer_varint(buffer, command->who->revision);
     }
     buffer_u16(buffer, (uint16_t)command->kind);
-    if (type != NULL && type->encode != NULL)
-        type->encode(buffer, command);
+    if (type != NULL && type->code != NULL)
+        type->code(&(struct codec){.out = buffer}, (struct command *)command);
     if (!buffer->failed)
         store_u32(buffer->data + at, (uint32_t)(buffer->size - at - 4));
 }
 
-static const struct principal *decode_principal(struct decoder *d)
-{
-    struct principal *who = arena_alloc(d->arena, sizeof *who);
-    who->name = read_sized(&d->r);
-    who->revision = read_varint(&d->r);
-    return who;
-}
-
 enum status command_decode(struct bytes encoded, struct arena *arena, struct command *ret_command)
 {
-    struct decoder d = {reader_of(encoded), arena, 0, false};
-    const struct principal *who = NULL;
-    uint16_t kind = read_u16(&d.r);
-    if (kind == COMMAND_BY) {
-        who = decode_principal(&d);
-        kind = read_u16(&d.r);
+    struct codec c = {.in = reader_of(encoded), .arena = arena};
+    memset(ret_command, 0, sizeof *ret_command);
+    ret_command->kind = read_u16(&c.in);
+    if (ret_command->kind == COMMAND_BY) {
+        struct principal *who = arena_alloc(arena, sizeof *who);
+        who->name = read_sized(&c.in);
+        who->revision = read_varint(&c.in);
+        ret_command->who = who;
+        ret_command->kind = read_u16(&c.in);
     }
-    *ret_command = (struct command){.kind = (enum command_kind)kind, .who = who};
     const struct command_type *type = command_type(ret_command->kind);
     if (type == NULL || type->apply == NULL)
-        return d.r.failed ? STATUS_INVALID : STATUS_UNSUPPORTED;
-    if (type->decode != NULL)
-        type->decode(&d, ret_command);
-    if (reader_done(&d.r))
-        return STATUS_OK;
-    return d.unsupported ? STATUS_UNSUPPORTED : STATUS_INVALID;
+        return c.in.failed ? STATUS_INVALID : STATUS_UNSUPPORTED;
+    if (type->code != NULL)
+        type->code(&c, ret_command);
+    return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
 }
 
 uint16_t command_level(const struct command *command)
@@ -79,27 +65,40 @@ uint16_t command_level(const struct command *command)
     return command->who != NULL && type->level < USERS_LEVEL ? USERS_LEVEL : type->level;
 }
 
+static const struct command *command_operation(const struct command *command, struct command *room)
+{
+    const struct command_type *type = command_type(command->kind);
+    return type != NULL && type->operation != NULL ? type->operation(command, room) : NULL;
+}
+
 enum refusal command_check_fields(const struct command *command, uint32_t txn_ops_max)
 {
     const struct command_type *type = command_type(command->kind);
     if (type == NULL)
         return REFUSAL_UNKNOWN_COMMAND;
-    return type->check != NULL ? type->check(command, txn_ops_max) : REFUSAL_NONE;
+    struct command room;
+    const struct command *operation = command_operation(command, &room);
+    enum refusal refusal =
+        operation != NULL ? operation_check(operation, txn_ops_max, 0) : REFUSAL_NONE;
+    return refusal == REFUSAL_NONE && type->check != NULL ? type->check(command) : refusal;
 }
 
 enum refusal command_check(const struct command *command, uint32_t txn_ops_max)
 {
-    const struct command_type *type = command_type(command->kind);
+    struct command room;
+    const struct command *operation = command_operation(command, &room);
     enum refusal refusal = command_check_fields(command, txn_ops_max);
-    if (refusal == REFUSAL_NONE && type != NULL && type->admit != NULL)
-        refusal = type->admit(command);
-    return refusal;
+    bool txn = operation != NULL && operation->kind == COMMAND_TXN;
+    return refusal == REFUSAL_NONE && txn ? operation_admit(operation) : refusal;
 }
 
 uint64_t command_cost(const struct command *command)
 {
     const struct command_type *type = command_type(command->kind);
-    return type != NULL && type->cost != NULL ? type->cost(command) : 0;
+    struct command room;
+    const struct command *operation = command_operation(command, &room);
+    return (operation != NULL ? operation_cost(operation, 1) : 0) +
+           (type != NULL && type->cost != NULL ? type->cost(command) : 0);
 }
 
 /* --- For the audit log ------------------------------------------------------------------------ */
@@ -119,10 +118,13 @@ void describe_value(struct text *fields, struct bytes value)
 
 void describe_text(struct text *fields, const char *name, struct bytes value)
 {
-    text_add(fields, ",\"");
-    text_add(fields, name);
-    text_add(fields, "\":");
+    text_print(fields, ",\"%s\":", name);
     describe_value(fields, value);
+}
+
+void describe_number(struct text *fields, const char *name, int64_t value)
+{
+    text_print(fields, ",\"%s\":%" PRId64, name, value);
 }
 
 void describe_range(struct text *fields, const struct key_range *range)
@@ -134,7 +136,5 @@ void describe_range(struct text *fields, const struct key_range *range)
 
 void describe_lease(struct text *fields, int64_t id)
 {
-    text_add(fields, ",\"lease\":\"");
-    text_hex(fields, (uint64_t)id);
-    text_add(fields, "\"");
+    text_print(fields, ",\"lease\":\"%" PRIx64 "\"", (uint64_t)id);
 }

@@ -106,7 +106,7 @@ struct command {
             uint64_t round; /* with the round and the era of its LESSOR: ignored if it is the */
             uint32_t era;   /* lessor no more */
         } expire;
-        struct {
+        struct command_lessor {
             uint16_t node;
             uint64_t round;
             uint32_t era; /* in which this was proposed; 0: by a program that did not say so */
@@ -117,7 +117,7 @@ struct command {
             uint64_t member;
             enum alarm_kind alarm;
         } alarm;
-        struct {
+        struct statement {
             uint64_t member;
             uint64_t slot;
             uint64_t digest;
@@ -139,6 +139,8 @@ struct command {
     };
 };
 
+/* No key and no value is larger; far above what any front lets in. */
+#define COMMAND_BYTES_MAX ((size_t)128 * 1024 * 1024)
 /* Transactions in each other: as many as etcd's 128 operations allow; and before ERA_LEVEL_LARGE.
  */
 #define COMMAND_TXN_DEPTH_MAX 129

@@ -2,10 +2,7 @@
  *
  * Nothing here may depend on anything but the entries and the state: not on who is listening (that
  * only decides whether results are built), not on time, not on addresses in memory. */
-#include "service/kv/operation.h"
 #include "service/machine_internal.h"
-#include "service/moments.h"
-#include "service/service.h"
 
 #define BATCH_FORMAT 1u
 /* A command is at least its length and its kind. */
@@ -42,6 +39,23 @@ enum status batch_header_load(struct bytes entry, struct batch_header *ret_heade
     return ret_header->count <= reader_left(&r) / COMMAND_SIZE_MIN ? STATUS_OK : STATUS_INVALID;
 }
 
+void *array_insert(struct mem *mem, void *array, uint32_t *count, uint32_t at, const void *item,
+                   size_t size)
+{
+    uint8_t *grown = mem_resize(mem, array, *count * size, (*count + 1) * size);
+    memmove(grown + (at + 1) * size, grown + at * size, (*count - at) * size);
+    memcpy(grown + at * size, item, size);
+    ++*count;
+    return grown;
+}
+
+void *array_erase(struct mem *mem, void *array, uint32_t *count, void *item, size_t size)
+{
+    uint8_t *last = (uint8_t *)array + --*count * size;
+    memmove(item, (uint8_t *)item + size, (size_t)(last - (uint8_t *)item));
+    return mem_resize(mem, array, (*count + 1) * size, *count * size);
+}
+
 struct machine *machine_new(struct mem *mem, const struct era *era)
 {
     struct machine *machine = mem_zero(mem, sizeof *machine);
@@ -51,10 +65,8 @@ struct machine *machine_new(struct mem *mem, const struct era *era)
     for (unsigned i = 0; i < KEYSPACES; i++)
         machine->keyspaces[i] = keyspace_new(mem);
     arena_init(&machine->scratch, mem);
-    for (unsigned i = 0; i < SERVICES_MAX; i++) {
-        if (services[i] != NULL && services[i]->init != NULL)
-            services[i]->init(machine);
-    }
+    buffer_init(&machine->row, mem, KEYSPACE_ROW_MAX);
+    users_init(&machine->users, mem);
     return machine;
 }
 
@@ -62,10 +74,9 @@ void machine_free(struct machine *machine)
 {
     if (machine == NULL)
         return;
-    for (unsigned i = 0; i < SERVICES_MAX; i++) {
-        if (services[i] != NULL && services[i]->release != NULL)
-            services[i]->release(machine);
-    }
+    cluster_release(machine);
+    users_release(&machine->users);
+    buffer_release(&machine->row);
     arena_release(&machine->scratch);
     store_free(machine->store);
     for (unsigned i = 0; i < KEYSPACES; i++)
@@ -83,84 +94,56 @@ void machine_listen(struct machine *machine, const struct machine_events *events
 /* --- One command --------------------------------------------------------------------------------
  */
 
-static enum refusal authorize(struct machine *machine, const struct command *command)
+/* Decodes, checks and carries out one command. */
+static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
 {
     const struct authority authority = {&machine->users, machine->store, &machine->scratch,
                                         machine->lease_writers, NULL};
-    return authorize_command(&authority, command);
-}
-
-/* Decodes, checks and carries out one command. */
-static void apply_encoded(struct machine *machine, struct bytes encoded, bool results,
-                          struct result *result)
-{
     struct command command;
-    *result = (struct result){0};
+    memset(&machine->result, 0, sizeof machine->result);
     /* What only some of the members know, none of them carries out. */
     if (command_decode(encoded, &machine->scratch, &command) != STATUS_OK ||
-        command_level(&command) > machine->era.level) {
-        result->refusal = REFUSAL_UNKNOWN_COMMAND;
-    } else {
-        result->kind = command.kind;
-        result->refusal = command_check_fields(&command, UINT32_MAX);
-        if (result->refusal == REFUSAL_NONE)
-            result->refusal = authorize(machine, &command);
-        if (result->refusal == REFUSAL_NONE && cluster_alarmed(&machine->cluster, ALARM_NO_SPACE) &&
-            command_cost(&command) > 0)
-            result->refusal = REFUSAL_NO_SPACE;
-        if (result->refusal == REFUSAL_NONE)
-            command_type(command.kind)->apply(machine, &command, results, result);
-    }
-    result->revision = store_revision(machine->store);
+        command_level(&command) > machine->era.level)
+        return REFUSAL_UNKNOWN_COMMAND;
+    machine->result.kind = command.kind;
+    enum refusal refusal = command_check_fields(&command, UINT32_MAX);
+    if (refusal == REFUSAL_NONE)
+        refusal = authorize_command(&authority, &command);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    if (cluster_alarmed(&machine->cluster, ALARM_NO_SPACE) && command_cost(&command) > 0)
+        return REFUSAL_NO_SPACE;
+    return command_type(command.kind)->apply(machine, &command);
 }
 
 /* --- One batch ----------------------------------------------------------------------------------
  */
 
-static uint32_t session_place(const struct machine *machine, uint16_t origin)
-{
-    uint32_t low = 0;
-    uint32_t high = machine->sessions_count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        if (machine->sessions[middle].origin < origin)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
 struct session *machine_session_open(struct machine *machine, uint16_t origin)
 {
-    uint32_t at = session_place(machine, origin);
-    uint32_t count = machine->sessions_count;
-    if (at < count && machine->sessions[at].origin == origin)
-        return &machine->sessions[at];
-    machine->sessions =
-        mem_resize(machine->mem, machine->sessions, count * sizeof *machine->sessions,
-                   (count + 1) * sizeof *machine->sessions);
-    memmove(machine->sessions + at + 1, machine->sessions + at,
-            (count - at) * sizeof *machine->sessions);
-    machine->sessions[at] = (struct session){.origin = origin};
-    machine->sessions_count++;
+    const struct session fresh = {.origin = origin};
+    uint32_t at = machine->sessions_count; /* from behind: members that have left lie in front */
+    while (at > 0 && machine->sessions[at - 1].origin >= origin)
+        at--;
+    if (at == machine->sessions_count || machine->sessions[at].origin != origin)
+        machine->sessions = array_insert(machine->mem, machine->sessions, &machine->sessions_count,
+                                         at, &fresh, sizeof fresh);
     return &machine->sessions[at];
 }
 
 uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_t incarnation)
 {
-    uint32_t at = session_place(machine, origin);
-    if (at == machine->sessions_count || machine->sessions[at].origin != origin ||
-        machine->sessions[at].incarnation != incarnation)
-        return 0;
-    return machine->sessions[at].sequence;
+    for (uint32_t i = machine->sessions_count; i-- > 0;) {
+        if (machine->sessions[i].origin == origin &&
+            machine->sessions[i].incarnation == incarnation)
+            return machine->sessions[i].sequence;
+    }
+    return 0;
 }
 
 /* Do the commands fill the entry exactly? */
-static bool batch_framed(struct bytes entry, uint32_t count)
+static bool batch_framed(struct reader r, uint32_t count)
 {
-    struct reader r = reader_of(entry);
-    read_bytes(&r, BATCH_HEADER_SIZE);
     for (uint32_t i = 0; i < count && !r.failed; i++)
         read_bytes(&r, read_u32(&r));
     return reader_done(&r);
@@ -182,8 +165,7 @@ static enum batch_outcome batch_admit(struct machine *machine, const struct batc
     return BATCH_APPLIED;
 }
 
-static void batch_apply(struct machine *machine, const struct batch_header *header,
-                        struct bytes entry, bool own)
+static void batch_apply(struct machine *machine, const struct batch_header *header, struct reader r)
 {
     const struct machine_events *events = &machine->events;
     int64_t revision = store_revision(machine->store);
@@ -191,14 +173,13 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
     machine->wall_ms = header->wall_ms;
     machine->batch_work = 0;
     moments_open(machine, header);
-    struct reader r = reader_of(entry);
-    read_bytes(&r, BATCH_HEADER_SIZE);
     for (uint32_t i = 0; i < header->count; i++) {
-        struct result result;
-        apply_encoded(machine, read_bytes(&r, read_u32(&r)), own, &result);
-        machine->digest = hash_fold(machine->digest, (uint64_t)result.refusal);
-        if (own && events->on_result != NULL)
-            events->on_result(events->owner, header->sequence, i, &result);
+        struct result *result = &machine->result;
+        result->refusal = apply_encoded(machine, read_bytes(&r, read_u32(&r)));
+        result->revision = store_revision(machine->store);
+        machine->digest = hash_fold(machine->digest, (uint64_t)result->refusal);
+        if (machine->answers && events->on_result != NULL)
+            events->on_result(events->owner, header->sequence, i, result);
         arena_reset(&machine->scratch);
     }
     moments_note(machine, header, revision);
@@ -206,46 +187,34 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
 
 /* Digests are compared wherever they stand. Saying one twice does nothing, and a member whose log
  * differs may find no batch in its turn any more: then nothing else could tell it. */
-static void batch_hear(struct machine *machine, const struct batch_header *header,
-                       struct bytes entry)
+static void batch_hear(struct machine *machine, const struct batch_header *header, struct reader r)
 {
-    struct reader r = reader_of(entry);
-    read_bytes(&r, BATCH_HEADER_SIZE);
     for (uint32_t i = 0; i < header->count; i++) {
         struct command command;
         if (command_decode(read_bytes(&r, read_u32(&r)), &machine->scratch, &command) ==
                 STATUS_OK &&
             command.kind == COMMAND_DIGEST)
-            command_type(COMMAND_DIGEST)->apply(machine, &command, false, &(struct result){0});
+            command_type(COMMAND_DIGEST)->apply(machine, &command);
     }
-}
-
-/* Is this the listener's own batch, whose results it waits for? */
-static bool batch_own(const struct machine *machine, const struct batch_header *header)
-{
-    return machine->listening && header->origin == machine->events.node &&
-           header->incarnation == machine->events.incarnation;
 }
 
 static enum batch_outcome machine_apply_batch(struct machine *machine, struct bytes entry)
 {
+    const struct machine_events *events = &machine->events;
+    const struct reader commands = reader_of(bytes_from(entry, BATCH_HEADER_SIZE));
     struct batch_header header;
-    if (batch_header_load(entry, &header) != STATUS_OK) {
-        machine->invalid_batches++;
+    if (batch_header_load(entry, &header) != STATUS_OK)
         return BATCH_INVALID;
-    }
-    bool own = batch_own(machine, &header);
-    enum batch_outcome outcome = BATCH_INVALID;
-    if (batch_framed(entry, header.count))
-        outcome = batch_admit(machine, &header);
-    else
-        machine->invalid_batches++;
+    machine->answers = machine->listening && header.origin == events->node &&
+                       header.incarnation == events->incarnation;
+    enum batch_outcome outcome =
+        batch_framed(commands, header.count) ? batch_admit(machine, &header) : BATCH_INVALID;
     if (outcome == BATCH_APPLIED)
-        batch_apply(machine, &header, entry, own);
+        batch_apply(machine, &header, commands);
     else if (outcome != BATCH_INVALID)
-        batch_hear(machine, &header, entry);
-    if (own && machine->events.on_batch != NULL)
-        machine->events.on_batch(machine->events.owner, header.sequence, outcome);
+        batch_hear(machine, &header, commands);
+    if (machine->answers && events->on_batch != NULL)
+        events->on_batch(events->owner, header.sequence, outcome);
     return outcome;
 }
 
@@ -255,13 +224,14 @@ void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry)
     machine->digest = hash_fold(machine->digest, slot);
     if (entry.size > 0) {
         enum batch_outcome outcome = machine_apply_batch(machine, entry);
+        machine->invalid_batches += outcome == BATCH_INVALID;
         machine->digest = hash_fold(machine->digest, (uint64_t)outcome << 32 | crc32c(0, entry));
         arena_reset(&machine->scratch);
     }
     machine->slot = slot;
     if (slot % MACHINE_DIGEST_INTERVAL == 0) {
         struct digest_point point = {slot, machine_digest(machine)};
-        machine->points[machine->points_count++ % DIGEST_POINTS] = point;
+        machine->points[slot / MACHINE_DIGEST_INTERVAL % DIGEST_POINTS] = point;
     }
 }
 
@@ -297,19 +267,6 @@ bool machine_needs_time(const struct machine *machine)
     return rows > 0;
 }
 
-void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,
-                      uint64_t budget, struct result *ret_result)
-{
-    struct command command = {.kind = COMMAND_TXN, .txn = *txn};
-    enum refusal refusal = command_check_fields(&command, UINT32_MAX);
-    if (refusal == REFUSAL_NONE) {
-        txn_read(machine->store, txn, arena, budget, ret_result);
-        return;
-    }
-    *ret_result = (struct result){
-        .kind = COMMAND_TXN, .refusal = refusal, .revision = store_revision(machine->store)};
-}
-
 /* What is not used adds nothing: members that do not know it have the same digest. */
 uint64_t machine_digest(const struct machine *machine)
 {
@@ -326,10 +283,8 @@ uint64_t machine_digest(const struct machine *machine)
 
 void machine_digest_point(const struct machine *machine, uint64_t *ret_slot, uint64_t *ret_digest)
 {
-    struct digest_point none = {0};
-    const struct digest_point *point = &none;
-    if (machine->points_count > 0)
-        point = &machine->points[(machine->points_count - 1) % DIGEST_POINTS];
+    const struct digest_point *point =
+        &machine->points[machine->slot / MACHINE_DIGEST_INTERVAL % DIGEST_POINTS];
     *ret_slot = point->slot;
     *ret_digest = point->digest;
 }
@@ -356,26 +311,6 @@ const struct users *machine_users(const struct machine *machine)
     return &machine->users;
 }
 
-enum status machine_take_users(struct machine *machine, const struct users *users)
-{
-    struct buffer whole;
-    uint64_t size;
-    uint64_t digest = users_digest(users, &size);
-    ensure(machine->slot == 0 && machine->users.users_count + machine->users.roles_count == 0);
-    if (size > USERS_BYTES_MAX)
-        return STATUS_TOO_LARGE;
-    buffer_init(&whole, machine->mem, SIZE_MAX / 2);
-    users_save(users, &whole);
-    struct reader r = reader_of(buffer_bytes(&whole));
-    users_load(&r, &machine->users);
-    bool done = reader_done(&r);
-    buffer_release(&whole);
-    if (machine->era.level < USERS_LEVEL) /* or a snapshot would leave them out */
-        machine->era.level = USERS_LEVEL;
-    machine->digest = hash_fold(machine->digest, digest);
-    return done ? STATUS_OK : STATUS_INVALID;
-}
-
 const struct era *machine_era(const struct machine *machine)
 {
     return &machine->era;
@@ -389,8 +324,8 @@ uint64_t machine_term(const struct machine *machine)
 
 uint16_t machine_lessor(const struct machine *machine, uint64_t *ret_round)
 {
-    *ret_round = machine->cluster.lessor_round;
-    return machine->cluster.lessor;
+    *ret_round = machine->cluster.lessor.round;
+    return machine->cluster.lessor.node;
 }
 
 uint64_t machine_invalid_batches(const struct machine *machine)

@@ -6,7 +6,6 @@
  * era's level, and what came with a level is there from that level on.
  * Whoever knows less refuses the file for its number, and does not misread it. */
 #include "service/machine_internal.h"
-#include "service/service.h"
 
 #define RECORD_MACHINE 16u
 #define RECORD_ROW 17u
@@ -16,6 +15,49 @@
 #define SLICE_ROWS 2048u
 #define MACHINE_RECORD_MAX ((size_t)64 * 1024 * 1024)
 
+static void code_sessions(struct codec *c, struct machine *machine)
+{
+    uint32_t count = machine->sessions_count;
+    code_u32(c, &count);
+    for (uint32_t i = 0; i < count && !c->in.failed; i++) {
+        uint16_t origin = codec_reads(c) ? 0 : machine->sessions[i].origin;
+        code_u16(c, &origin);
+        code_check(c, i == 0 || origin > machine->sessions[i - 1].origin);
+        struct session *session = machine_session_open(machine, origin);
+        code_u64(c, &session->incarnation);
+        code_u64(c, &session->sequence);
+    }
+}
+
+/* The first record, behind its kind and format. It ends with how many rows follow it. */
+static void code_machine(struct codec *c, struct machine *machine, uint8_t kind, uint16_t format,
+                         uint64_t *rows)
+{
+    struct clock *clock = &machine->clock;
+    if (kind == RECORD_MACHINE) {
+        code_u64(c, &machine->slot);
+        code_u64(c, &machine->digest);
+        code_u64(c, &machine->invalid_batches);
+        code_sessions(c, machine);
+        code_cluster(c, machine, format);
+        if (format >= FORMAT_BEFORE_LEVELS + USERS_LEVEL)
+            code_users(c, &machine->users);
+    }
+    if (format < FORMAT_BEFORE_LEVELS + CLOCK_LEVEL)
+        return;
+    if (kind == RECORD_MACHINE)
+        code_u64(c, &machine->moment_ms);
+    code_u64(c, &clock->now);
+    code_u64(c, &clock->keeper);
+    code_u64(c, &clock->shift);
+    code_u64(c, &clock->base);
+    code_u64(c, &clock->tokens);
+    code_check(c, clock->now <= CLOCK_MAX && clock->base <= clock->now);
+    code_u64(c, rows);
+}
+
+/* --- Saving ----------------------------------------------------------------------------------- */
+
 struct machine_saver {
     struct mem *mem;
     struct store_saver *store;                   /* NULL: only the extras */
@@ -23,60 +65,31 @@ struct machine_saver {
     struct buffer record;                        /* empty once it is out */
 };
 
-/* The clock, and how many rows follow of the keyspaces from `first` on. Returns their bytes. */
-static uint64_t save_extras(struct machine_saver *saver, struct machine *machine, unsigned first)
-{
-    uint64_t rows = 0;
-    uint64_t content = 0;
-    for (unsigned i = first; i < KEYSPACES; i++) {
-        saver->keyspaces[i] = keyspace_save(machine->keyspaces[i]);
-        rows += keyspace_rows(machine->keyspaces[i]);
-        content += keyspace_content(machine->keyspaces[i]);
-    }
-    clock_save(&machine->clock, &saver->record);
-    buffer_u64(&saver->record, rows);
-    return rows * ROW_HEAD_SIZE + content;
-}
-
-static void save_record(struct machine_saver *saver, struct machine *machine)
-{
-    struct buffer *buffer = &saver->record;
-    buffer_u64(buffer, machine->slot);
-    buffer_u64(buffer, machine->digest);
-    buffer_u64(buffer, machine->invalid_batches);
-    buffer_u32(buffer, machine->sessions_count);
-    for (uint32_t i = 0; i < machine->sessions_count; i++) {
-        buffer_u16(buffer, machine->sessions[i].origin);
-        buffer_u64(buffer, machine->sessions[i].incarnation);
-        buffer_u64(buffer, machine->sessions[i].sequence);
-    }
-    for (unsigned i = 0; i < SERVICES_MAX; i++) {
-        if (services[i] != NULL && services[i]->save != NULL &&
-            services[i]->level <= machine->era.level)
-            services[i]->save(machine, buffer);
-    }
-    if (machine->era.level >= CLOCK_LEVEL) {
-        buffer_u64(buffer, machine->moment_ms);
-        (void)save_extras(saver, machine, 0);
-    }
-}
-
-static struct machine_saver *saver_new(const struct machine *machine, uint8_t kind)
+/* With the keyspaces from `first` on. Adds their bytes, and the first record's, to `*size`. */
+static struct machine_saver *saver_new(struct machine *machine, uint8_t kind, unsigned first,
+                                       uint64_t *size)
 {
     struct machine_saver *saver = mem_zero(machine->mem, sizeof *saver);
+    uint16_t format = (uint16_t)(FORMAT_BEFORE_LEVELS + machine->era.level);
+    uint64_t rows = 0;
     saver->mem = machine->mem;
+    saver->store = kind == RECORD_MACHINE ? store_save(machine->store) : NULL;
+    for (unsigned i = first; i < KEYSPACES && machine->era.level >= CLOCK_LEVEL; i++) {
+        saver->keyspaces[i] = keyspace_save(machine->keyspaces[i]);
+        rows += keyspace_rows(machine->keyspaces[i]);
+        *size += keyspace_content(machine->keyspaces[i]);
+    }
     buffer_init(&saver->record, machine->mem, MACHINE_RECORD_MAX);
     buffer_u8(&saver->record, kind);
-    buffer_u16(&saver->record, (uint16_t)(FORMAT_BEFORE_LEVELS + machine->era.level));
+    buffer_u16(&saver->record, format);
+    code_machine(&(struct codec){.out = &saver->record}, machine, kind, format, &rows);
+    *size += sizeof(uint32_t) + saver->record.size + rows * ROW_HEAD_SIZE;
     return saver;
 }
 
 struct machine_saver *machine_save(struct machine *machine)
 {
-    struct machine_saver *saver = saver_new(machine, RECORD_MACHINE);
-    saver->store = store_save(machine->store);
-    save_record(saver, machine);
-    return saver;
+    return saver_new(machine, RECORD_MACHINE, 0, &(uint64_t){0});
 }
 
 struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret_size)
@@ -84,10 +97,7 @@ struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret
     *ret_size = 0;
     if (machine->clock.shift == 0 && !machine_needs_time(machine))
         return NULL;
-    struct machine_saver *saver = saver_new(machine, RECORD_EXTRAS);
-    *ret_size = save_extras(saver, machine, KEYSPACE_FIRST_SERVICE);
-    *ret_size += sizeof(uint32_t) + saver->record.size;
-    return saver;
+    return saver_new(machine, RECORD_EXTRAS, KEYSPACE_FIRST_SERVICE, ret_size);
 }
 
 /* False: that was all of this keyspace. */
@@ -170,33 +180,6 @@ struct machine_loader *machine_load(struct machine *machine, uint16_t level)
     return loader;
 }
 
-static void load_sessions(struct reader *r, struct machine *machine)
-{
-    uint32_t count = read_u32(r);
-    for (uint32_t i = 0; i < count && !r->failed; i++) {
-        uint16_t origin = read_u16(r);
-        struct session session = {origin, read_u64(r), read_u64(r)};
-        if (i > 0 && origin <= machine->sessions[machine->sessions_count - 1].origin)
-            r->failed = true;
-        if (!r->failed)
-            *machine_session_open(machine, origin) = session;
-    }
-}
-
-static void load_machine(struct reader *r, struct machine *machine, uint16_t format, uint16_t level)
-{
-    machine->slot = read_u64(r);
-    machine->digest = read_u64(r);
-    machine->invalid_batches = read_u64(r);
-    load_sessions(r, machine);
-    for (unsigned i = 0; i < SERVICES_MAX; i++) {
-        if (services[i] != NULL && services[i]->load != NULL && services[i]->level <= level)
-            services[i]->load(machine, r, format);
-    }
-    if (level >= CLOCK_LEVEL)
-        machine->moment_ms = read_u64(r);
-}
-
 static enum status load_first(struct machine_loader *loader, struct reader *r)
 {
     struct machine *machine = loader->machine;
@@ -207,15 +190,11 @@ static enum status load_first(struct machine_loader *loader, struct reader *r)
         return STATUS_INVALID;
     if (level > loader->level)
         return STATUS_UNSUPPORTED;
-    if (kind == RECORD_MACHINE)
-        load_machine(r, machine, format, level);
-    else if (machine->era.level < level)
+    if (kind == RECORD_EXTRAS && machine->era.level < level)
         machine->era.level = level;
-    if (level >= CLOCK_LEVEL) {
-        clock_load(&machine->clock, r);
-        loader->rows = read_u64(r);
-    }
-    return reader_done(r) ? STATUS_OK : STATUS_INVALID;
+    struct codec c = {.in = *r};
+    code_machine(&c, machine, kind, format, &loader->rows);
+    return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
 }
 
 static enum status load_row(struct machine_loader *loader, struct reader *r)
@@ -223,7 +202,7 @@ static enum status load_row(struct machine_loader *loader, struct reader *r)
     uint8_t kind = read_u8(r);
     uint8_t id = read_u8(r);
     struct bytes key = read_bytes(r, read_u32(r));
-    struct bytes value = read_bytes(r, reader_left(r));
+    struct bytes value = read_rest(r);
     if (r->failed || kind != RECORD_ROW || id >= KEYSPACES || key.size == 0 ||
         key.size + value.size >= KEYSPACE_ROW_MAX)
         return STATUS_INVALID;
@@ -234,45 +213,19 @@ static enum status load_row(struct machine_loader *loader, struct reader *r)
     return keyspace_rows(keyspace) > before ? STATUS_OK : STATUS_INVALID; /* no key comes twice */
 }
 
-/* Collects the first record, or a row's; returns how much of the piece belongs to it. */
-static size_t load_collect(struct machine_loader *loader, struct bytes piece)
-{
-    struct buffer *record = &loader->record;
-    size_t used = 0;
-    while (used < piece.size && record->size < 4)
-        buffer_u8(record, piece.data[used++]);
-    if (record->size < 4)
-        return used;
-    uint64_t whole = 4 + (uint64_t)load_u32(record->data);
-    if (whole > MACHINE_RECORD_MAX) {
-        loader->status = STATUS_INVALID;
-        return used;
-    }
-    size_t missing = (size_t)whole - record->size;
-    size_t more = missing < piece.size - used ? missing : piece.size - used;
-    buffer_append(record, bytes_of(piece.data + used, more));
-    if (record->size == whole) {
-        struct reader r = reader_of(bytes_of(record->data + 4, record->size - 4));
-        loader->status = loader->begun ? load_row(loader, &r) : load_first(loader, &r);
-        loader->begun = true;
-        buffer_clear(record);
-    }
-    return used + more;
-}
-
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece)
 {
-    size_t used = 0;
-    while (loader->status == STATUS_OK && used < piece.size) {
-        struct bytes rest = bytes_of(piece.data + used, piece.size - used);
-        if (!loader->begun || loader->rows > 0) {
-            used += load_collect(loader, rest);
-        } else {
-            loader->status =
-                loader->store != NULL ? store_load_piece(loader->store, rest) : STATUS_INVALID;
-            used = piece.size;
-        }
+    struct reader r;
+    while (loader->status == STATUS_OK && (!loader->begun || loader->rows > 0) &&
+           store_next_record(&loader->record, &piece, &r)) {
+        loader->status = loader->begun ? load_row(loader, &r) : load_first(loader, &r);
+        loader->begun = true;
     }
+    if (loader->record.failed)
+        loader->status = STATUS_INVALID;
+    if (loader->status == STATUS_OK && piece.size > 0)
+        loader->status =
+            loader->store != NULL ? store_load_piece(loader->store, piece) : STATUS_INVALID;
     return loader->status;
 }
 
@@ -283,12 +236,9 @@ enum status machine_load_end(struct machine_loader *loader)
     enum status status = loader->status;
     if (status == STATUS_OK && (end != STATUS_OK || !loader->begun || loader->rows > 0))
         status = STATUS_INVALID;
-    for (unsigned i = 0; i < SERVICES_MAX && status == STATUS_OK; i++) {
-        if (services[i] != NULL && services[i]->loaded != NULL)
-            status = services[i]->loaded(machine);
-        if (status == STATUS_OK && loader->store == NULL && services[i] != NULL &&
-            services[i]->restored != NULL)
-            services[i]->restored(machine);
+    for (unsigned i = 0; i < SERVICES && status == STATUS_OK; i++) {
+        if (services[i]->loaded != NULL)
+            status = services[i]->loaded(machine, loader->store == NULL);
     }
     buffer_release(&loader->record);
     mem_free(machine->mem, loader, sizeof *loader);

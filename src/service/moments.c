@@ -1,8 +1,6 @@
 /* Moments are kept in runs, each a row of a keyspace. Its key is the moment and the revision behind
  * which it begins. Its value has three varints for each batch that made revisions: how many, how
  * much later, how uncertain. That is about six bytes a batch. */
-#include "service/moments.h"
-
 #include "service/machine_internal.h"
 
 #define KEY_SIZE 16u

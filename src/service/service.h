@@ -4,7 +4,6 @@
 #ifndef SYNOD_SERVICE_SERVICE_H
 #define SYNOD_SERVICE_SERVICE_H
 
-#include "service/decoder.h"
 #include "service/lock/keys.h"
 #include "service/machine.h"
 #include "service/moments.h"
@@ -12,26 +11,25 @@
 #include "service/users/authorize.h"
 #include "service/znode/read.h"
 
-/* One kind of command. The machine calls decode, check, authorize, cost and apply in this order,
+/* One kind of command. The machine calls code, check, authorize, cost and apply in this order,
  * and stops at the first that refuses. */
 struct command_type {
-    /* What follows the kind. Decoding fills a zeroed command, and fails the reader for bytes that
-     * encoding does not make. NULL: nothing follows. */
-    void (*encode)(struct buffer *buffer, const struct command *command);
-    void (*decode)(struct decoder *d, struct command *command);
-    /* What is refused whatever the state. Asked before proposing, and again when applying (with no
-     * limit), for the entry may come from a member that did not check. NULL: nothing. */
-    enum refusal (*check)(const struct command *command, uint32_t txn_ops_max);
-    /* After `check` and only before proposing: what is too slow to ask twice. NULL: nothing. */
-    enum refusal (*admit)(const struct command *command);
+    /* What follows the kind, both ways. Reading fills a zeroed command, and fails for bytes that
+     * writing does not make. NULL: nothing follows. */
+    void (*code)(struct codec *c, struct command *command);
+    /* The operation on keys (kv/operation.h) that it is or carries, made in `room` if need be; or
+     * NULL. That is checked first, and its cost is added. */
+    const struct command *(*operation)(const struct command *command, struct command *room);
+    /* What is refused whatever the state. Asked before proposing, and again when applying, for the
+     * entry may come from a member that did not check. NULL: nothing. */
+    enum refusal (*check)(const struct command *command);
     /* Asked only while users are enabled. NULL: authorize_administration. */
     enum refusal (*authorize)(const struct authority *authority, const struct command *command);
     /* Bytes that it adds at most. NULL, or 0: it goes on when the quota is used up. */
     uint64_t (*cost)(const struct command *command);
-    /* Carries it out, or sets result->refusal and changes nothing. Without `results` nobody reads
-     * more than the refusal; the state must not depend on that. NULL: not a command by itself. */
-    void (*apply)(struct machine *machine, const struct command *command, bool results,
-                  struct result *result);
+    /* Carries it out and fills in machine->result, or refuses and changes nothing. NULL: not a
+     * command by itself. */
+    enum refusal (*apply)(struct machine *machine, const struct command *command);
     /* What it is about: never a value or a password. NULL: nothing. */
     void (*describe)(struct text *fields, const struct command *command);
     uint16_t level; /* with which it came (quorum/era.h); 0: there is no such command */
@@ -45,53 +43,16 @@ struct command_type {
 };
 
 /* A kind's high byte is its service, and its low byte its place there. */
+#define SERVICES 7u /* numbered from 1 */
 #define SERVICE_OF(kind) ((unsigned)(kind) >> 8)
 #define PLACE_OF(kind) (0xffu & (unsigned)(kind))
-
-struct service {
-    const struct command_type *types; /* by PLACE_OF */
-    uint32_t types_count;
-
-    /* State outside the keyspaces; each of these may be NULL. */
-    void (*init)(struct machine *machine);
-    void (*release)(struct machine *machine);
-    /* Its part of the machine's record in a snapshot, which is made at once: it must be small.
-     * Loading fails the reader for what saving does not make. */
-    void (*save)(const struct machine *machine, struct buffer *buffer);
-    void (*load)(struct machine *machine, struct reader *r, uint16_t format);
-    uint16_t level; /* from which on snapshots have that part; 0: all have */
-    /* The whole snapshot is there: derives what it keeps in memory from the keyspaces. INVALID if
-     * they hold what it never writes. */
-    enum status (*loaded)(struct machine *machine);
-    /* After that, if it was a backup: clients may have seen a later state, of another cluster. */
-    void (*restored)(struct machine *machine);
-    /* An ERA was applied. */
-    void (*era_begun)(struct machine *machine);
-
-    /* Timers, both or neither: when its first is due by the log's clock, or CLOCK_NEVER; and
-     * running that one, which ends it and returns for how many of CLOCK_TIMERS_MAX it counts, at
-     * least 1. They are kept in the service's keyspace. */
-    uint64_t (*due)(const struct machine *machine);
-    uint32_t (*fire)(struct machine *machine);
-};
-
-/* By SERVICE_OF, which is also their order in a snapshot; NULL where there is none. */
-#define SERVICES_MAX 8u
-extern const struct service *const services[SERVICES_MAX];
-
-extern const struct service kv_service;
-extern const struct service lease_service;
-extern const struct service cluster_service;
-extern const struct service users_service;
-extern const struct service lock_service;
-extern const struct service stream_service;
-extern const struct service znode_service;
 
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);
 
 /* For the audit log: members of a JSON object, each behind a comma. */
 void describe_text(struct text *fields, const char *name, struct bytes value);
+void describe_number(struct text *fields, const char *name, int64_t value);
 void describe_range(struct text *fields, const struct key_range *range);
 void describe_lease(struct text *fields, int64_t id);
 /* A JSON string alone. What is too long is cut: nobody hides what he does behind a long key. */

@@ -11,6 +11,16 @@
 
 #define HASH_BYTES_A_VERSION 1024u /* are hashed in about the time in which one is freed */
 
+/* It is out of the history. The oldest version of a key that has left the tree takes it along. */
+static void compaction_free(struct store *store, struct version *v)
+{
+    if (v->prev == NULL && v->key->newest == NULL)
+        key_free(&store->mem, v->key);
+    store->garbage -= version_cost(v);
+    version_free(&store->mem, v);
+    store->counts.compacted++;
+}
+
 /* Marks the version for the pass to free when it comes by; one that earlier passes left is behind
  * the pass's end, and is freed now. */
 static void compaction_drop(struct store *store, struct history_place *place, struct version *v)
@@ -21,34 +31,15 @@ static void compaction_drop(struct store *store, struct history_place *place, st
     }
     ensure(v->prev == NULL && !version_tombstone(v));
     struct history_place at = history_seek(&store->history, v->mod, v->sub);
-    struct history_place next = at;
-    struct version *found = history_next(&store->history, &next);
+    struct version *found = history_next(&store->history, &at);
     ensure(found == v);
-    at = (struct history_place){next.chunk, next.index - 1};
+    at.index--;
     history_remove(&store->history, &at);
     if (at.chunk == place->chunk)
         place->index--;
     else if (at.chunk + 1 < place->chunk && history_tidy(&store->history, at.chunk))
         place->chunk--;
-    if (v->key->newest == NULL)
-        key_free(&store->mem, v->key);
-    store->garbage -= version_cost(v);
-    version_free(&store->mem, v);
-    store->counts.compacted++;
-}
-
-/* Frees the version behind the place. */
-static void compaction_free(struct store *store, struct history_place *place, struct version *v)
-{
-    history_remove(&store->history, place);
-    struct version *prev = v->prev;
-    if (prev != NULL)
-        compaction_drop(store, place, prev);
-    else if (v->key->newest == NULL)
-        key_free(&store->mem, v->key);
-    store->garbage -= version_cost(v);
-    version_free(&store->mem, v);
-    store->counts.compacted++;
+    compaction_free(store, v);
 }
 
 /* A deletion older than the target: nobody can ask for it any more. */
@@ -67,18 +58,19 @@ static void compaction_tombstone(struct store *store, struct version *v)
 
 static void compaction_visit(struct store *store, struct history_place *place, struct version *v)
 {
+    struct version *prev = v->prev;
     bool garbage = (v->flags & VERSION_GARBAGE) != 0;
     bool seen = v->mod == store->compaction.target;
     if (!garbage && (!version_tombstone(v) || seen)) {
-        struct version *prev = v->prev;
         v->prev = NULL;
-        if (prev != NULL)
-            compaction_drop(store, place, prev);
-        return;
+    } else {
+        if (!garbage)
+            compaction_tombstone(store, v);
+        history_remove(&store->history, place);
+        compaction_free(store, v);
     }
-    if (!garbage)
-        compaction_tombstone(store, v);
-    compaction_free(store, place, v);
+    if (prev != NULL)
+        compaction_drop(store, place, prev);
 }
 
 /* The chunks around the end of the pass were thinned while it stood in them: tidied last. */

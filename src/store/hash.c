@@ -1,7 +1,5 @@
 /* Hashing in slices, along the history. A version goes in as etcd keeps it in its database
  * (src/bolt/README.md): its place, then its pair as a protocol buffer. */
-#include "store/hash.h"
-
 #include "store/store_internal.h"
 
 #define LINK_COST 32u /* of a step along the versions of a key */

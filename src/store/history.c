@@ -2,11 +2,6 @@
  * that searches need no special case and tidying can wait for a convenient moment. */
 #include "store/history.h"
 
-void history_init(struct history *history, struct mem *mem)
-{
-    *history = (struct history){.mem = mem};
-}
-
 void history_release(struct history *history)
 {
     for (size_t i = 0; i < history->count; i++) {
@@ -16,7 +11,6 @@ void history_release(struct history *history)
         mem_free(history->mem, chunk, sizeof *chunk);
     }
     mem_free(history->mem, history->chunks, history->capacity * sizeof *history->chunks);
-    history_init(history, history->mem);
 }
 
 static struct history_chunk *history_add_chunk(struct history *history, const struct version *first)
@@ -42,7 +36,6 @@ void history_append(struct history *history, struct version *version)
     if (last == NULL || last->count == HISTORY_CHUNK)
         last = history_add_chunk(history, version);
     last->versions[last->count++] = version;
-    history->versions++;
 }
 
 static bool before(int64_t mod_a, uint32_t sub_a, int64_t mod_b, uint32_t sub_b)
@@ -110,7 +103,6 @@ void history_remove(struct history *history, const struct history_place *place)
     struct history_chunk *chunk = history->chunks[place->chunk];
     ensure(place->index < chunk->count);
     chunk->count--;
-    history->versions--;
     memmove(chunk->versions + place->index, chunk->versions + place->index + 1,
             (chunk->count - place->index) * sizeof chunk->versions[0]);
 }

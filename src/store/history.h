@@ -16,12 +16,11 @@ struct history_chunk {
     struct version *versions[HISTORY_CHUNK];
 };
 
-struct history {
+struct history { /* all zero but `mem`: empty */
     struct mem *mem;
     struct history_chunk **chunks;
     size_t count; /* chunks */
     size_t capacity;
-    uint64_t versions;
 };
 
 /* A place before a version, or at the end. Chunks between places may be empty. */
@@ -30,7 +29,6 @@ struct history_place {
     uint32_t index;
 };
 
-void history_init(struct history *history, struct mem *mem);
 /* Frees chunks and versions. */
 void history_release(struct history *history);
 void history_append(struct history *history, struct version *version);

@@ -31,7 +31,7 @@ struct keyspace *keyspace_new(struct mem *mem);
 /* Savers may outlive it: they can only be ended then. */
 void keyspace_free(struct keyspace *keyspace);
 
-/* False: there is no such row. The value is borrowed as a row's is. */
+/* False: there is no such row, and the value is empty. It is borrowed as a row's is. */
 bool keyspace_get(const struct keyspace *keyspace, struct bytes key, struct bytes *ret_value);
 /* The first row that is not before `key`; the last one that is before it. False: there is none. */
 bool keyspace_seek(const struct keyspace *keyspace, struct bytes key, struct row *ret_row);

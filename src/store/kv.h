@@ -16,6 +16,13 @@ struct kv {
     int64_t lease; /* 0: none */
 };
 
+/* A version with its place in the history. */
+struct store_change {
+    struct kv kv; /* of a deletion: its key and its revision */
+    uint32_t sub; /* order within the revision */
+    bool deletion;
+};
+
 /* Which keys: as etcd says it. end empty: exactly `key`. end = "\0": every key >= key. Otherwise
  * [key, end); an end that is not behind the key is an empty range, not an error. */
 struct key_range {
@@ -23,7 +30,16 @@ struct key_range {
     struct bytes end;
 };
 
-bool key_range_single(const struct key_range *range);
+static inline bool key_range_single(const struct key_range *range)
+{
+    return range->end.size == 0;
+}
+
+static inline bool key_range_endless(const struct key_range *range)
+{
+    return range->end.size == 1 && range->end.data[0] == 0;
+}
+
 bool key_range_contains(const struct key_range *range, struct bytes key);
 
 enum sort_order {

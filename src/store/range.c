@@ -1,27 +1,39 @@
 /* Reading: ranges at any revision that is not compacted, with etcd's sorting, filters and counts.
  */
-#include "store/range.h"
 #include "store/store_internal.h"
+
+bool key_range_contains(const struct key_range *range, struct bytes key)
+{
+    if (key_range_single(range))
+        return bytes_equal(range->key, key);
+    return bytes_compare(range->key, key) <= 0 &&
+           (key_range_endless(range) || bytes_compare(key, range->end) < 0);
+}
 
 uint64_t store_count(const struct store *store, const struct key_range *range)
 {
-    if (key_range_single(range)) {
-        struct tree_path path;
-        const struct key *key = tree_find(&store->keys, range->key, &path);
-        return key != NULL && !version_tombstone(key->newest);
-    }
+    if (key_range_single(range))
+        return store_living(store, range->key) != NULL;
     uint64_t before = tree_rank(&store->keys, range->key);
-    bool endless = range->end.size == 1 && range->end.data[0] == 0;
-    uint64_t end = endless ? store->keys.live : tree_rank(&store->keys, range->end);
+    uint64_t end =
+        key_range_endless(range) ? store->keys.live : tree_rank(&store->keys, range->end);
     return end > before ? end - before : 0;
 }
 
-enum refusal range_check(const struct store *store, const struct range_query *query)
+enum refusal range_query_check(const struct range_query *query)
 {
     if (query->range.key.size == 0)
         return REFUSAL_KEY_EMPTY;
     if ((unsigned)query->order > SORT_DESCEND || (unsigned)query->target > SORT_VALUE)
         return REFUSAL_INVALID_SORT;
+    return REFUSAL_NONE;
+}
+
+static enum refusal range_check(const struct store *store, const struct range_query *query)
+{
+    enum refusal refusal = range_query_check(query);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
     if (query->revision > store_revision(store))
         return REFUSAL_FUTURE_REVISION;
     if (query->revision > 0 && query->revision < store->compacted)
@@ -34,7 +46,7 @@ static bool within(int64_t number, int64_t min, int64_t max)
     return (min == 0 || number >= min) && (max == 0 || number <= max);
 }
 
-bool range_passes(const struct range_query *query, const struct kv *kv)
+static bool range_passes(const struct range_query *query, const struct kv *kv)
 {
     return within(kv->mod_revision, query->min_mod_revision, query->max_mod_revision) &&
            within(kv->create_revision, query->min_create_revision, query->max_create_revision);
@@ -46,179 +58,358 @@ static bool range_filters(const struct range_query *query)
            query->min_create_revision != 0 || query->max_create_revision != 0;
 }
 
-bool range_cut_first(const struct range_query *query)
-{
-    return query->order == SORT_NONE && !range_filters(query);
-}
+/* --- Walks: they remember a key, not a place in the tree, which changes under them ------------ */
 
-/* A growing list of pairs in an arena. */
-struct kv_list {
+/* How far a walk may go in one step, and what it has found. */
+struct slice {
     struct arena *arena;
+    uint32_t keys_max;
+    uint64_t bytes_max;
+    uint64_t budget; /* for the cost of keys and bytes together */
     struct kv *kvs;
-    uint64_t count;
-    uint64_t capacity;
+    uint32_t count;
+    uint32_t keys;  /* that were looked at */
+    uint64_t bytes; /* of `kvs` */
 };
 
-static void kv_list_add(struct kv_list *list, const struct kv *kv)
+static uint64_t slice_cost(const struct slice *slice)
 {
-    if (list->count == list->capacity) {
-        uint64_t capacity = list->capacity == 0 ? 16 : list->capacity * 2;
-        struct kv *kvs = arena_alloc(list->arena, capacity * sizeof *kvs);
-        for (uint64_t i = 0; i < list->count; i++)
-            kvs[i] = list->kvs[i];
-        list->kvs = kvs;
-        list->capacity = capacity;
+    return (uint64_t)slice->keys * READ_KEY_COST + slice->bytes;
+}
+
+bool range_walk_possible(const struct range_query *query)
+{
+    return query->target == SORT_KEY && query->order != SORT_DESCEND;
+}
+
+static void walk_begin(const struct store *store, const struct range_query *query,
+                       struct range_walk *ret_walk)
+{
+    int64_t current = store_revision(store);
+    *ret_walk = (struct range_walk){.query = *query, .from = query->range.key};
+    if (query->revision <= 0 || query->revision == current) {
+        ret_walk->query.revision = current;
+        ret_walk->count = (int64_t)store_count(store, &query->range);
+        ret_walk->counted = true;
     }
-    list->kvs[list->count++] = *kv;
 }
 
-/* A read on its way: how many pairs are wanted, and whether the count needs the whole range. */
-struct range_scan {
-    const struct store *store;
-    const struct range_query *query;
-    int64_t revision;
-    bool current;
-    uint64_t wanted;
-    uint64_t *budget;
-    bool exhausted;
-    struct kv_list list;
-    int64_t count; /* of an old revision */
-};
-
-/* Takes so much of the budget, or notes that it is used up. */
-static void scan_pay(struct range_scan *scan, uint64_t cost)
+enum refusal range_walk_begin(const struct store *store, const struct range_query *query,
+                              struct range_walk *ret_walk)
 {
-    if (cost > *scan->budget)
-        scan->exhausted = true;
-    else
-        *scan->budget -= cost;
+    ensure(range_walk_possible(query));
+    enum refusal refusal = range_check(store, query);
+    if (refusal == REFUSAL_NONE)
+        walk_begin(store, query, ret_walk);
+    return refusal;
 }
 
-static void scan_take(struct range_scan *scan, const struct version *v)
+/* How many pairs it is going to give if all pass the bounds; 0 if that is not known. */
+static uint64_t walk_expects(const struct range_walk *walk)
 {
-    if (scan->query->count_only || scan->list.count >= scan->wanted)
-        return;
-    struct kv kv = version_kv(v);
-    if (!range_passes(scan->query, &kv))
-        return;
-    if (scan->query->keys_only && scan->query->target != SORT_VALUE)
-        kv.value = BYTES_EMPTY;
-    scan_pay(scan, kv.key.size + kv.value.size);
-    kv_list_add(&scan->list, &kv);
+    int64_t limit = walk->query.limit;
+    if (!walk->counted || walk->query.count_only)
+        return 0;
+    return (uint64_t)(limit > 0 && limit < walk->count ? limit : walk->count);
 }
 
-/* Visits one key; false when the rest of the range does not matter. */
-static bool scan_visit(struct range_scan *scan, const struct tree_cursor *at)
+/* Nothing that is still to come would change the answer. */
+static bool walk_enough(const struct range_walk *walk)
 {
-    scan_pay(scan, READ_KEY_COST);
-    if (scan->exhausted)
+    return walk->counted &&
+           (walk->more || walk->query.count_only || walk->given == (uint64_t)walk->count);
+}
+
+/* One key of the range; true if its pair is to be given. */
+static bool walk_visit(struct range_walk *walk, const struct key *key, struct kv *ret_kv)
+{
+    const struct range_query *query = &walk->query;
+    const struct version *v = version_at(key->newest, query->revision);
+    walk->begun = true;
+    walk->from = key_bytes(key);
+    if (!version_lives(v))
         return false;
-    if (scan->current) {
-        if (tree_live(at))
-            scan_take(scan, tree_key(at)->newest);
-        return !scan->exhausted && !scan->query->count_only && scan->list.count < scan->wanted;
-    }
-    const struct version *v = version_at(tree_key(at)->newest, scan->revision);
-    if (v != NULL && !version_tombstone(v)) {
-        scan->count++;
-        scan_take(scan, v);
-    }
-    return !scan->exhausted;
+    walk->count += !walk->counted;
+    *ret_kv = version_kv(v);
+    if (query->count_only || !range_passes(query, ret_kv))
+        return false;
+    if (query->keys_only)
+        ret_kv->value = BYTES_EMPTY;
+    walk->more = query->limit > 0 && walk->given == (uint64_t)query->limit;
+    walk->given += !walk->more;
+    return !walk->more;
 }
 
-static void scan_forward(struct range_scan *scan)
+/* Where it goes on. One that goes backward, for the last few of many keys, has only one slice. */
+static struct tree_cursor walk_place(const struct tree *keys, const struct range_walk *walk,
+                                     bool backward)
 {
-    const struct key_range *range = &scan->query->range;
-    const struct tree *keys = &scan->store->keys;
-    for (struct tree_cursor at = tree_seek(keys, range->key); at.node != NULL; tree_next(&at)) {
-        if (scan->current) /* a lock leaves a deleted key behind for each of its holders */
-            at = tree_seek_live(keys, at);
-        if (at.node == NULL || !key_range_contains(range, key_bytes(tree_key(&at))) ||
-            !scan_visit(scan, &at))
-            return;
-    }
-}
-
-/* From the last key of the range to the first: for the last few of many. */
-static void scan_backward(struct range_scan *scan)
-{
-    const struct key_range *range = &scan->query->range;
-    const struct tree *keys = &scan->store->keys;
-    bool endless = range->end.size == 1 && range->end.data[0] == 0;
-    struct tree_cursor at = endless ? tree_last(keys) : tree_seek(keys, range->end);
-    if (!endless && at.node == NULL)
-        at = tree_last(keys);
-    else if (!endless)
-        tree_prev(&at);
-    for (; at.node != NULL; tree_prev(&at)) {
-        if (!key_range_contains(range, key_bytes(tree_key(&at))) || !scan_visit(scan, &at))
-            return;
-    }
-}
-
-static int order_i64(int64_t a, int64_t b)
-{
-    return (a > b) - (a < b);
-}
-
-static int kv_compare(const void *a, const void *b, const void *context)
-{
-    const struct kv *x = a;
-    const struct kv *y = b;
-    const struct range_query *query = context;
-    int order = 0;
-    switch (query->target) {
-    case SORT_KEY:
-        order = bytes_compare(x->key, y->key);
-        break;
-    case SORT_VERSION:
-        order = order_i64(x->version, y->version);
-        break;
-    case SORT_CREATE:
-        order = order_i64(x->create_revision, y->create_revision);
-        break;
-    case SORT_MOD:
-        order = order_i64(x->mod_revision, y->mod_revision);
-        break;
-    case SORT_VALUE:
-        order = bytes_compare(x->value, y->value);
-        break;
-    }
-    return query->order == SORT_DESCEND ? -order : order;
-}
-
-static void scan_sort(struct range_scan *scan)
-{
-    const struct range_query *query = scan->query;
-    struct kv_list *list = &scan->list;
-    struct kv *scratch = arena_alloc(list->arena, list->count * sizeof *scratch);
-    sort_stable(list->kvs, scratch, list->count, sizeof *scratch, kv_compare, query);
-    for (uint64_t i = 0; query->keys_only && i < list->count; i++)
-        list->kvs[i].value = BYTES_EMPTY;
-}
-
-static void scan_run(struct range_scan *scan)
-{
-    const struct range_query *query = scan->query;
-    bool by_key = query->target == SORT_KEY;
-    bool backward = by_key && query->order == SORT_DESCEND && !key_range_single(&query->range);
-    bool sorted = !by_key;
-    bool limited = query->limit > 0 && (!sorted || range_cut_first(query));
-    /* One more than the limit tells whether there is more. */
-    scan->wanted = limited ? (uint64_t)query->limit + 1 : UINT64_MAX;
+    const struct key_range *range = &walk->query.range;
+    struct tree_cursor at = tree_seek(keys, backward ? range->end : walk->from);
+    if (backward && (at.node == NULL || key_range_endless(range)))
+        return tree_last(keys);
     if (backward)
-        scan_backward(scan);
-    else
-        scan_forward(scan);
-    if (sorted && !scan->exhausted)
-        scan_sort(scan);
+        tree_prev(&at);
+    else if (walk->begun && at.node != NULL && bytes_equal(key_bytes(tree_key(&at)), walk->from))
+        tree_next(&at);
+    return at;
 }
+
+static void walk_slice(const struct store *store, struct range_walk *walk, struct slice *slice)
+{
+    const struct range_query *query = &walk->query;
+    bool backward = query->order == SORT_DESCEND && !key_range_single(&query->range);
+    bool current = query->revision == store_revision(store);
+    walk->done = walk_enough(walk);
+    if (walk->done)
+        return;
+    uint64_t room = range_filters(query) ? 0 : min_u64(walk_expects(walk), slice->keys_max);
+    slice->kvs = arena_alloc(slice->arena, room * sizeof *slice->kvs);
+    for (struct tree_cursor at = walk_place(&store->keys, walk, backward); !walk_enough(walk);
+         backward ? tree_prev(&at) : tree_next(&at)) {
+        struct kv kv;
+        if (current && !backward) /* a lock leaves a deleted key behind for each of its holders */
+            at = tree_seek_live(&store->keys, at);
+        if (at.node == NULL || !key_range_contains(&query->range, key_bytes(tree_key(&at))))
+            break;
+        if (slice->keys == slice->keys_max || slice->bytes >= slice->bytes_max ||
+            slice_cost(slice) > slice->budget)
+            return;
+        slice->keys++;
+        if (!walk_visit(walk, tree_key(&at), &kv))
+            continue;
+        if (room == 0)
+            slice->kvs = arena_more(slice->arena, slice->kvs, slice->count, sizeof kv);
+        slice->kvs[slice->count++] = kv;
+        slice->bytes += kv.key.size + kv.value.size;
+    }
+    walk->done = walk->counted = true;
+}
+
+enum refusal range_walk_next(const struct store *store, struct range_walk *walk,
+                             struct arena *arena, uint32_t keys_max, uint64_t bytes_max,
+                             struct kv **ret_kvs, uint32_t *ret_count)
+{
+    struct slice slice = {arena, keys_max, bytes_max, .budget = UINT64_MAX};
+    enum refusal refusal = range_check(store, &walk->query);
+    if (refusal == REFUSAL_NONE)
+        walk_slice(store, walk, &slice);
+    *ret_kvs = slice.kvs;
+    *ret_count = slice.count;
+    return refusal;
+}
+
+/* --- Orders ----------------------------------------------------------------------------------- */
+
+/* A heap of the best pairs so far, the last of them on top, so that a limit bounds it; sorted in
+ * place when all keys were seen. An item points to its key: what a revision shows stays as long as
+ * that can be read. */
+struct ordered {
+    uint64_t rank;    /* decides first: less is earlier */
+    uint32_t ordinal; /* in the order of keys: decides between equals */
+    const struct key *key;
+};
+
+enum refusal range_order_begin(const struct store *store, const struct range_query *query,
+                               struct mem *mem, struct range_order *ret_order)
+{
+    enum refusal refusal = range_check(store, query);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    struct range_query all = *query;
+    all.order = SORT_NONE;
+    all.target = SORT_KEY;
+    all.keys_only &= query->target != SORT_VALUE;
+    /* Told what to sort by, but not how, etcd sorts only the first keys: one more than the limit.
+     */
+    bool cut_first = query->order == SORT_NONE && !range_filters(query);
+    all.limit = cut_first && query->limit > 0 && query->limit < INT64_MAX ? query->limit + 1 : 0;
+    *ret_order = (struct range_order){.query = *query, .mem = mem, .generation = store->generation};
+    buffer_init(&ret_order->from, mem, SIZE_MAX / 2);
+    walk_begin(store, &all, &ret_order->walk);
+    ret_order->query.revision = ret_order->walk.query.revision;
+    return REFUSAL_NONE;
+}
+
+void range_order_release(struct range_order *order)
+{
+    buffer_release(&order->from);
+    mem_free(order->mem, order->items, order->capacity * sizeof *order->items);
+    order->items = NULL;
+    order->capacity = 0;
+}
+
+size_t range_order_size(const struct range_order *order)
+{
+    return order->capacity * sizeof *order->items;
+}
+
+static struct ordered ordered_of(const struct range_order *order, const struct kv *kv)
+{
+    enum sort_target target = order->query.target;
+    const uint64_t ranks[] = {
+        [SORT_KEY] = order->matching,
+        [SORT_VERSION] = (uint64_t)kv->version,
+        [SORT_CREATE] = (uint64_t)kv->create_revision,
+        [SORT_MOD] = (uint64_t)kv->mod_revision,
+        [SORT_VALUE] = target == SORT_VALUE ? tree_prefix(kv->value.data, kv->value.size) : 0,
+    };
+    return (struct ordered){order->query.order == SORT_DESCEND ? ~ranks[target] : ranks[target],
+                            (uint32_t)order->matching,
+                            container_of(kv->key.data, struct key, bytes)};
+}
+
+static struct kv item_kv(const struct range_order *order, const struct ordered *item)
+{
+    return version_kv(version_at(item->key->newest, order->query.revision));
+}
+
+static bool is_before(const struct range_order *order, const struct ordered *a,
+                      const struct ordered *b)
+{
+    if (a->rank != b->rank)
+        return a->rank < b->rank;
+    if (order->query.target == SORT_VALUE) {
+        int values = bytes_compare(item_kv(order, a).value, item_kv(order, b).value);
+        if (values != 0)
+            return (values < 0) == (order->query.order != SORT_DESCEND);
+    }
+    return a->ordinal < b->ordinal;
+}
+
+static void heap_up(struct range_order *order, uint32_t at, struct ordered item)
+{
+    while (at > 0 && is_before(order, &order->items[(at - 1) / 2], &item)) {
+        order->items[at] = order->items[(at - 1) / 2];
+        at = (at - 1) / 2;
+    }
+    order->items[at] = item;
+}
+
+/* The top of the first `count` items is free: puts the item where it belongs. */
+static void heap_down(struct range_order *order, uint32_t count, struct ordered item)
+{
+    uint32_t at = 0;
+    for (;;) {
+        uint32_t child = at * 2 + 1;
+        if (child + 1 < count && is_before(order, &order->items[child], &order->items[child + 1]))
+            child++;
+        if (child >= count || !is_before(order, &item, &order->items[child]))
+            break;
+        order->items[at] = order->items[child];
+        at = child;
+    }
+    order->items[at] = item;
+}
+
+static void order_add(struct range_order *order, const struct kv *kv)
+{
+    struct ordered item = ordered_of(order, kv);
+    ensure(++order->matching < UINT32_MAX);
+    if (order->query.limit > 0 && order->count == (uint64_t)order->query.limit) {
+        order->more = true;
+        if (is_before(order, &item, &order->items[0]))
+            heap_down(order, order->count, item);
+        return;
+    }
+    order->items =
+        mem_grow(order->mem, order->items, &order->capacity, order->count + 1, sizeof item);
+    heap_up(order, order->count++, item);
+    order->unsorted = order->count;
+}
+
+static enum refusal order_check(const struct store *store, const struct range_order *order)
+{
+    return store->generation != order->generation ? REFUSAL_COMPACTED
+                                                  : range_check(store, &order->query);
+}
+
+enum refusal range_order_go_on(const struct store *store, struct range_order *order,
+                               struct arena *arena, uint32_t keys_max)
+{
+    enum refusal refusal = order_check(store, order);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    if (!order->walk.done) {
+        struct slice slice = {arena, keys_max, .bytes_max = UINT64_MAX, .budget = UINT64_MAX};
+        walk_slice(store, &order->walk, &slice);
+        for (uint32_t i = 0; i < slice.count; i++)
+            order_add(order, &slice.kvs[i]);
+        buffer_clear(&order->from);
+        buffer_append(&order->from, order->walk.from);
+        order->walk.from = buffer_bytes(&order->from);
+        return REFUSAL_NONE;
+    }
+    for (uint32_t i = 0; i < keys_max && order->unsorted > 0; i++) {
+        struct ordered last = order->items[0];
+        struct ordered moved = order->items[--order->unsorted];
+        heap_down(order, order->unsorted, moved);
+        order->items[order->unsorted] = last;
+    }
+    order->ready = order->unsorted == 0;
+    return REFUSAL_NONE;
+}
+
+enum refusal range_order_next(const struct store *store, const struct range_order *order,
+                              uint32_t *at, struct arena *arena, uint32_t keys_max,
+                              uint64_t bytes_max, struct kv **ret_kvs, uint32_t *ret_count)
+{
+    enum refusal refusal = order_check(store, order);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    ensure(order->ready);
+    uint64_t most = min_u64(order->count - *at, keys_max);
+    uint64_t bytes = 0;
+    *ret_count = 0;
+    *ret_kvs = arena_alloc(arena, most * sizeof **ret_kvs);
+    while (*ret_count < most && bytes < bytes_max) {
+        struct kv kv = item_kv(order, &order->items[(*at)++]);
+        if (order->query.keys_only)
+            kv.value = BYTES_EMPTY;
+        bytes += kv.key.size + kv.value.size;
+        (*ret_kvs)[(*ret_count)++] = kv;
+    }
+    return REFUSAL_NONE;
+}
+
+/* --- At once ---------------------------------------------------------------------------------- */
 
 enum refusal store_range(const struct store *store, const struct range_query *query,
                          struct arena *arena, struct range_result *ret_result)
 {
     uint64_t budget = UINT64_MAX;
     return store_range_within(store, query, arena, &budget, ret_result);
+}
+
+/* False: the slice's budget is not enough. */
+static bool walk_whole(const struct store *store, struct range_walk *walk, struct slice *slice,
+                       struct range_result *ret_result)
+{
+    if (walk_expects(walk) > slice->budget / READ_KEY_COST)
+        return false;
+    walk_slice(store, walk, slice);
+    if (slice_cost(slice) > slice->budget)
+        return false;
+    *ret_result = (struct range_result){slice->kvs, slice->count, walk->more, walk->count};
+    return true;
+}
+
+static bool order_whole(const struct store *store, const struct range_query *query,
+                        struct slice *slice, struct range_result *ret_result)
+{
+    struct range_order order;
+    enum refusal refusal = range_order_begin(store, query, slice->arena->mem, &order);
+    ensure(refusal == REFUSAL_NONE);
+    if (!walk_whole(store, &order.walk, slice, ret_result))
+        return false;
+    for (uint32_t i = 0; i < slice->count; i++)
+        order_add(&order, &slice->kvs[i]);
+    (void)range_order_go_on(store, &order, slice->arena, UINT32_MAX);
+    (void)range_order_next(store, &order, &(uint32_t){0}, slice->arena, UINT32_MAX, UINT64_MAX,
+                           &ret_result->kvs, &ret_result->kvs_count);
+    ret_result->more = order.more;
+    range_order_release(&order);
+    return true;
 }
 
 enum refusal store_range_within(const struct store *store, const struct range_query *query,
@@ -229,37 +420,14 @@ enum refusal store_range_within(const struct store *store, const struct range_qu
     enum refusal refusal = range_check(store, query);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    int64_t current = store_revision(store);
-    struct range_scan scan = {
-        .store = store,
-        .query = query,
-        .revision = query->revision > 0 ? query->revision : current,
-        .budget = budget,
-        .list = {.arena = arena},
-    };
-    scan.current = scan.revision == current;
-    if (scan.current) {
-        scan.count = (int64_t)store_count(store, &query->range);
-        bool few = query->limit > 0 && query->limit < scan.count && query->target == SORT_KEY;
-        uint64_t most = (uint64_t)(few ? query->limit + 1 : scan.count);
-        if (!query->count_only && most > *budget / READ_KEY_COST)
-            return REFUSAL_READS_TOO_MUCH;
-        if (!query->count_only && !range_filters(query)) {
-            scan.list.kvs = arena_alloc(arena, most * sizeof *scan.list.kvs);
-            scan.list.capacity = most;
-        }
-    }
-    if (!scan.current || (scan.count > 0 && !query->count_only))
-        scan_run(&scan);
-    if (scan.exhausted)
+    struct slice slice = {arena, UINT32_MAX, .bytes_max = UINT64_MAX, .budget = *budget};
+    struct range_walk walk;
+    bool sorted = query->target != SORT_KEY;
+    if (!sorted)
+        walk_begin(store, query, &walk);
+    if (sorted ? !order_whole(store, query, &slice, ret_result)
+               : !walk_whole(store, &walk, &slice, ret_result))
         return REFUSAL_READS_TOO_MUCH;
-    uint64_t given = scan.list.count;
-    if (query->limit > 0 && given > (uint64_t)query->limit) {
-        given = (uint64_t)query->limit;
-        ret_result->more = true;
-    }
-    ret_result->kvs = scan.list.kvs;
-    ret_result->kvs_count = (uint32_t)given;
-    ret_result->count = scan.count;
+    *budget -= slice_cost(&slice);
     return REFUSAL_NONE;
 }

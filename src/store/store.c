@@ -19,10 +19,10 @@ struct store *store_new(struct mem *mem)
     store->parent = mem;
     store->revision = 1;
     tree_init(&store->keys, &store->mem);
-    history_init(&store->history, &store->mem);
+    store->history.mem = &store->mem;
     list_init(&store->leases_list);
     list_init(&store->savers);
-    watch_index_init(&store->watches, mem);
+    store->watches.mem = mem;
     return store;
 }
 
@@ -110,10 +110,8 @@ int64_t store_commit(struct store *store)
 {
     ensure(store->open);
     store->open = false;
-    if (store->sub == 0)
-        return store->revision;
-    store->revision++;
-    watch_index_notify(&store->watches, &store->history, store->revision);
+    if (store->sub > 0)
+        watch_index_notify(&store->watches, &store->history, ++store->revision);
     return store->revision;
 }
 
@@ -132,11 +130,18 @@ static void store_fold(struct store *store, const struct version *v)
     store->digest = hash_bytes(digest, version_value(v));
 }
 
-void store_append(struct store *store, struct key *key, const struct tree_path *path,
-                  struct version *version)
+const struct version *store_append(struct store *store, struct key *key, struct tree_path *path,
+                                   const struct store_change *change)
 {
-    struct version *before = key->newest;
-    bool lived = before != NULL && !version_tombstone(before);
+    struct version *before = key == NULL ? NULL : key->newest;
+    bool lived = version_lives(before);
+    if (key == NULL) {
+        key = key_new(&store->mem, change->kv.key);
+        tree_insert(&store->keys, path, key, !change->deletion);
+    } else if (lived == change->deletion) {
+        tree_set_live(&store->keys, path, !lived);
+    }
+    struct version *version = version_new(&store->mem, key, change);
     version->prev = before;
     key->newest = version;
     history_append(&store->history, version);
@@ -148,18 +153,14 @@ void store_append(struct store *store, struct key *key, const struct tree_path *
     }
     if (version_tombstone(version))
         store->garbage += version_cost(version) + key_cost(key);
-    if (lived == version_tombstone(version))
-        tree_set_live(&store->keys, path, !lived);
+    return version;
 }
 
-/* The current version, if the key lives. */
-static const struct version *store_living(const struct store *store, struct bytes key)
+const struct version *store_living(const struct store *store, struct bytes key)
 {
     struct tree_path path;
     const struct key *found = tree_find(&store->keys, key, &path);
-    if (found == NULL || version_tombstone(found->newest))
-        return NULL;
-    return found->newest;
+    return found != NULL && version_lives(found->newest) ? found->newest : NULL;
 }
 
 bool store_get(const struct store *store, struct bytes key, struct kv *ret_kv)
@@ -179,58 +180,35 @@ enum refusal store_put_check(const struct store *store, const struct put *put)
     return REFUSAL_NONE;
 }
 
-static struct version *store_make(struct store *store, struct key *key, const struct put *put,
-                                  const struct version *before)
-{
-    struct version_spec spec = {
-        .mod = store_revision_open(store),
-        .sub = store->sub++,
-        .number = 1,
-        .lease = put->lease,
-        .value = put->value,
-    };
-    spec.create = spec.mod;
-    if (before != NULL) {
-        spec.create = version_create(before);
-        spec.number = version_number(before) + 1;
-        spec.lease = put->ignore_lease ? version_lease(before) : put->lease;
-        spec.value = put->ignore_value ? version_value(before) : put->value;
-    } else if (put->past != NULL) {
-        spec.create = put->past->create_revision;
-        spec.number = put->past->version;
-    }
-    return version_new(&store->mem, key, &spec);
-}
-
 bool store_put(struct store *store, const struct put *put, struct kv *ret_previous)
 {
     ensure(store->open);
     struct tree_path path;
     struct key *key = tree_find(&store->keys, put->key, &path);
-    const struct version *before = key == NULL ? NULL : key->newest;
-    if (before != NULL && version_tombstone(before))
-        before = NULL;
-    if (key == NULL) {
-        key = key_new(&store->mem, put->key);
-        tree_insert(&store->keys, &path, key, true);
-        struct version *v = store_make(store, key, put, NULL);
-        key->newest = v;
-        history_append(&store->history, v);
-    } else {
-        store_append(store, key, &path, store_make(store, key, put, before));
+    bool lived = key != NULL && version_lives(key->newest);
+    int64_t revision = store->revision + 1;
+    const struct kv before =
+        lived ? version_kv(key->newest) : (struct kv){.create_revision = revision};
+    const struct kv *past = lived ? NULL : put->past;
+    const struct kv kv = {.key = put->key,
+                          .value = put->ignore_value ? before.value : put->value,
+                          .create_revision =
+                              past != NULL ? past->create_revision : before.create_revision,
+                          .mod_revision = revision,
+                          .version = past != NULL ? past->version : before.version + 1,
+                          .lease = put->ignore_lease ? before.lease : put->lease};
+    const struct version *v =
+        store_append(store, key, &path, &(struct store_change){kv, store->sub++, false});
+    if (kv.lease != before.lease) {
+        lease_detach(store, before.lease, v->key);
+        lease_attach(store, kv.lease, v->key);
     }
-    int64_t lease = version_lease(key->newest);
-    int64_t lease_before = before == NULL ? 0 : version_lease(before);
-    if (lease != lease_before) {
-        lease_detach(store, lease_before, key);
-        lease_attach(store, lease, key);
-    }
-    store_fold(store, key->newest);
+    store_fold(store, v);
     store->counts.puts++;
     store->counts.put_bytes += put->key.size + put->value.size;
-    if (before != NULL && ret_previous != NULL)
-        *ret_previous = version_kv(before);
-    return before != NULL;
+    if (lived && ret_previous != NULL)
+        *ret_previous = before;
+    return lived;
 }
 
 void store_delete_key(struct store *store, struct key *key, bool keep_lease)
@@ -240,10 +218,9 @@ void store_delete_key(struct store *store, struct key *key, bool keep_lease)
     ensure(store->open && found == key && !version_tombstone(key->newest));
     if (!keep_lease)
         lease_detach(store, version_lease(key->newest), key);
-    struct version_spec spec = {
-        .mod = store_revision_open(store), .sub = store->sub++, .tombstone = true};
-    struct version *v = version_new(&store->mem, key, &spec);
-    store_append(store, key, &path, v);
+    const struct store_change deletion = {
+        {.mod_revision = store->revision + 1}, store->sub++, true};
+    const struct version *v = store_append(store, key, &path, &deletion);
     store_fold(store, v);
     store->counts.deletes++;
 }
@@ -251,29 +228,20 @@ void store_delete_key(struct store *store, struct key *key, bool keep_lease)
 int64_t store_delete(struct store *store, const struct key_range *range, struct arena *arena,
                      struct kv **ret_previous)
 {
-    uint64_t most = key_range_single(range) ? 1 : store_count(store, range);
-    struct kv *previous = NULL;
-    int64_t deleted = 0;
-    if (ret_previous != NULL) {
-        previous = arena_alloc(arena, most * sizeof *previous);
-        *ret_previous = previous;
-    }
-    if (most == 0)
-        return 0;
     /* No key comes or goes: deletions only change what lives, and the cursor stays valid. */
-    for (struct tree_cursor at = tree_seek(&store->keys, range->key); at.node != NULL;
-         tree_next(&at)) {
-        struct key *key = tree_key(&at);
-        if (!key_range_contains(range, key_bytes(key)))
-            break;
-        if (!tree_live(&at))
-            continue;
-        if (previous != NULL)
-            previous[deleted] = version_kv(key->newest);
-        store_delete_key(store, key, false);
-        deleted++;
+    struct tree_cursor at = tree_seek(&store->keys, range->key);
+    if (at.node == NULL || !key_range_contains(range, key_bytes(tree_key(&at))))
+        return 0;
+    uint64_t count = key_range_single(range) ? tree_live(&at) : store_count(store, range);
+    if (ret_previous != NULL)
+        *ret_previous = arena_alloc(arena, count * sizeof **ret_previous);
+    for (uint64_t i = 0; i < count; i++, tree_next(&at)) {
+        at = tree_seek_live(&store->keys, at);
+        if (ret_previous != NULL)
+            (*ret_previous)[i] = version_kv(tree_key(&at)->newest);
+        store_delete_key(store, tree_key(&at), false);
     }
-    return deleted;
+    return (int64_t)count;
 }
 
 enum refusal store_compact(struct store *store, int64_t revision)

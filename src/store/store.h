@@ -11,9 +11,8 @@
 #ifndef SYNOD_STORE_STORE_H
 #define SYNOD_STORE_STORE_H
 
-#include "store/hash.h"
 #include "store/keyspace.h"
-#include "store/order.h"
+#include "store/range.h"
 #include "store/watch.h"
 
 struct store;
@@ -60,6 +59,40 @@ struct store_counts store_counts(const struct store *store);
 /* Running digest over every change since the beginning; equal on members that applied the same. */
 uint64_t store_digest(const struct store *store);
 
+/* --- Hashes ----------------------------------------------------------------------------------- */
+
+/* One number over the history that a store keeps, to compare members by; made slice by
+ * slice while commands go on being applied. It is the number that etcd gives for the same history,
+ * so a move from there can be checked with it.
+ *
+ * Invariant: a hash is of one revision, as one compaction left it. When what counts for it may have
+ * been freed, or another store takes the place of this one, it begins anew. So nobody waits for it.
+ */
+struct store_hasher {
+    int64_t wanted;    /* what was asked for */
+    int64_t revision;  /* that it is of, */
+    int64_t compacted; /* as this compaction left it */
+    int64_t newest;    /* the store's, when it began */
+    uint64_t generation;
+    int64_t living_at; /* of what was compacted, the versions count that live at this revision */
+    int64_t living;    /* keys, as far as it has come */
+    int64_t mod;       /* it goes on at this place of the history */
+    uint32_t sub;
+    uint32_t crc;
+    bool done; /* `crc` is the hash */
+};
+
+/* A CRC-32C over the versions since the last compaction up to the revision (0: the newest), and the
+ * older ones that still live there. Equal on equal members, if `compacted` is: a revision that was
+ * compacted keeps the hash that it had before, for as long as this store remembers that.
+ * FUTURE_REVISION, COMPACTED or NONE. */
+enum refusal store_hash_begin(const struct store *store, int64_t revision,
+                              struct store_hasher *ret_hasher);
+/* Goes on, unless it is done: about `budget` bytes, where each version takes READ_KEY_COST more.
+ * COMPACTED: the revision is gone. */
+enum refusal store_hash_next(const struct store *store, struct store_hasher *hasher,
+                             uint64_t budget);
+
 /* --- Writing: only from apply -------------------------------------------------------------------
  */
 
@@ -86,8 +119,8 @@ enum refusal store_put_check(const struct store *store, const struct put *put);
 /* The put must have passed the check. `ret_previous` gets the version before; false: there was
  * none. */
 bool store_put(struct store *store, const struct put *put, struct kv *ret_previous);
-/* Deletes the range; the versions before in key order in the arena if `ret_previous` is not NULL.
- */
+/* Deletes the range, and returns how many keys that were. If there were any, `ret_previous`, unless
+ * NULL, gets their versions in key order, in the arena. */
 int64_t store_delete(struct store *store, const struct key_range *range, struct arena *arena,
                      struct kv **ret_previous);
 /* COMPACTED if not above the last compaction, FUTURE_REVISION if above the current one. Takes
@@ -144,10 +177,10 @@ void store_lease_listen(struct store *store, const struct lease_events *events);
  */
 
 /* A walk over the state as it is now, in slices, while commands go on being applied: versions are
- * immutable, so the walk sees the state of its beginning. Compaction's compaction waits for it. */
+ * immutable, so the walk sees the state of its beginning. Compaction waits for it. */
 struct store_saver;
 struct store_saver *store_save(struct store *store);
-/* Appends about 256 KiB, or nothing yet while compaction is being finished; false when that was the
+/* Appends about 128 KiB, or nothing yet while compaction is being finished; false when that was the
  * last. */
 bool store_save_next(struct store_saver *saver, struct buffer *slice);
 void store_save_end(struct store_saver *saver);
@@ -155,11 +188,6 @@ void store_save_end(struct store_saver *saver);
 bool store_save_lost(const struct store_saver *saver);
 
 /* The same walk for formats of others: what the history has, change by change. */
-struct store_change {
-    struct kv kv; /* of a deletion: its key and its revision */
-    uint32_t sub; /* order within the revision */
-    bool deletion;
-};
 /* The revision at which the walk began. */
 int64_t store_save_revision(const struct store_saver *saver, int64_t *ret_compacted);
 /* The leases of that moment; the saver's. */
@@ -170,6 +198,10 @@ bool store_save_ready(struct store_saver *saver);
 bool store_save_change(struct store_saver *saver, struct store_change *ret_change);
 /* Goes back to the first change. */
 void store_save_again(struct store_saver *saver);
+
+/* Takes the next record (a 32-bit length and so many bytes) off a piece of a snapshot. False: the
+ * piece is used up, and `partial` keeps what it cut off; or has failed, if that cannot fit. */
+bool store_next_record(struct buffer *partial, struct bytes *piece, struct reader *ret_record);
 
 /* Loading into an empty store: pieces in order, of any size. */
 struct store_loader;
@@ -183,7 +215,8 @@ struct store_begin {
     int64_t revision;
     int64_t compacted;
     uint64_t digest; /* the same on all members that load the same */
-    uint64_t leases; /* how many there are */
+    uint64_t leases; /* how many were ever granted: at least as many as follow */
+    int64_t floor;   /* nothing older can be freed any more; 0 from others */
 };
 bool store_load_begin(struct store_loader *loader, const struct store_begin *begin);
 bool store_load_lease(struct store_loader *loader, int64_t id, int64_t ttl);

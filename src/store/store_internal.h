@@ -2,10 +2,8 @@
 #ifndef SYNOD_STORE_STORE_INTERNAL_H
 #define SYNOD_STORE_STORE_INTERNAL_H
 
-#include "store/hash.h"
 #include "store/history.h"
 #include "store/store.h"
-#include "store/tree.h"
 #include "store/watch_index.h"
 
 struct lease {
@@ -52,16 +50,12 @@ struct store {
     struct store_counts counts;
 };
 
-/* The revision that an open transaction is making. */
-static inline int64_t store_revision_open(const struct store *store)
-{
-    return store->revision + 1;
-}
-
-/* Appends a version of the key and makes it the newest; links, lives and garbage follow. The key is
- * in the tree at the path. */
-void store_append(struct store *store, struct key *key, const struct tree_path *path,
-                  struct version *version);
+/* The current version, if the key lives. */
+const struct version *store_living(const struct store *store, struct bytes key);
+/* Makes the change the newest version of its key; links, lives and garbage follow. `key` and `path`
+ * are what tree_find gave. */
+const struct version *store_append(struct store *store, struct key *key, struct tree_path *path,
+                                   const struct store_change *change);
 /* Deletes a living key. Leaves its lease alone if `keep_lease`: that one is going anyway. */
 void store_delete_key(struct store *store, struct key *key, bool keep_lease);
 /* Bytes of a version that compaction may free, its place in the history included. */

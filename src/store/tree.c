@@ -4,29 +4,304 @@
  * and go at one place do not make nodes come and go. */
 #include "store/tree.h"
 
-#include "store/tree_node.h"
-
 #define LEAF_CAPACITY_FIRST 4u
 #define MERGE_BELOW (TREE_FANOUT / 4)
 #define MERGE_INTO (TREE_FANOUT * 3 / 4)
+#define NODE_SHARED 32u
+
+struct tree_slot {
+    uint64_t prefix; /* eight bytes behind the shared ones, big-endian, padded with zeros */
+    struct key *key;
+};
+
+/* Behind the slots of an inner node lie its children and their counts.
+ * Invariant: prefixes are taken at `skip`, and every key of the node agrees with the first in that
+ * many bytes; whoever brings in a key that does not, lowers it. */
+struct tree_node {
+    uint32_t skip; /* leading bytes that all keys of the node share, or fewer */
+    bool leaf;
+    uint8_t count;
+    uint8_t capacity; /* a leaf that is the root grows up to TREE_FANOUT */
+    uint8_t run_end;  /* leaf: the index behind the key that came last; a hint for splitting */
+    uint64_t live;    /* leaf: bit i is set if the key in slot i lives */
+    struct tree_node *prev;
+    struct tree_node *next;      /* leaves in order */
+    uint8_t shared[NODE_SHARED]; /* the first of the shared bytes, so that no key need be fetched */
+    struct tree_slot slots[];
+};
+
+/* --- One node: an array of slots in order, searched and changed in place ---------------------- */
+
+static size_t node_size(uint32_t capacity, bool leaf)
+{
+    size_t slot =
+        sizeof(struct tree_slot) + (leaf ? 0 : sizeof(struct tree_node *) + sizeof(uint64_t));
+    return sizeof(struct tree_node) + capacity * slot;
+}
+
+static struct tree_node *node_new(struct mem *mem, uint32_t capacity, bool leaf)
+{
+    struct tree_node *node = mem_alloc(mem, node_size(capacity, leaf));
+    *node = (struct tree_node){.leaf = leaf, .capacity = (uint8_t)capacity};
+    return node;
+}
+
+static void node_free(struct mem *mem, struct tree_node *node)
+{
+    mem_free(mem, node, node_size(node->capacity, node->leaf));
+}
+
+static struct tree_node **node_children(struct tree_node *node)
+{
+    return (struct tree_node **)(void *)(node->slots + TREE_FANOUT);
+}
+
+static uint64_t *node_lives(struct tree_node *node)
+{
+    return (uint64_t *)(void *)(node_children(node) + TREE_FANOUT);
+}
+
+/* Living keys below the node. */
+static uint64_t node_live(struct tree_node *node)
+{
+    if (node->leaf)
+        return (uint64_t)__builtin_popcountll(node->live);
+    uint64_t sum = 0;
+    const uint64_t *lives = node_lives(node);
+    for (uint32_t i = 0; i < node->count; i++)
+        sum += lives[i];
+    return sum;
+}
+
+uint64_t tree_prefix(const uint8_t *data, size_t size)
+{
+    uint64_t prefix = 0;
+    if (size >= 8)
+        return load_be64(data);
+    for (size_t i = 0; i < size; i++)
+        prefix |= (uint64_t)data[i] << (56 - 8 * i);
+    return prefix;
+}
+
+static struct tree_slot node_slot(const struct tree_node *node, struct key *key)
+{
+    return (struct tree_slot){tree_prefix(key->bytes + node->skip, key->size - node->skip), key};
+}
+
+/* Leading bytes that two keys have in common, up to `most`. */
+static uint32_t shared(const struct key *a, const struct key *b, uint32_t most)
+{
+    uint64_t size = min_u64(min_u64(a->size, b->size), most);
+    uint32_t i = 0;
+    while (i + 8 <= size && load_u64(a->bytes + i) == load_u64(b->bytes + i))
+        i += 8;
+    while (i < size && a->bytes[i] == b->bytes[i])
+        i++;
+    return i;
+}
+
+static void node_set_skip(struct tree_node *node, uint32_t skip, const struct key *key)
+{
+    node->skip = skip;
+    memcpy(node->shared, key->bytes, skip < NODE_SHARED ? skip : NODE_SHARED);
+}
+
+static void node_refresh(struct tree_node *node, uint32_t skip)
+{
+    node_set_skip(node, skip, node->slots[0].key);
+    for (uint32_t i = 0; i < node->count; i++)
+        node->slots[i] = node_slot(node, node->slots[i].key);
+}
+
+/* Takes the shared prefix anew, for a node whose keys changed much. */
+static void node_rebuild(struct tree_node *node)
+{
+    const struct key *first = node->slots[0].key;
+    const struct key *last = node->slots[node->count - 1].key;
+    node_refresh(node, shared(first, last, first->size));
+}
+
+/* The same after a split, but only when it pays: looking at every key costs more than a few bytes
+ * of prefix that all slots have in common. */
+static void node_narrow(struct tree_node *node)
+{
+    if (node->count == 0)
+        return;
+    uint64_t differing = node->slots[0].prefix ^ node->slots[node->count - 1].prefix;
+    if (differing >> 32 == 0)
+        node_rebuild(node);
+}
+
+/* Lowers the shared prefix so that `key` can come in, compared with any key `other` of the node. */
+static void node_fit(struct tree_node *node, const struct key *key, const struct key *other)
+{
+    uint32_t skip = shared(key, other, node->skip);
+    if (skip < node->skip)
+        node_refresh(node, skip);
+}
+
+static int compare_rest(const struct key *a, struct bytes b, uint32_t skip)
+{
+    return bytes_compare(bytes_of(a->bytes + skip, a->size - skip),
+                         bytes_of(b.data + skip, b.size - skip));
+}
+
+/* Is the key before (< 0) or behind (> 0) everything that begins with the shared bytes? */
+static int compare_shared(const struct tree_node *node, struct bytes key)
+{
+    size_t common = key.size < node->skip ? key.size : node->skip;
+    size_t near = common < NODE_SHARED ? common : NODE_SHARED;
+    int order = near == 0 ? 0 : memcmp(key.data, node->shared, near);
+    if (order == 0 && common > near)
+        order = memcmp(key.data + near, node->slots[0].key->bytes + near, common - near);
+    return order == 0 && key.size < node->skip ? -1 : order;
+}
+
+/* The first slot that is not less than the key; `ret_equal` tells whether it is the key. */
+static uint32_t node_search(const struct tree_node *node, struct bytes key, bool *ret_equal)
+{
+    *ret_equal = false;
+    uint32_t skip = node->skip;
+    if (node->count == 0)
+        return 0;
+    int side = compare_shared(node, key);
+    if (side != 0)
+        return side < 0 ? 0 : node->count;
+    uint64_t prefix = key.size > skip ? tree_prefix(key.data + skip, key.size - skip) : 0;
+    uint32_t low = 0;
+    uint32_t high = node->count;
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+        const struct tree_slot *slot = &node->slots[middle];
+        int order = slot->prefix < prefix   ? -1
+                    : slot->prefix > prefix ? 1
+                    : key.size == 0         ? 1
+                                            : compare_rest(slot->key, key, skip);
+        if (order == 0) {
+            *ret_equal = true;
+            return middle;
+        }
+        if (order < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* The same, faster if the answer is `guess` or the slot behind it. */
+static uint32_t node_search_near(const struct tree_node *node, struct bytes key, uint32_t guess,
+                                 bool *ret_equal)
+{
+    int order = guess < node->count ? bytes_compare(key_bytes(node->slots[guess].key), key) : 1;
+    bool behind_previous = order <= 0;
+    if (order < 0)
+        order = ++guess < node->count ? bytes_compare(key_bytes(node->slots[guess].key), key) : 1;
+    else if (order > 0 && guess <= node->count)
+        behind_previous =
+            guess == 0 || bytes_compare(key_bytes(node->slots[guess - 1].key), key) < 0;
+    *ret_equal = order == 0;
+    return behind_previous && order >= 0 ? guess : node_search(node, key, ret_equal);
+}
+
+/* Begins to fetch what a search will look at: all at once instead of one after the other. */
+static void node_prefetch(const struct tree_node *node)
+{
+    __builtin_prefetch(node);
+    for (uint32_t i = 4; i < TREE_FANOUT; i += 8)
+        __builtin_prefetch(&node->slots[i]);
+}
+
+/* The bits below `index`; index is at most 64. */
+static uint64_t bits_below(uint32_t index)
+{
+    return index >= 64 ? UINT64_MAX : ((uint64_t)1 << index) - 1;
+}
+
+/* Copies the slots from `index` on, with all that belongs to them, to the place `at` of the same or
+ * another node, which then ends with them. */
+static void node_copy_tail(struct tree_node *to, uint32_t at, struct tree_node *from,
+                           uint32_t index)
+{
+    size_t count = from->count - index;
+    ensure(index <= from->count && at + count <= to->capacity);
+    memmove(to->slots + at, from->slots + index, count * sizeof to->slots[0]);
+    if (to->leaf) {
+        to->live = (to->live & bits_below(at)) | (count == 0 ? 0 : from->live >> index << at);
+    } else {
+        memmove(node_children(to) + at, node_children(from) + index, count * sizeof to);
+        memmove(node_lives(to) + at, node_lives(from) + index, count * sizeof(uint64_t));
+    }
+    to->count = (uint8_t)(at + count);
+}
+
+/* A slot for the key; what belongs to it is the caller's to fill in. */
+static void node_insert(struct tree_node *node, uint32_t index, struct key *key)
+{
+    if (node->count == 0)
+        node_set_skip(node, key->size, key);
+    else
+        node_fit(node, key, node->slots[0].key);
+    node_copy_tail(node, index + 1, node, index);
+    node->slots[index] = node_slot(node, key);
+}
+
+static void node_insert_child(struct tree_node *node, uint32_t index, struct tree_node *child)
+{
+    node_insert(node, index, child->slots[0].key);
+    node_children(node)[index] = child;
+    node_lives(node)[index] = node_live(child);
+}
+
+static void node_remove(struct tree_node *node, uint32_t index)
+{
+    node_copy_tail(node, index, node, index + 1);
+}
+
+static void node_renew_slot(struct tree_node *node, uint32_t index)
+{
+    struct key *key = node_children(node)[index]->slots[0].key;
+    if (node->slots[index].key == key)
+        return;
+    if (node->count == 1)
+        node_set_skip(node, key->size, key);
+    else
+        node_fit(node, key, node->slots[index == 0 ? 1 : 0].key);
+    node->slots[index] = node_slot(node, key);
+}
+
+/* Renews the slot of a child, and its count. */
+static void node_renew(struct tree_node *node, uint32_t index)
+{
+    node_renew_slot(node, index);
+    node_lives(node)[index] = node_live(node_children(node)[index]);
+}
+
+/* Appends all slots of `from`, which comes next in order. */
+static void node_append(struct tree_node *node, struct tree_node *from)
+{
+    node_copy_tail(node, node->count, from, 0);
+    node_rebuild(node);
+}
+
+/* --- Finding, inserting, removing ------------------------------------------------------------- */
 
 void tree_init(struct tree *tree, struct mem *mem)
 {
     *tree = (struct tree){.mem = mem};
 }
 
-static void tree_free_below(struct tree *tree, struct tree_node *node, uint32_t level)
+static void tree_free_below(struct tree *tree, struct tree_node *node)
 {
-    bool leaf = level + 1 == tree->depth;
-    for (uint32_t i = 0; !leaf && i < node->count; i++)
-        tree_free_below(tree, node_children(node)[i], level + 1);
-    node_free(tree->mem, node, leaf);
+    for (uint32_t i = 0; !node->leaf && i < node->count; i++)
+        tree_free_below(tree, node_children(node)[i]);
+    node_free(tree->mem, node);
 }
 
 void tree_release(struct tree *tree)
 {
     if (tree->root != NULL)
-        tree_free_below(tree, tree->root, 0);
+        tree_free_below(tree, tree->root);
     *tree = (struct tree){.mem = tree->mem, .shape = tree->shape + 1};
 }
 
@@ -34,13 +309,13 @@ struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_pat
 {
     struct tree_node *node = tree->root;
     for (uint32_t level = 0; level < tree->depth; level++) {
-        if (level + 1 == tree->depth) {
-            bool equal;
-            uint32_t index = node_search(node, key, &equal);
+        bool equal;
+        uint32_t index = node_search(node, key, &equal);
+        if (node->leaf) {
             ret_path->steps[level] = (struct tree_step){node, index};
             return equal ? node->slots[index].key : NULL;
         }
-        uint32_t index = node_child(node, key);
+        index -= !equal && index > 0; /* the child that begins before it */
         ret_path->steps[level] = (struct tree_step){node, index};
         node = node_children(node)[index];
         node_prefetch(node);
@@ -77,31 +352,39 @@ struct key *tree_find_near(const struct tree *tree, struct bytes key, struct tre
 static void tree_grow_root(struct tree *tree, struct tree_path *path)
 {
     struct tree_node *old = tree->root;
-    struct tree_node *leaf = node_new_leaf(tree->mem, old->capacity * 2u);
-    node_append(leaf, old, true);
-    node_free(tree->mem, old, true);
+    struct tree_node *leaf = node_new(tree->mem, old->capacity * 2u, true);
+    node_append(leaf, old);
+    node_free(tree->mem, old);
     tree->root = leaf;
     path->steps[0].node = leaf;
 }
 
-/* Splits a full node for an insertion at `index`; returns the new right one. Keys that arrive in
- * order leave full nodes behind: at the right end the new node begins empty, and in the middle of
- * the tree a leaf is split where such a run goes on. */
-static struct tree_node *node_split(struct tree *tree, struct tree_node *node, uint32_t index,
-                                    bool leaf)
+/* Splits the node if it is full, for an insertion at the step, which moves along. Returns the new
+ * right one, or NULL. Keys that arrive in order leave full nodes behind: at the right end the new
+ * node begins empty, and in the middle of the tree a leaf is split where such a run goes on. */
+static struct tree_node *tree_make_room(struct tree *tree, struct tree_step *at)
 {
-    struct tree_node *right =
-        leaf ? node_new_leaf(tree->mem, TREE_FANOUT) : node_new_inner(tree->mem);
-    bool at_end = index == node->count && node->next == NULL;
-    bool in_run = index == node->run_end && index > node->count / 2u;
-    node_move(node, at_end || in_run ? index : node->count / 2u, right, leaf);
+    struct tree_node *node = at->node;
+    if (node->count < node->capacity)
+        return NULL;
+    struct tree_node *right = node_new(tree->mem, TREE_FANOUT, node->leaf);
+    bool at_end = at->index == node->count && node->next == NULL;
+    bool in_run = at->index == node->run_end && at->index > node->count / 2u;
+    uint32_t kept = at_end || in_run ? at->index : node->count / 2u;
     node->run_end = 0;
+    *right = *node; /* for the shared bytes, and the next node */
+    node_copy_tail(right, 0, node, kept);
+    node->count = (uint8_t)kept;
+    node->live &= bits_below(kept);
+    node_narrow(node);
+    node_narrow(right);
     /* Inner nodes are linked as well: a node without a right neighbour is the right end. */
-    right->next = node->next;
     right->prev = node;
     node->next = right;
     if (right->next != NULL)
         right->next->prev = right;
+    if (at->index > kept || kept == node->capacity)
+        *at = (struct tree_step){right, at->index - kept};
     return right;
 }
 
@@ -119,49 +402,21 @@ static void tree_renew_first(struct tree *tree, const struct tree_path *path)
 static void tree_new_root(struct tree *tree, struct tree_node *right)
 {
     ensure(tree->depth < TREE_DEPTH_MAX);
-    bool leaf = tree->depth == 1;
     struct tree_node *left = tree->root;
-    tree->root = node_new_inner(tree->mem);
-    node_insert_inner(tree->root, 0, left, node_live(left, leaf));
-    node_insert_inner(tree->root, 1, right, node_live(right, leaf));
+    tree->root = node_new(tree->mem, TREE_FANOUT, false);
+    node_insert_child(tree->root, 0, left);
+    node_insert_child(tree->root, 1, right);
     tree->depth++;
 }
 
 /* Puts `right`, split off the child at the step, beside it. Returns what the parent split off. */
-static struct tree_node *tree_add_child(struct tree *tree, const struct tree_step *step,
-                                        struct tree_node *right, bool leaf)
+static struct tree_node *tree_add_child(struct tree *tree, struct tree_step at,
+                                        struct tree_node *right)
 {
-    struct tree_node *node = step->node;
-    uint32_t index = step->index + 1;
-    struct tree_node *split = NULL;
-    node_renew(node, step->index, leaf);
-    if (node->count == node->capacity) {
-        split = node_split(tree, node, index, false);
-        if (index > node->count || node->count == node->capacity) {
-            index -= node->count;
-            node = split;
-        }
-    }
-    node_insert_inner(node, index, right, node_live(right, leaf));
+    node_renew(at.node, at.index++);
+    struct tree_node *split = tree_make_room(tree, &at);
+    node_insert_child(at.node, at.index, right);
     return split;
-}
-
-static struct tree_node *tree_insert_leaf(struct tree *tree, const struct tree_step *step,
-                                          struct key *key, bool live)
-{
-    struct tree_node *node = step->node;
-    uint32_t index = step->index;
-    struct tree_node *right = NULL;
-    if (node->count == node->capacity) {
-        right = node_split(tree, node, index, true);
-        if (index > node->count || node->count == node->capacity) {
-            index -= node->count;
-            node = right;
-        }
-    }
-    node_insert_leaf(node, index, key, live);
-    node->run_end = (uint8_t)(index + 1);
-    return right;
 }
 
 void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, bool live)
@@ -169,7 +424,7 @@ void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, boo
     tree->count++;
     tree->live += live;
     if (tree->root == NULL) {
-        tree->root = node_new_leaf(tree->mem, LEAF_CAPACITY_FIRST);
+        tree->root = node_new(tree->mem, LEAF_CAPACITY_FIRST, true);
         tree->depth = 1;
         tree->shape++;
         path->steps[0] = (struct tree_step){tree->root, 0};
@@ -178,13 +433,17 @@ void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, boo
     tree->shape += last->node->count == last->node->capacity;
     if (last->node->count == last->node->capacity && last->node->capacity < TREE_FANOUT)
         tree_grow_root(tree, path);
-    struct tree_node *right = tree_insert_leaf(tree, last, key, live);
+    struct tree_step at = *last;
+    struct tree_node *right = tree_make_room(tree, &at);
+    node_insert(at.node, at.index, key);
+    at.node->live = (at.node->live & ~((uint64_t)1 << at.index)) | (uint64_t)live << at.index;
+    at.node->run_end = (uint8_t)(at.index + 1);
     if (last->index == 0)
         tree_renew_first(tree, path);
     for (uint32_t level = tree->depth - 1; level > 0; level--) {
         const struct tree_step *step = &path->steps[level - 1];
         if (right != NULL)
-            right = tree_add_child(tree, step, right, level + 1 == tree->depth);
+            right = tree_add_child(tree, *step, right);
         else
             node_lives(step->node)[step->index] += live;
     }
@@ -206,47 +465,47 @@ void tree_set_live(struct tree *tree, const struct tree_path *path, bool live)
         node_lives(path->steps[level].node)[path->steps[level].index] += change;
 }
 
-static void tree_drop(struct tree *tree, struct tree_node *node, bool leaf)
+static void tree_drop(struct tree *tree, struct tree_node *node)
 {
     if (node->prev != NULL)
         node->prev->next = node->next;
     if (node->next != NULL)
         node->next->prev = node->prev;
-    node_free(tree->mem, node, leaf);
+    node_free(tree->mem, node);
     tree->shape++;
 }
 
 /* Merges the child behind `index` into the one at it, if together they are not too full. */
-static void tree_merge(struct tree *tree, struct tree_node *parent, uint32_t index, bool leaf)
+static void tree_merge(struct tree *tree, struct tree_node *parent, uint32_t index)
 {
     struct tree_node *left = node_children(parent)[index];
     struct tree_node *right = node_children(parent)[index + 1];
     if ((uint32_t)left->count + right->count > MERGE_INTO)
         return;
-    node_append(left, right, leaf);
-    tree_drop(tree, right, leaf);
-    node_remove(parent, index + 1, false);
-    node_renew(parent, index, leaf);
+    node_append(left, right);
+    tree_drop(tree, right);
+    node_remove(parent, index + 1);
+    node_renew(parent, index);
 }
 
 /* After a removal below: the child at the step may be empty, small, or begin with another key. */
-static void tree_mend(struct tree *tree, const struct tree_step *step, bool leaf)
+static void tree_mend(struct tree *tree, const struct tree_step *step)
 {
     struct tree_node *parent = step->node;
     uint32_t index = step->index;
     struct tree_node *child = node_children(parent)[index];
     if (child->count == 0) {
-        tree_drop(tree, child, leaf);
-        node_remove(parent, index, false);
+        tree_drop(tree, child);
+        node_remove(parent, index);
         return;
     }
     node_renew_slot(parent, index);
     if (child->count >= MERGE_BELOW)
         return;
     if (index + 1u < parent->count)
-        tree_merge(tree, parent, index, leaf);
+        tree_merge(tree, parent, index);
     else if (index > 0)
-        tree_merge(tree, parent, index - 1, leaf);
+        tree_merge(tree, parent, index - 1);
 }
 
 void tree_remove(struct tree *tree, const struct key *key)
@@ -269,19 +528,21 @@ void tree_remove_at(struct tree *tree, const struct tree_path *path)
 {
     tree_set_live(tree, path, false);
     const struct tree_step *last = &path->steps[tree->depth - 1];
-    node_remove(last->node, last->index, true);
+    node_remove(last->node, last->index);
     tree->count--;
     for (uint32_t level = tree->depth - 1; level > 0; level--)
-        tree_mend(tree, &path->steps[level - 1], level + 1 == tree->depth);
+        tree_mend(tree, &path->steps[level - 1]);
     while (tree->depth > 1 && tree->root->count == 1) {
         struct tree_node *root = tree->root;
         tree->root = node_children(root)[0];
         tree->depth--;
-        tree_drop(tree, root, false);
+        tree_drop(tree, root);
     }
     if (tree->count == 0)
         tree_release(tree);
 }
+
+/* --- Ranks and cursors ------------------------------------------------------------------------ */
 
 uint64_t tree_rank(const struct tree *tree, struct bytes key)
 {
@@ -297,8 +558,7 @@ uint64_t tree_rank(const struct tree *tree, struct bytes key)
             rank += lives[i];
     }
     const struct tree_step *last = &path.steps[tree->depth - 1];
-    uint64_t below = last->index >= 64 ? UINT64_MAX : ((uint64_t)1 << last->index) - 1;
-    return rank + (uint64_t)__builtin_popcountll(last->node->live & below);
+    return rank + (uint64_t)__builtin_popcountll(last->node->live & bits_below(last->index));
 }
 
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key)
@@ -388,7 +648,7 @@ bool tree_live(const struct tree_cursor *cursor)
 static void tree_check_below(const struct tree *tree, struct tree_node *node, uint32_t level)
 {
     bool leaf = level + 1 == tree->depth;
-    ensure(node->count > 0 && node->count <= node->capacity);
+    ensure(node->leaf == leaf && node->count > 0 && node->count <= node->capacity);
     for (uint32_t i = 0; i < node->count; i++) {
         bool equal;
         ensure(node_search(node, key_bytes(node->slots[i].key), &equal) == i);
@@ -397,7 +657,7 @@ static void tree_check_below(const struct tree *tree, struct tree_node *node, ui
             continue;
         struct tree_node *child = node_children(node)[i];
         ensure(child->slots[0].key == node->slots[i].key);
-        ensure(node_lives(node)[i] == node_live(child, level + 2 == tree->depth));
+        ensure(node_lives(node)[i] == node_live(child));
         tree_check_below(tree, child, level + 1);
     }
 }

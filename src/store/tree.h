@@ -83,6 +83,8 @@ void tree_prev(struct tree_cursor *cursor);
 struct key *tree_key(const struct tree_cursor *cursor);
 bool tree_live(const struct tree_cursor *cursor);
 
+/* The first eight bytes, padded with zeros, as a number that sorts as they do. */
+uint64_t tree_prefix(const uint8_t *data, size_t size);
 /* Walks everything and ensures every invariant; for tests. */
 void tree_check(const struct tree *tree);
 

@@ -7,37 +7,36 @@ static size_t version_words(uint32_t flags)
            (flags & VERSION_LEASED ? 1u : 0u);
 }
 
-static uint32_t version_flags(const struct version_spec *spec)
+uint8_t version_flags(const struct store_change *change)
 {
-    if (spec->tombstone)
+    const struct kv *kv = &change->kv;
+    if (change->deletion)
         return VERSION_TOMBSTONE;
-    return (spec->create != spec->mod || spec->number != 1 ? VERSION_REWRITE : 0u) |
-           (spec->lease != 0 ? VERSION_LEASED : 0u);
+    bool first = kv->create_revision == kv->mod_revision && kv->version == 1;
+    return (uint8_t)((first ? 0 : VERSION_REWRITE) | (kv->lease != 0 ? VERSION_LEASED : 0));
 }
 
-struct version *version_new(struct mem *mem, struct key *key, const struct version_spec *spec)
+struct version *version_new(struct mem *mem, struct key *key, const struct store_change *change)
 {
-    ensure(spec->value.size < VERSION_VALUE_MAX);
-    uint32_t flags = version_flags(spec);
+    const struct kv *kv = &change->kv;
+    ensure(kv->value.size < VERSION_VALUE_MAX);
+    uint32_t flags = version_flags(change);
     size_t words = version_words(flags);
-    struct version *v = mem_alloc(mem, sizeof *v + words * sizeof v->words[0] + spec->value.size);
-    v->prev = NULL;
-    v->key = key;
-    v->mod = spec->mod;
-    v->sub = spec->sub;
+    struct version *v = mem_alloc(mem, sizeof *v + words * sizeof v->words[0] + kv->value.size);
+    *v = (struct version){.key = key, .mod = kv->mod_revision, .sub = change->sub};
     v->flags = flags & 0xf;
-    v->size = (uint32_t)spec->value.size & (VERSION_VALUE_MAX - 1);
+    v->size = (uint32_t)kv->value.size & (VERSION_VALUE_MAX - 1);
     uint64_t *word = v->words;
     if (flags & VERSION_TOMBSTONE)
         *word++ = 0;
     if (flags & VERSION_REWRITE) {
-        *word++ = (uint64_t)spec->create;
-        *word++ = (uint64_t)spec->number;
+        *word++ = (uint64_t)kv->create_revision;
+        *word++ = (uint64_t)kv->version;
     }
     if (flags & VERSION_LEASED)
-        *word++ = (uint64_t)spec->lease;
-    if (spec->value.size > 0)
-        memcpy(word, spec->value.data, spec->value.size);
+        *word++ = (uint64_t)kv->lease;
+    if (kv->value.size > 0)
+        memcpy(word, kv->value.data, kv->value.size);
     return v;
 }
 
@@ -50,16 +49,6 @@ size_t version_size(const struct version *version)
 void version_free(struct mem *mem, struct version *version)
 {
     mem_free(mem, version, version_size(version));
-}
-
-int64_t version_create(const struct version *version)
-{
-    return version->flags & VERSION_REWRITE ? (int64_t)version->words[0] : version->mod;
-}
-
-int64_t version_number(const struct version *version)
-{
-    return version->flags & VERSION_REWRITE ? (int64_t)version->words[1] : 1;
 }
 
 int64_t version_lease(const struct version *version)
@@ -79,9 +68,10 @@ struct kv version_kv(const struct version *version)
     struct kv kv = {.key = key_bytes(version->key), .mod_revision = version->mod};
     if (version_tombstone(version))
         return kv;
+    bool rewrite = version->flags & VERSION_REWRITE;
     kv.value = version_value(version);
-    kv.create_revision = version_create(version);
-    kv.version = version_number(version);
+    kv.create_revision = rewrite ? (int64_t)version->words[0] : version->mod;
+    kv.version = rewrite ? (int64_t)version->words[1] : 1;
     kv.lease = version_lease(version);
     return kv;
 }

@@ -45,25 +45,20 @@ _Static_assert(sizeof(struct version) == 32,
 
 #define VERSION_VALUE_MAX ((size_t)1 << 28)
 
-struct version_spec {
-    int64_t mod;
-    uint32_t sub;
-    bool tombstone;
-    int64_t create; /* == mod: the first of its life */
-    int64_t number;
-    int64_t lease;
-    struct bytes value;
-};
-
-struct version *version_new(struct mem *mem, struct key *key, const struct version_spec *spec);
+/* Which words a version of it needs. */
+uint8_t version_flags(const struct store_change *change);
+struct version *version_new(struct mem *mem, struct key *key, const struct store_change *change);
 void version_free(struct mem *mem, struct version *version);
 size_t version_size(const struct version *version);
 static inline bool version_tombstone(const struct version *version)
 {
     return (version->flags & VERSION_TOMBSTONE) != 0;
 }
-int64_t version_create(const struct version *version);
-int64_t version_number(const struct version *version);
+/* NULL does not. */
+static inline bool version_lives(const struct version *version)
+{
+    return version != NULL && !version_tombstone(version);
+}
 int64_t version_lease(const struct version *version);
 struct bytes version_value(const struct version *version);
 struct kv version_kv(const struct version *version);

@@ -49,17 +49,14 @@ struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
         .listener = listener_of(&store->watches, spec) & 3,
         .late = spec->start_revision != 0 && spec->start_revision < store->compacted,
     };
-    uint8_t *block = mem_alloc(store->watches.mem, watcher_size(&fresh));
-    struct watcher *watcher = (struct watcher *)(void *)(block + fresh.owner_size);
-    if (spec->owner_size > 0)
-        memcpy(block, spec->owner, spec->owner_size);
+    size_t size = watcher_size(&fresh);
+    uint8_t *block = mem_alloc(store->watches.mem, size);
+    struct watcher *watcher = watch_of_owner(block, spec->owner_size);
+    bytes_copy(block, bytes_of(spec->owner, spec->owner_size));
     /* Of one key's watcher the union's other part, and so the end of the struct, is not there. */
     memcpy(watcher, &fresh, offsetof(struct watcher, bucket));
-    uint8_t *bytes = watcher_bytes(watcher);
-    if (key.size > 0)
-        memcpy(bytes, key.data, key.size);
-    if (end.size > 0)
-        memcpy(bytes + key.size, end.data, end.size);
+    bytes_copy(block + size - end.size - key.size, key);
+    bytes_copy(block + size - end.size, end);
     watch_index_add(&store->watches, watcher);
     if (watcher->next != 0 && watcher->next <= store->revision)
         watcher_make_ready(&store->watches, watcher);
@@ -69,22 +66,12 @@ struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
 void watch_close(struct store *store, struct watcher *watcher)
 {
     watch_index_remove(&store->watches, watcher);
-    mem_free(store->watches.mem, watcher_block(watcher), watcher_size(watcher));
-}
-
-void *watch_owner(struct watcher *watcher)
-{
-    return watcher_block(watcher);
+    mem_free(store->watches.mem, watch_owner(watcher), watcher_size(watcher));
 }
 
 struct watcher *watch_of_owner(void *owner, size_t owner_size)
 {
     return (struct watcher *)(void *)((uint8_t *)owner + owner_room(owner_size));
-}
-
-struct key_range watch_range(const struct watcher *watcher)
-{
-    return watcher_range(watcher);
 }
 
 /* An idle watcher has been given everything so far: its place in the other store is behind that. */
@@ -127,27 +114,12 @@ static bool watch_overtaken(const struct store *store, const struct watcher *wat
     return watcher->late || watcher->next < gone;
 }
 
-static struct event watch_event(const struct watcher *watcher, const struct version *v)
-{
-    struct event event = {
-        .kind = version_tombstone(v) ? EVENT_DELETE : EVENT_PUT,
-        .kv = version_kv(v),
-    };
-    const struct version *before = v->prev;
-    if (watcher->previous && before != NULL && !version_tombstone(before)) {
-        event.has_previous = true;
-        event.previous = version_kv(before);
-    }
-    return event;
-}
-
 /* The events of one pull, as they are found. */
 struct watch_pull {
     const struct watcher *watcher;
     struct arena *arena;
     struct event *events;
     uint32_t count;
-    uint32_t capacity;
     uint64_t bytes;
     uint64_t bytes_max;
     uint32_t revisions; /* with events */
@@ -157,19 +129,16 @@ struct watch_pull {
 
 static void pull_add(struct watch_pull *pull, const struct version *v)
 {
-    if (pull->count == pull->capacity) {
-        uint32_t capacity = pull->capacity == 0 ? 4 : pull->capacity * 2;
-        struct event *events = arena_alloc(pull->arena, capacity * sizeof *events);
-        if (pull->count > 0)
-            memcpy(events, pull->events, pull->count * sizeof *events);
-        pull->events = events;
-        pull->capacity = capacity;
-    }
+    pull->events = arena_more(pull->arena, pull->events, pull->count, sizeof *pull->events);
     struct event *event = &pull->events[pull->count++];
-    *event = watch_event(pull->watcher, v);
-    pull->bytes += event->kv.key.size + event->kv.value.size;
+    const struct version *before = v->prev;
+    *event = (struct event){.kind = version_tombstone(v) ? EVENT_DELETE : EVENT_PUT,
+                            .has_previous = pull->watcher->previous && version_lives(before),
+                            .kv = version_kv(v)};
     if (event->has_previous)
-        pull->bytes += event->previous.key.size + event->previous.value.size;
+        event->previous = version_kv(before);
+    pull->bytes += event->kv.key.size + event->kv.value.size;
+    pull->bytes += event->previous.key.size + event->previous.value.size;
 }
 
 /* No further revision goes into this batch. */
@@ -179,31 +148,23 @@ static bool pull_full(const struct watch_pull *pull)
            (pull->bytes >= pull->bytes_max || pull->revisions >= pull->revisions_max);
 }
 
-/* Takes the whole revision that begins at the place. False: it is too large, and nothing of it was
- * taken. */
-static bool pull_revision(struct watch_pull *pull, const struct history *history,
-                          struct history_place *place, int64_t revision)
+/* Goes on in a revision, from `at` in the history: to its end, for a slice, or for `bytes_max`. */
+static void pull_revision(struct watch_pull *pull, const struct history *history,
+                          struct history_place *at, struct watch_place *place, uint64_t bytes_max)
 {
-    struct key_range range = watcher_range(pull->watcher);
-    const struct watch_pull before = *pull;
-    for (struct history_place from = *place;;) {
-        struct history_place at = *place;
-        struct version *v = history_next(history, &at);
-        if (v == NULL || v->mod != revision)
-            break;
-        if (pull->passed - before.passed >= WATCH_SLICE ||
-            pull->bytes - before.bytes >= REVISION_BYTES) {
-            pull->count = before.count;
-            *place = from;
-            return false;
-        }
-        *place = at;
-        pull->passed++;
+    struct key_range range = watch_range(pull->watcher);
+    uint64_t bytes = pull->bytes;
+    for (uint32_t end = pull->passed + WATCH_SLICE;; pull->passed++) {
+        struct history_place next = *at;
+        const struct version *v = history_next(history, &next);
+        place->done = v == NULL || v->mod != place->revision;
+        if (place->done || pull->passed == end || pull->bytes - bytes >= bytes_max)
+            return;
+        *at = next;
+        place->sub = v->sub + 1;
         if (watcher_wants(pull->watcher, v) && key_range_contains(&range, key_bytes(v->key)))
             pull_add(pull, v);
     }
-    pull->revisions += pull->count > before.count;
-    return true;
 }
 
 /* Goes along the history; returns the revision that comes next for the watcher. */
@@ -217,10 +178,15 @@ static int64_t pull_history(struct watch_pull *pull, const struct store *store, 
             return store->revision + 1;
         if (pull_full(pull) || pull->passed >= (pull->count > 0 ? WATCH_STRETCH : WATCH_SLICE))
             return v->mod;
-        if (!pull_revision(pull, &store->history, &place, v->mod)) {
-            *ret_large = pull->count == 0;
+        struct watch_place whole = {.revision = v->mod};
+        uint32_t count = pull->count;
+        pull_revision(pull, &store->history, &place, &whole, REVISION_BYTES);
+        if (!whole.done) { /* too large: nothing of it is taken */
+            pull->count = count;
+            *ret_large = count == 0;
             return v->mod;
         }
+        pull->revisions += pull->count > count;
     }
 }
 
@@ -229,7 +195,7 @@ static int64_t pull_history(struct watch_pull *pull, const struct store *store, 
 static int64_t pull_key(struct watch_pull *pull, const struct store *store)
 {
     struct tree_path path;
-    const struct key *key = tree_find(&store->keys, watcher_range(pull->watcher).key, &path);
+    const struct key *key = tree_find(&store->keys, watch_range(pull->watcher).key, &path);
     const struct version *newest = key == NULL ? NULL : version_at(key->newest, store->revision);
     int64_t next = pull->watcher->next;
     uint32_t count = 0;
@@ -295,17 +261,8 @@ enum watch_state watch_part(const struct store *store, const struct watcher *wat
     if (watch_overtaken(store, watcher))
         return WATCH_COMPACTED;
     struct watch_pull pull = {.watcher = watcher, .arena = arena};
-    struct key_range range = watcher_range(watcher);
     struct history_place at = history_seek(&store->history, place->revision, place->sub);
-    for (;;) {
-        const struct version *v = history_next(&store->history, &at);
-        place->done = v == NULL || v->mod != place->revision;
-        if (place->done || pull.passed++ >= WATCH_SLICE || pull.bytes >= bytes_max)
-            break;
-        place->sub = v->sub + 1;
-        if (watcher_wants(watcher, v) && key_range_contains(&range, key_bytes(v->key)))
-            pull_add(&pull, v);
-    }
+    pull_revision(&pull, &store->history, &at, place, bytes_max);
     ret_batch->events = pull.events;
     ret_batch->count = pull.count;
     return WATCH_EVENTS;

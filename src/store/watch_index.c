@@ -8,16 +8,10 @@
 #define BUCKETS_FIRST 16u
 #define PER_BUCKET 2u
 
-void watch_index_init(struct watch_index *index, struct mem *mem)
-{
-    *index = (struct watch_index){.mem = mem};
-}
-
 void watch_index_release(struct watch_index *index)
 {
     ensure(index->singles == 0 && index->ranges == 0);
     mem_free(index->mem, index->buckets, index->buckets_capacity * sizeof(struct watcher *));
-    watch_index_init(index, index->mem);
 }
 
 static bool is_single(const struct watcher *watcher)
@@ -32,7 +26,7 @@ static size_t watcher_head(const struct watcher *watcher)
                               : sizeof *watcher;
 }
 
-void *watcher_block(struct watcher *watcher)
+void *watch_owner(struct watcher *watcher)
 {
     return (uint8_t *)watcher - watcher->owner_size;
 }
@@ -42,17 +36,12 @@ size_t watcher_size(const struct watcher *watcher)
     return watcher->owner_size + watcher_head(watcher) + watcher->key_size + watcher->end_size;
 }
 
-uint8_t *watcher_bytes(struct watcher *watcher)
-{
-    return (uint8_t *)watcher + watcher_head(watcher);
-}
-
 static struct bytes watcher_key(const struct watcher *watcher)
 {
     return bytes_of((const uint8_t *)watcher + watcher_head(watcher), watcher->key_size);
 }
 
-struct key_range watcher_range(const struct watcher *watcher)
+struct key_range watch_range(const struct watcher *watcher)
 {
     struct bytes key = watcher_key(watcher);
     return (struct key_range){key, bytes_of(key.data + key.size, watcher->end_size)};
@@ -66,15 +55,12 @@ bool watcher_wants(const struct watcher *watcher, const struct version *version)
 /* --- Single keys --------------------------------------------------------------------------------
  */
 
-/* Linear hashing: buckets at and behind the split use one bit less of the hash than those before.
+/* Linear hashing: until a bucket of the upper half is there, its twin in the lower one stands in.
  */
 static size_t bucket_of(const struct watch_index *index, uint32_t hash)
 {
-    size_t size = BUCKETS_FIRST;
-    while (size * 2 <= index->buckets_count)
-        size *= 2;
-    size_t bucket = hash & (size * 2 - 1);
-    return bucket < index->buckets_count ? bucket : hash & (size - 1);
+    size_t bucket = hash & (index->buckets_capacity - 1);
+    return bucket < index->buckets_count ? bucket : bucket - index->buckets_capacity / 2;
 }
 
 static void bucket_push(struct watcher **head, struct watcher *watcher)
@@ -116,10 +102,7 @@ static void buckets_grow(struct watch_index *index)
             index->buckets[index->buckets_count] = NULL;
         return;
     }
-    size_t size = BUCKETS_FIRST;
-    while (size * 2 <= index->buckets_count)
-        size *= 2;
-    struct watcher **from = &index->buckets[index->buckets_count - size];
+    struct watcher **from = &index->buckets[index->buckets_count - index->buckets_capacity / 2];
     index->buckets[index->buckets_count++] = NULL;
     for (struct watcher *at = *from, *next; at != NULL; at = next) {
         next = at->bucket.next;
@@ -148,20 +131,10 @@ static void single_add(struct watch_index *index, struct watcher *watcher)
 /* --- Ranges -------------------------------------------------------------------------------------
  */
 
-/* Does the range of `a` end behind that of `b`? end = "\0": never ends. */
-static bool ends_later(const struct watcher *a, const struct watcher *b)
-{
-    struct bytes x = watcher_range(a).end;
-    struct bytes y = watcher_range(b).end;
-    if (y.size == 1 && y.data[0] == 0)
-        return false;
-    return (x.size == 1 && x.data[0] == 0) || bytes_compare(x, y) > 0;
-}
-
 static bool ends_behind(const struct watcher *watcher, struct bytes key)
 {
-    struct bytes end = watcher_range(watcher).end;
-    return (end.size == 1 && end.data[0] == 0) || bytes_compare(end, key) > 0;
+    struct key_range range = watch_range(watcher);
+    return key_range_endless(&range) || bytes_compare(range.end, key) > 0;
 }
 
 /* Does an idle watcher of the subtree end behind the key? */
@@ -170,18 +143,16 @@ static bool reaches(const struct watcher *node, struct bytes key)
     return node != NULL && node->node.furthest != NULL && ends_behind(node->node.furthest, key);
 }
 
-static struct watcher *further(struct watcher *furthest, const struct watcher *node)
-{
-    struct watcher *other = node == NULL ? NULL : node->node.furthest;
-    if (other == NULL || (furthest != NULL && !ends_later(other, furthest)))
-        return furthest;
-    return other;
-}
-
 static void node_renew_furthest(struct watcher *at)
 {
-    struct watcher *furthest = further(at->ready ? NULL : at, at->node.left);
-    at->node.furthest = further(furthest, at->node.right);
+    at->node.furthest = at->ready ? NULL : at;
+    for (unsigned side = 0; side < 2; side++) {
+        const struct watcher *child = at->node.child[side];
+        struct key_range range =
+            at->node.furthest != NULL ? watch_range(at->node.furthest) : (struct key_range){0};
+        if (!key_range_endless(&range) && reaches(child, range.end))
+            at->node.furthest = child->node.furthest;
+    }
 }
 
 static void node_renew_above(struct watcher *at)
@@ -195,7 +166,7 @@ void watcher_make_ready(struct watch_index *index, struct watcher *watcher)
     watcher->ready = true;
     if (!is_single(watcher))
         node_renew_above(watcher);
-    index->on_ready[watcher->listener](watcher_block(watcher), watcher);
+    index->on_ready[watcher->listener](watch_owner(watcher), watcher);
 }
 
 void watcher_make_idle(struct watcher *watcher)
@@ -208,9 +179,7 @@ void watcher_make_idle(struct watcher *watcher)
 static struct watcher **node_link(struct watch_index *index, struct watcher *at)
 {
     struct watcher *parent = at->node.parent;
-    if (parent == NULL)
-        return &index->root;
-    return parent->node.left == at ? &parent->node.left : &parent->node.right;
+    return parent == NULL ? &index->root : &parent->node.child[parent->node.child[1] == at];
 }
 
 /* Lifts a node over its parent; the order stays. */
@@ -220,16 +189,10 @@ static void node_lift(struct watch_index *index, struct watcher *at)
     *node_link(index, parent) = at;
     at->node.parent = parent->node.parent;
     parent->node.parent = at;
-    struct watcher *moved;
-    if (parent->node.left == at) {
-        moved = at->node.right;
-        parent->node.left = moved;
-        at->node.right = parent;
-    } else {
-        moved = at->node.left;
-        parent->node.right = moved;
-        at->node.left = parent;
-    }
+    bool side = parent->node.child[1] == at;
+    struct watcher *moved = at->node.child[!side];
+    parent->node.child[side] = moved;
+    at->node.child[!side] = parent;
     if (moved != NULL)
         moved->node.parent = parent;
     node_renew_furthest(parent);
@@ -242,12 +205,10 @@ static void range_add(struct watch_index *index, struct watcher *watcher)
     struct watcher **link = &index->root;
     while (*link != NULL) {
         parent = *link;
-        bool left = bytes_compare(watcher_key(watcher), watcher_key(parent)) < 0;
-        link = left ? &parent->node.left : &parent->node.right;
+        link = &parent->node.child[bytes_compare(watcher_key(watcher), watcher_key(parent)) >= 0];
     }
     *link = watcher;
-    watcher->node.left = NULL;
-    watcher->node.right = NULL;
+    watcher->node.child[0] = watcher->node.child[1] = NULL;
     watcher->node.parent = parent;
     node_renew_furthest(watcher);
     watcher->weight = (uint32_t)hash_u64(++index->seed);
@@ -259,9 +220,9 @@ static void range_add(struct watch_index *index, struct watcher *watcher)
 
 static void range_remove(struct watch_index *index, struct watcher *watcher)
 {
-    while (watcher->node.left != NULL || watcher->node.right != NULL) {
-        struct watcher *left = watcher->node.left;
-        struct watcher *right = watcher->node.right;
+    while (watcher->node.child[0] != NULL || watcher->node.child[1] != NULL) {
+        struct watcher *left = watcher->node.child[0];
+        struct watcher *right = watcher->node.child[1];
         bool lift_left = right == NULL || (left != NULL && left->weight > right->weight);
         node_lift(index, lift_left ? left : right);
     }
@@ -322,27 +283,17 @@ static void wake_singles(struct watch_index *index, const struct version *versio
     }
 }
 
-/* In order, skipping subtrees that end too early or begin too late; links up replace a stack. */
-static void wake_ranges(struct watch_index *index, const struct version *version)
+/* In order, skipping subtrees that end too early or begin too late. */
+static void wake_ranges(struct watch_index *index, struct watcher *at,
+                        const struct version *version)
 {
     struct bytes key = key_bytes(version->key);
-    struct watcher *from = NULL;
-    struct watcher *at = reaches(index->root, key) ? index->root : NULL;
-    while (at != NULL) {
-        struct watcher *left = at->node.left;
-        struct watcher *right = at->node.right;
-        bool down = from == at->node.parent;
-        if (down && reaches(left, key)) {
-            from = at;
-            at = left;
-            continue;
-        }
-        bool visit = down || from == left;
-        bool begins = visit && bytes_compare(watcher_key(at), key) <= 0;
-        if (begins && ends_behind(at, key))
+    for (; reaches(at, key); at = at->node.child[1]) {
+        wake_ranges(index, at->node.child[0], version);
+        if (bytes_compare(watcher_key(at), key) > 0)
+            return;
+        if (ends_behind(at, key))
             wake(index, at, version);
-        from = at;
-        at = begins && reaches(right, key) ? right : at->node.parent;
     }
 }
 
@@ -355,7 +306,6 @@ void watch_index_notify(struct watch_index *index, const struct history *history
     while ((v = history_next(history, &place)) != NULL) {
         if (index->singles > 0)
             wake_singles(index, v);
-        if (index->ranges > 0)
-            wake_ranges(index, v);
+        wake_ranges(index, index->root, v);
     }
 }

@@ -28,8 +28,7 @@ struct watcher {
             struct watcher **link; /* what points to this one */
         } bucket;
         struct {
-            struct watcher *left;
-            struct watcher *right;
+            struct watcher *child[2]; /* left, right */
             struct watcher *parent;
             /* Of the idle ones of this subtree, the one whose range ends last; NULL: none is. */
             struct watcher *furthest;
@@ -37,7 +36,7 @@ struct watcher {
     };
 };
 
-struct watch_index {
+struct watch_index { /* all zero but `mem`: empty */
     struct mem *mem;
     void (*on_ready[4])(void *owner, struct watcher *watcher); /* saves each of them a pointer */
     struct watcher **buckets; /* linear hashing: grows by one bucket at a time */
@@ -50,7 +49,6 @@ struct watch_index {
     size_t sweep; /* where watch_index_any looked last */
 };
 
-void watch_index_init(struct watch_index *index, struct mem *mem);
 void watch_index_release(struct watch_index *index);
 void watch_index_add(struct watch_index *index, struct watcher *watcher);
 void watch_index_remove(struct watch_index *index, struct watcher *watcher);
@@ -59,12 +57,8 @@ struct watcher *watch_index_any(struct watch_index *index);
 /* Readies idle watchers that want something of the revision, which was just committed. */
 void watch_index_notify(struct watch_index *index, const struct history *history, int64_t revision);
 
-/* The whole block: where it begins, and how large it is. */
-void *watcher_block(struct watcher *watcher);
+/* Of the whole block, which begins with watch_owner and ends with key and end. */
 size_t watcher_size(const struct watcher *watcher);
-/* Key and end. */
-uint8_t *watcher_bytes(struct watcher *watcher);
-struct key_range watcher_range(const struct watcher *watcher);
 bool watcher_wants(const struct watcher *watcher, const struct version *version);
 void watcher_make_ready(struct watch_index *index, struct watcher *watcher);
 void watcher_make_idle(struct watcher *watcher);

@@ -15,7 +15,7 @@ static void apply(struct machine *machine, enum command_kind kind, struct znode_
 {
     const struct command command = {.kind = kind, .znode = z};
     if (command_check(&command, 0) == REFUSAL_NONE)
-        command_type(kind)->apply(machine, &command, true, &(struct result){0});
+        command_type(kind)->apply(machine, &command);
 }
 
 static void on_node(void *machine, const struct znode_op *op)

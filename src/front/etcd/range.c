@@ -1,7 +1,7 @@
-/* Range and RangeStream. A small answer is made at once; a large one is walked (store/walk.h), some
- * keys a turn and no further ahead than the client takes it, so that a gigabyte costs a few hundred
- * kilobytes and nobody else waits for it. If it has to be sorted, that is done before, some keys a
- * turn as well (store/order.h).
+/* Range and RangeStream. A small answer is made at once; a large one is walked (store/range.h),
+ * some keys a turn and no further ahead than the client takes it, so that a gigabyte costs a few
+ * hundred kilobytes and nobody else waits for it. If it has to be sorted, that is done before, some
+ * keys a turn as well (store/range.h).
  *
  * A message of gRPC begins with its size. So a large Range is walked twice over the same revision:
  * to measure the message, then to write it. RangeStream cuts the same answer into messages of their

@@ -1,250 +1,317 @@
-/* The service of the cluster itself: its lessor, members, alarms, digests, eras and time. */
-#include "service/service.h"
+/* The service of the cluster itself: its lessor, members, alarms, digests, eras and time. All of it
+ * changes by commands alone, so every member judges the same statements in the same order and
+ * raises the same alarms. */
 #include "service/machine_internal.h"
 
 /* --- The lessor ------------------------------------------------------------------------------- */
 
-static void encode_lessor(struct buffer *buffer, const struct command *command)
+static void code_lessor(struct codec *c, struct command *command)
 {
-    buffer_u16(buffer, command->lessor.node);
-    buffer_u64(buffer, command->lessor.round);
-    buffer_u32(buffer, command->lessor.era);
+    code_u16(c, &command->lessor.node);
+    code_u64(c, &command->lessor.round);
+    if (code_more(c, true)) /* not in those that were written before eras counted */
+        code_u32(c, &command->lessor.era);
 }
 
-static void decode_lessor(struct decoder *d, struct command *command)
+/* What a leader of an era that is over claimed may be sent again in the next one, and its round may
+ * be above those of now. */
+static enum refusal apply_lessor(struct machine *machine, const struct command *command)
 {
-    command->lessor.node = read_u16(&d->r);
-    command->lessor.round = read_u64(&d->r);
-    command->lessor.era = decode_era_number(d);
-}
-
-static void apply_lessor(struct machine *machine, const struct command *command, bool results,
-                         struct result *result)
-{
-    (void)results;
-    (void)result;
-    bool taken = cluster_appoint(&machine->cluster, command->lessor.node, command->lessor.round,
-                                 command->lessor.era);
-    if (taken && machine->events.on_lessor != NULL)
-        machine->events.on_lessor(machine->events.owner, command->lessor.node,
-                                  command->lessor.round);
+    struct cluster *cluster = &machine->cluster;
+    const struct command_lessor *claim = &command->lessor;
+    bool newer = claim->node > cluster->lessor.node;
+    if (claim->round != cluster->lessor.round)
+        newer = claim->round > cluster->lessor.round;
+    if (claim->era != cluster->lessor.era)
+        newer = claim->era > cluster->lessor.era;
+    if (!newer)
+        return REFUSAL_NONE;
+    cluster->lessor = *claim;
+    cluster->term = max_u64(cluster->term, claim->round);
+    if (machine->events.on_lessor != NULL)
+        machine->events.on_lessor(machine->events.owner, claim->node, claim->round);
+    return REFUSAL_NONE;
 }
 
 /* --- Members and eras ------------------------------------------------------------------------- */
 
-static void encode_urls(struct buffer *buffer, const struct bytes *urls, uint32_t count)
+static void code_urls(struct codec *c, struct bytes *urls, uint32_t *count)
 {
-    buffer_u8(buffer, (uint8_t)count);
-    for (uint32_t i = 0; i < count; i++)
-        buffer_sized(buffer, urls[i]);
+    ensure(*count <= ADDRESSES_MAX);
+    code_byte(c, count, ADDRESSES_MAX);
+    for (uint32_t i = 0; i < *count; i++)
+        code_sized(c, &urls[i]);
 }
 
-static uint32_t decode_urls(struct decoder *d, struct bytes *urls)
+static void code_published(struct codec *c, struct command_member *member)
 {
-    uint8_t count = read_u8(&d->r);
-    if (count > ADDRESSES_MAX) {
-        d->r.failed = true;
-        return 0;
+    code_u64(c, &member->id);
+    code_sized(c, &member->name);
+    code_urls(c, member->peer_urls, &member->peer_urls_count);
+    code_urls(c, member->client_urls, &member->client_urls_count);
+}
+
+static void code_member(struct codec *c, struct command *command)
+{
+    code_published(c, &command->member);
+}
+
+/* Of the block that has its bytes, the name first. Never 0. */
+static size_t member_size(const struct command_member *member)
+{
+    size_t size = 1 + member->name.size;
+    for (uint32_t i = 0; i < member->peer_urls_count; i++)
+        size += member->peer_urls[i].size;
+    for (uint32_t i = 0; i < member->client_urls_count; i++)
+        size += member->client_urls[i].size;
+    return size;
+}
+
+static void member_forget(struct machine *machine, struct command_member *member)
+{
+    struct cluster *cluster = &machine->cluster;
+    mem_free(machine->mem, (void *)member->name.data, member_size(member));
+    cluster->members = array_erase(machine->mem, cluster->members, &cluster->members_count, member,
+                                   sizeof *member);
+}
+
+/* Replaces what it published before; without addresses for other members, it keeps its old ones. */
+static void member_publish(struct machine *machine, struct command_member member)
+{
+    struct cluster *cluster = &machine->cluster;
+    uint32_t at = 0;
+    while (at < cluster->members_count && cluster->members[at].id < member.id)
+        at++;
+    bool known = at < cluster->members_count && cluster->members[at].id == member.id;
+    if (known && member.peer_urls_count == 0) {
+        member.peer_urls_count = cluster->members[at].peer_urls_count;
+        memcpy(member.peer_urls, cluster->members[at].peer_urls, sizeof member.peer_urls);
     }
-    for (uint32_t i = 0; i < count; i++)
-        urls[i] = read_sized(&d->r);
-    return count;
+    size_t size = member_size(&member);
+    struct writer block = writer_of(mem_alloc(machine->mem, size), size);
+    member.name = write_copy(&block, member.name);
+    for (uint32_t i = 0; i < member.peer_urls_count; i++)
+        member.peer_urls[i] = write_copy(&block, member.peer_urls[i]);
+    for (uint32_t i = 0; i < member.client_urls_count; i++)
+        member.client_urls[i] = write_copy(&block, member.client_urls[i]);
+    if (known)
+        member_forget(machine, &cluster->members[at]);
+    cluster->members = array_insert(machine->mem, cluster->members, &cluster->members_count, at,
+                                    &member, sizeof member);
 }
 
-static void write_member(struct buffer *buffer, const struct command_member *member)
+static enum refusal apply_member(struct machine *machine, const struct command *command)
 {
-    ensure(member->peer_urls_count <= ADDRESSES_MAX);
-    ensure(member->client_urls_count <= ADDRESSES_MAX);
-    buffer_u64(buffer, member->id);
-    buffer_sized(buffer, member->name);
-    encode_urls(buffer, member->peer_urls, member->peer_urls_count);
-    encode_urls(buffer, member->client_urls, member->client_urls_count);
-}
-
-static void read_member(struct decoder *d, struct command_member *member)
-{
-    member->id = read_u64(&d->r);
-    member->name = read_sized(&d->r);
-    member->peer_urls_count = decode_urls(d, member->peer_urls);
-    member->client_urls_count = decode_urls(d, member->client_urls);
-}
-
-static void encode_member(struct buffer *buffer, const struct command *command)
-{
-    write_member(buffer, &command->member);
-}
-
-static void decode_member(struct decoder *d, struct command *command)
-{
-    read_member(d, &command->member);
-}
-
-static void apply_member(struct machine *machine, const struct command *command, bool results,
-                         struct result *result)
-{
-    (void)results;
-    (void)result;
     if (configuration_member(&machine->era.configuration, command->member.id) == NULL)
-        return; /* it was removed meanwhile */
-    cluster_publish(&machine->cluster, &command->member);
+        return REFUSAL_NONE; /* it was removed meanwhile */
+    member_publish(machine, command->member);
     machine->members_changes++;
+    return REFUSAL_NONE;
 }
 
-static void encode_era(struct buffer *buffer, const struct command *command)
+static void code_an_era(struct codec *c, struct era *era)
 {
-    era_encode(buffer, command->era.next);
-    buffer_u8(buffer, command->era.joins != NULL);
-    if (command->era.joins != NULL)
-        write_member(buffer, command->era.joins);
+    if (codec_reads(c))
+        era_decode(&c->in, era);
+    else
+        era_encode(c->out, era);
 }
 
-static void decode_era(struct decoder *d, struct command *command)
+static void code_next_era(struct codec *c, struct command *command)
 {
-    struct era *era = arena_alloc(d->arena, sizeof *era);
-    era_decode(&d->r, era);
-    command->era.next = era;
-    if (decode_flags(d, 1) == 0)
-        return;
-    struct command_member *joins = arena_zero(d->arena, sizeof *joins);
-    read_member(d, joins);
-    command->era.joins = joins;
+    if (codec_reads(c))
+        command->era.next = arena_zero(c->arena, sizeof *command->era.next);
+    code_an_era(c, (struct era *)command->era.next);
+    bool joins = command->era.joins != NULL;
+    code_bool(c, &joins);
+    if (joins && codec_reads(c))
+        command->era.joins = arena_zero(c->arena, sizeof *command->era.joins);
+    if (joins)
+        code_published(c, (struct command_member *)command->era.joins);
 }
 
 /* Of two changes that build on the same era the first counts, and one entry makes one era. */
-static void apply_era(struct machine *machine, const struct command *command, bool results,
-                      struct result *result)
+static enum refusal apply_era(struct machine *machine, const struct command *command)
 {
-    (void)results;
-    const struct era *next = command->era.next;
     const struct era *era = &machine->era;
-    uint64_t slot = machine->slot + 1;
-    uint64_t round = machine->cluster.term + 1; /* never 0 */
-    result->refusal = REFUSAL_ERA_OVER;
-    if (next->number != era->number + 1 || slot == era->slot)
-        return;
-    result->refusal = REFUSAL_NONE;
-    round = next->round > round ? next->round : round;
-    round = era->round > round ? era->round : round;
+    struct era next = *command->era.next;
+    next.slot = machine->slot + 1;
+    if (next.number != era->number + 1 || next.slot == era->slot)
+        return REFUSAL_ERA_OVER;
+    next.round = max_u64(max_u64(next.round, era->round), machine->cluster.term + 1); /* never 0 */
+    next.level = era->level > next.level ? era->level : next.level;
     if (command->era.joins != NULL) {
-        cluster_publish(&machine->cluster, command->era.joins);
-        result->member.id = command->era.joins->id;
+        member_publish(machine, *command->era.joins);
+        machine->result.member.id = command->era.joins->id;
     }
     /* Those that leave are remembered for one more era: they may still have to be reached. */
-    cluster_retain(&machine->cluster, &era->configuration, &next->configuration);
-    uint16_t level = era->level > next->level ? era->level : next->level;
-    machine->era = *next;
-    machine->era.slot = slot;
-    machine->era.round = round;
-    machine->era.level = level;
+    for (uint32_t i = machine->cluster.members_count; i-- > 0;) {
+        struct command_member *member = &machine->cluster.members[i];
+        if (configuration_member(&era->configuration, member->id) == NULL &&
+            configuration_member(&next.configuration, member->id) == NULL)
+            member_forget(machine, member);
+    }
+    machine->era = next;
     machine->members_changes++;
-    for (unsigned i = 0; i < SERVICES_MAX; i++) {
-        if (services[i] != NULL && services[i]->era_begun != NULL)
+    for (unsigned i = 0; i < SERVICES; i++) {
+        if (services[i]->era_begun != NULL)
             services[i]->era_begun(machine);
     }
+    return REFUSAL_NONE;
 }
 
-static void encode_level(struct buffer *buffer, const struct command *command)
+static void code_level(struct codec *c, struct command *command)
 {
-    buffer_u16(buffer, command->level.level);
+    code_u16(c, &command->level.level);
+    code_check(c, command->level.level <= ERA_LEVEL_MAX);
 }
 
-static void decode_level(struct decoder *d, struct command *command)
+static enum refusal apply_level(struct machine *machine, const struct command *command)
 {
-    command->level.level = read_u16(&d->r);
-    d->r.failed |= command->level.level > ERA_LEVEL_MAX;
-}
-
-static void apply_level(struct machine *machine, const struct command *command, bool results,
-                        struct result *result)
-{
-    (void)results;
-    (void)result;
     if (command->level.level > machine->era.level)
         machine->era.level = command->level.level;
+    return REFUSAL_NONE;
 }
 
-/* --- Alarms and digests ----------------------------------------------------------------------- */
+/* --- Alarms ----------------------------------------------------------------------------------- */
 
-static void encode_alarm(struct buffer *buffer, const struct command *command)
+static void code_alarm(struct codec *c, struct command *command)
 {
-    buffer_u8(buffer, command->alarm.activate);
-    buffer_u64(buffer, command->alarm.member);
-    buffer_u8(buffer, (uint8_t)command->alarm.alarm);
+    code_bool(c, &command->alarm.activate);
+    code_u64(c, &command->alarm.member);
+    code_byte(c, &command->alarm.alarm, ALARM_CORRUPT);
 }
 
-static void decode_alarm(struct decoder *d, struct command *command)
+static bool alarm_before(const struct alarm *a, const struct alarm *b)
 {
-    command->alarm.activate = decode_flags(d, 1) != 0;
-    command->alarm.member = read_u64(&d->r);
-    uint8_t alarm = read_u8(&d->r);
-    d->r.failed |= alarm > ALARM_CORRUPT;
-    command->alarm.alarm = (enum alarm_kind)alarm;
+    return a->member != b->member ? a->member < b->member : a->kind < b->kind;
 }
 
-static void apply_alarm(struct machine *machine, const struct command *command, bool results,
-                        struct result *result)
+static void alarm_raise(struct machine *machine, struct alarm alarm)
 {
-    (void)results;
-    (void)result;
-    struct alarm alarm = {command->alarm.member, command->alarm.alarm};
-    cluster_alarm(&machine->cluster, command->alarm.activate, &alarm);
+    struct cluster *cluster = &machine->cluster;
+    uint32_t at = 0;
+    while (at < cluster->alarms_count && alarm_before(&cluster->alarms[at], &alarm))
+        at++;
+    if (at == cluster->alarms_count || alarm_before(&alarm, &cluster->alarms[at]))
+        cluster->alarms = array_insert(machine->mem, cluster->alarms, &cluster->alarms_count, at,
+                                       &alarm, sizeof alarm);
 }
 
-static void encode_digest(struct buffer *buffer, const struct command *command)
+/* To deactivate, ALARM_NONE stands for every kind, and member 0 for everybody. */
+static enum refusal apply_alarm(struct machine *machine, const struct command *command)
 {
-    buffer_u64(buffer, command->digest.member);
-    buffer_u64(buffer, command->digest.slot);
-    buffer_u64(buffer, command->digest.digest);
+    struct cluster *cluster = &machine->cluster;
+    const struct alarm alarm = {command->alarm.member, command->alarm.alarm};
+    if (command->alarm.activate && alarm.kind != ALARM_NONE)
+        alarm_raise(machine, alarm);
+    for (uint32_t i = cluster->alarms_count; !command->alarm.activate && i-- > 0;) {
+        struct alarm *at = &cluster->alarms[i];
+        if ((alarm.kind == ALARM_NONE || alarm.kind == at->kind) &&
+            (alarm.member == 0 || alarm.member == at->member))
+            cluster->alarms =
+                array_erase(machine->mem, cluster->alarms, &cluster->alarms_count, at, sizeof *at);
+    }
+    return REFUSAL_NONE;
 }
 
-static void decode_digest(struct decoder *d, struct command *command)
+bool cluster_alarmed(const struct cluster *cluster, enum alarm_kind kind)
 {
-    command->digest.member = read_u64(&d->r);
-    command->digest.slot = read_u64(&d->r);
-    command->digest.digest = read_u64(&d->r);
+    for (uint32_t i = 0; i < cluster->alarms_count; i++) {
+        if (cluster->alarms[i].kind == kind)
+            return true;
+    }
+    return false;
 }
 
-/* This member's own digest at a slot, if it is remembered. */
-static const struct digest_point *machine_point(const struct machine *machine, uint64_t slot)
+/* --- Digests ---------------------------------------------------------------------------------- */
+
+static void code_statement(struct codec *c, struct statement *statement)
 {
-    for (uint32_t i = 0; i < DIGEST_POINTS; i++) {
-        if (machine->points[i].slot == slot && slot != 0)
-            return &machine->points[i];
+    code_u64(c, &statement->member);
+    code_u64(c, &statement->slot);
+    code_u64(c, &statement->digest);
+}
+
+static void code_digest(struct codec *c, struct command *command)
+{
+    code_statement(c, &command->digest);
+}
+
+static void statement_drop(struct cluster *cluster, uint32_t at)
+{
+    cluster->statements_count--;
+    memmove(cluster->statements + at, cluster->statements + at + 1,
+            (cluster->statements_count - at) * sizeof cluster->statements[0]);
+}
+
+/* Makes room: a newer word of a member replaces its word on the same slot, or its oldest. */
+static void statement_add(struct cluster *cluster, const struct statement *statement)
+{
+    uint32_t oldest = STATEMENTS_MAX;
+    uint32_t same = STATEMENTS_MAX;
+    uint32_t held = 0;
+    for (uint32_t i = cluster->statements_count; i-- > 0;) {
+        const struct statement *at = &cluster->statements[i];
+        if (at->member != statement->member)
+            continue;
+        held++;
+        oldest = i;
+        if (at->slot == statement->slot)
+            same = i;
+    }
+    if (same != STATEMENTS_MAX)
+        statement_drop(cluster, same);
+    else if (held == STATEMENTS_PER_MEMBER)
+        statement_drop(cluster, oldest);
+    else if (cluster->statements_count == STATEMENTS_MAX)
+        statement_drop(cluster, 0);
+    cluster->statements[cluster->statements_count++] = *statement;
+}
+
+/* What a majority of the voters says about the slot; NULL if there is none. */
+static const struct statement *majority_on(const struct machine *machine, uint64_t slot)
+{
+    const struct statement *all = machine->cluster.statements;
+    uint32_t count = machine->cluster.statements_count;
+    int voters = __builtin_popcountll(configuration_voters(&machine->era.configuration));
+    for (uint32_t i = 0; i < count; i++) {
+        int agreeing = 0;
+        for (uint32_t j = 0; j < count && all[i].slot == slot; j++)
+            agreeing += all[j].slot == slot && all[j].digest == all[i].digest;
+        if (agreeing > voters / 2)
+            return &all[i];
     }
     return NULL;
 }
 
-static void apply_digest(struct machine *machine, const struct command *command, bool results,
-                         struct result *result)
+/* Whom a majority contradicts gets an alarm; this member is told even if it has stated nothing. */
+static enum refusal apply_digest(struct machine *machine, const struct command *command)
 {
-    (void)results;
-    (void)result;
-    struct statement statement = {command->digest.member, command->digest.slot,
-                                  command->digest.digest};
-    uint32_t voters =
-        (uint32_t)__builtin_popcountll(configuration_voters(&machine->era.configuration));
-    struct verdict verdict = cluster_state_digest(&machine->cluster, &statement, voters);
-    const struct digest_point *own = machine_point(machine, verdict.slot);
-    if (verdict.reached && own != NULL && own->digest != verdict.digest &&
+    uint64_t slot = command->digest.slot;
+    statement_add(&machine->cluster, &command->digest);
+    const struct statement *majority = majority_on(machine, slot);
+    if (majority == NULL)
+        return REFUSAL_NONE;
+    for (uint32_t i = 0; i < machine->cluster.statements_count; i++) {
+        const struct statement *at = &machine->cluster.statements[i];
+        if (at->slot == slot && at->digest != majority->digest)
+            alarm_raise(machine, (struct alarm){at->member, ALARM_CORRUPT});
+    }
+    struct digest_point own = machine->points[slot / MACHINE_DIGEST_INTERVAL % DIGEST_POINTS];
+    if (slot != 0 && own.slot == slot && own.digest != majority->digest &&
         machine->events.on_divergence != NULL)
-        machine->events.on_divergence(machine->events.owner, verdict.slot, own->digest,
-                                      verdict.digest);
+        machine->events.on_divergence(machine->events.owner, slot, own.digest, majority->digest);
+    return REFUSAL_NONE;
 }
 
 /* --- Time ------------------------------------------------------------------------------------- */
 
-static void encode_tick(struct buffer *buffer, const struct command *command)
+static void code_tick(struct codec *c, struct command *command)
 {
-    uint8_t stamp[STAMP_SIZE];
-    stamp_store(stamp, &command->tick);
-    buffer_append(buffer, bytes_of(stamp, sizeof stamp));
-}
-
-static void decode_tick(struct decoder *d, struct command *command)
-{
-    command->tick.keeper = read_u64(&d->r);
-    command->tick.shift = read_u64(&d->r);
-    command->tick.ms = read_u64(&d->r);
+    code_u64(c, &command->tick.keeper);
+    code_u64(c, &command->tick.shift);
+    code_u64(c, &command->tick.ms);
 }
 
 /* No client can stamp one. */
@@ -255,147 +322,85 @@ static enum refusal authorize_tick(const struct authority *authority, const stru
     return REFUSAL_NONE;
 }
 
-static void apply_tick(struct machine *machine, const struct command *command, bool results,
-                       struct result *result)
+static enum refusal apply_tick(struct machine *machine, const struct command *command)
 {
-    (void)results;
-    (void)result;
     clock_tick(machine, &command->tick);
+    return REFUSAL_NONE;
 }
 
 /* --- State ------------------------------------------------------------------------------------ */
 
-static void load_alarms(struct reader *r, struct cluster *cluster)
+void cluster_release(struct machine *machine)
 {
-    uint32_t count = read_u32(r);
-    for (uint32_t i = 0; i < count && !r->failed; i++) {
-        struct alarm alarm = {.member = read_u64(r)};
-        uint8_t kind = read_u8(r);
-        if (kind == ALARM_NONE || kind > ALARM_CORRUPT)
-            r->failed = true;
-        alarm.kind = (enum alarm_kind)kind;
-        if (!r->failed)
-            cluster_alarm(cluster, true, &alarm);
-    }
+    struct cluster *cluster = &machine->cluster;
+    while (cluster->members_count > 0)
+        member_forget(machine, cluster->members);
+    mem_free(machine->mem, cluster->alarms, cluster->alarms_count * sizeof *cluster->alarms);
 }
 
-static void load_statements(struct reader *r, struct cluster *cluster)
+/* Each as the command that publishes it. */
+static void code_members(struct codec *c, struct machine *machine)
 {
-    uint32_t count = read_u32(r);
-    if (count > STATEMENTS_MAX)
-        r->failed = true;
-    for (uint32_t i = 0; i < count && !r->failed; i++) {
-        struct statement *statement = &cluster->statements[cluster->statements_count++];
-        statement->member = read_u64(r);
-        statement->slot = read_u64(r);
-        statement->digest = read_u64(r);
-    }
-}
-
-static void load_members(struct reader *r, struct machine *machine)
-{
-    uint32_t count = read_u32(r);
-    for (uint32_t i = 0; i < count && !r->failed; i++) {
-        struct command command;
-        struct bytes encoded = read_bytes(r, read_u32(r));
-        if (r->failed || command_decode(encoded, &machine->scratch, &command) != STATUS_OK ||
-            command.kind != COMMAND_MEMBER) {
-            r->failed = true;
-            return;
+    uint32_t count = machine->cluster.members_count;
+    code_u32(c, &count);
+    for (uint32_t i = 0; i < count && !c->in.failed; i++) {
+        struct command command = {.kind = COMMAND_MEMBER};
+        if (codec_reads(c)) {
+            struct bytes encoded = read_bytes(&c->in, read_u32(&c->in));
+            code_check(c, command_decode(encoded, &machine->scratch, &command) == STATUS_OK &&
+                              command.kind == COMMAND_MEMBER);
+            if (!c->in.failed)
+                member_publish(machine, command.member);
+            arena_reset(&machine->scratch);
+        } else {
+            command.member = machine->cluster.members[i];
+            command_encode(c->out, &command);
         }
-        cluster_publish(&machine->cluster, &command.member);
-        arena_reset(&machine->scratch);
     }
 }
 
-static void init(struct machine *machine)
+void code_cluster(struct codec *c, struct machine *machine, uint16_t format)
 {
-    cluster_init(&machine->cluster, machine->mem);
-}
-
-static void release(struct machine *machine)
-{
-    cluster_release(&machine->cluster);
-}
-
-static void save(const struct machine *machine, struct buffer *buffer)
-{
-    const struct cluster *cluster = &machine->cluster;
-    buffer_u16(buffer, cluster->lessor);
-    buffer_u64(buffer, cluster->lessor_round);
-    buffer_u32(buffer, cluster->alarms_count);
-    for (uint32_t i = 0; i < cluster->alarms_count; i++) {
-        buffer_u64(buffer, cluster->alarms[i].member);
-        buffer_u8(buffer, (uint8_t)cluster->alarms[i].kind);
+    struct cluster *cluster = &machine->cluster;
+    uint32_t alarms = cluster->alarms_count;
+    code_u16(c, &cluster->lessor.node);
+    code_u64(c, &cluster->lessor.round);
+    code_u32(c, &alarms);
+    for (uint32_t i = 0; i < alarms && !c->in.failed; i++) {
+        struct alarm alarm = codec_reads(c) ? (struct alarm){0} : cluster->alarms[i];
+        code_u64(c, &alarm.member);
+        code_byte(c, &alarm.kind, ALARM_CORRUPT);
+        code_check(c, alarm.kind != ALARM_NONE);
+        if (codec_reads(c))
+            alarm_raise(machine, alarm);
     }
-    buffer_u32(buffer, cluster->statements_count);
-    for (uint32_t i = 0; i < cluster->statements_count; i++) {
-        buffer_u64(buffer, cluster->statements[i].member);
-        buffer_u64(buffer, cluster->statements[i].slot);
-        buffer_u64(buffer, cluster->statements[i].digest);
-    }
-    buffer_u32(buffer, cluster->members_count);
-    for (uint32_t i = 0; i < cluster->members_count; i++) {
-        struct command command = {.kind = COMMAND_MEMBER, .member = cluster->members[i]};
-        command_encode(buffer, &command);
-    }
-    era_encode(buffer, &machine->era);
-    buffer_u32(buffer, machine->cluster.lessor_era);
-    buffer_u64(buffer, machine->cluster.term);
-}
-
-static void load(struct machine *machine, struct reader *r, uint16_t format)
-{
-    machine->cluster.lessor = read_u16(r);
-    machine->cluster.lessor_round = read_u64(r);
-    load_alarms(r, &machine->cluster);
-    load_statements(r, &machine->cluster);
-    load_members(r, machine);
+    code_u32(c, &cluster->statements_count);
+    code_check(c, cluster->statements_count <= STATEMENTS_MAX);
+    for (uint32_t i = 0; i < cluster->statements_count && !c->in.failed; i++)
+        code_statement(c, &cluster->statements[i]);
+    code_members(c, machine);
     if (format > 1)
-        era_decode(r, &machine->era);
-    machine->cluster.lessor_era = format > FORMAT_BEFORE_LEVELS ? read_u32(r) : 0;
-    machine->cluster.term =
-        format > FORMAT_BEFORE_LEVELS ? read_u64(r) : machine->cluster.lessor_round;
+        code_an_era(c, &machine->era);
+    if (format > FORMAT_BEFORE_LEVELS) {
+        code_u32(c, &cluster->lessor.era);
+        code_u64(c, &cluster->term);
+    } else if (codec_reads(c)) {
+        cluster->term = cluster->lessor.round;
+    }
 }
 
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_LESSOR)] = {.level = 1,
-                                  .encode = encode_lessor,
-                                  .decode = decode_lessor,
-                                  .apply = apply_lessor},
-    [PLACE_OF(COMMAND_MEMBER)] = {.level = 1,
-                                  .encode = encode_member,
-                                  .decode = decode_member,
-                                  .apply = apply_member},
-    [PLACE_OF(COMMAND_ALARM)] = {.level = 1,
-                                 .encode = encode_alarm,
-                                 .decode = decode_alarm,
-                                 .apply = apply_alarm},
-    [PLACE_OF(COMMAND_DIGEST)] = {.level = 1,
-                                  .encode = encode_digest,
-                                  .decode = decode_digest,
-                                  .apply = apply_digest},
-    [PLACE_OF(COMMAND_ERA)] = {.level = 1,
-                               .encode = encode_era,
-                               .decode = decode_era,
-                               .apply = apply_era},
-    [PLACE_OF(COMMAND_LEVEL)] = {.level = 1,
-                                 .encode = encode_level,
-                                 .decode = decode_level,
-                                 .apply = apply_level},
+    [PLACE_OF(COMMAND_LESSOR)] = {.level = 1, .code = code_lessor, .apply = apply_lessor},
+    [PLACE_OF(COMMAND_MEMBER)] = {.level = 1, .code = code_member, .apply = apply_member},
+    [PLACE_OF(COMMAND_ALARM)] = {.level = 1, .code = code_alarm, .apply = apply_alarm},
+    [PLACE_OF(COMMAND_DIGEST)] = {.level = 1, .code = code_digest, .apply = apply_digest},
+    [PLACE_OF(COMMAND_ERA)] = {.level = 1, .code = code_next_era, .apply = apply_era},
+    [PLACE_OF(COMMAND_LEVEL)] = {.level = 1, .code = code_level, .apply = apply_level},
     [PLACE_OF(COMMAND_TICK)] = {.level = CLOCK_LEVEL,
                                 .timed = true,
-                                .encode = encode_tick,
-                                .decode = decode_tick,
+                                .code = code_tick,
                                 .authorize = authorize_tick,
                                 .apply = apply_tick},
 };
 
-const struct service cluster_service = {
-    .types = types,
-    .types_count = sizeof types / sizeof *types,
-    .init = init,
-    .release = release,
-    .save = save,
-    .load = load,
-};
+const struct service cluster_service = {.types = types, .types_count = COUNT_OF(types)};

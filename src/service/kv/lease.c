@@ -1,27 +1,18 @@
 /* The service of leases. Renewals are not in the log: the lessor times them
  * (replica/serving/lessor.c). */
 #include "service/machine_internal.h"
-#include "service/service.h"
 
 #define LEASE_COST 64u
 
-static void encode_lease(struct buffer *buffer, const struct command *command)
+static void code_lease(struct codec *c, struct command *command)
 {
-    buffer_u64(buffer, (uint64_t)command->lease.id);
+    code_u64(c, (uint64_t *)&command->lease.id);
     if (command->kind == COMMAND_LEASE_GRANT)
-        encode_i64(buffer, command->lease.ttl);
+        code_signed(c, &command->lease.ttl);
 }
 
-static void decode_lease(struct decoder *d, struct command *command)
+static enum refusal check_grant(const struct command *command)
 {
-    command->lease.id = (int64_t)read_u64(&d->r);
-    if (command->kind == COMMAND_LEASE_GRANT)
-        command->lease.ttl = decode_i64(d);
-}
-
-static enum refusal check_grant(const struct command *command, uint32_t txn_ops_max)
-{
-    (void)txn_ops_max;
     if (command->lease.ttl > LEASE_TTL_MAX)
         return REFUSAL_LEASE_TTL_TOO_LARGE;
     return command->lease.id == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
@@ -45,18 +36,16 @@ static enum refusal authorize_revoke(const struct authority *authority,
     return authorize_lease(authority, command->who, command->lease.id, PERMISSION_WRITE);
 }
 
-static void apply_lease(struct machine *machine, const struct command *command, bool results,
-                        struct result *result)
+static enum refusal apply_lease(struct machine *machine, const struct command *command)
 {
-    (void)results;
-    store_begin(machine->store);
+    machine->result.lease.id = command->lease.id;
+    machine->result.lease.ttl = command->lease.ttl;
     if (command->kind == COMMAND_LEASE_GRANT)
-        result->refusal = store_lease_grant(machine->store, command->lease.id, command->lease.ttl);
-    else
-        result->refusal = store_lease_revoke(machine->store, command->lease.id);
+        return store_lease_grant(machine->store, command->lease.id, command->lease.ttl);
+    store_begin(machine->store);
+    enum refusal refusal = store_lease_revoke(machine->store, command->lease.id);
     store_commit(machine->store);
-    result->lease.id = command->lease.id;
-    result->lease.ttl = command->kind == COMMAND_LEASE_GRANT ? command->lease.ttl : 0;
+    return refusal;
 }
 
 static void describe(struct text *fields, const struct command *command)
@@ -64,45 +53,28 @@ static void describe(struct text *fields, const struct command *command)
     describe_lease(fields, command->lease.id);
 }
 
-static void encode_expire(struct buffer *buffer, const struct command *command)
+static void code_expire(struct codec *c, struct command *command)
 {
-    buffer_u16(buffer, command->expire.node);
-    buffer_u64(buffer, command->expire.round);
-    buffer_varint(buffer, command->expire.count);
+    code_u16(c, &command->expire.node);
+    code_u64(c, &command->expire.round);
+    uint64_t *ids = code_list(c, &command->expire.ids, &command->expire.count, sizeof *ids, 16);
+    if (codec_reads(c))
+        command->expire.generations = arena_alloc(c->arena, command->expire.count * sizeof *ids);
     for (uint32_t i = 0; i < command->expire.count; i++) {
-        buffer_u64(buffer, (uint64_t)command->expire.ids[i]);
-        buffer_u64(buffer, command->expire.generations[i]);
+        code_u64(c, &ids[i]);
+        code_u64(c, (uint64_t *)&command->expire.generations[i]);
     }
-    buffer_u32(buffer, command->expire.era);
+    if (code_more(c, true)) /* not in those that were written before eras counted */
+        code_u32(c, &command->expire.era);
 }
 
-static void decode_expire(struct decoder *d, struct command *command)
+static enum refusal apply_expire(struct machine *machine, const struct command *command)
 {
-    command->expire.node = read_u16(&d->r);
-    command->expire.round = read_u64(&d->r);
-    uint32_t count = decode_count(d, 2 * sizeof(uint64_t));
-    int64_t *ids = arena_alloc(d->arena, count * sizeof *ids);
-    uint64_t *generations = arena_alloc(d->arena, count * sizeof *generations);
-    for (uint32_t i = 0; i < count; i++) {
-        ids[i] = (int64_t)read_u64(&d->r);
-        generations[i] = read_u64(&d->r);
-    }
-    command->expire.ids = ids;
-    command->expire.generations = generations;
-    command->expire.count = count;
-    command->expire.era = decode_era_number(d);
-}
-
-static void apply_expire(struct machine *machine, const struct command *command, bool results,
-                         struct result *result)
-{
-    (void)results;
-    (void)result;
-    const struct cluster *cluster = &machine->cluster;
+    const struct command_lessor *lessor = &machine->cluster.lessor;
     /* A member that lost the office between proposing and now may have timed the lease wrongly. */
-    if (command->expire.node != cluster->lessor || command->expire.round != cluster->lessor_round ||
-        command->expire.era != cluster->lessor_era)
-        return;
+    if (command->expire.node != lessor->node || command->expire.round != lessor->round ||
+        command->expire.era != lessor->era)
+        return REFUSAL_NONE;
     for (uint32_t i = 0; i < command->expire.count; i++) {
         int64_t id = command->expire.ids[i];
         /* It may have been revoked and granted anew meanwhile. */
@@ -112,13 +84,13 @@ static void apply_expire(struct machine *machine, const struct command *command,
         store_lease_revoke(machine->store, id);
         store_commit(machine->store);
     }
+    return REFUSAL_NONE;
 }
 
 static const struct command_type types[] = {
     [PLACE_OF(COMMAND_LEASE_GRANT)] = {.level = 1,
                                        .data = true,
-                                       .encode = encode_lease,
-                                       .decode = decode_lease,
+                                       .code = code_lease,
                                        .check = check_grant,
                                        .authorize = authorize_grant,
                                        .cost = cost_grant,
@@ -126,18 +98,11 @@ static const struct command_type types[] = {
                                        .describe = describe},
     [PLACE_OF(COMMAND_LEASE_REVOKE)] = {.level = 1,
                                         .data = true,
-                                        .encode = encode_lease,
-                                        .decode = decode_lease,
+                                        .code = code_lease,
                                         .authorize = authorize_revoke,
                                         .apply = apply_lease,
                                         .describe = describe},
-    [PLACE_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1,
-                                        .encode = encode_expire,
-                                        .decode = decode_expire,
-                                        .apply = apply_expire},
+    [PLACE_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1, .code = code_expire, .apply = apply_expire},
 };
 
-const struct service lease_service = {
-    .types = types,
-    .types_count = sizeof types / sizeof *types,
-};
+const struct service lease_service = {.types = types, .types_count = COUNT_OF(types)};

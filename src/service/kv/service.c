@@ -1,48 +1,29 @@
 /* The service of keys: etcd's KV. */
-#include "service/service.h"
-#include "service/kv/operation.h"
 #include "service/machine_internal.h"
 
 #define KEYS_MAX 8U        /* that the description of a transaction names */
 #define COPY_OVERHEAD 256u /* bytes: of a key, its version and a lease */
 
+static const struct command *itself(const struct command *command, struct command *room)
+{
+    (void)room;
+    return command;
+}
+
+static enum refusal apply_operation(struct machine *machine, const struct command *command)
+{
+    return operation_apply(machine, command, &machine->result);
+}
+
 /* A put by itself misses its lease before it misses its key, one in a transaction the other way
  * round: of two reasons, clients of etcd see this one. */
-static enum refusal put_check(const struct store *store, const struct put *put)
+static enum refusal apply_put(struct machine *machine, const struct command *command)
 {
     struct lease_info lease;
-    if (put->lease != 0 && !store_lease_get(store, put->lease, &lease))
+    if (command->put.lease != 0 && !store_lease_get(machine->store, command->put.lease, &lease))
         return REFUSAL_LEASE_NOT_FOUND;
-    return store_put_check(store, put);
-}
-
-static void apply_put(struct machine *machine, const struct command *command, bool results,
-                      struct result *result)
-{
-    (void)results;
-    const struct put *put = &command->put;
-    result->refusal = put_check(machine->store, put);
-    if (result->refusal != REFUSAL_NONE)
-        return;
-    store_begin(machine->store);
-    txn_put(machine->store, put, result);
-    store_commit(machine->store);
-}
-
-static void apply_delete(struct machine *machine, const struct command *command, bool results,
-                         struct result *result)
-{
-    store_begin(machine->store);
-    txn_delete(machine->store, command, &machine->scratch, results, result);
-    store_commit(machine->store);
-}
-
-static void apply_txn(struct machine *machine, const struct command *command, bool results,
-                      struct result *result)
-{
-    store_begin(machine->store);
-    txn_run(machine->store, &command->txn, &machine->scratch, results, result);
-    store_commit(machine->store);
+    enum refusal refusal = store_put_check(machine->store, &command->put);
+    return refusal == REFUSAL_NONE ? apply_operation(machine, command) : refusal;
 }
 
 static void describe_put(struct text *fields, const struct command *command)
@@ -61,15 +42,13 @@ struct writes {
 };
 
 /* Names the first keys that a transaction may write, and counts all. */
-static void describe_keys(struct text *fields, const struct command *commands, uint32_t count,
-                          struct writes *writes)
+static void describe_keys(struct text *fields, const struct txn *txn, struct writes *writes)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        const struct command *command = &commands[i];
+    for (uint32_t i = 0; i < txn_size(txn); i++) {
+        const struct command *command = txn_at(txn, i);
         writes->ranges += command->kind == COMMAND_DELETE && command->delete.range.end.size > 0;
         if (command->kind == COMMAND_TXN) {
-            describe_keys(fields, command->txn.success, command->txn.success_count, writes);
-            describe_keys(fields, command->txn.failure, command->txn.failure_count, writes);
+            describe_keys(fields, &command->txn, writes);
         } else if (command->kind != COMMAND_RANGE && writes->count++ < KEYS_MAX) {
             text_add(fields, writes->count == 1 ? "" : ",");
             describe_value(fields, command->kind == COMMAND_PUT ? command->put.key
@@ -82,85 +61,47 @@ static void describe_txn(struct text *fields, const struct command *command)
 {
     struct writes writes = {0};
     text_add(fields, ",\"keys\":[");
-    describe_keys(fields, command, 1, &writes);
-    text_add(fields, "],\"writes\":");
-    text_u64(fields, writes.count);
-    text_add(fields, ",\"range_deletions\":");
-    text_u64(fields, writes.ranges);
+    describe_keys(fields, &command->txn, &writes);
+    text_print(fields, "],\"writes\":%u,\"range_deletions\":%u", writes.count, writes.ranges);
 }
 
-static void encode_compact(struct buffer *buffer, const struct command *command)
+static void code_compact(struct codec *c, struct command *command)
 {
-    encode_i64(buffer, command->compact.revision);
+    code_signed(c, &command->compact.revision);
 }
 
-static void decode_compact(struct decoder *d, struct command *command)
+static enum refusal apply_compact(struct machine *machine, const struct command *command)
 {
-    command->compact.revision = decode_i64(d);
-}
-
-static void apply_compact(struct machine *machine, const struct command *command, bool results,
-                          struct result *result)
-{
-    (void)results;
-    result->refusal = store_compact(machine->store, command->compact.revision);
+    return store_compact(machine->store, command->compact.revision);
 }
 
 static void describe_compact(struct text *fields, const struct command *command)
 {
-    text_add(fields, ",\"revision\":");
-    text_i64(fields, command->compact.revision);
+    describe_number(fields, "revision", command->compact.revision);
 }
 
-/* --- COPY (copy.h) --------------------------------------------------------------------------- */
+/* --- COPY ------------------------------------------------------------------------------------- */
 
-static void encode_copy(struct buffer *buffer, const struct command *command)
-{
-    const struct command_copy *copy = &command->copy;
-    buffer_u8(buffer, copy->without_past);
-    encode_i64(buffer, copy->after);
-    encode_i64(buffer, copy->upto);
-    buffer_varint(buffer, copy->changes_count);
-    for (uint32_t i = 0; i < copy->changes_count; i++) {
-        const struct kv *kv = &copy->changes[i];
-        buffer_sized(buffer, kv->key);
-        buffer_sized(buffer, kv->value);
-        encode_i64(buffer, kv->create_revision);
-        encode_i64(buffer, kv->mod_revision);
-        encode_i64(buffer, kv->version);
-        encode_i64(buffer, kv->lease);
-    }
-    buffer_varint(buffer, copy->leases_count);
-    for (uint32_t i = 0; i < copy->leases_count; i++) {
-        encode_i64(buffer, copy->leases[i].id);
-        encode_i64(buffer, copy->leases[i].ttl);
-    }
-}
-
-static void decode_copy(struct decoder *d, struct command *command)
+static void code_copy(struct codec *c, struct command *command)
 {
     struct command_copy *copy = &command->copy;
-    copy->without_past = decode_flags(d, 1) != 0;
-    copy->after = decode_i64(d);
-    copy->upto = decode_i64(d);
-    copy->changes_count = decode_count(d, 6);
-    struct kv *changes = arena_alloc(d->arena, copy->changes_count * sizeof *changes);
+    code_bool(c, &copy->without_past);
+    code_signed(c, &copy->after);
+    code_signed(c, &copy->upto);
+    struct kv *changes = CODE_LIST(c, copy->changes, 6);
     for (uint32_t i = 0; i < copy->changes_count; i++) {
-        changes[i].key = read_sized(&d->r);
-        changes[i].value = read_sized(&d->r);
-        changes[i].create_revision = decode_i64(d);
-        changes[i].mod_revision = decode_i64(d);
-        changes[i].version = decode_i64(d);
-        changes[i].lease = decode_i64(d);
+        code_sized(c, &changes[i].key);
+        code_sized(c, &changes[i].value);
+        code_signed(c, &changes[i].create_revision);
+        code_signed(c, &changes[i].mod_revision);
+        code_signed(c, &changes[i].version);
+        code_signed(c, &changes[i].lease);
     }
-    copy->leases_count = decode_count(d, 2);
-    struct lease_info *leases = arena_zero(d->arena, copy->leases_count * sizeof *leases);
+    struct lease_info *leases = CODE_LIST(c, copy->leases, 2);
     for (uint32_t i = 0; i < copy->leases_count; i++) {
-        leases[i].id = decode_i64(d);
-        leases[i].ttl = decode_i64(d);
+        code_signed(c, &leases[i].id);
+        code_signed(c, &leases[i].ttl);
     }
-    copy->changes = changes;
-    copy->leases = leases;
 }
 
 static bool change_valid(const struct kv *kv)
@@ -172,9 +113,8 @@ static bool change_valid(const struct kv *kv)
            (kv->version == 0 || first || later);
 }
 
-static enum refusal check_copy(const struct command *command, uint32_t txn_ops_max)
+static enum refusal check_copy(const struct command *command)
 {
-    (void)txn_ops_max;
     const struct command_copy *copy = &command->copy;
     bool good = (copy->after > 0 || (copy->after == 0 && copy->upto == 0)) &&
                 copy->after <= copy->upto && copy->upto < COPY_NUMBER_MAX &&
@@ -217,16 +157,12 @@ static void copy_change(struct store *store, const struct kv *kv, bool without_p
     }
 }
 
-static void apply_copy(struct machine *machine, const struct command *command, bool results,
-                       struct result *result)
+static enum refusal apply_copy(struct machine *machine, const struct command *command)
 {
-    (void)results;
     const struct command_copy *copy = &command->copy;
     struct store *store = machine->store;
-    if (copy->after != 0 && copy->after != store_revision(store)) {
-        result->refusal = REFUSAL_COPY_MISPLACED;
-        return;
-    }
+    if (copy->after != 0 && copy->after != store_revision(store))
+        return REFUSAL_COPY_MISPLACED;
     for (uint32_t i = 0; i < copy->changes_count;) {
         int64_t revision = copy->changes[i].mod_revision;
         store_leap(store, revision - 1);
@@ -240,39 +176,33 @@ static void apply_copy(struct machine *machine, const struct command *command, b
         store_compact(store, copy->upto);
     for (uint32_t i = 0; i < copy->leases_count; i++)
         store_lease_regrant(store, copy->leases[i].id, copy->leases[i].ttl);
+    return REFUSAL_NONE;
 }
 
 static void describe_copy(struct text *fields, const struct command *command)
 {
-    text_add(fields, ",\"revision\":");
-    text_i64(fields, command->copy.upto);
+    describe_number(fields, "revision", command->copy.upto);
 }
 
 #define OPERATION                                                                                  \
-    .level = 1, .data = true, .encode = operation_encode, .decode = operation_decode,              \
-    .check = operation_check, .authorize = authorize_operation, .cost = operation_cost
+    .level = 1, .data = true, .code = code_operation, .operation = itself,                         \
+    .authorize = authorize_operation
 
 static const struct command_type types[] = {
     [PLACE_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .describe = describe_put},
-    [PLACE_OF(COMMAND_DELETE)] = {OPERATION, .apply = apply_delete, .describe = describe_delete},
-    [PLACE_OF(COMMAND_TXN)] = {OPERATION, .admit = operation_admit, .apply = apply_txn,
-                               .describe = describe_txn},
+    [PLACE_OF(COMMAND_DELETE)] = {OPERATION, .apply = apply_operation, .describe = describe_delete},
+    [PLACE_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .describe = describe_txn},
     [PLACE_OF(COMMAND_RANGE)] = {OPERATION},
     [PLACE_OF(COMMAND_COMPACT)] = {.level = 1,
-                                   .encode = encode_compact,
-                                   .decode = decode_compact,
+                                   .code = code_compact,
                                    .apply = apply_compact,
                                    .describe = describe_compact},
     [PLACE_OF(COMMAND_COPY)] = {.level = 3,
-                                .encode = encode_copy,
-                                .decode = decode_copy,
+                                .code = code_copy,
                                 .check = check_copy,
                                 .cost = cost_copy,
                                 .apply = apply_copy,
                                 .describe = describe_copy},
 };
 
-const struct service kv_service = {
-    .types = types,
-    .types_count = sizeof types / sizeof *types,
-};
+const struct service kv_service = {.types = types, .types_count = COUNT_OF(types)};

@@ -1,8 +1,6 @@
 /* The path of a transaction (which branch of it, and of each transaction inside) is written down
  * first, from the state before; checks and execution follow the same path in the same order. */
-#include "service/kv/operation.h"
-
-#include "store/store.h"
+#include "service/machine_internal.h"
 
 #define COMPARE_SLICE 64u
 
@@ -26,23 +24,6 @@ static const struct command *txn_branch(const struct txn *txn, bool success, uin
 /* --- Comparing ----------------------------------------------------------------------------------
  */
 
-static int64_t compare_number(const struct compare *compare, const struct kv *kv)
-{
-    switch (compare->target) {
-    case COMPARE_VERSION:
-        return kv->version;
-    case COMPARE_CREATE:
-        return kv->create_revision;
-    case COMPARE_MOD:
-        return kv->mod_revision;
-    case COMPARE_LEASE:
-        return kv->lease;
-    case COMPARE_VALUE:
-        break;
-    }
-    return 0;
-}
-
 /* `kv` NULL: there is no such key. Its numbers count as 0, but it has no value to be compared. */
 static bool compare_holds(const struct compare *compare, const struct kv *kv)
 {
@@ -53,7 +34,12 @@ static bool compare_holds(const struct compare *compare, const struct kv *kv)
             return false;
         order = bytes_compare(kv->value, compare->value);
     } else if ((unsigned)compare->target <= COMPARE_LEASE) {
-        int64_t number = compare_number(compare, kv == NULL ? &missing : kv);
+        kv = kv == NULL ? &missing : kv;
+        const int64_t numbers[] = {[COMPARE_VERSION] = kv->version,
+                                   [COMPARE_CREATE] = kv->create_revision,
+                                   [COMPARE_MOD] = kv->mod_revision,
+                                   [COMPARE_LEASE] = kv->lease};
+        int64_t number = numbers[compare->target];
         order = (number > compare->number) - (number < compare->number);
     }
     switch (compare->result) {
@@ -87,7 +73,6 @@ static bool compare_keys(struct txn_run *run, const struct compare *compare)
     struct arena slice;
     enum refusal refusal = range_walk_begin(run->store, &query, &walk);
     bool holds = refusal == REFUSAL_NONE;
-    bool any = false;
     arena_init(&slice, run->arena->mem);
     while (holds && !walk.done) {
         struct kv *kvs;
@@ -96,13 +81,12 @@ static bool compare_keys(struct txn_run *run, const struct compare *compare)
         refusal =
             range_walk_next(run->store, &walk, &slice, COMPARE_SLICE, UINT64_MAX, &kvs, &count);
         ensure(refusal == REFUSAL_NONE);
-        any = any || count > 0;
         for (uint32_t i = 0; i < count && holds; i++)
             holds = compare_holds(compare, &kvs[i]);
         holds = run_pay(run, (walk.done ? count : COMPARE_SLICE) * READ_KEY_COST) && holds;
     }
     arena_release(&slice);
-    return holds && (any || compare_holds(compare, NULL));
+    return holds && (walk.given > 0 || compare_holds(compare, NULL));
 }
 
 static bool compare_range(struct txn_run *run, const struct compare *compare)
@@ -115,28 +99,12 @@ static bool compare_range(struct txn_run *run, const struct compare *compare)
     return compare_keys(run, compare);
 }
 
-static uint32_t count_branch(const struct command *commands, uint32_t count);
-
-/* Transactions in a transaction, itself included: decisions there may be. */
-static uint32_t count_txns(const struct txn *txn)
-{
-    return 1 + count_branch(txn->success, txn->success_count) +
-           count_branch(txn->failure, txn->failure_count);
-}
-
-static uint32_t count_branch(const struct command *commands, uint32_t count)
-{
-    uint32_t sum = 0;
-    for (uint32_t i = 0; i < count; i++)
-        sum += commands[i].kind == COMMAND_TXN ? count_txns(&commands[i].txn) : 0;
-    return sum;
-}
-
 static void txn_decide(struct txn_run *run, const struct txn *txn)
 {
     bool success = true;
     for (uint32_t i = 0; i < txn->compares_count && success; i++)
         success = compare_range(run, &txn->compares[i]);
+    run->path = arena_more(run->arena, run->path, run->at, sizeof *run->path);
     run->path[run->at++] = success;
     uint32_t count;
     const struct command *commands = txn_branch(txn, success, &count);
@@ -180,120 +148,92 @@ static enum refusal txn_check(struct txn_run *run, const struct txn *txn)
 /* --- Carrying out -------------------------------------------------------------------------------
  */
 
-void txn_put(struct store *store, const struct put *put, struct result *ret_result)
-{
-    struct kv previous;
-    bool had = store_put(store, put, &previous);
-    *ret_result = (struct result){.kind = COMMAND_PUT};
-    if (put->want_previous && had) {
-        ret_result->put.has_previous = true;
-        ret_result->put.previous = previous;
-    }
-    ret_result->revision = store_revision(store);
-}
-
-void txn_delete(struct store *store, const struct command *command, struct arena *arena,
-                bool results, struct result *ret_result)
-{
-    bool want = results && command->delete.want_previous;
-    *ret_result = (struct result){.kind = COMMAND_DELETE};
-    struct kv *previous = NULL;
-    int64_t deleted = store_delete(store, &command->delete.range, arena, want ? &previous : NULL);
-    ret_result->delete.deleted = deleted;
-    ret_result->delete.previous = previous;
-    ret_result->delete.previous_count = want ? (uint32_t)deleted : 0;
-    ret_result->revision = store_revision(store);
-}
-
 static void txn_range(struct txn_run *run, const struct range_query *query,
-                      struct result *ret_result)
+                      struct range_result *ret_range)
 {
-    *ret_result = (struct result){.kind = COMMAND_RANGE};
-    if (!run->results)
-        return;
     enum refusal refusal =
-        store_range_within(run->store, query, run->arena, &run->budget, &ret_result->range);
+        store_range_within(run->store, query, run->arena, &run->budget, ret_range);
     run->exhausted = run->exhausted || refusal == REFUSAL_READS_TOO_MUCH;
     ensure(refusal == REFUSAL_NONE || run->exhausted);
-    ret_result->revision = store_revision(run->store);
 }
 
-/* Of a write only what it would read: the pairs that were there before. */
-static void txn_leave_out(struct txn_run *run, const struct command *command,
-                          struct result *ret_result)
+static void txn_write(struct txn_run *run, const struct command *command, struct result *result)
 {
     bool puts = command->kind == COMMAND_PUT;
-    struct range_query query = {.range = {.key = command->put.key}};
-    if (!puts)
-        query.range = command->delete.range;
-    if (puts ? command->put.want_previous : command->delete.want_previous)
-        txn_range(run, &query, ret_result);
-    *ret_result = (struct result){.kind = command->kind};
-}
-
-static void txn_execute(struct txn_run *run, const struct txn *txn, struct result *ret_result);
-
-static void txn_operation(struct txn_run *run, const struct command *command,
-                          struct result *ret_result)
-{
-    if (command->kind == COMMAND_TXN)
-        txn_execute(run, &command->txn, ret_result);
-    else if (command->kind == COMMAND_RANGE)
-        txn_range(run, &command->range, ret_result);
-    else if (run->reading)
-        txn_leave_out(run, command, ret_result);
-    else if (command->kind == COMMAND_PUT)
-        txn_put(run->store, &command->put, ret_result);
-    else
-        txn_delete(run->store, command, run->arena, run->results, ret_result);
-}
-
-static void txn_execute(struct txn_run *run, const struct txn *txn, struct result *ret_result)
-{
-    bool success = run->path[run->at++];
-    uint32_t count;
-    const struct command *commands = txn_branch(txn, success, &count);
-    struct result *operations =
-        run->results ? arena_alloc(run->arena, count * sizeof *operations) : NULL;
-    for (uint32_t i = 0; i < count && !run->exhausted; i++) {
-        struct result scratch;
-        struct result *result = run->results ? &operations[i] : &scratch;
-        txn_operation(run, &commands[i], result);
+    bool previous =
+        run->results && (puts ? command->put.want_previous : command->delete.want_previous);
+    if (run->reading) { /* only what it would read: the pairs that were there before */
+        struct key_range range =
+            puts ? (struct key_range){.key = command->put.key} : command->delete.range;
+        if (previous)
+            txn_range(run, &(struct range_query){.range = range}, &(struct range_result){0});
+    } else if (puts) {
+        bool had = store_put(run->store, &command->put, previous ? &result->put.previous : NULL);
+        result->put.has_previous = previous && had;
+    } else {
+        result->delete.deleted = store_delete(run->store, &command->delete.range, run->arena,
+                                              previous ? &result->delete.previous : NULL);
+        result->delete.previous_count = previous ? (uint32_t)result->delete.deleted : 0;
     }
-    *ret_result = (struct result){.kind = COMMAND_TXN, .revision = store_revision(run->store)};
-    ret_result->txn.succeeded = success;
-    ret_result->txn.operations = operations;
-    ret_result->txn.count = run->results ? count : 0;
 }
 
-static void run_whole(struct txn_run *run, const struct txn *txn, struct result *ret_result)
+/* Into a zeroed result. */
+static void txn_execute(struct txn_run *run, const struct command *command, struct result *result)
 {
-    run->path = arena_alloc(run->arena, count_txns(txn) * sizeof *run->path);
-    txn_decide(run, txn);
-    run->at = 0;
-    enum refusal refusal = txn_check(run, txn);
-    run->at = 0;
+    if (command->kind == COMMAND_TXN) {
+        result->txn.succeeded = run->path[run->at++];
+        const struct command *commands =
+            txn_branch(&command->txn, result->txn.succeeded, &result->txn.count);
+        struct result *operations = arena_zero(run->arena, result->txn.count * sizeof *operations);
+        for (uint32_t i = 0; i < result->txn.count && !run->exhausted; i++)
+            txn_execute(run, &commands[i], &operations[i]);
+        result->txn.operations = operations;
+    } else if (command->kind != COMMAND_RANGE) {
+        txn_write(run, command, result);
+    } else if (run->results) {
+        txn_range(run, &command->range, &result->range);
+    }
+    result->kind = command->kind;
+    result->revision = store_revision(run->store);
+}
+
+static enum refusal run_whole(struct txn_run *run, const struct command *command,
+                              struct result *result)
+{
+    enum refusal refusal = REFUSAL_NONE;
+    if (command->kind == COMMAND_TXN) {
+        txn_decide(run, &command->txn);
+        run->at = 0;
+        refusal = txn_check(run, &command->txn);
+        run->at = 0;
+    }
     if (refusal == REFUSAL_NONE && !run->exhausted)
-        txn_execute(run, txn, ret_result);
-    if (run->exhausted)
-        refusal = REFUSAL_READS_TOO_MUCH;
-    if (refusal != REFUSAL_NONE)
-        *ret_result = (struct result){
-            .kind = COMMAND_TXN, .refusal = refusal, .revision = store_revision(run->store)};
+        txn_execute(run, command, result);
+    return run->exhausted ? REFUSAL_READS_TOO_MUCH : refusal;
 }
 
-void txn_run(struct store *store, const struct txn *txn, struct arena *arena, bool results,
-             struct result *ret_result)
+enum refusal operation_apply(struct machine *machine, const struct command *command,
+                             struct result *result)
 {
-    struct txn_run run = {.store = store, .arena = arena, .results = results, .budget = UINT64_MAX};
-    run_whole(&run, txn, ret_result);
+    struct txn_run run = {machine->store, &machine->scratch, machine->answers,
+                          .budget = UINT64_MAX};
+    store_begin(machine->store);
+    result->refusal = run_whole(&run, command, result);
+    result->revision = store_commit(machine->store);
     ensure(!run.exhausted);
+    return result->refusal;
 }
 
-void txn_read(struct store *store, const struct txn *txn, struct arena *arena, uint64_t budget,
-              struct result *ret_result)
+void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,
+                      uint64_t budget, struct result *ret_result)
 {
-    struct txn_run run = {
-        .store = store, .arena = arena, .results = true, .reading = true, .budget = budget};
-    run_whole(&run, txn, ret_result);
+    struct txn_run run = {machine->store, arena, .results = true, .reading = true,
+                          .budget = budget};
+    const struct command command = {.kind = COMMAND_TXN, .txn = *txn};
+    *ret_result = (struct result){0};
+    enum refusal refusal = operation_check(&command, UINT32_MAX, 0);
+    if (refusal == REFUSAL_NONE)
+        refusal = run_whole(&run, &command, ret_result);
+    if (refusal != REFUSAL_NONE)
+        *ret_result = (struct result){COMMAND_TXN, refusal, .revision = store_revision(run.store)};
 }

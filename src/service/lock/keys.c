@@ -92,7 +92,7 @@ bool lock_key_name(struct bytes key, int64_t lease, struct bytes *ret_name)
     if (size < end.size || size - end.size > LOCK_NAME_MAX)
         return false;
     *ret_name = bytes_of(key.data, size - end.size);
-    return bytes_equal(bytes_of(key.data + ret_name->size, end.size), bytes_text(room));
+    return bytes_is(bytes_of(key.data + ret_name->size, end.size), room);
 }
 
 uint32_t lock_key_shared_by(struct bytes name, struct bytes key)
@@ -196,7 +196,7 @@ uint64_t barrier_phase_of(struct bytes value)
 {
     size_t before;
     uint64_t phase = last_number(value, &before);
-    return bytes_equal(bytes_of(value.data, before), bytes_text(PHASE)) ? phase : 0;
+    return bytes_is(bytes_of(value.data, before), PHASE) ? phase : 0;
 }
 
 uint64_t barrier_phase(const struct store *store, struct bytes name, int64_t arrived,

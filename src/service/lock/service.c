@@ -1,12 +1,8 @@
 /* The service of locks and barriers. Each command is one revision, and counts keys instead of
  * reading them. Nobody waits here: that is a member's business (replica/lock/locks.h). */
-#include "service/service.h"
-#include "service/lock/keys.h"
 #include "service/machine_internal.h"
 
 #define LEVEL 3
-#define FLAG_TRY 1u
-#define FLAG_VALUE 2u
 #define KEY_COST 320u /* beside the name, the party and the value */
 
 /* As the transaction that a recipe would send: it puts its key, and reads the others. */
@@ -21,33 +17,19 @@ static enum refusal authorize_joining(const struct authority *authority,
 
 /* --- LOCK ------------------------------------------------------------------------------------ */
 
-static void encode_lock(struct buffer *buffer, const struct command *command)
-{
-    const struct command_lock *lock = &command->lock;
-    buffer_u8(buffer,
-              (uint8_t)((lock->try_only ? FLAG_TRY : 0) | (lock->has_value ? FLAG_VALUE : 0)));
-    buffer_sized(buffer, lock->name);
-    buffer_u64(buffer, (uint64_t)lock->lease);
-    buffer_varint(buffer, lock->shared_by);
-    if (lock->has_value)
-        buffer_sized(buffer, lock->value);
-}
-
-static void decode_lock(struct decoder *d, struct command *command)
+static void code_lock(struct codec *c, struct command *command)
 {
     struct command_lock *lock = &command->lock;
-    uint8_t flags = decode_flags(d, FLAG_TRY | FLAG_VALUE);
-    lock->try_only = (flags & FLAG_TRY) != 0;
-    lock->has_value = (flags & FLAG_VALUE) != 0;
-    lock->name = read_sized(&d->r);
-    lock->lease = (int64_t)read_u64(&d->r);
-    lock->shared_by = decode_u32(d);
-    lock->value = lock->has_value ? read_sized(&d->r) : BYTES_EMPTY;
+    code_flags(c, (bool *[]){&lock->try_only, &lock->has_value}, 2);
+    code_sized(c, &lock->name);
+    code_u64(c, (uint64_t *)&lock->lease);
+    code_varint32(c, &lock->shared_by, UINT32_MAX);
+    if (lock->has_value)
+        code_sized(c, &lock->value);
 }
 
-static enum refusal check_lock(const struct command *command, uint32_t txn_ops_max)
+static enum refusal check_lock(const struct command *command)
 {
-    (void)txn_ops_max;
     if (command->lock.name.size > LOCK_NAME_MAX)
         return REFUSAL_LOCK_NAME;
     return command->lock.lease == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
@@ -79,10 +61,8 @@ static uint64_t places_of_lease(struct machine *machine, struct command_lock loc
            count_of(machine->store, lock_line_shared_of(arena, lock.name, lock.lease));
 }
 
-static void apply_lock(struct machine *machine, const struct command *command, bool results,
-                       struct result *result)
+static enum refusal apply_lock(struct machine *machine, const struct command *command)
 {
-    (void)results;
     const struct command_lock *lock = &command->lock;
     struct store *store = machine->store;
     struct arena *arena = &machine->scratch;
@@ -90,24 +70,24 @@ static void apply_lock(struct machine *machine, const struct command *command, b
     struct kv before;
     bool again = store_get(store, put.key, &before);
     uint64_t all = count_of(store, lock_line(arena, lock->name));
-    result->refusal = store_put_check(store, &put);
-    if (result->refusal == REFUSAL_NONE && places_of_lease(machine, *lock) > again)
-        result->refusal = REFUSAL_LOCK_MODE;
-    if (result->refusal == REFUSAL_NONE && all - again >= LOCK_LINE_MAX)
-        result->refusal = REFUSAL_LINE_TOO_LONG;
-    if (result->refusal != REFUSAL_NONE)
-        return;
+    if (store_put_check(store, &put) != REFUSAL_NONE)
+        return REFUSAL_LEASE_NOT_FOUND;
+    if (places_of_lease(machine, *lock) > again)
+        return REFUSAL_LOCK_MODE;
+    if (all - again >= LOCK_LINE_MAX)
+        return REFUSAL_LINE_TOO_LONG;
     bool exclusive = count_of(store, lock_line_shared(arena, lock->name)) < all;
-    result->lock = (struct result_lock){.ahead = (uint32_t)(all - again)};
-    result->lock.acquired = lock_holds(lock->shared_by, result->lock.ahead, exclusive);
-    if (lock->try_only && !result->lock.acquired && !again)
-        return;
+    machine->result.lock.ahead = (uint32_t)(all - again);
+    machine->result.lock.acquired = lock_holds(lock->shared_by, all - again, exclusive);
+    if (lock->try_only && !machine->result.lock.acquired && !again)
+        return REFUSAL_NONE;
     /* Also a key that is there: its new mod revision disarms a WITHDRAW. */
     put.ignore_value = again && !lock->has_value;
     store_begin(store);
     (void)store_put(store, &put, NULL);
     int64_t revision = store_commit(store);
-    result->lock.token = again ? before.create_revision : revision;
+    machine->result.lock.token = again ? before.create_revision : revision;
+    return REFUSAL_NONE;
 }
 
 static void describe_lock(struct text *fields, const struct command *command)
@@ -118,56 +98,38 @@ static void describe_lock(struct text *fields, const struct command *command)
 
 /* --- WITHDRAW -------------------------------------------------------------------------------- */
 
-static void encode_withdraw(struct buffer *buffer, const struct command *command)
+static void code_withdraw(struct codec *c, struct command *command)
 {
-    buffer_sized(buffer, command->withdraw.key);
-    buffer_u64(buffer, (uint64_t)command->withdraw.token);
+    code_sized(c, &command->withdraw.key);
+    code_u64(c, (uint64_t *)&command->withdraw.token);
 }
 
-static void decode_withdraw(struct decoder *d, struct command *command)
+static enum refusal apply_withdraw(struct machine *machine, const struct command *command)
 {
-    command->withdraw.key = read_sized(&d->r);
-    command->withdraw.token = (int64_t)read_u64(&d->r);
-}
-
-static void apply_withdraw(struct machine *machine, const struct command *command, bool results,
-                           struct result *result)
-{
-    (void)results;
     struct key_range place = {.key = command->withdraw.key};
     struct kv kv;
-    result->withdrawn =
-        store_get(machine->store, place.key, &kv) && kv.mod_revision == command->withdraw.token;
-    if (!result->withdrawn)
-        return;
+    if (!store_get(machine->store, place.key, &kv) || kv.mod_revision != command->withdraw.token)
+        return REFUSAL_NONE;
+    machine->result.withdrawn = true;
     store_begin(machine->store);
     (void)store_delete(machine->store, &place, &machine->scratch, NULL);
     store_commit(machine->store);
+    return REFUSAL_NONE;
 }
 
 /* --- ARRIVE ---------------------------------------------------------------------------------- */
 
-static void encode_arrive(struct buffer *buffer, const struct command *command)
+static void code_arrive(struct codec *c, struct command *command)
 {
-    buffer_sized(buffer, command->arrive.name);
-    buffer_sized(buffer, command->arrive.party);
-    buffer_u64(buffer, (uint64_t)command->arrive.lease);
-    buffer_varint(buffer, command->arrive.parties);
-    buffer_varint(buffer, command->arrive.phase);
+    code_sized(c, &command->arrive.name);
+    code_sized(c, &command->arrive.party);
+    code_u64(c, (uint64_t *)&command->arrive.lease);
+    code_varint32(c, &command->arrive.parties, UINT32_MAX);
+    code_varint(c, &command->arrive.phase);
 }
 
-static void decode_arrive(struct decoder *d, struct command *command)
+static enum refusal check_arrive(const struct command *command)
 {
-    command->arrive.name = read_sized(&d->r);
-    command->arrive.party = read_sized(&d->r);
-    command->arrive.lease = (int64_t)read_u64(&d->r);
-    command->arrive.parties = decode_u32(d);
-    command->arrive.phase = read_varint(&d->r);
-}
-
-static enum refusal check_arrive(const struct command *command, uint32_t txn_ops_max)
-{
-    (void)txn_ops_max;
     const struct command_arrive *arrive = &command->arrive;
     if (arrive->name.size == 0 || arrive->name.size > LOCK_NAME_MAX ||
         arrive->party.size > LOCK_NAME_MAX)
@@ -245,20 +207,20 @@ static enum refusal join_phase(struct machine *machine, const struct command_arr
     return REFUSAL_NONE;
 }
 
-static void apply_arrive(struct machine *machine, const struct command *command, bool results,
-                         struct result *result)
+static enum refusal apply_arrive(struct machine *machine, const struct command *command)
 {
-    (void)results;
     struct command_arrive arrive = command->arrive;
     uint64_t phase = barrier_phase(machine->store, arrive.name, INT64_MAX, 0, &machine->scratch);
+    enum refusal refusal = REFUSAL_NONE;
     if (phase == 0)
-        result->refusal = REFUSAL_NO_BARRIER;
+        refusal = REFUSAL_NO_BARRIER;
     else if (arrive.phase > phase)
-        result->refusal = REFUSAL_BARRIER_AHEAD;
+        refusal = REFUSAL_BARRIER_AHEAD;
     else if (arrive.phase == phase)
-        result->refusal = join_phase(machine, &arrive);
-    result->arrive.phase =
+        refusal = join_phase(machine, &arrive);
+    machine->result.arrive.phase =
         barrier_phase(machine->store, arrive.name, INT64_MAX, 0, &machine->scratch);
+    return refusal;
 }
 
 static void describe_arrive(struct text *fields, const struct command *command)
@@ -270,8 +232,7 @@ static void describe_arrive(struct text *fields, const struct command *command)
 static const struct command_type types[] = {
     [PLACE_OF(COMMAND_LOCK)] = {.level = LEVEL,
                                 .data = true,
-                                .encode = encode_lock,
-                                .decode = decode_lock,
+                                .code = code_lock,
                                 .check = check_lock,
                                 .authorize = authorize_lock,
                                 .cost = cost_lock,
@@ -279,8 +240,7 @@ static const struct command_type types[] = {
                                 .describe = describe_lock},
     [PLACE_OF(COMMAND_ARRIVE)] = {.level = LEVEL,
                                   .data = true,
-                                  .encode = encode_arrive,
-                                  .decode = decode_arrive,
+                                  .code = code_arrive,
                                   .check = check_arrive,
                                   .authorize = authorize_arrive,
                                   .cost = cost_arrive,
@@ -288,12 +248,8 @@ static const struct command_type types[] = {
                                   .describe = describe_arrive},
     [PLACE_OF(COMMAND_WITHDRAW)] = {.level = LEVEL,
                                     .data = true,
-                                    .encode = encode_withdraw,
-                                    .decode = decode_withdraw,
+                                    .code = code_withdraw,
                                     .apply = apply_withdraw},
 };
 
-const struct service lock_service = {
-    .types = types,
-    .types_count = sizeof types / sizeof *types,
-};
+const struct service lock_service = {.types = types, .types_count = COUNT_OF(types)};

@@ -4,8 +4,6 @@
  * to an id misses nothing before it. */
 #include "service/stream/apply.h"
 
-#include "service/kv/operation.h"
-
 #define REPEATS_FORGOTTEN 2u /* for each entry of an ADD: faster than they can come */
 #define EXHAUSTED_PAUSE_MS 60000u
 
@@ -58,8 +56,8 @@ struct repeat {
 
 static void code_repeat(struct codec *c, struct repeat *repeat)
 {
-    code_v64(c, &repeat->at);
-    code_v64(c, &repeat->delayed);
+    code_varint(c, &repeat->at);
+    code_varint(c, &repeat->delayed);
     code_id(c, &repeat->id);
 }
 
@@ -104,7 +102,7 @@ static void repeats_forget(struct apply *a, uint32_t count)
     for (; count > 0 && rows_first(a->keys, KEY(a->stream.number, ROW_REPEAT_AGE), &oldest) &&
            !in_window(a, found_number(&oldest));
          count--) {
-        keyspace_delete(a->keys, found_name(&oldest));
+        keyspace_delete(a->keys, read_rest(&oldest.rest));
         keyspace_delete(a->keys, oldest.row.key);
     }
 }
@@ -120,7 +118,7 @@ struct delayed {
 static void code_delayed(struct codec *c, struct delayed *delayed)
 {
     code_fields(c, &delayed->fields);
-    code_bytes(c, &delayed->repeat_key);
+    code_sized(c, &delayed->repeat_key);
 }
 
 static void delay(struct apply *a, struct delayed *delayed, uint64_t ms)
@@ -136,7 +134,7 @@ void delayed_set_timer(struct apply *a, bool set)
     struct found first;
     if (a->stream.delayed == 0 || !rows_first(a->keys, KEY(a->stream.number, ROW_DELAYED), &first))
         return;
-    struct bytes key = NAMED(KEY(0, ROW_TIMER), found_name(&first));
+    struct bytes key = NAMED(KEY(0, ROW_TIMER), read_rest(&first.rest));
     if (set)
         keyspace_put(a->keys, key, a->stream.name);
     else
@@ -185,7 +183,7 @@ static bool guards_hold(const struct apply *a, const struct stream_add *add)
 {
     const struct txn txn = {.compares = add->guards, .compares_count = add->guards_count};
     struct result result;
-    txn_read(a->machine->store, &txn, a->arena, UINT64_MAX, &result);
+    machine_txn_read(a->machine, &txn, a->arena, UINT64_MAX, &result);
     return result.refusal == REFUSAL_NONE && result.txn.succeeded;
 }
 
@@ -223,7 +221,7 @@ static struct stream_id add_one(struct apply *a, const struct stream_add *add,
         return repeat.id;
     repeat = (struct repeat){.at = a->now};
     if (add->delay_ms > 0) {
-        repeat.delayed = machine_token(a->machine);
+        repeat.delayed = ++a->machine->clock.tokens;
         delay(a, &(struct delayed){repeat.delayed, entry->fields, key}, add->delay_ms);
     } else {
         ensure(choose_id(entry, a->wall, &a->stream.last) == REFUSAL_NONE);

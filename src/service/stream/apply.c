@@ -1,18 +1,16 @@
 #include "service/stream/apply.h"
 
-void apply_begin(struct apply *a, struct machine *machine, bool results,
-                 struct stream_result *result)
+struct apply apply_begin(struct machine *machine)
 {
-    *result = (struct stream_result){0};
-    *a = (struct apply){.machine = machine,
-                        .keys = machine_keyspace(machine, KEYSPACE_STREAMS),
-                        .arena = &machine->scratch,
-                        .now = machine_clock(machine)->now,
-                        .wall = machine_wall(machine),
-                        .results = results,
-                        .result = result,
-                        .budget = STREAM_WORK_MAX,
-                        .value = {.out = &machine->stream_row}};
+    buffer_clear(&machine->row);
+    return (struct apply){.machine = machine,
+                          .keys = machine->keyspaces[KEYSPACE_STREAMS],
+                          .arena = &machine->scratch,
+                          .now = machine->clock.now,
+                          .wall = machine->wall_ms,
+                          .result = &machine->result.stream,
+                          .budget = STREAM_WORK_MAX,
+                          .value = {.out = &machine->row}};
 }
 
 uint64_t apply_number(struct apply *a)
@@ -20,9 +18,9 @@ uint64_t apply_number(struct apply *a)
     struct bytes value;
     uint64_t number = 0;
     if (keyspace_get(a->keys, KEY(0, ROW_NUMBER), &value))
-        code_v64(READING(value), &number);
+        code_varint(READING(value), &number);
     number++;
-    code_v64(&a->value, &number);
+    code_varint(&a->value, &number);
     apply_put(a, KEY(0, ROW_NUMBER));
     return number;
 }

@@ -12,7 +12,6 @@ struct apply {
     struct arena *arena;
     uint64_t now;  /* the log's clock */
     uint64_t wall; /* the time of day of the batch */
-    bool results;
     struct stream_result *result;
     int64_t budget;            /* for what is neither named by the command nor delivered */
     bool lean;                 /* the batch has done its STREAM_BATCH_WORK */
@@ -27,8 +26,7 @@ struct apply {
 #define COPY_COST(fields) ((int64_t)((fields).encoded.size / (STREAM_WORK_BYTES / STREAM_WORK_MAX)))
 
 /* apply.c */
-void apply_begin(struct apply *a, struct machine *machine, bool results,
-                 struct stream_result *result);
+struct apply apply_begin(struct machine *machine);
 /* NO_STREAM, NO_GROUP. */
 enum refusal apply_open(struct apply *a, struct bytes stream, struct bytes group);
 /* Saves what is open. */
@@ -79,8 +77,8 @@ enum cleanup {
     CLEANUP_SETTLED, /* entries of a queue that no group needs any more */
 };
 
-/* Of the open stream. */
-void cleanup_begin(struct apply *a, enum cleanup kind, uint64_t group);
+/* Of the open stream; CLEANUP_SETTLED begins behind `after`. */
+void cleanup_run(struct apply *a, enum cleanup kind, uint64_t group, struct stream_id after);
 bool cleanup_waits(const struct keyspace *keys);
 void cleanup_continue(struct apply *a);
 

@@ -34,9 +34,9 @@ static void group_destroy(struct apply *a)
 {
     keyspace_delete(a->keys, NAMED(KEY(a->stream.number, ROW_GROUP), a->group.name));
     a->stream.groups--;
-    cleanup_begin(a, CLEANUP_GROUP, a->group.number);
+    cleanup_run(a, CLEANUP_GROUP, a->group.number, STREAM_ID_ZERO);
     a->group.number = 0;
-    cleanup_begin(a, CLEANUP_SETTLED, 0);
+    cleanup_run(a, CLEANUP_SETTLED, 0, STREAM_ID_ZERO);
     a->result->count = 1;
 }
 
@@ -88,7 +88,7 @@ enum refusal apply_group(struct apply *a, const struct stream_command *command)
         break;
     case GROUP_SET_PLACE:
         group_set_place(a, change);
-        cleanup_begin(a, CLEANUP_SETTLED, 0);
+        cleanup_run(a, CLEANUP_SETTLED, 0, STREAM_ID_ZERO);
         break;
     case GROUP_DESTROY:
         group_destroy(a);
@@ -121,7 +121,7 @@ static void configure(struct apply *a, const struct stream_change *change)
         settings->repeat_window_ms = change->settings.repeat_window_ms;
     if ((change->changes & SETTING_QUEUE) && settings->queue != change->settings.queue) {
         settings->queue = change->settings.queue;
-        cleanup_begin(a, CLEANUP_SETTLED, 0);
+        cleanup_run(a, CLEANUP_SETTLED, 0, STREAM_ID_ZERO);
     }
 }
 
@@ -149,7 +149,7 @@ static void delete_stream(struct apply *a)
 {
     apply_notify(a, a->stream.name);
     delayed_set_timer(a, false);
-    cleanup_begin(a, CLEANUP_STREAM, 0);
+    cleanup_run(a, CLEANUP_STREAM, 0, STREAM_ID_ZERO);
     keyspace_delete(a->keys, NAMED(KEY(0, ROW_STREAM), a->stream.name));
     a->result->count++;
 }

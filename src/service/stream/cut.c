@@ -119,7 +119,7 @@ struct cleanup_note {
 
 static void code_note(struct codec *c, struct cleanup_note *note)
 {
-    code_bytes(c, &note->name);
+    code_sized(c, &note->name);
     code_id(c, &note->after);
 }
 
@@ -180,7 +180,7 @@ static bool clean_settled(struct apply *a, struct stream_id *after)
     return true;
 }
 
-static void cleanup_run(struct apply *a, enum cleanup kind, uint64_t group, struct stream_id after)
+void cleanup_run(struct apply *a, enum cleanup kind, uint64_t group, struct stream_id after)
 {
     bool done;
     if (kind == CLEANUP_STREAM)
@@ -193,11 +193,6 @@ static void cleanup_run(struct apply *a, enum cleanup kind, uint64_t group, stru
         cleanup_note(a, kind, group, after);
     if (kind == CLEANUP_STREAM)
         a->stream.number = 0;
-}
-
-void cleanup_begin(struct apply *a, enum cleanup kind, uint64_t group)
-{
-    cleanup_run(a, kind, group, STREAM_ID_ZERO);
 }
 
 bool cleanup_waits(const struct keyspace *keys)

@@ -32,29 +32,11 @@ bool stream_id_previous(struct stream_id *id)
     return true;
 }
 
-struct stream_id stream_id_with_bit(struct stream_id id, unsigned bit)
-{
-    *(bit < 64 ? &id.ms : &id.seq) |= UINT64_C(1) << (63 - bit % 64);
-    return id;
-}
-
 void stream_id_text(struct text *text, struct stream_id id)
 {
     text_u64(text, id.ms);
     text_add(text, "-");
     text_u64(text, id.seq);
-}
-
-static uint64_t read_decimal(struct reader *r)
-{
-    const uint8_t *begin = r->at;
-    uint64_t value = 0;
-    for (; r->at != r->end && *r->at >= '0' && *r->at <= '9'; r->at++) {
-        r->failed |= __builtin_mul_overflow(value, 10, &value);
-        r->failed |= __builtin_add_overflow(value, *r->at - '0', &value);
-    }
-    r->failed |= r->at == begin;
-    return value;
 }
 
 static void read_exactly(struct reader *r, const char *expected)
@@ -68,11 +50,9 @@ static void read_exactly(struct reader *r, const char *expected)
 bool stream_id_parse(struct bytes text, uint64_t missing_seq, struct stream_id *ret_id)
 {
     struct reader r = reader_of(text);
-    *ret_id = (struct stream_id){read_decimal(&r), missing_seq};
-    if (reader_left(&r) > 0) {
-        read_exactly(&r, "-");
-        ret_id->seq = read_decimal(&r);
-    }
+    *ret_id = (struct stream_id){read_digits(&r, 10, UINT64_MAX), missing_seq};
+    if (read_if(&r, "-"))
+        ret_id->seq = read_digits(&r, 10, UINT64_MAX);
     return reader_done(&r);
 }
 
@@ -98,7 +78,7 @@ struct stream_fields stream_fields_of(struct arena *arena, const struct bytes *s
 struct bytes stream_fields_read(struct reader *r)
 {
     read_exactly(r, "$");
-    uint64_t size = read_decimal(r);
+    uint64_t size = read_digits(r, 10, UINT64_MAX);
     read_exactly(r, "\r\n");
     struct bytes string = read_bytes(r, size);
     read_exactly(r, "\r\n");

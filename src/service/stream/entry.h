@@ -20,9 +20,6 @@ bool stream_id_is_zero(struct stream_id id);
 /* Step to the next or the previous id; false, and no change, if there is none. */
 bool stream_id_next(struct stream_id *id);
 bool stream_id_previous(struct stream_id *id);
-/* For binary searches: with one more bit set, counted from the highest. */
-#define STREAM_ID_BITS 128u
-struct stream_id stream_id_with_bit(struct stream_id id, unsigned bit);
 void stream_id_text(struct text *text, struct stream_id id);
 /* `<ms>-<seq>`, or `<ms>` alone, which gets `missing_seq`. False for anything else. */
 bool stream_id_parse(struct bytes text, uint64_t missing_seq, struct stream_id *ret_id);

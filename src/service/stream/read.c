@@ -11,7 +11,7 @@ static bool name_after(const struct keyspace *keys, struct bytes prefix, const s
     struct bytes from = after == NULL ? prefix : NAMED(NAMED(prefix, *after), bytes_of("", 1));
     if (!rows_from(keys, prefix, from, &found))
         return false;
-    *ret_name = found_name(&found);
+    *ret_name = read_rest(&found.rest);
     return ret_name->size <= STREAM_NAME_MAX;
 }
 
@@ -180,9 +180,8 @@ uint64_t streams_takeable(const struct keyspace *keys, const struct stream_info 
                           const struct group_info *group, const struct stream_take *take,
                           uint64_t now_ms, uint64_t *due_ms)
 {
-    uint64_t fresh = unread(keys, stream, group);
-    uint64_t room = streams_room(group);
-    return returned(keys, group, take, now_ms, due_ms) + (fresh < room ? fresh : room);
+    uint64_t fresh = min_u64(unread(keys, stream, group), streams_room(group));
+    return returned(keys, group, take, now_ms, due_ms) + fresh;
 }
 
 /* The id before the first pending one that is not dead, or the place. Dead ones gather at the
@@ -194,8 +193,9 @@ static struct stream_id settled_up_to(const struct keyspace *keys, const struct 
         !streams_pending_from(keys, group, 0, STREAM_ID_ZERO, &first))
         return group->place;
     struct stream_id id = first.dead ? STREAM_ID_ZERO : first.id;
-    for (unsigned bit = 0; first.dead && bit < STREAM_ID_BITS; bit++) {
-        struct stream_id end = stream_id_with_bit(id, bit);
+    for (unsigned bit = 0; first.dead && bit < 128; bit++) {
+        struct stream_id end = id;
+        *(bit < 64 ? &end.ms : &end.seq) |= UINT64_C(1) << (63 - bit % 64);
         if (rows_count(keys, GROUP_KEY(group, ROW_PENDING),
                        GROUP_KEY(group, ROW_PENDING, end.ms, end.seq)) ==
             rows_count(keys, GROUP_KEY(group, ROW_DEAD),
@@ -249,8 +249,8 @@ struct bytes streams_consumer_name(const struct keyspace *keys, const struct gro
                                    uint64_t consumer)
 {
     struct bytes name;
-    return keyspace_get(keys, GROUP_KEY(group, ROW_CONSUMER_NAME, consumer), &name) ? name
-                                                                                    : BYTES_EMPTY;
+    (void)keyspace_get(keys, GROUP_KEY(group, ROW_CONSUMER_NAME, consumer), &name);
+    return name;
 }
 
 uint64_t streams_consumer_pending(const struct keyspace *keys, const struct group_info *group,

@@ -66,8 +66,3 @@ struct stream_id found_id(struct found *found)
     uint64_t ms = found_number(found);
     return (struct stream_id){ms, found_number(found)};
 }
-
-struct bytes found_name(struct found *found)
-{
-    return read_bytes(&found->rest, reader_left(&found->rest));
-}

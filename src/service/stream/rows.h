@@ -6,8 +6,7 @@
 #ifndef SYNOD_SERVICE_STREAM_ROWS_H
 #define SYNOD_SERVICE_STREAM_ROWS_H
 
-#include "service/stream/codec.h"
-#include "store/store.h"
+#include "service/service.h"
 
 /* Part of the format of snapshots: only ever add at the end. */
 enum row_kind {
@@ -68,7 +67,17 @@ uint64_t rows_count(const struct keyspace *keys, struct bytes from, struct bytes
 /* The next parts of the key. */
 uint64_t found_number(struct found *found);
 struct stream_id found_id(struct found *found);
-struct bytes found_name(struct found *found);
+
+/* codec.c: the values of rows, which have all but what their keys say; and the commands. */
+#define READING(bytes) (&(struct codec){.in = reader_of(bytes)})
+void code_id(struct codec *c, struct stream_id *id);
+void code_fields(struct codec *c, struct stream_fields *fields);
+void code_stream(struct codec *c, struct stream_info *stream);
+void code_entry(struct codec *c, struct stream_entry *entry);
+void code_group(struct codec *c, struct group_info *group);
+void code_consumer(struct codec *c, struct consumer_info *consumer);
+void code_pending(struct codec *c, struct pending_info *pending);
+void code_stream_command(struct codec *c, struct command *whole);
 
 /* From read.c, for the commands. How many entries were added up to and with `id`; -1: deletions
  * hide it. And: may an entry from `id` on have been deleted? */

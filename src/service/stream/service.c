@@ -1,10 +1,22 @@
 /* The service of streams as a row of the table of services: checks, rights, costs, timers. */
-#include "service/service.h"
-
-#include "service/kv/operation.h"
 #include "service/stream/apply.h"
 
 #define STREAM_LEVEL CLOCK_LEVEL
+
+/* The guards of an ADD, or the transaction of a SETTLE. */
+static const struct command *operation(const struct command *command, struct command *room)
+{
+    const struct stream_command *s = &command->stream;
+    if (command->kind == COMMAND_STREAM_ADD && s->add.guards_count > 0)
+        room->txn = (struct txn){.compares = s->add.guards, .compares_count = s->add.guards_count};
+    else if (command->kind == COMMAND_STREAM_SETTLE && s->settle.txn != NULL)
+        room->txn = *s->settle.txn;
+    else
+        return NULL;
+    room->kind = COMMAND_TXN;
+    room->who = command->who;
+    return room;
+}
 
 /* --- Checks ---------------------------------------------------------------------------------- */
 
@@ -70,12 +82,10 @@ static void check_group(enum refusal *refusal, struct bytes stream,
             REFUSAL_STREAM_INVALID);
 }
 
-static enum refusal check(const struct command *command, uint32_t txn_ops_max)
+static enum refusal check(const struct command *command)
 {
     const struct stream_command *s = &command->stream;
-    struct command txn;
-    enum refusal refusal =
-        stream_txn(command, &txn) ? operation_check(&txn, txn_ops_max) : REFUSAL_NONE;
+    enum refusal refusal = REFUSAL_NONE;
     check_name(&refusal, s->name);
     check_name(&refusal, s->group);
     if (command->kind == COMMAND_STREAM_ADD) {
@@ -103,22 +113,13 @@ static enum refusal check(const struct command *command, uint32_t txn_ops_max)
     return refusal;
 }
 
-static enum refusal admit(const struct command *command)
-{
-    struct command txn;
-    return stream_txn(command, &txn) ? operation_admit(&txn) : REFUSAL_NONE;
-}
-
 /* --- Rights and costs ------------------------------------------------------------------------ */
 
 static enum refusal may_change(const struct authority *authority, const struct principal *who,
                                struct bytes name, bool and_read)
 {
     const struct key_range range = {.key = name};
-    enum refusal refusal = authorize_range(authority, who, &range, PERMISSION_WRITE);
-    if (refusal == REFUSAL_NONE && and_read)
-        refusal = authorize_range(authority, who, &range, PERMISSION_READ);
-    return refusal;
+    return authorize_range(authority, who, &range, and_read ? PERMISSION_BOTH : PERMISSION_WRITE);
 }
 
 static enum refusal authorize(const struct authority *authority, const struct command *command)
@@ -142,29 +143,29 @@ static enum refusal authorize(const struct authority *authority, const struct co
         refusal = may_change(authority, command->who, s->change.also[i], false);
     if (refusal == REFUSAL_NONE && diverts)
         refusal = may_change(authority, command->who, s->group_change.settings.dead, false);
-    if (refusal == REFUSAL_NONE && stream_txn(command, &txn))
+    if (refusal == REFUSAL_NONE && operation(command, &txn) != NULL)
         refusal = authorize_operation(authority, &txn);
     return refusal;
 }
 
-/* Taking, settling, trimming and deleting are free: they are how a full member gets room again. */
-static uint64_t cost(const struct command *command)
+static uint64_t cost_group(const struct command *command)
+{
+    enum group_verb verb = command->stream.group_change.verb;
+    bool adds = verb == GROUP_CREATE || verb == GROUP_CONFIGURE || verb == GROUP_ADD_CONSUMER;
+    return adds ? ROW_COST + command->stream.name.size + command->stream.group.size : 0;
+}
+
+static uint64_t cost_change(const struct command *command)
+{
+    const struct stream_command *s = &command->stream;
+    bool creates = s->change.verb == STREAM_CREATE || s->change.verb == STREAM_CONFIGURE;
+    return creates && !s->change.no_create ? ROW_COST + s->name.size + s->group.size : 0;
+}
+
+static uint64_t cost_add(const struct command *command)
 {
     const struct stream_command *s = &command->stream;
     uint64_t bytes = ROW_COST + s->name.size + s->group.size;
-    struct command txn;
-    if (command->kind == COMMAND_STREAM_GROUP) {
-        enum group_verb verb = s->group_change.verb;
-        return verb == GROUP_CREATE || verb == GROUP_CONFIGURE || verb == GROUP_ADD_CONSUMER ? bytes
-                                                                                             : 0;
-    }
-    if (command->kind == COMMAND_STREAM_CHANGE) {
-        enum stream_verb verb = s->change.verb;
-        return (verb == STREAM_CREATE || verb == STREAM_CONFIGURE) && !s->change.no_create ? bytes
-                                                                                           : 0;
-    }
-    if (command->kind != COMMAND_STREAM_ADD)
-        return stream_txn(command, &txn) ? operation_cost(&txn) : 0;
     for (uint32_t i = 0; i < s->add.entries_count; i++) {
         const struct stream_new_entry *entry = &s->add.entries[i];
         bytes += ROW_COST + entry->fields.encoded.size;
@@ -182,7 +183,7 @@ static void describe(struct text *fields, const struct command *command)
     describe_text(fields, "stream", take ? s->take.sources[0].name : s->name);
     if (s->group.size > 0)
         describe_text(fields, "group", s->group);
-    if (command->kind == COMMAND_STREAM_SETTLE && stream_txn(command, &txn))
+    if (command->kind == COMMAND_STREAM_SETTLE && operation(command, &txn) != NULL)
         command_type(COMMAND_TXN)->describe(fields, &txn);
 }
 
@@ -207,20 +208,19 @@ static enum refusal (*const appliers[])(struct apply *a, const struct stream_com
     [PLACE_OF(COMMAND_STREAM_BROADCAST)] = apply_broadcast,
 };
 
-static void apply(struct machine *machine, const struct command *command, bool results,
-                  struct result *result)
+static enum refusal apply(struct machine *machine, const struct command *command)
 {
-    struct apply a;
-    apply_begin(&a, machine, results, &result->stream);
+    struct apply a = apply_begin(machine);
     a.ceiling = command->stream.ceiling;
     a.lean = machine->batch_work >= STREAM_BATCH_WORK;
     if (a.lean)
         a.budget = STREAM_WORK_LEAN;
-    result->refusal = appliers[PLACE_OF(command->kind)](&a, &command->stream);
-    if (result->refusal == REFUSAL_NONE)
+    enum refusal refusal = appliers[PLACE_OF(command->kind)](&a, &command->stream);
+    if (refusal == REFUSAL_NONE)
         apply_close(&a);
     if (a.budget < STREAM_WORK_MAX)
         machine->batch_work += (uint64_t)(STREAM_WORK_MAX - a.budget);
+    return refusal;
 }
 
 static uint64_t due(const struct machine *machine)
@@ -231,9 +231,7 @@ static uint64_t due(const struct machine *machine)
 
 static uint32_t fire(struct machine *machine)
 {
-    struct apply a;
-    struct stream_result unused;
-    apply_begin(&a, machine, false, &unused);
+    struct apply a = apply_begin(machine);
     if (delayed_due(a.keys) <= a.now)
         delayed_enter(&a);
     else
@@ -241,37 +239,25 @@ static uint32_t fire(struct machine *machine)
     return (uint32_t)(STREAM_WORK_MAX - a.budget);
 }
 
-static void init(struct machine *machine)
-{
-    buffer_init(&machine->stream_row, machine->mem, KEYSPACE_ROW_MAX);
-}
-
-static void release(struct machine *machine)
-{
-    buffer_release(&machine->stream_row);
-}
-
 #define COMMON                                                                                     \
-    .level = STREAM_LEVEL, .data = true, .encode = stream_encode, .decode = stream_decode,         \
-    .check = check, .admit = admit, .authorize = authorize, .cost = cost, .apply = apply,          \
-    .describe = describe
+    .level = STREAM_LEVEL, .data = true, .code = code_stream_command, .operation = operation,      \
+    .check = check, .authorize = authorize, .apply = apply, .describe = describe
 
+/* Taking, settling, trimming and deleting are free: they are how a full member gets room again. */
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true},
+    [PLACE_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true, .cost = cost_add},
     [PLACE_OF(COMMAND_STREAM_TAKE)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
     [PLACE_OF(COMMAND_STREAM_SETTLE)] = {COMMON, .capped = true, .timed = true},
     [PLACE_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
     [PLACE_OF(COMMAND_STREAM_CUT)] = {COMMON},
-    [PLACE_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true},
-    [PLACE_OF(COMMAND_STREAM_CHANGE)] = {COMMON},
+    [PLACE_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true, .cost = cost_group},
+    [PLACE_OF(COMMAND_STREAM_CHANGE)] = {COMMON, .cost = cost_change},
     [PLACE_OF(COMMAND_STREAM_BROADCAST)] = {COMMON},
 };
 
 const struct service stream_service = {
     .types = types,
-    .types_count = sizeof types / sizeof *types,
-    .init = init,
-    .release = release,
+    .types_count = COUNT_OF(types),
     .due = due,
     .fire = fire,
 };

@@ -4,8 +4,6 @@
  * dropped: it is in the stream of dead letters, or pending and marked dead, and never both. */
 #include "service/stream/apply.h"
 
-#include "service/kv/operation.h"
-
 /* The pairs that a dead letter has behind those of its entry. */
 #define LETTER_PAIRS 4u
 #define LETTER_STREAM "synod-stream"
@@ -298,13 +296,9 @@ static enum refusal settle_txn(struct apply *a, const struct stream_settle *sett
         if (stream_id_compare(ids[i - 1], ids[i]) == 0)
             return REFUSAL_DUPLICATE_KEY;
     }
-    struct store *store = a->machine->store;
     struct result *result = arena_zero(a->arena, sizeof *result);
-    store_begin(store);
-    txn_run(store, settle->txn, a->arena, a->results, result);
-    result->revision = store_commit(store);
     a->result->txn = result;
-    return result->refusal;
+    return operation_apply(a->machine, &(struct command){COMMAND_TXN, .txn = *settle->txn}, result);
 }
 
 /* Dead letters are copies, and one command copies only so much. */

@@ -30,13 +30,9 @@ static void deliver(struct giving *g, const struct stream_entry *entry,
     struct apply *a = g->a;
     size_t at = g->count++;
     g->bytes += entry->fields.encoded.size;
-    if (!a->results)
+    if (!a->machine->answers)
         return;
-    if ((at & (at + 1)) == 0) { /* there is room for one less than a power of two */
-        g->deliveries = arena_alloc(a->arena, (2 * at + 1) * sizeof *g->deliveries);
-        if (at > 0)
-            memcpy(g->deliveries, a->result->deliveries, at * sizeof *g->deliveries);
-    }
+    g->deliveries = arena_more(a->arena, g->deliveries, at, sizeof *g->deliveries);
     g->deliveries[at] = (struct stream_delivery){
         g->taker, g->source, *entry, pending->token, pending->deliveries, idle_ms, pending->due_ms};
     g->deliveries[at].entry.only_for = BYTES_EMPTY;
@@ -56,7 +52,7 @@ static void give(struct giving *g, const struct stream_entry *entry, struct pend
     pending->consumer = g->consumer.number;
     pending->given_ms = given_ms;
     pending->due_ms = hold != 0 ? a->now + hold : STREAM_NEVER;
-    pending->token = machine_token(a->machine);
+    pending->token = ++a->machine->clock.tokens;
     pending_insert(a, pending);
     if (g->first_token == 0)
         g->first_token = pending->token;
@@ -296,7 +292,7 @@ enum refusal apply_claim(struct apply *a, const struct stream_command *command)
     apply_save_consumer(a, &g.consumer);
     if (stream_id_compare(claim->place, a->group.place) > 0) {
         a->group.place = claim->place;
-        cleanup_begin(a, CLEANUP_SETTLED, 0);
+        cleanup_run(a, CLEANUP_SETTLED, 0, STREAM_ID_ZERO);
     }
     return REFUSAL_NONE;
 }

@@ -1,18 +1,19 @@
 /* The rules are etcd's, but for two: a request counts for the user who made it as long as he is the
  * same user with the same password, and not only until anybody changes any role; and who is none of
  * the users has no rights, not even those that all of them have. */
-#include "service/users/authorize.h"
-
-#include "service/service.h"
+#include "service/machine_internal.h"
 
 /* --- Who ---------------------------------------------------------------------------------------*/
 
-/* The user behind the principal; or why there is none. */
+/* Why the principal is no user. Else `ret_user` is the one whose permissions decide: NULL if he may
+ * do everything. */
 static enum refusal identify(const struct authority *authority, const struct principal *who,
                              const struct user **ret_user)
 {
     const struct users *users = authority->users;
     *ret_user = NULL;
+    if (!users->enabled)
+        return REFUSAL_NONE;
     if (who == NULL || who->revision == 0)
         return REFUSAL_USER_EMPTY;
     const struct user *user = users_find(users, who->name);
@@ -20,25 +21,21 @@ static enum refusal identify(const struct authority *authority, const struct pri
         return who->revision < users->revision ? REFUSAL_USER_CHANGED : REFUSAL_DENIED;
     if (who->revision < user->since)
         return REFUSAL_USER_CHANGED;
-    *ret_user = user;
+    *ret_user = user_has_role(user, bytes_text(ROOT)) ? NULL : user;
     return REFUSAL_NONE;
 }
 
 enum refusal authorize_user(const struct authority *authority, const struct principal *who)
 {
     const struct user *user;
-    return authority->users->enabled ? identify(authority, who, &user) : REFUSAL_NONE;
+    return identify(authority, who, &user);
 }
 
 enum refusal authorize_root(const struct authority *authority, const struct principal *who)
 {
     const struct user *user;
-    if (!authority->users->enabled)
-        return REFUSAL_NONE;
     enum refusal refusal = identify(authority, who, &user);
-    if (refusal == REFUSAL_NONE && !user_has_role(user, bytes_text(ROOT)))
-        refusal = REFUSAL_DENIED;
-    return refusal;
+    return user == NULL ? refusal : REFUSAL_DENIED;
 }
 
 /* --- Ranges ------------------------------------------------------------------------------------*/
@@ -52,7 +49,7 @@ struct edge {
 
 static struct edge range_end(const struct key_range *range)
 {
-    bool open = range->end.size == 1 && range->end.data[0] == 0;
+    bool open = key_range_endless(range);
     if (range->end.size == 0)
         return (struct edge){.at = range->key, .after = true};
     return (struct edge){.open = open, .at = range->end};
@@ -112,14 +109,12 @@ enum refusal authorize_range(const struct authority *authority, const struct pri
                              const struct key_range *range, enum permission_kind kind)
 {
     const struct user *user;
-    if (!authority->users->enabled)
-        return REFUSAL_NONE;
     enum refusal refusal = identify(authority, who, &user);
-    if (refusal != REFUSAL_NONE)
+    if (user == NULL)
         return refusal;
-    if (user_has_role(user, bytes_text(ROOT)) || covered(authority, user, kind, range))
-        return REFUSAL_NONE;
-    return REFUSAL_DENIED;
+    bool reading = kind == PERMISSION_WRITE || covered(authority, user, PERMISSION_READ, range);
+    bool writing = kind == PERMISSION_READ || covered(authority, user, PERMISSION_WRITE, range);
+    return reading && writing ? REFUSAL_NONE : REFUSAL_DENIED;
 }
 
 enum refusal authorize_lease(const struct authority *authority, const struct principal *who,
@@ -174,66 +169,38 @@ static enum refusal authorize_put(const struct authority *authority, const struc
     return refusal;
 }
 
-static enum refusal authorize_delete(const struct authority *authority, const struct principal *who,
-                                     const struct command *command)
-{
-    const struct key_range *range = &command->delete.range;
-    enum refusal refusal = authorize_range(authority, who, range, PERMISSION_WRITE);
-    if (refusal == REFUSAL_NONE && command->delete.want_previous)
-        refusal = authorize_range(authority, who, range, PERMISSION_READ);
-    return refusal;
-}
-
-static enum refusal authorize_txn(const struct authority *authority, const struct principal *who,
-                                  const struct txn *txn);
-
 static enum refusal authorize_nested(const struct authority *authority, const struct principal *who,
                                      const struct command *command)
 {
+    const struct txn *txn = &command->txn;
     if (command->kind == COMMAND_PUT)
         return authorize_put(authority, who, &command->put);
     if (command->kind == COMMAND_DELETE)
-        return authorize_delete(authority, who, command);
+        return authorize_range(authority, who, &command->delete.range,
+                               command->delete.want_previous ? PERMISSION_BOTH : PERMISSION_WRITE);
     if (command->kind == COMMAND_RANGE)
         return authorize_range(authority, who, &command->range.range, PERMISSION_READ);
-    if (command->kind == COMMAND_TXN)
-        return authorize_txn(authority, who, &command->txn);
-    return REFUSAL_DENIED;
-}
-
-/* Both branches, whichever will be taken: the choice would tell what the values are. */
-static enum refusal authorize_txn(const struct authority *authority, const struct principal *who,
-                                  const struct txn *txn)
-{
-    enum refusal refusal = REFUSAL_NONE;
+    if (command->kind != COMMAND_TXN)
+        return REFUSAL_DENIED;
+    enum refusal refusal = authorize_user(authority, who); /* even for an empty one */
     for (uint32_t i = 0; i < txn->compares_count && refusal == REFUSAL_NONE; i++)
         refusal = authorize_range(authority, who, &txn->compares[i].range, PERMISSION_READ);
-    for (uint32_t i = 0; i < txn->success_count && refusal == REFUSAL_NONE; i++)
-        refusal = authorize_nested(authority, who, &txn->success[i]);
-    for (uint32_t i = 0; i < txn->failure_count && refusal == REFUSAL_NONE; i++)
-        refusal = authorize_nested(authority, who, &txn->failure[i]);
+    /* Both branches, whichever will be taken: the choice would tell what the values are. */
+    for (uint32_t i = 0; i < txn_size(txn) && refusal == REFUSAL_NONE; i++)
+        refusal = authorize_nested(authority, who, txn_at(txn, i));
     return refusal;
 }
 
-/* The keys of a lease are gone through once, however many puts name it. */
-static enum refusal authorize_whole_txn(const struct authority *authority,
-                                        const struct command *command)
+/* The keys of a lease are gone through once, however many puts of a transaction name it. */
+enum refusal authorize_operation(const struct authority *authority, const struct command *command)
 {
     struct map judged;
     struct authority once = *authority;
     map_init(&judged, authority->users->mem);
-    once.judged = &judged;
-    enum refusal refusal = authorize_txn(&once, command->who, &command->txn);
+    once.judged = command->kind == COMMAND_TXN ? &judged : NULL;
+    enum refusal refusal = authorize_nested(&once, command->who, command);
     map_release(&judged);
     return refusal;
-}
-
-enum refusal authorize_operation(const struct authority *authority, const struct command *command)
-{
-    if (command->kind != COMMAND_TXN)
-        return authorize_nested(authority, command->who, command);
-    enum refusal refusal = authorize_user(authority, command->who); /* even for an empty one */
-    return refusal == REFUSAL_NONE ? authorize_whole_txn(authority, command) : refusal;
 }
 
 enum refusal authorize_administration(const struct authority *authority,

@@ -35,7 +35,7 @@ struct authority {
 enum refusal authorize_user(const struct authority *authority, const struct principal *who);
 /* Somebody with the role root. */
 enum refusal authorize_root(const struct authority *authority, const struct principal *who);
-/* READ or WRITE for every key that may be in the range. */
+/* READ, WRITE or BOTH for every key that may be in the range. */
 enum refusal authorize_range(const struct authority *authority, const struct principal *who,
                              const struct key_range *range, enum permission_kind kind);
 /* The same for every key of a lease. */

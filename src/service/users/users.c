@@ -1,21 +1,17 @@
 /* Users and roles: plain sorted arrays, for there are few of either. Their bytes are copies. The
  * answers, and which changes make a revision, are etcd's. */
-#include "service/users/users.h"
+#include "service/machine_internal.h"
 
 /* --- Arrays of things with a name --------------------------------------------------------------*/
 
 static struct bytes copy(struct mem *mem, struct bytes bytes)
 {
-    uint8_t *at = mem_alloc(mem, bytes.size + 1);
-    if (bytes.size > 0)
-        memcpy(at, bytes.data, bytes.size);
-    return bytes_of(at, bytes.size);
+    return bytes_copy(mem_alloc(mem, bytes.size + 1), bytes);
 }
 
 static void drop(struct mem *mem, struct bytes bytes)
 {
-    if (bytes.data != NULL)
-        mem_free(mem, (void *)(uintptr_t)bytes.data, bytes.size + 1);
+    mem_free(mem, (void *)(uintptr_t)bytes.data, bytes.size + 1);
 }
 
 /* Each element begins with its name. Where it is, or belongs. */
@@ -44,26 +40,11 @@ static void *find(const void *array, uint32_t count, size_t size, struct bytes n
     return bytes_equal(*(struct bytes *)(void *)found, name) ? found : NULL;
 }
 
-/* Makes room at `at`; the new element is not initialized. */
-static void *insert(struct mem *mem, void *array, uint32_t *count, size_t size, uint32_t at)
+/* Puts the element where its name belongs, and returns the array. */
+static void *insert(struct mem *mem, void *array, uint32_t *count, const void *element, size_t size)
 {
-    uint8_t *grown = mem_resize(mem, array, *count * size, (*count + 1) * size);
-    memmove(grown + (at + 1) * size, grown + at * size, (*count - at) * size);
-    ++*count;
-    return grown;
-}
-
-static void *erase(struct mem *mem, void *array, uint32_t *count, size_t size, uint32_t at)
-{
-    uint8_t *bytes = array;
-    memmove(bytes + at * size, bytes + (at + 1) * size, (*count - at - 1) * size);
-    --*count;
-    return mem_resize(mem, array, (*count + 1) * size, *count * size);
-}
-
-static uint32_t index_of(const void *array, size_t size, const void *element)
-{
-    return (uint32_t)((size_t)((const uint8_t *)element - (const uint8_t *)array) / size);
+    uint32_t at = place(array, *count, size, *(const struct bytes *)element);
+    return array_insert(mem, array, count, at, element, size);
 }
 
 /* --- Users and roles ---------------------------------------------------------------------------*/
@@ -105,68 +86,29 @@ void users_release(struct users *users)
     users_init(users, mem);
 }
 
-static struct user *user_find(const struct users *users, struct bytes name)
+const struct user *users_find(const struct users *users, struct bytes name)
 {
     return find(users->users, users->users_count, sizeof *users->users, name);
 }
 
-static struct user_role *role_find(const struct users *users, struct bytes name)
+const struct user_role *users_role(const struct users *users, struct bytes name)
 {
     return find(users->roles, users->roles_count, sizeof *users->roles, name);
 }
 
-const struct user *users_find(const struct users *users, struct bytes name)
-{
-    return user_find(users, name);
-}
-
-const struct user_role *users_role(const struct users *users, struct bytes name)
-{
-    return role_find(users, name);
-}
-
-static struct bytes *user_role_find(const struct user *user, struct bytes role)
-{
-    return find(user->roles, user->roles_count, sizeof *user->roles, role);
-}
-
 bool user_has_role(const struct user *user, struct bytes role)
 {
-    return user_role_find(user, role) != NULL;
-}
-
-static struct user *user_insert(struct users *users, struct bytes name)
-{
-    uint32_t at = place(users->users, users->users_count, sizeof *users->users, name);
-    users->users = insert(users->mem, users->users, &users->users_count, sizeof *users->users, at);
-    users->users[at] = (struct user){.name = copy(users->mem, name)};
-    return &users->users[at];
-}
-
-static struct user_role *role_insert(struct users *users, struct bytes name)
-{
-    uint32_t at = place(users->roles, users->roles_count, sizeof *users->roles, name);
-    users->roles = insert(users->mem, users->roles, &users->roles_count, sizeof *users->roles, at);
-    users->roles[at] = (struct user_role){.name = copy(users->mem, name)};
-    return &users->roles[at];
-}
-
-static void user_add_role(struct mem *mem, struct user *user, struct bytes role)
-{
-    uint32_t at = place(user->roles, user->roles_count, sizeof *user->roles, role);
-    user->roles = insert(mem, user->roles, &user->roles_count, sizeof *user->roles, at);
-    user->roles[at] = copy(mem, role);
+    return find(user->roles, user->roles_count, sizeof role, role) != NULL;
 }
 
 /* False: he did not have it. */
 static bool user_drop_role(struct mem *mem, struct user *user, struct bytes role)
 {
-    const struct bytes *held = user_role_find(user, role);
+    struct bytes *held = find(user->roles, user->roles_count, sizeof role, role);
     if (held == NULL)
         return false;
-    uint32_t at = index_of(user->roles, sizeof *user->roles, held);
     drop(mem, *held);
-    user->roles = erase(mem, user->roles, &user->roles_count, sizeof *user->roles, at);
+    user->roles = array_erase(mem, user->roles, &user->roles_count, held, sizeof *held);
     return true;
 }
 
@@ -174,7 +116,7 @@ static bool user_drop_role(struct mem *mem, struct user *user, struct bytes role
 
 static enum refusal change_enable(struct users *users)
 {
-    const struct user *root = user_find(users, bytes_text(ROOT));
+    const struct user *root = users_find(users, bytes_text(ROOT));
     if (users->enabled)
         return REFUSAL_NONE;
     if (root == NULL)
@@ -198,111 +140,45 @@ static enum refusal change_disable(struct users *users)
     return REFUSAL_NONE;
 }
 
-/* Several members may offer one at once: the first counts. */
-static enum refusal change_secret(struct users *users, struct bytes secret)
-{
-    if (users->enabled && users->secret.size == 0 && secret.size > 0)
-        users->secret = copy(users->mem, secret);
-    return REFUSAL_NONE;
-}
-
-static enum refusal change_add(struct users *users, const struct users_change *change)
-{
-    if (user_find(users, change->name) != NULL)
-        return REFUSAL_USER_EXISTS;
-    struct user *user = user_insert(users, change->name);
-    user->passwordless = change->passwordless;
-    user->password = copy(users->mem, change->passwordless ? BYTES_EMPTY : change->value);
-    user->since = ++users->revision;
-    return REFUSAL_NONE;
-}
-
-static enum refusal change_delete(struct users *users, struct user *user)
-{
-    if (users->enabled && bytes_equal(user->name, bytes_text(ROOT)))
-        return REFUSAL_USERS_INVALID;
-    uint32_t at = index_of(users->users, sizeof *users->users, user);
-    user_release(users->mem, user);
-    users->users = erase(users->mem, users->users, &users->users_count, sizeof *users->users, at);
-    users->revision++;
-    return REFUSAL_NONE;
-}
-
-static enum refusal change_password(struct users *users, struct user *user, struct bytes hash)
-{
-    if (!user->passwordless) {
-        struct bytes password = copy(users->mem, hash);
-        drop(users->mem, user->password);
-        user->password = password;
-    }
-    user->since = ++users->revision;
-    return REFUSAL_NONE;
-}
-
-static enum refusal change_grant(struct users *users, struct user *user, struct bytes role)
-{
-    if (!bytes_equal(role, bytes_text(ROOT)) && role_find(users, role) == NULL)
-        return REFUSAL_ROLE_NOT_FOUND;
-    if (user_has_role(user, role))
-        return REFUSAL_NONE;
-    user_add_role(users->mem, user, role);
-    users->revision++;
-    return REFUSAL_NONE;
-}
-
-static enum refusal change_revoke(struct users *users, struct user *user, struct bytes role)
-{
-    if (!user_drop_role(users->mem, user, role))
-        return REFUSAL_ROLE_NOT_GRANTED;
-    users->revision++;
-    return REFUSAL_NONE;
-}
-
-/* A change of a user who is there. */
 static enum refusal change_user(struct users *users, const struct users_change *change)
 {
-    struct bytes root = bytes_text(ROOT);
-    bool of_root = users->enabled && bytes_equal(change->name, root);
-    struct user *user = user_find(users, change->name);
-    if (of_root && change->verb == USERS_REVOKE && bytes_equal(change->value, root))
-        return REFUSAL_USERS_INVALID;
-    if (user == NULL)
-        return REFUSAL_USER_NOT_FOUND;
-    if (change->verb == USERS_DELETE)
-        return change_delete(users, user);
-    if (change->verb == USERS_PASSWORD)
-        return change_password(users, user, change->value);
-    if (change->verb == USERS_GRANT)
-        return change_grant(users, user, change->value);
-    return change_revoke(users, user, change->value);
-}
-
-/* --- Changes of roles --------------------------------------------------------------------------*/
-
-static enum refusal role_add(struct users *users, struct bytes name)
-{
-    if (role_find(users, name) != NULL)
-        return REFUSAL_ROLE_EXISTS;
-    role_insert(users, name);
+    struct mem *mem = users->mem;
+    struct user *user = (struct user *)users_find(users, change->name);
+    bool of_root = users->enabled && bytes_is(change->name, ROOT);
+    if ((user == NULL) != (change->verb == USERS_ADD))
+        return user == NULL ? REFUSAL_USER_NOT_FOUND : REFUSAL_USER_EXISTS;
+    if (user == NULL) {
+        struct bytes password = copy(mem, change->passwordless ? BYTES_EMPTY : change->value);
+        const struct user fresh = {copy(mem, change->name), password, change->passwordless,
+                                   .since = users->revision + 1};
+        users->users = insert(mem, users->users, &users->users_count, &fresh, sizeof fresh);
+    } else if (change->verb == USERS_DELETE) {
+        if (of_root)
+            return REFUSAL_USERS_INVALID;
+        user_release(mem, user);
+        users->users = array_erase(mem, users->users, &users->users_count, user, sizeof *user);
+    } else if (change->verb == USERS_PASSWORD) {
+        drop(mem, user->password);
+        user->password = copy(mem, user->passwordless ? BYTES_EMPTY : change->value);
+        user->since = users->revision + 1;
+    } else if (change->verb == USERS_GRANT) {
+        if (!bytes_is(change->value, ROOT) && users_role(users, change->value) == NULL)
+            return REFUSAL_ROLE_NOT_FOUND;
+        if (user_has_role(user, change->value))
+            return REFUSAL_NONE;
+        struct bytes role = copy(mem, change->value);
+        user->roles = insert(mem, user->roles, &user->roles_count, &role, sizeof role);
+    } else { /* USERS_REVOKE */
+        if (of_root && bytes_is(change->value, ROOT))
+            return REFUSAL_USERS_INVALID;
+        if (!user_drop_role(mem, user, change->value))
+            return REFUSAL_ROLE_NOT_GRANTED;
+    }
     users->revision++;
     return REFUSAL_NONE;
 }
 
-static enum refusal role_delete(struct users *users, struct bytes name)
-{
-    struct user_role *role = role_find(users, name);
-    if (users->enabled && bytes_equal(name, bytes_text(ROOT)))
-        return REFUSAL_USERS_INVALID;
-    if (role == NULL)
-        return REFUSAL_ROLE_NOT_FOUND;
-    for (uint32_t i = 0; i < users->users_count; i++)
-        (void)user_drop_role(users->mem, &users->users[i], name);
-    uint32_t at = index_of(users->roles, sizeof *users->roles, role);
-    role_release(users->mem, role);
-    users->roles = erase(users->mem, users->roles, &users->roles_count, sizeof *users->roles, at);
-    users->revision++;
-    return REFUSAL_NONE;
-}
+/* --- Changes of roles ------------------------------------------------------------------------- */
 
 /* The permission on exactly this range; the count of them if there is none. */
 static uint32_t role_permission(const struct user_role *role, const struct key_range *range)
@@ -325,38 +201,41 @@ static void role_permit(struct mem *mem, struct user_role *role,
     }
     while (at > 0 && bytes_compare(role->permissions[at - 1].range.key, permission->range.key) > 0)
         at--;
+    const struct permission own = {
+        {copy(mem, permission->range.key), copy(mem, permission->range.end)}, permission->kind};
     role->permissions =
-        insert(mem, role->permissions, &role->permissions_count, sizeof *role->permissions, at);
-    role->permissions[at] = (struct permission){
-        .range = {copy(mem, permission->range.key), copy(mem, permission->range.end)},
-        .kind = permission->kind};
-}
-
-static enum refusal role_forbid(struct mem *mem, struct user_role *role,
-                                const struct key_range *range)
-{
-    uint32_t at = role_permission(role, range);
-    if (at == role->permissions_count)
-        return REFUSAL_PERMISSION_NOT_GRANTED;
-    drop(mem, role->permissions[at].range.key);
-    drop(mem, role->permissions[at].range.end);
-    role->permissions =
-        erase(mem, role->permissions, &role->permissions_count, sizeof *role->permissions, at);
-    return REFUSAL_NONE;
+        array_insert(mem, role->permissions, &role->permissions_count, at, &own, sizeof own);
 }
 
 static enum refusal change_role(struct users *users, const struct users_change *change)
 {
-    struct user_role *role = role_find(users, change->name);
-    enum refusal refusal = REFUSAL_NONE;
-    if (role == NULL)
-        return REFUSAL_ROLE_NOT_FOUND;
-    if (change->verb == ROLES_GRANT)
-        role_permit(users->mem, role, &change->permission);
-    else
-        refusal = role_forbid(users->mem, role, &change->permission.range);
-    users->revision += refusal == REFUSAL_NONE;
-    return refusal;
+    struct mem *mem = users->mem;
+    struct user_role *role = (struct user_role *)users_role(users, change->name);
+    if (change->verb == ROLES_DELETE && users->enabled && bytes_is(change->name, ROOT))
+        return REFUSAL_USERS_INVALID;
+    if ((role == NULL) != (change->verb == ROLES_ADD))
+        return role == NULL ? REFUSAL_ROLE_NOT_FOUND : REFUSAL_ROLE_EXISTS;
+    if (role == NULL) {
+        const struct user_role fresh = {.name = copy(mem, change->name)};
+        users->roles = insert(mem, users->roles, &users->roles_count, &fresh, sizeof fresh);
+    } else if (change->verb == ROLES_DELETE) {
+        for (uint32_t i = 0; i < users->users_count; i++)
+            (void)user_drop_role(mem, &users->users[i], change->name);
+        role_release(mem, role);
+        users->roles = array_erase(mem, users->roles, &users->roles_count, role, sizeof *role);
+    } else if (change->verb == ROLES_GRANT) {
+        role_permit(mem, role, &change->permission);
+    } else { /* ROLES_REVOKE */
+        uint32_t at = role_permission(role, &change->permission.range);
+        if (at == role->permissions_count)
+            return REFUSAL_PERMISSION_NOT_GRANTED;
+        drop(mem, role->permissions[at].range.key);
+        drop(mem, role->permissions[at].range.end);
+        role->permissions = array_erase(mem, role->permissions, &role->permissions_count,
+                                        &role->permissions[at], sizeof *role->permissions);
+    }
+    users->revision++;
+    return REFUSAL_NONE;
 }
 
 enum refusal users_apply(struct users *users, const struct users_change *change)
@@ -367,21 +246,20 @@ enum refusal users_apply(struct users *users, const struct users_change *change)
     case USERS_DISABLE:
         return change_disable(users);
     case USERS_ADD:
-        return change_add(users, change);
     case USERS_DELETE:
     case USERS_PASSWORD:
     case USERS_GRANT:
     case USERS_REVOKE:
         return change_user(users, change);
     case ROLES_ADD:
-        return role_add(users, change->name);
     case ROLES_DELETE:
-        return role_delete(users, change->name);
     case ROLES_GRANT:
     case ROLES_REVOKE:
         return change_role(users, change);
-    case USERS_SECRET:
-        return change_secret(users, change->value);
+    case USERS_SECRET: /* several members may offer one at once: the first counts */
+        if (users->enabled && users->secret.size == 0 && change->value.size > 0)
+            users->secret = copy(users->mem, change->value);
+        return REFUSAL_NONE;
     }
     return REFUSAL_UNKNOWN_COMMAND;
 }

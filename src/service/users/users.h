@@ -92,17 +92,13 @@ const struct user *users_find(const struct users *users, struct bytes name);
 const struct user_role *users_role(const struct users *users, struct bytes name);
 bool user_has_role(const struct user *user, struct bytes role);
 
-void users_change_encode(struct buffer *buffer, const struct users_change *change);
-/* Borrows from the input. The reader has failed after what no encoder writes. */
-void users_change_decode(struct reader *r, struct users_change *ret_change);
 /* What is refused whatever the state is. */
 enum refusal users_change_check(const struct users_change *change);
 /* Carries it out, or has changed nothing. */
 enum refusal users_apply(struct users *users, const struct users_change *change);
 
-void users_save(const struct users *users, struct buffer *buffer);
-/* Into new ones; the reader has failed if these are no saved users. */
-void users_load(struct reader *r, struct users *users);
+/* The whole, as snapshots have it. It is read into new ones. */
+void code_users(struct codec *c, struct users *users);
 /* Of everything, and how many bytes that is when it is saved; the same on all members. */
 uint64_t users_digest(const struct users *users, uint64_t *ret_size);
 

@@ -6,20 +6,9 @@
 #define EFFORT_OF_COMPARISON 8u
 #define EFFORT_OF_BYTE_ADDED 8u
 
-/* A list that no node may have at the end of the edit. */
-struct unused_acl {
-    struct unused_acl *next;
-    uint64_t number;
-};
-
-static bool has_scheme(const struct znode_id *who, const char *scheme)
-{
-    return bytes_equal(who->scheme, bytes_text(scheme));
-}
-
 static bool is_anyone(const struct znode_id *who)
 {
-    return has_scheme(who, "world") && bytes_equal(who->id, bytes_text("anyone"));
+    return bytes_is(who->scheme, "world") && bytes_is(who->id, "anyone");
 }
 
 static struct bytes open_list(void)
@@ -41,8 +30,8 @@ static bool matches(const struct znode_id *entry, const struct znode_id *proved)
 {
     if (!bytes_equal(entry->scheme, proved->scheme))
         return false;
-    return has_scheme(entry, "ip") ? znode_address_matches(entry->id, &proved->id)
-                                   : bytes_equal(entry->id, proved->id);
+    return bytes_is(entry->scheme, "ip") ? znode_address_matches(entry->id, &proved->id)
+                                         : bytes_equal(entry->id, proved->id);
 }
 
 bool znode_affords(struct znode_effort *effort)
@@ -62,7 +51,7 @@ bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids 
         return false;
     bool allowed = (rights & effort->granted) != 0;
     for (uint32_t i = 0; i < ids.count; i++)
-        allowed |= has_scheme(&ids.items[i], "super");
+        allowed |= bytes_is(ids.items[i].scheme, "super");
     struct reader list = znode_acl_list(machine, acl);
     for (struct znode_acl entry; !allowed && znode_acl_next(&list, &entry);) {
         effort->spent += (int64_t)(entry.who.id.size + EFFORT_OF_COMPARISON);
@@ -93,11 +82,11 @@ static bool is_digest(struct bytes id)
 
 static bool is_valid(const struct znode_id *who)
 {
-    if (has_scheme(who, "digest"))
+    if (bytes_is(who->scheme, "digest"))
         return is_digest(who->id);
-    if (has_scheme(who, "ip"))
+    if (bytes_is(who->scheme, "ip"))
         return znode_address_matches(who->id, NULL);
-    if (has_scheme(who, "x509"))
+    if (bytes_is(who->scheme, "x509"))
         return who->id.size > 0 && memchr(who->id.data, '=', who->id.size) != NULL;
     return is_anyone(who);
 }
@@ -113,14 +102,15 @@ static bool is_repeated(const struct znode_acl *first, const struct znode_acl *e
 }
 
 /* "auth" stands for all that the client has authenticated as; an address is not that. */
-static bool add_entry(struct buffer *list, const struct znode_acl *entry, struct znode_ids ids)
+static bool add_entry(struct buffer *list, struct znode_acl entry, struct znode_ids ids)
 {
+    struct codec c = {.out = list};
     size_t before = list->size;
-    if (is_valid(&entry->who))
-        znode_encode_acl(list, entry);
-    for (uint32_t i = 0; i < ids.count && has_scheme(&entry->who, "auth"); i++) {
-        if (has_scheme(&ids.items[i], "digest") || has_scheme(&ids.items[i], "x509"))
-            znode_encode_acl(list, &(struct znode_acl){entry->rights, ids.items[i]});
+    if (is_valid(&entry.who))
+        znode_code_acl(&c, &entry);
+    for (uint32_t i = 0; i < ids.count && bytes_is(entry.who.scheme, "auth"); i++) {
+        if (bytes_is(ids.items[i].scheme, "digest") || bytes_is(ids.items[i].scheme, "x509"))
+            znode_code_acl(&c, &(struct znode_acl){entry.rights, ids.items[i]});
     }
     return list->size > before;
 }
@@ -129,9 +119,8 @@ static bool add_entry(struct buffer *list, const struct znode_acl *entry, struct
 
 static void note_unused(struct edit *e, uint64_t number)
 {
-    struct unused_acl *unused = arena_alloc(&e->machine->scratch, sizeof *unused);
-    *unused = (struct unused_acl){e->unused, number};
-    e->unused = unused;
+    e->unused = arena_more(&e->machine->scratch, e->unused, e->unused_count, sizeof number);
+    e->unused[e->unused_count++] = number;
 }
 
 static uint64_t add_list(struct edit *e, struct bytes by_list)
@@ -159,10 +148,10 @@ bool znode_acl_number(struct edit *e, const struct znode_op *op, struct znode_id
     for (uint32_t i = 0; i < op->acl_count && valid; i++) {
         size_t before = key->size;
         if (op->verb == ZNODE_COPY) /* a scheme that is unknown here lets nobody in */
-            znode_encode_acl(key, &op->acl[i]);
+            znode_code_acl(&(struct codec){.out = key}, (struct znode_acl *)&op->acl[i]);
         else
-            valid = is_repeated(op->acl, &op->acl[i]) || add_entry(key, &op->acl[i], ids);
-        if (has_scheme(&op->acl[i].who, "auth"))
+            valid = is_repeated(op->acl, &op->acl[i]) || add_entry(key, op->acl[i], ids);
+        if (bytes_is(op->acl[i].who.scheme, "auth"))
             e->effort.spent += (int64_t)(EFFORT_OF_BYTE_ADDED * (key->size - before));
         valid &= !key->failed && key->size <= ZNODE_ACL_BYTES_MAX;
     }
@@ -193,15 +182,15 @@ void znode_acl_use(struct edit *e, uint64_t acl, int more)
 void znode_acl_sweep(struct edit *e)
 {
     struct znode_key key;
-    for (; e->unused != NULL; e->unused = e->unused->next) {
-        uint64_t number = e->unused->number;
+    while (e->unused_count > 0) {
+        uint64_t number = e->unused[--e->unused_count];
         struct bytes uses = znode_key_numbered(&key, ZNODE_ROW_ACL_USES, number, BYTES_EMPTY);
         if (!znode_row(e->machine, uses).failed)
             continue;
         struct reader list = znode_acl_list(e->machine, number);
         struct buffer *by_list = edit_buffer(e);
         buffer_u8(by_list, ZNODE_ROW_ACL_NUMBER);
-        buffer_append(by_list, read_bytes(&list, reader_left(&list)));
+        buffer_append(by_list, read_rest(&list));
         edit_delete(e, buffer_bytes(by_list));
         edit_delete(e, znode_key_numbered(&key, ZNODE_ROW_ACL, number, BYTES_EMPTY));
     }

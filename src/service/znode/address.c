@@ -4,29 +4,21 @@
 #define IPV4_SIZE 4u
 #define IPV6_SIZE 16u
 
-static bool skip(struct reader *r, char c)
-{
-    bool there = reader_left(r) > 0 && *r->at == (uint8_t)c;
-    if (there)
-        r->at++;
-    return there;
-}
-
 static void read_ipv6(struct reader *r, uint8_t address[IPV6_SIZE])
 {
     size_t size = 0;
     size_t gap = SIZE_MAX; /* where "::" stands */
-    if (skip(r, ':')) {
-        r->failed |= !skip(r, ':');
+    if (read_if(r, ":")) {
+        r->failed |= !read_if(r, ":");
         gap = 0;
     }
     while (!r->failed && (size != gap || (reader_left(r) > 0 && *r->at != '/'))) {
         uint64_t group = read_digits(r, 16, UINT16_MAX);
         address[size++] = (uint8_t)(group >> 8);
         address[size++] = (uint8_t)group;
-        if (size == IPV6_SIZE || !skip(r, ':'))
+        if (size == IPV6_SIZE || !read_if(r, ":"))
             break;
-        if (gap == SIZE_MAX && skip(r, ':'))
+        if (gap == SIZE_MAX && read_if(r, ":"))
             gap = size;
     }
     r->failed |= (size == IPV6_SIZE) != (gap == SIZE_MAX);
@@ -44,7 +36,7 @@ static uint64_t read_address(struct reader *r, uint8_t address[IPV6_SIZE])
         return UINT64_C(8) * IPV6_SIZE;
     }
     for (uint32_t i = 0; i < IPV4_SIZE; i++) {
-        r->failed |= i > 0 && !skip(r, '.');
+        r->failed |= i > 0 && !read_if(r, ".");
         address[i] = (uint8_t)read_digits(r, 10, UINT8_MAX);
     }
     return UINT64_C(8) * IPV4_SIZE;
@@ -56,7 +48,7 @@ bool znode_address_matches(struct bytes range, const struct bytes *address)
     uint8_t host[IPV6_SIZE] = {0};
     struct reader r = reader_of(range);
     uint64_t size = read_address(&r, network);
-    uint64_t bits = skip(&r, '/') ? read_digits(&r, 10, size) : size;
+    uint64_t bits = read_if(&r, "/") ? read_digits(&r, 10, size) : size;
     if (!reader_done(&r) || address == NULL)
         return reader_done(&r);
     r = reader_of(*address);

@@ -7,10 +7,10 @@
 bool znode_server(const struct machine *machine, uint64_t member, struct znode_server *ret_server)
 {
     struct znode_key key;
-    struct reader row =
-        znode_row(machine, znode_key_numbered(&key, ZNODE_ROW_SERVER, member, BYTES_EMPTY));
-    znode_decode_server(&row, ret_server);
-    return !row.failed;
+    struct codec c = {
+        .in = znode_row(machine, znode_key_numbered(&key, ZNODE_ROW_SERVER, member, BYTES_EMPTY))};
+    znode_code_server(&c, ret_server);
+    return !c.in.failed;
 }
 
 static void forget_servers(struct machine *machine, bool all)
@@ -20,9 +20,8 @@ static void forget_servers(struct machine *machine, bool all)
     struct row row;
     struct bytes first = znode_key(&key, ZNODE_ROW_SERVER, BYTES_EMPTY);
     for (bool more = keyspace_seek(keys, first, &row); more && bytes_begin(row.key, first);) {
-        struct reader r = reader_of(row.value);
         struct znode_server server;
-        znode_decode_server(&r, &server);
+        znode_code_server(&(struct codec){.in = reader_of(row.value)}, &server);
         if (all || configuration_member(&machine->era.configuration, server.member) == NULL)
             more = keyspace_delete(keys, row.key) && keyspace_seek(keys, first, &row);
         else
@@ -73,7 +72,7 @@ void znode_configure(struct machine *machine, bool forget)
     node.data = bytes_of(text.data, text.size);
     node.null = false;
     node.stat.mzxid = e.zxid;
-    node.stat.mtime = machine_wall(machine);
+    node.stat.mtime = machine->wall_ms;
     edit_replace(&e, path, &old, &node);
     edit_end(&e);
 }
@@ -105,7 +104,7 @@ void znode_announce(struct machine *machine, const struct znode_server *server)
             numbered.number++;
     }
     struct buffer *value = edit_buffer(&e);
-    znode_encode_server(value, &numbered);
+    znode_code_server(&(struct codec){.out = value}, &numbered);
     edit_put(&e, znode_key_numbered(&key, ZNODE_ROW_SERVER, member->id, BYTES_EMPTY),
              buffer_bytes(value));
     znode_configure(machine, false);

@@ -8,11 +8,6 @@ struct undo {
     bool existed;
 };
 
-struct noted_change {
-    struct list link;
-    struct znode_change change;
-};
-
 /* --- Rows ------------------------------------------------------------------------------------ */
 
 static struct keyspace *keys_of(const struct edit *e)
@@ -35,8 +30,8 @@ static void remember(struct edit *e, struct bytes key)
 
 struct buffer *edit_buffer(struct edit *e)
 {
-    buffer_clear(&e->machine->znodes.row);
-    return &e->machine->znodes.row;
+    buffer_clear(&e->machine->row);
+    return &e->machine->row;
 }
 
 void edit_put(struct edit *e, struct bytes key, struct bytes value)
@@ -79,9 +74,8 @@ void edit_timer(struct edit *e, struct bytes subject, uint64_t ms)
 
 static void note(struct edit *e, enum znode_event event, struct bytes path, uint64_t acl)
 {
-    struct noted_change *noted = arena_alloc(&e->machine->scratch, sizeof *noted);
-    noted->change = (struct znode_change){event, path, acl};
-    list_push(&e->changes, &noted->link);
+    e->changes = arena_more(&e->machine->scratch, e->changes, e->changes_count, sizeof *e->changes);
+    e->changes[e->changes_count++] = (struct znode_change){event, path, acl};
 }
 
 void edit_store(struct edit *e, struct bytes path, const struct znode *node)
@@ -223,7 +217,6 @@ void edit_begin(struct edit *e, struct machine *machine, uint64_t floor)
     struct znode_key key;
     uint64_t last = machine->znodes.zxid;
     *e = (struct edit){.machine = machine};
-    list_init(&e->changes);
     if (last == 0) {
         make_first_nodes(e);
         last = ZXID_FIRST;
@@ -234,23 +227,21 @@ void edit_begin(struct edit *e, struct machine *machine, uint64_t floor)
 
 void edit_undo(struct edit *e)
 {
-    ensure(e->undoable || list_empty(&e->changes));
+    ensure(e->undoable || e->changes_count == 0);
     for (; e->undo != NULL; e->undo = e->undo->earlier) {
         if (e->undo->existed)
             keyspace_put(keys_of(e), e->undo->key, e->undo->value);
         else
             (void)keyspace_delete(keys_of(e), e->undo->key);
     }
-    list_init(&e->changes);
+    e->changes_count = 0;
 }
 
 void edit_end(struct edit *e)
 {
     const struct machine_events *events = &e->machine->events;
-    list_each (at, &e->changes) {
-        if (events->on_znode != NULL)
-            events->on_znode(events->owner, &container_of(at, struct noted_change, link)->change);
-    }
+    for (size_t i = 0; i < e->changes_count && events->on_znode != NULL; i++)
+        events->on_znode(events->owner, &e->changes[i]);
     e->undoable = false;
     znode_acl_sweep(e); /* only now: who hears of a deletion is judged by the deleted node's list */
 }

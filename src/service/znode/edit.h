@@ -4,7 +4,6 @@
 #ifndef SYNOD_SERVICE_ZNODE_EDIT_H
 #define SYNOD_SERVICE_ZNODE_EDIT_H
 
-#include "service/decoder.h"
 #include "service/machine_internal.h"
 #include "service/znode/rows.h"
 
@@ -16,8 +15,10 @@ struct edit {
     bool undoable; /* to be set before the first change */
     bool grafts;   /* parents only count their children */
     struct undo *undo;
-    struct list changes;
-    struct unused_acl *unused;
+    struct znode_change *changes;
+    size_t changes_count;
+    uint64_t *unused; /* lists that no node may have at its end */
+    size_t unused_count;
     struct znode_effort effort;
 };
 
@@ -51,8 +52,7 @@ void edit_remove(struct edit *e, struct bytes path);
 void znode_pack_put(struct edit *e, struct bytes path, struct bytes node);
 
 /* write.c */
-void znode_apply_ops(struct edit *e, const struct znode_command *command,
-                     struct znode_result *result);
+void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool graft);
 
 /* acl.c */
 /* The number of an operation's list, without duplicates and with "auth" replaced by `ids`. False:
@@ -80,8 +80,7 @@ bool znode_quota_admits(struct edit *e, struct bytes path, struct znode_usage mo
 void znode_quota_count(struct edit *e, struct bytes path, struct znode_usage more);
 
 /* session.c */
-enum refusal znode_apply_seat(struct machine *machine, const struct znode_command *command,
-                              struct znode_result *result);
+enum refusal znode_apply_seat(struct machine *machine, const struct command *command);
 /* Is this the session's connection? */
 enum refusal znode_session_seated(const struct machine *machine, const struct znode_session *claim);
 void znode_session_store(struct edit *e, const struct znode_session *session);
@@ -96,8 +95,10 @@ void znode_announce(struct machine *machine, const struct znode_server *server);
 /* Rewrites the config node if it is not true any more. `forget`: nobody has announced anything. */
 void znode_configure(struct machine *machine, bool forget);
 
-/* codec.c */
-void znode_encode(struct buffer *buffer, const struct command *command);
-void znode_decode(struct decoder *d, struct command *command);
+/* codec.c: the commands, and the parts of them that rows have too. */
+void znode_code_command(struct codec *c, struct command *command);
+void znode_code_acl(struct codec *c, struct znode_acl *entry);
+void znode_code_session(struct codec *c, struct znode_session *session);
+void znode_code_server(struct codec *c, struct znode_server *server);
 
 #endif

@@ -95,7 +95,7 @@ static void begin_counting(struct edit *e, struct bytes path)
     struct znode node;
     uint64_t bytes;
     e->machine->znodes.quotas = true;
-    if (!bytes_equal(bytes_from(path, parent.size), bytes_text(STATS)))
+    if (!bytes_is(bytes_from(path, parent.size), STATS))
         return;
     if (znode_get(e->machine, limited, &node)) {
         used.count = 1 + (int64_t)znode_descendants(e->machine, limited, &bytes);

@@ -186,9 +186,8 @@ bool znode_path_valid(struct bytes path)
 
 bool znode_permanent(struct bytes path)
 {
-    return bytes_equal(path, bytes_text("/")) || bytes_equal(path, bytes_text("/zookeeper")) ||
-           bytes_equal(path, bytes_text(ZNODE_QUOTA_PATH)) ||
-           bytes_equal(path, bytes_text(ZNODE_CONFIG_PATH));
+    return bytes_is(path, "/") || bytes_is(path, "/zookeeper") ||
+           bytes_is(path, ZNODE_QUOTA_PATH) || bytes_is(path, ZNODE_CONFIG_PATH);
 }
 
 struct bytes znode_parent(struct bytes path)

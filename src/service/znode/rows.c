@@ -146,6 +146,6 @@ void znode_decode_node(struct bytes value, struct znode *ret_node)
         stat->owner = read_varint(&r);
     else if (ret_node->mode != ZNODE_PERSISTENT)
         ret_node->ttl_ms = read_varint(&r);
-    ret_node->data = read_bytes(&r, reader_left(&r));
+    ret_node->data = read_rest(&r);
     stat->data_size = (uint32_t)ret_node->data.size;
 }

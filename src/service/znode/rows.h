@@ -57,11 +57,4 @@ struct bytes znode_encode_node(struct arena *arena, const struct znode *node);
 /* All but its family. */
 void znode_decode_node(struct bytes value, struct znode *ret_node);
 
-/* As in commands (codec.c). */
-void znode_encode_acl(struct buffer *buffer, const struct znode_acl *entry);
-void znode_encode_session(struct buffer *buffer, const struct znode_session *session);
-void znode_decode_session(struct reader *r, struct znode_session *ret_session);
-void znode_encode_server(struct buffer *buffer, const struct znode_server *server);
-void znode_decode_server(struct reader *r, struct znode_server *ret_server);
-
 #endif

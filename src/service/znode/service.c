@@ -1,23 +1,19 @@
 /* ZooKeeper's tree as a row of the table of services: checks, rights, costs, timers. */
-#include "service/service.h"
-
 #include "service/znode/edit.h"
 
 #define ZNODE_LEVEL CLOCK_LEVEL
 #define NODE_COST 128u /* beside path, data and ACL */
 #define ZXID_FLOOR_MAX (UINT64_C(1) << 62)
-#define ROW_SIZE_MAX (2 * ZNODE_DATA_MAX)
 
 /* --- Before applying ------------------------------------------------------------------------- */
 
 /* What no front sends. What a client can get wrong is an error of its operation instead. */
-static enum refusal check(const struct command *command, uint32_t txn_ops_max)
+static enum refusal check(const struct command *command)
 {
     const struct znode_command *z = &command->znode;
     bool graft = command->kind == COMMAND_ZNODE_GRAFT;
     bool valid = z->ids.count <= ZNODE_IDS_MAX && (!graft || z->zxid <= ZXID_FLOOR_MAX) &&
                  z->server.address.size + z->server.client_address.size <= ZNODE_ADDRESSES_MAX;
-    (void)txn_ops_max;
     for (uint32_t i = 0; i < z->sessions_count; i++)
         valid &= z->sessions[i].id != 0;
     for (uint32_t i = 0; i < z->ops_count; i++) {
@@ -31,8 +27,7 @@ static enum refusal check(const struct command *command, uint32_t txn_ops_max)
 static struct bytes with_byte(struct arena *arena, struct bytes path, uint8_t last)
 {
     uint8_t *whole = arena_alloc(arena, path.size + 1);
-    if (path.size > 0)
-        memcpy(whole, path.data, path.size);
+    bytes_copy(whole, path);
     whole[path.size] = last;
     return bytes_of(whole, path.size + 1);
 }
@@ -77,28 +72,10 @@ static void describe(struct text *fields, const struct command *command)
     if (command->znode.ops_count == 0)
         return;
     describe_text(fields, "path", command->znode.ops[0].path);
-    text_add(fields, ",\"operations\":");
-    text_u64(fields, command->znode.ops_count);
+    describe_number(fields, "operations", command->znode.ops_count);
 }
 
 /* --- Applying -------------------------------------------------------------------------------- */
-
-static void apply_ops(struct machine *machine, const struct znode_command *z, bool graft,
-                      struct znode_result *result)
-{
-    struct znode_session known;
-    struct edit e;
-    edit_begin(&e, machine, z->zxid);
-    e.grafts = e.undoable = graft;
-    for (uint32_t i = 0; i < z->sessions_count; i++) {
-        if (znode_session(machine, z->sessions[i].id, &known))
-            znode_session_touch(machine, known.id);
-        else
-            znode_session_store(&e, &z->sessions[i]);
-    }
-    znode_apply_ops(&e, z, result);
-    edit_end(&e);
-}
 
 /* A session may have ended in what is lost, and must not live again. And its client could not learn
  * from its watches that nodes have gone back. */
@@ -113,36 +90,30 @@ static void leap(struct machine *machine)
         (void)znode_session_end(machine, session.id, false);
 }
 
-static void apply(struct machine *machine, const struct command *command, bool results,
-                  struct result *result)
+static enum refusal apply(struct machine *machine, const struct command *command)
 {
-    (void)results;
-    result->znode = (struct znode_result){0};
-    if (command->kind == COMMAND_ZNODE_SEAT)
-        result->refusal = znode_apply_seat(machine, &command->znode, &result->znode);
-    else if (command->kind == COMMAND_ZNODE_GRAFT)
-        apply_ops(machine, &command->znode, true, &result->znode);
+    if (command->kind == COMMAND_ZNODE_GRAFT)
+        znode_apply_ops(machine, &command->znode, true);
     else if (command->kind == COMMAND_ZNODE_ANNOUNCE)
         znode_announce(machine, &command->znode.server);
     else
         leap(machine);
+    return REFUSAL_NONE;
 }
 
-static void apply_seated(struct machine *machine, const struct command *command, bool results,
-                         struct result *result)
+static enum refusal apply_seated(struct machine *machine, const struct command *command)
 {
     const struct znode_command *z = &command->znode;
-    (void)results;
-    result->znode = (struct znode_result){0};
-    result->refusal = znode_session_seated(machine, &z->session);
-    if (result->refusal != REFUSAL_NONE)
-        return;
+    enum refusal refusal = znode_session_seated(machine, &z->session);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
     if (command->kind == COMMAND_ZNODE_WRITE)
-        apply_ops(machine, z, false, &result->znode);
+        znode_apply_ops(machine, z, false);
     else if (command->kind == COMMAND_ZNODE_TOUCH)
         znode_session_touch(machine, z->session.id);
     else
         (void)znode_session_end(machine, z->session.id, true);
+    return REFUSAL_NONE;
 }
 
 /* --- Timers ---------------------------------------------------------------------------------- */
@@ -187,32 +158,21 @@ static uint32_t fire(struct machine *machine)
 
 /* --- State ----------------------------------------------------------------------------------- */
 
-static void init(struct machine *machine)
-{
-    buffer_init(&machine->znodes.row, machine->mem, ROW_SIZE_MAX);
-}
-
-static void release(struct machine *machine)
-{
-    buffer_release(&machine->znodes.row);
-}
-
-static enum status loaded(struct machine *machine)
+static enum status loaded(struct machine *machine, bool backup)
 {
     struct znode_key key;
     struct reader row = znode_row(machine, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY));
     machine->znodes.zxid = read_u64(&row);
     machine->znodes.quotas = znode_children(machine, bytes_text(ZNODE_QUOTA_PATH)).count > 0;
     bool empty = keyspace_rows(machine->keyspaces[KEYSPACE_ZNODES]) == 0;
-    return empty || machine->znodes.zxid > ZXID_FIRST ? STATUS_OK : STATUS_INVALID;
-}
-
-/* The addresses in the config node would lead clients back to the old cluster. */
-static void restored(struct machine *machine)
-{
-    leap(machine);
-    znode_configure(machine, true);
-    arena_reset(&machine->scratch);
+    if (!empty && machine->znodes.zxid <= ZXID_FIRST)
+        return STATUS_INVALID;
+    if (backup) {
+        leap(machine);
+        znode_configure(machine, true); /* its addresses would lead clients to the old cluster */
+        arena_reset(&machine->scratch);
+    }
+    return STATUS_OK;
 }
 
 static void era_begun(struct machine *machine)
@@ -221,12 +181,13 @@ static void era_begun(struct machine *machine)
 }
 
 #define COMMON                                                                                     \
-    .level = ZNODE_LEVEL, .timed = true, .encode = znode_encode, .decode = znode_decode,           \
-    .check = check, .describe = describe
+    .level = ZNODE_LEVEL, .timed = true, .code = znode_code_command, .check = check,               \
+    .describe = describe
 #define SEATED COMMON, .data = true, .authorize = authorize, .apply = apply_seated
 
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize, .apply = apply},
+    [PLACE_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize,
+                                      .apply = znode_apply_seat},
     [PLACE_OF(COMMAND_ZNODE_TOUCH)] = {SEATED},
     [PLACE_OF(COMMAND_ZNODE_CLOSE)] = {SEATED},
     [PLACE_OF(COMMAND_ZNODE_WRITE)] = {SEATED, .cost = cost, .bulk = true},
@@ -237,11 +198,8 @@ static const struct command_type types[] = {
 
 const struct service znode_service = {
     .types = types,
-    .types_count = sizeof types / sizeof *types,
-    .init = init,
-    .release = release,
+    .types_count = COUNT_OF(types),
     .loaded = loaded,
-    .restored = restored,
     .era_begun = era_begun,
     .due = due,
     .fire = fire,

@@ -18,10 +18,11 @@ static struct bytes session_key(struct znode_key *key, uint64_t id)
 static struct reader load(const struct machine *machine, uint64_t id, struct znode_session *session)
 {
     struct znode_key key;
-    struct reader row = znode_row(machine, session_key(&key, id));
-    znode_decode_session(&row, session);
+    struct codec c = {.in = znode_row(machine, session_key(&key, id))};
+    *session = (struct znode_session){0};
+    znode_code_session(&c, session);
     session->id = id;
-    return row;
+    return c.in;
 }
 
 bool znode_session(const struct machine *machine, uint64_t id, struct znode_session *ret_session)
@@ -69,7 +70,7 @@ void znode_session_store(struct edit *e, const struct znode_session *session)
 {
     struct znode_key key;
     struct buffer *value = edit_buffer(e);
-    znode_encode_session(value, session);
+    znode_code_session(&(struct codec){.out = value}, (struct znode_session *)session);
     buffer_u64(value, e->machine->incarnation);
     edit_put(e, session_key(&key, session->id), buffer_bytes(value));
     edit_timer(e, session_key(&key, session->id), session->timeout_ms);
@@ -97,13 +98,12 @@ static bool same_password(const struct znode_session *a, const struct znode_sess
     return difference == 0;
 }
 
-enum refusal znode_apply_seat(struct machine *machine, const struct znode_command *command,
-                              struct znode_result *result)
+enum refusal znode_apply_seat(struct machine *machine, const struct command *command)
 {
-    struct znode_session session = command->session;
+    struct znode_session session = command->znode.session;
     struct znode_session known;
     struct edit e = {.machine = machine};
-    if (command->zxid > znode_zxid(machine))
+    if (command->znode.zxid > znode_zxid(machine))
         return REFUSAL_ZXID_AHEAD;
     if (session.id != 0) {
         if (!znode_session(machine, session.id, &known) || !same_password(&session, &known))
@@ -121,8 +121,8 @@ enum refusal znode_apply_seat(struct machine *machine, const struct znode_comman
         } while (znode_session(machine, session.id, &known));
     }
     znode_session_store(&e, &session);
-    result->session = session.id;
-    result->seat = session.seat;
+    machine->result.znode.session = session.id;
+    machine->result.znode.seat = session.seat;
     return REFUSAL_NONE;
 }
 

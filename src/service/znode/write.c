@@ -101,7 +101,7 @@ static enum znode_error apply_create(const struct step *s)
     if (!quota_admits(s, path, 1, 0))
         return ZNODE_QUOTA_EXCEEDED;
     node.stat.czxid = node.stat.mzxid = node.stat.pzxid = s->edit->zxid;
-    node.stat.ctime = node.stat.mtime = machine_wall(s->machine);
+    node.stat.ctime = node.stat.mtime = s->machine->wall_ms;
     node.stat.owner = node.mode == ZNODE_EPHEMERAL ? s->command->session.id : 0;
     node.stat.data_size = (uint32_t)node.data.size;
     edit_add(s->edit, path, &node, &parent);
@@ -147,7 +147,7 @@ static enum znode_error apply_set_data(const struct step *s)
     node.stat.data_size = (uint32_t)node.data.size;
     node.stat.version = next_version(old.stat.version);
     node.stat.mzxid = s->edit->zxid;
-    node.stat.mtime = machine_wall(s->machine);
+    node.stat.mtime = s->machine->wall_ms;
     edit_replace(s->edit, s->op->path, &old, &node);
     s->outcome->stat = node.stat;
     return ZNODE_OK;
@@ -190,7 +190,7 @@ static enum znode_error apply_copy(const struct step *s)
     enum znode_error error = describe_node(s, &node);
     if (error != ZNODE_OK)
         return error;
-    if (bytes_equal(path, bytes_text(ZNODE_CONFIG_PATH)) ||
+    if (bytes_is(path, ZNODE_CONFIG_PATH) ||
         (znode_permanent(path) && node.mode != ZNODE_PERSISTENT))
         return ZNODE_BAD_ARGUMENTS;
     if (!znode_get(s->machine, znode_parent(path), &parent))
@@ -228,24 +228,35 @@ static const struct {
     [ZNODE_COPY] = {apply_copy, true},         [ZNODE_PRUNE] = {apply_delete, false},
 };
 
-void znode_apply_ops(struct edit *e, const struct znode_command *command,
-                     struct znode_result *result)
+void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool graft)
 {
+    struct znode_result *result = &machine->result.znode;
     struct znode_outcome *outcomes =
-        arena_zero(&e->machine->scratch, command->ops_count * sizeof *outcomes);
-    e->undoable |= command->ops_count > 1;
-    for (uint32_t i = 0; i < command->ops_count; i++) {
+        arena_zero(&machine->scratch, command->ops_count * sizeof *outcomes);
+    struct znode_session known;
+    struct edit e;
+    *result = (struct znode_result){0};
+    edit_begin(&e, machine, command->zxid);
+    e.grafts = graft;
+    e.undoable = graft || command->ops_count > 1;
+    for (uint32_t i = 0; i < command->sessions_count; i++) {
+        if (znode_session(machine, command->sessions[i].id, &known))
+            znode_session_touch(machine, known.id);
+        else
+            znode_session_store(&e, &command->sessions[i]);
+    }
+    for (uint32_t i = 0; i < command->ops_count && result->error == ZNODE_OK; i++) {
         const struct znode_op *op = &command->ops[i];
-        const struct step s = {e, e->machine, command, op, &outcomes[i], &result->over_quota};
+        const struct step s = {&e, machine, command, op, &outcomes[i], &result->over_quota};
         outcomes[i].label = op->label;
         bool bad = (verbs[op->verb].path_first && !znode_path_valid(op->path)) ||
-                   (!e->grafts && !znode_affords(&e->effort));
+                   (!graft && !znode_affords(&e.effort));
         result->error = bad ? ZNODE_BAD_ARGUMENTS : verbs[op->verb].apply(&s);
-        if (result->error != ZNODE_OK) {
-            result->failed = i;
-            edit_undo(e);
-            return;
-        }
+        result->failed = result->error != ZNODE_OK ? i : 0;
     }
-    result->outcomes = outcomes;
+    if (result->error == ZNODE_OK)
+        result->outcomes = outcomes;
+    else
+        edit_undo(&e);
+    edit_end(&e);
 }

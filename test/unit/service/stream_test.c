@@ -476,9 +476,9 @@ static void run_any(struct prng *prng)
     for (size_t i = 6; i < sizeof bytes; i++)
         bytes[i] = (uint8_t)prng_below(prng, prng_below(prng, 4) == 0 ? 7 : 2);
     struct command command = {.kind = (enum command_kind)(bytes[1] << 8 | bytes[0])};
-    struct decoder d = {.r = reader_of(bytes_of(bytes + 2, sizeof bytes - 2)),
-                        .arena = &feed.arena};
-    stream_decode(&d, &command);
+    struct codec c = {.in = reader_of(bytes_of(bytes + 2, sizeof bytes - 2)), .arena = &feed.arena};
+    memset(&command.stream, 0, sizeof command.stream);
+    code_stream_command(&c, &command);
     if (command.kind == COMMAND_STREAM_TAKE) {
         static struct stream_source source;
         source = (struct stream_source){T("s"), .history = prng_below(prng, 3) == 0};

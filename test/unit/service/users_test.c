@@ -169,18 +169,18 @@ static void users_that_are_saved_and_loaded_are_the_same(void **state)
         uint64_t sizes[2];
         buffer_init(&saved, &f.mem, SIZE_MAX / 2);
         users_init(&loaded, &f.mem);
-        users_save(&f.users, &saved);
-        struct reader r = reader_of(buffer_bytes(&saved));
-        users_load(&r, &loaded);
-        assert_true(reader_done(&r));
+        code_users(&(struct codec){.out = &saved}, &f.users);
+        struct codec c = {.in = reader_of(buffer_bytes(&saved))};
+        code_users(&c, &loaded);
+        assert_true(reader_done(&c.in));
         assert_int_equal(users_digest(&f.users, &sizes[0]), users_digest(&loaded, &sizes[1]));
         assert_int_equal(sizes[0], saved.size);
         assert_int_equal(loaded.revision, f.users.revision);
         users_release(&loaded);
         /* Damage is noticed, or it makes other users: never worse. */
         saved.data[prng_below(&prng, saved.size)] = (uint8_t)prng_next(&prng);
-        r = reader_of(buffer_bytes(&saved));
-        users_load(&r, &loaded);
+        c.in = reader_of(buffer_bytes(&saved));
+        code_users(&c, &loaded);
         users_release(&loaded);
         buffer_release(&saved);
     }

@@ -1,0 +1,408 @@
+/* The store as records, each a 32-bit length and so many bytes (doc/formats/command.md): a header,
+ * the leases, the versions in the order of their making, an end.
+ *
+ * Saving remembers a place by revision, not by address. What is written after it began has a higher
+ * revision and is left out; giving memory back after a compaction does not begin while it lasts.
+ * Loading checks each record for itself and against what came before it, so that no sequence of
+ * bytes makes a store that could not have grown by itself. */
+#include "store/store_internal.h"
+
+#define STORE_FORMAT 2
+#define RECORD_MAX (VERSION_VALUE_MAX * 2) /* more than a key and a value can be */
+#define SLICE_BYTES ((size_t)128 * 1024)
+#define COMPACTION_SLICE 16384u
+
+enum record_kind {
+    RECORD_HEADER = 1,
+    RECORD_LEASE = 2,
+    RECORD_VERSION = 3,
+    RECORD_END = 4,
+};
+
+struct record {
+    enum record_kind kind;
+    union {
+        struct store_change change;
+        struct store_begin header;
+        struct lease_info lease;
+        uint64_t versions; /* END */
+    };
+};
+
+static void code_change(struct codec *c, struct store_change *change)
+{
+    struct kv *kv = &change->kv;
+    uint8_t flags = version_flags(change);
+    code_u8(c, &flags);
+    code_signed(c, &kv->mod_revision);
+    code_varint32(c, &change->sub, UINT32_MAX);
+    if (flags & VERSION_REWRITE) {
+        code_signed(c, &kv->create_revision);
+        code_signed(c, &kv->version);
+    } else {
+        kv->create_revision = kv->mod_revision;
+        kv->version = 1;
+    }
+    if (flags & VERSION_LEASED)
+        code_u64(c, (uint64_t *)&kv->lease);
+    code_sized(c, &kv->key);
+    code_rest(c, &kv->value);
+    change->deletion = flags & VERSION_TOMBSTONE;
+    code_check(c, flags == version_flags(change));
+}
+
+static void code_record(struct codec *c, struct record *record)
+{
+    uint16_t format = STORE_FORMAT;
+    code_byte(c, &record->kind, RECORD_END);
+    switch (record->kind) {
+    case RECORD_HEADER:
+        code_u16(c, &format);
+        code_check(c, format == STORE_FORMAT);
+        code_u64(c, (uint64_t *)&record->header.revision);
+        code_u64(c, (uint64_t *)&record->header.compacted);
+        code_u64(c, (uint64_t *)&record->header.floor);
+        code_u64(c, &record->header.digest);
+        code_u64(c, &record->header.leases);
+        break;
+    case RECORD_LEASE:
+        code_u64(c, (uint64_t *)&record->lease.id);
+        code_u64(c, (uint64_t *)&record->lease.ttl);
+        code_u64(c, &record->lease.generation);
+        break;
+    case RECORD_VERSION:
+        code_change(c, &record->change);
+        break;
+    case RECORD_END:
+        code_u64(c, &record->versions);
+        break;
+    }
+}
+
+/* --- Saving ----------------------------------------------------------------------------------- */
+
+struct store_saver {
+    struct list link;
+    struct mem *mem;
+    struct store *store; /* NULL: it is gone */
+    struct store_begin header;
+    struct lease_info *leases;
+    uint64_t leases_count;
+    bool begun; /* header and leases are out */
+    uint64_t versions;
+    int64_t mod; /* the walk goes on at this place */
+    uint32_t sub;
+};
+
+struct store_saver *store_save(struct store *store)
+{
+    ensure(!store->open);
+    struct store_saver *saver = mem_zero(store->parent, sizeof *saver);
+    saver->mem = store->parent;
+    saver->store = store;
+    saver->header = (struct store_begin){
+        .revision = store->revision,
+        .compacted = store->compacted,
+        .digest = store->digest,
+        .leases = store->leases_granted,
+    };
+    /* Leases are copied: they are few and small, and unlike versions they do go away. */
+    saver->leases = mem_alloc(store->parent, store->leases.count * sizeof *saver->leases);
+    list_each (at, &store->leases_list)
+        saver->leases[saver->leases_count++] = container_of(at, struct lease, link)->info;
+    list_push(&store->savers, &saver->link);
+    return saver;
+}
+
+/* In the middle of a pass of compaction, chains are half cut. */
+bool store_save_ready(struct store_saver *saver)
+{
+    ensure(saver->store != NULL);
+    return !saver->store->compaction.active || !compaction_slice(saver->store, COMPACTION_SLICE);
+}
+
+static bool saver_next(struct store_saver *saver, struct history_place *place,
+                       struct store_change *ret_change)
+{
+    const struct version *v = history_next(&saver->store->history, place);
+    if (v == NULL || v->mod > saver->header.revision)
+        return false;
+    saver->versions++;
+    saver->mod = v->mod;
+    saver->sub = v->sub + 1;
+    *ret_change = (struct store_change){version_kv(v), v->sub, version_tombstone(v)};
+    return true;
+}
+
+static void save_record(struct buffer *slice, struct record *record)
+{
+    size_t at = slice->size;
+    buffer_u32(slice, 0);
+    code_record(&(struct codec){.out = slice}, record);
+    if (!slice->failed)
+        store_u32(slice->data + at, (uint32_t)(slice->size - at - 4));
+}
+
+bool store_save_next(struct store_saver *saver, struct buffer *slice)
+{
+    if (!store_save_ready(saver))
+        return true;
+    if (!saver->begun) {
+        saver->header.floor = saver->store->compaction.floor;
+        save_record(slice, &(struct record){RECORD_HEADER, .header = saver->header});
+        for (uint64_t i = 0; i < saver->leases_count; i++)
+            save_record(slice, &(struct record){RECORD_LEASE, .lease = saver->leases[i]});
+        saver->begun = true;
+    }
+    struct history_place place = history_seek(&saver->store->history, saver->mod, saver->sub);
+    struct record record = {.kind = RECORD_VERSION};
+    for (size_t end = slice->size + SLICE_BYTES; slice->size < end && !slice->failed;) {
+        if (!saver_next(saver, &place, &record.change)) {
+            save_record(slice, &(struct record){RECORD_END, .versions = saver->versions});
+            return false;
+        }
+        save_record(slice, &record);
+    }
+    return true;
+}
+
+bool store_save_lost(const struct store_saver *saver)
+{
+    return saver->store == NULL;
+}
+
+int64_t store_save_revision(const struct store_saver *saver, int64_t *ret_compacted)
+{
+    *ret_compacted = saver->header.compacted;
+    return saver->header.revision;
+}
+
+const struct lease_info *store_save_leases(const struct store_saver *saver, uint64_t *ret_count)
+{
+    *ret_count = saver->leases_count;
+    return saver->leases;
+}
+
+bool store_save_change(struct store_saver *saver, struct store_change *ret_change)
+{
+    ensure(saver->store != NULL && !saver->store->compaction.active);
+    struct history_place place = history_seek(&saver->store->history, saver->mod, saver->sub);
+    return saver_next(saver, &place, ret_change);
+}
+
+void store_save_again(struct store_saver *saver)
+{
+    saver->versions = 0;
+    saver->mod = 0;
+    saver->sub = 0;
+}
+
+void savers_abandon(struct store *store)
+{
+    list_each (at, &store->savers) {
+        list_remove(at);
+        container_of(at, struct store_saver, link)->store = NULL;
+    }
+}
+
+void store_save_end(struct store_saver *saver)
+{
+    struct mem *mem = saver->mem;
+    list_remove(&saver->link);
+    mem_free(mem, saver->leases, saver->leases_count * sizeof *saver->leases);
+    mem_free(mem, saver, sizeof *saver);
+}
+
+/* --- Loading ---------------------------------------------------------------------------------- */
+
+struct store_loader {
+    struct store *store;
+    struct buffer partial; /* a record that is cut by the end of a piece */
+    bool failed;
+    enum record_kind last; /* 0: none yet */
+    uint64_t generation;   /* of the last lease */
+    int64_t torn; /* up to here a compaction of others may have gone: versions may be missing */
+    uint64_t versions;
+    int64_t mod; /* of the last version */
+    uint32_t sub;
+};
+
+struct store_loader *store_load(struct store *store)
+{
+    ensure(store->revision == 1 && store->history.count == 0 && store->leases.count == 0);
+    struct store_loader *loader = mem_zero(store->parent, sizeof *loader);
+    loader->store = store;
+    buffer_init(&loader->partial, store->parent, RECORD_MAX);
+    return loader;
+}
+
+static bool load_header(struct store *store, const struct store_begin *header)
+{
+    if (header->revision < 1 || header->floor < 0 || header->floor > header->compacted ||
+        header->compacted > header->revision)
+        return false;
+    store->revision = header->revision;
+    store->compacted = header->compacted;
+    store->compaction.floor = header->floor;
+    store->digest = header->digest;
+    store->leases_granted = header->leases;
+    return true;
+}
+
+static bool load_lease(struct store_loader *loader, const struct lease_info *info)
+{
+    if (info->id == 0 || info->ttl > LEASE_TTL_MAX || lease_find(loader->store, info->id) != NULL ||
+        info->generation <= loader->generation || info->generation > loader->store->leases_granted)
+        return false;
+    loader->generation = info->generation;
+    lease_add(loader->store, info);
+    return true;
+}
+
+/* Could a version say that, whatever came before it? */
+static bool change_valid(const struct store_change *change)
+{
+    const struct kv *kv = &change->kv;
+    bool first = kv->create_revision == kv->mod_revision && kv->version == 1;
+    bool later =
+        kv->create_revision > 1 && kv->create_revision <= kv->mod_revision && kv->version > 1;
+    return kv->mod_revision > 1 && change->sub < UINT32_MAX && kv->key.size > 0 &&
+           kv->key.size < UINT32_MAX && kv->value.size < VERSION_VALUE_MAX &&
+           (change->deletion ? kv->lease == 0 && kv->value.size == 0 : first || later);
+}
+
+/* May it follow the newest version of its key (NULL: it has none)? */
+static bool change_fits(const struct store_loader *loader, const struct version *before,
+                        const struct store_change *change)
+{
+    const struct store *store = loader->store;
+    const struct kv *kv = &change->kv;
+    if (kv->mod_revision <= loader->torn) /* others may have been cut off while they compacted */
+        return before == NULL || !version_tombstone(before) || !change->deletion;
+    if (kv->mod_revision < store->compaction.floor)
+        return before == NULL && !change->deletion;
+    if (kv->mod_revision == store->compaction.floor && before == NULL)
+        return true; /* compaction took what was there */
+    if (change->deletion)
+        return version_lives(before);
+    if (!version_lives(before))
+        return kv->version == 1 || kv->mod_revision <= store->compacted; /* put with a `past` */
+    const struct kv last = version_kv(before);
+    return kv->create_revision == last.create_revision && kv->version - 1 == last.version;
+}
+
+static bool load_change(struct store_loader *loader, const struct store_change *change)
+{
+    struct store *store = loader->store;
+    int64_t mod = change->kv.mod_revision;
+    bool behind = mod > loader->mod || (mod == loader->mod && change->sub > loader->sub);
+    if (!change_valid(change) || mod > store->revision || !behind)
+        return false;
+    struct tree_path path;
+    struct key *key = tree_find(&store->keys, change->kv.key, &path);
+    if (!change_fits(loader, key == NULL ? NULL : key->newest, change))
+        return false;
+    store_append(store, key, &path, change);
+    loader->versions++;
+    loader->mod = mod;
+    loader->sub = change->sub;
+    return true;
+}
+
+/* Hangs the living keys on their leases, when it is clear which version of each is the last. */
+static bool load_attach(struct store *store)
+{
+    for (struct tree_cursor at = tree_first(&store->keys); at.node != NULL; tree_next(&at)) {
+        struct key *key = tree_key(&at);
+        int64_t lease = version_lease(key->newest);
+        if (!tree_live(&at) || lease == 0)
+            continue;
+        if (lease_find(store, lease) == NULL)
+            return false;
+        lease_attach(store, lease, key);
+    }
+    return true;
+}
+
+/* Records come in the order of their kinds, the first and the last one once. */
+static bool load_record(struct store_loader *loader, const struct record *record)
+{
+    bool sound = !loader->failed && loader->last != RECORD_END && record->kind >= loader->last &&
+                 (record->kind == RECORD_HEADER) == (loader->last == 0);
+    if (record->kind == RECORD_HEADER)
+        sound = sound && load_header(loader->store, &record->header);
+    else if (record->kind == RECORD_LEASE)
+        sound = sound && load_lease(loader, &record->lease);
+    else if (record->kind == RECORD_VERSION)
+        sound = sound && load_change(loader, &record->change);
+    else
+        sound = sound && record->versions == loader->versions && load_attach(loader->store);
+    loader->last = record->kind;
+    loader->failed = !sound;
+    return sound;
+}
+
+bool store_next_record(struct buffer *partial, struct bytes *piece, struct reader *ret_record)
+{
+    struct reader r = reader_of(*piece);
+    *ret_record = reader_of(read_bytes(&r, read_u32(&r)));
+    if (partial->size == 0 && !r.failed) {
+        *piece = read_rest(&r);
+        return true;
+    }
+    for (;;) {
+        size_t whole = 4 + (size_t)(partial->size < 4 ? 0 : load_u32(partial->data));
+        if (partial->size == whole)
+            break;
+        partial->failed = whole > partial->limit;
+        if (partial->failed || piece->size == 0)
+            return false;
+        buffer_append(partial, bytes_take(piece, whole - partial->size));
+    }
+    *ret_record = reader_of(bytes_from(buffer_bytes(partial), 4));
+    buffer_clear(partial);
+    return true;
+}
+
+enum status store_load_piece(struct store_loader *loader, struct bytes piece)
+{
+    struct codec c = {0};
+    while (!loader->failed && store_next_record(&loader->partial, &piece, &c.in)) {
+        struct record record = {0};
+        code_record(&c, &record);
+        loader->failed = !reader_done(&c.in) || !load_record(loader, &record);
+    }
+    loader->failed |= loader->partial.failed;
+    return loader->failed ? STATUS_INVALID : STATUS_OK;
+}
+
+bool store_load_begin(struct store_loader *loader, const struct store_begin *begin)
+{
+    loader->torn = begin->compacted;
+    return load_record(loader, &(struct record){RECORD_HEADER, .header = *begin});
+}
+
+bool store_load_lease(struct store_loader *loader, int64_t id, int64_t ttl)
+{
+    const struct lease_info lease = {id, ttl, loader->generation + 1};
+    return load_record(loader, &(struct record){RECORD_LEASE, .lease = lease});
+}
+
+bool store_load_change(struct store_loader *loader, const struct store_change *change)
+{
+    return load_record(loader, &(struct record){RECORD_VERSION, .change = *change});
+}
+
+bool store_load_whole(struct store_loader *loader)
+{
+    return load_record(loader, &(struct record){RECORD_END, .versions = loader->versions});
+}
+
+enum status store_load_end(struct store_loader *loader)
+{
+    struct store *store = loader->store;
+    bool whole = !loader->failed && loader->last == RECORD_END && loader->partial.size == 0;
+    buffer_release(&loader->partial);
+    mem_free(store->parent, loader, sizeof *loader);
+    return whole ? STATUS_OK : STATUS_INVALID;
+}
