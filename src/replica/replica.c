@@ -458,8 +458,10 @@ void replica_turn(struct replica *r)
     if (r->store_work)
         compact_slice(r);
     snapshots_consider(r);
-    if (r->diverged && now >= r->retire_ns && r->stopped == NULL)
+    if (r->diverged && now >= r->retire_ns && r->stopped == NULL) {
+        r->leaderless_since = now;
         replica_retire(r);
+    }
     if (!r->failed)
         arm(r);
 }

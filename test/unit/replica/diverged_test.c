@@ -48,6 +48,7 @@ static void leases_outlive_a_diverged_leader(void **state)
     assert_true(renewal.value.ttl > 0);
     assert_false(status_of(c, bad).leading || status_of(c, bad).votes);
     assert_int_equal(replica_serving(cluster_replica(c, bad)), STATUS_CORRUPT);
+    assert_true(status_of(c, bad).leaderless_ns > 0); /* by which fronts send watchers away */
     uint32_t count;
     const struct alarm *alarms = machine_alarms(r->machine, &count);
     assert_int_equal(count, 1);
