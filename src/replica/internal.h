@@ -59,18 +59,21 @@ struct replica {
     bool booting;
     bool stepping;
     bool started;
-    bool failed;
+    bool failed; /* or halted, or retired: it does nothing any more */
     bool diverged;
     uint64_t retire_ns; /* when one that has diverged falls silent */
     bool ready_told;
     struct journal *journal;
     struct machine *machine;
-    struct snapshot_mark mark; /* the engine's, of the slot that was applied last */
+    struct snapshot_mark mark;     /* the engine's, of the slot that was applied last */
+    struct snapshot_info snapshot; /* the newest that is published */
     struct snapshot_config snapshot_config;
 
     enum role role;
     uint16_t leader;
     struct ballot ballot;
+    uint16_t lessor_node; /* who times the leases, as the log says; NODE_NONE: nobody yet */
+    uint64_t lessor_round;
     uint64_t term;                   /* the highest round of a leader that this start has known */
     struct engine_counters counters; /* of the engines before this one */
     uint64_t leaderless_since;       /* 0: there is a leader */
@@ -113,7 +116,7 @@ struct replica {
 /* replica.c */
 void replica_step(struct replica *r, struct input input);
 /* Sends off what was collected. Called once a turn of the loop, and after the timer. */
-void replica_turn(struct replica *r);
+void replica_turn(void *owner);
 void replica_log(const struct replica *r, enum log_level level, const char *message);
 /* With members of a JSON object, each behind a comma. */
 void replica_log_with(const struct replica *r, enum log_level level, const char *message,

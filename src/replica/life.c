@@ -50,7 +50,7 @@ static enum status boot_journal(struct replica *r, struct text *error)
                                     .segment_size = c->segment_bytes != 0 ? c->segment_bytes
                                                                           : SEGMENT_BYTES_DEFAULT,
                                     .record_size_max = c->record_bytes,
-                                    .snapshot_slot = snapshots_newest(r)->slot,
+                                    .snapshot_slot = r->snapshot.slot,
                                     .owner = r,
                                     .on_durable = on_durable,
                                     .on_failure = on_journal_failure};
@@ -60,14 +60,13 @@ static enum status boot_journal(struct replica *r, struct text *error)
 /* Snapshot first, then the log behind it; the state is rebuilt while the log is read. */
 static enum status boot(struct replica *r, struct text *error)
 {
-    struct snapshot_info info;
-    enum status status = snapshots_boot(r, error, &info);
+    enum status status = snapshots_boot(r, error);
     if (status == STATUS_OK)
         status = eras_boot(r, error);
     if (status != STATUS_OK)
         return status;
-    catchup_adopt(r, &info);
-    if (info.slot != 0)
+    catchup_adopt(r, &r->snapshot);
+    if (r->snapshot.slot != 0)
         snapshots_tell(r);
     status = boot_journal(r, error);
     if (status == STATUS_OK && r->observer.on_recovered != NULL)
@@ -134,7 +133,11 @@ enum status replica_open(const struct replica_config *config, struct text *error
     return status == STATUS_OK ? open_once(config, error, ret_replica) : status;
 }
 
-static void publish(struct replica *r);
+static void publish(struct replica *r)
+{
+    struct command command = members_own(r);
+    replica_submit(r, &r->publish, &command);
+}
 
 static void on_published(struct request *request, enum status status, const struct result *result)
 {
@@ -149,13 +152,6 @@ static void on_published(struct request *request, enum status status, const stru
     }
 }
 
-static void publish(struct replica *r)
-{
-    struct command command = members_own(r);
-    request_init(&r->publish, on_published);
-    replica_submit(r, &r->publish, &command);
-}
-
 void replica_start(struct replica *r)
 {
     r->started = true;
@@ -163,6 +159,7 @@ void replica_start(struct replica *r)
     standing_begin(r);
     replica_listen(r);
     journal_flush(r->journal);
+    request_init(&r->publish, on_published);
     publish(r);
     replica_turn(r);
 }

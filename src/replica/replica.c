@@ -343,9 +343,8 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
     switch (message.kind) {
     case MESSAGE_ENGINE:
         if (eras_accept(r, from, &message))
-            replica_step(
-                r, (struct input){
-                       .kind = INPUT_MESSAGE, .from = from, .head = message.inner, .entry = entry});
+            replica_step(r, (struct input){INPUT_MESSAGE, .from = from, .head = message.inner,
+                                           .entry = entry});
         break;
     case MESSAGE_FORWARD:
         propose_forwarded(r, entry);
@@ -385,7 +384,7 @@ static void on_peer(void *owner, uint16_t node, bool up)
     replica_step(r, (struct input){.kind = INPUT_PEER, .from = node, .up = up});
     if (up && node == r->leader)
         propose_resend(r);
-    if (up && node == lessor_node(r))
+    if (up && node == r->lessor_node)
         lessor_ask_again(r);
 }
 
@@ -435,8 +434,9 @@ static void arm(struct replica *r)
     }
 }
 
-void replica_turn(struct replica *r)
+void replica_turn(void *owner)
 {
+    struct replica *r = owner;
     if (!r->started || r->failed)
         return;
     uint64_t now = replica_now(r);
@@ -466,11 +466,6 @@ void replica_turn(struct replica *r)
         arm(r);
 }
 
-static void on_turn(void *owner)
-{
-    replica_turn(owner);
-}
-
 static void on_timer(void *owner)
 {
     struct replica *r = owner;
@@ -496,7 +491,7 @@ struct world_events replica_events(struct replica *r)
                                  .on_unknown = members_on_unknown,
                                  .on_caller = members_on_caller,
                                  .on_question = members_on_question,
-                                 .on_turn = on_turn};
+                                 .on_turn = replica_turn};
 }
 
 /* --- The machine's word ---------------------------------------------------------------------- */

@@ -91,7 +91,7 @@ static void status_peers(const struct replica *r, const struct engine_status *en
 uint16_t replica_speaker(const struct replica *r)
 {
     bool by_design = r->leader == NODE_NONE && replica_proposes(r);
-    return by_design ? lessor_node(r) : r->leader;
+    return by_design ? r->lessor_node : r->leader;
 }
 
 void replica_status(struct replica *r, struct replica_status *ret_status)
@@ -112,7 +112,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .slot_proposed = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
         .slot_chosen = engine.delivered_upto,
         .slot_applied = machine_slot(r->machine),
-        .snapshot_slot = snapshots_newest(r)->slot,
+        .snapshot_slot = r->snapshot.slot,
         .proposals_pending = propose_pending(r),
         .leader_changes = r->counters.leader_changes + engine.counters.leader_changes,
         .elections = r->counters.elections + engine.counters.elections,

@@ -1,4 +1,4 @@
-/* The calls of locks, elections and barriers, etcd's and Synod's. They only translate: src/locks
+/* The calls of locks, elections and barriers, etcd's and Synod's. They only translate: replica/lock
  * decides. An election is a lock whose key has a value.
  *
  * Invariant: a client that cannot have heard "yours" leaves no key behind, unless this member

@@ -120,10 +120,10 @@ void handover_by_rank(struct replica *r, uint64_t now)
 static void transfer_tick(struct replica *r, uint64_t now)
 {
     struct request *request = list_first(&r->handover.asked, struct request, link);
-    uint16_t lessor = lessor_node(r);
+    uint16_t lessor = r->lessor_node;
     if (request == NULL)
         return;
-    if (lessor_round(r) > r->handover.round && lessor != r->self) {
+    if (r->lessor_round > r->handover.round && lessor != r->self) {
         request_finish(request, lessor == r->handover.node ? STATUS_OK : STATUS_NOT_LEADER, NULL);
     } else if (now >= request->deadline) {
         request_finish(request, STATUS_TIMEOUT, NULL);
@@ -197,7 +197,7 @@ void replica_transfer(struct replica *r, struct request *request, uint64_t membe
     r->handover.node = to->node;
     request->deadline = replica_now(r) + r->request_timeout_ns;
     list_push(&r->handover.asked, &request->link);
-    r->handover.round = max_u64(r->ballot.round, lessor_round(r));
+    r->handover.round = max_u64(r->ballot.round, r->lessor_round);
     r->handover.again_ns = 0;
 }
 

@@ -1,9 +1,8 @@
-/* The module to itself.
+/* What the files of this folder share.
  *
  *     locks.c     the turn; how recent this member's state is
  *     wait.c      one wait, from its lease to its withdrawal
- *     line.c      whose turn it is
- *     observer.c  who leads an election */
+ *     line.c      whose turn it is, and who leads an election */
 #ifndef SYNOD_REPLICA_LOCK_INTERNAL_H
 #define SYNOD_REPLICA_LOCK_INTERNAL_H
 

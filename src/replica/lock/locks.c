@@ -162,8 +162,8 @@ uint64_t locks_turn(struct locks *locks)
     }
     uint64_t next = ask_round(locks, now);
     timer = heap_top(&locks->timers);
-    if (timer != NULL && timer->key < next)
-        next = timer->key;
+    if (timer != NULL)
+        next = min_u64(next, timer->key);
     if (!list_empty(&locks->ready) || next <= now)
         return 0;
     return next == WAIT_FOREVER ? WAIT_FOREVER : next - now;

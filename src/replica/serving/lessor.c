@@ -44,17 +44,7 @@ void lessor_init(struct replica *r)
  * counts for as long as the office lasts, and would end what was renewed since. */
 static bool in_office(const struct replica *r)
 {
-    return r->lessor.node == r->self && r->lessor.round == r->lessor.claimed && !r->diverged;
-}
-
-uint16_t lessor_node(const struct replica *r)
-{
-    return r->lessor.node;
-}
-
-uint64_t lessor_round(const struct replica *r)
-{
-    return r->lessor.round;
+    return r->lessor_node == r->self && r->lessor_round == r->lessor.claimed && !r->diverged;
 }
 
 /* NULL: there is no such lease. */
@@ -120,7 +110,7 @@ void lessor_adopt(struct replica *r, struct machine *machine)
     uint32_t count;
     struct store *store = machine_store(machine);
     const struct lease_info *leases = store_lease_list(store, &arena, &count);
-    r->lessor.node = machine_lessor(machine, &r->lessor.round);
+    r->lessor_node = machine_lessor(machine, &r->lessor_round);
     /* New clocks do not know which ends were proposed: a new term of office makes these void. */
     r->lessor.claimed = 0;
     lessor_clear(r);
@@ -144,7 +134,7 @@ void lessor_claim(struct replica *r)
     struct lessor *l = &r->lessor;
     if (r->diverged)
         return;
-    l->claimed = max_u64(r->ballot.round, l->round + 1);
+    l->claimed = max_u64(r->ballot.round, r->lessor_round + 1);
     l->claimed_era = r->era.number;
     l->claim_ns = replica_now(r) + r->config.election_ns;
     struct command command = {
@@ -156,9 +146,9 @@ void lessor_claim(struct replica *r)
 /* Nobody leads, by design: is the holder gone, and this member the first that is there? */
 static bool vacant(const struct replica *r)
 {
-    if (r->lessor.node == r->self)
+    if (r->lessor_node == r->self)
         return true; /* an earlier life of this one held it */
-    bool gone = !replica_peer(r, r->lessor.node).up;
+    bool gone = !replica_peer(r, r->lessor_node).up;
     for (uint32_t i = 0; r->era.configuration.members[i].node != r->self; i++)
         gone &= !replica_peer(r, r->era.configuration.members[i].node).up;
     return gone;
@@ -177,20 +167,13 @@ static void claim_if_due(struct replica *r, uint64_t now)
 void lessor_on_office(void *owner, uint16_t node, uint64_t round)
 {
     struct replica *r = owner;
-    struct lessor *l = &r->lessor;
-    l->node = node;
-    l->round = round;
+    r->lessor_node = node;
+    r->lessor_round = round;
     lessor_ask_again(r);
     if (node != r->self)
         return;
-    /* Every deadline changes: take all out of the heap, and wind each clock anew. */
-    uint32_t count = l->due.count;
-    l->due.count = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        struct heap_item *item = l->due.items[i];
-        heap_item_init(item);
-        clock_wind(r, container_of(item, struct lease_clock, due));
-    }
+    for (struct id_node *at = NULL; (at = id_tree_next(&r->lessor.clocks, at)) != NULL;)
+        clock_wind(r, container_of(at, struct lease_clock, lease));
 }
 
 void lessor_ask_again(struct replica *r)
@@ -300,13 +283,13 @@ static void asks_dispatch(struct replica *r)
         if (in_office(r)) {
             list_remove(&request->link);
             reads_add(r, request, lessor_answer);
-        } else if (r->lessor.node != NODE_NONE) {
+        } else if (r->lessor_node != NODE_NONE) {
             request->sequence = r->lessor.ask_next += 2; /* odd: 0 is "not asked" */
             struct message ask = {.kind = MESSAGE_LEASE_ASK,
                                   .id = request->sequence,
                                   .lease = request->lease,
                                   .renew = request->kind == REQUEST_RENEW};
-            replica_send(r, r->lessor.node, &ask, NULL);
+            replica_send(r, r->lessor_node, &ask, NULL);
         }
     }
 }
@@ -385,7 +368,7 @@ static void expire_due(struct replica *r, uint64_t now)
     command.expire.generations = generations;
     command.expire.count = count;
     command.expire.node = r->self;
-    command.expire.round = r->lessor.round;
+    command.expire.round = r->lessor_round;
     command.expire.era = r->lessor.claimed_era;
     propose_internal(r, &command);
 }

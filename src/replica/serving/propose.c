@@ -403,10 +403,8 @@ void propose_on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome
         batch_free(r, batch);
         break;
     case BATCH_GAP:
-        if (now >= r->proposals.gap_ignored_until) {
-            r->proposals.gap_ignored_until = now + 100 * MILLISECOND;
+        if (time_for(&r->proposals.gap_ignored_until, now, 100 * MILLISECOND))
             propose_resend(r);
-        }
         break;
     case BATCH_DUPLICATE:
     case BATCH_INVALID:

@@ -106,8 +106,6 @@ bool reads_hold(const struct replica *r, uint64_t until);
 /* --- lessor.c: who times the leases, and asking it -------------------------------------------- */
 
 struct lessor {
-    uint16_t node; /* who holds the office, as the log says; 0: nobody yet */
-    uint64_t round;
     uint64_t claimed;      /* the round that this start of the member asked for last, */
     uint32_t claimed_era;  /* and in which era */
     struct id_tree clocks; /* by the lease's id, on every member */
@@ -134,10 +132,6 @@ void lessor_ask_again(struct replica *r);
 void lessor_tick(struct replica *r, uint64_t now);
 uint64_t lessor_wake(const struct replica *r);
 void lessor_stop(struct replica *r);
-/* Who holds the office, as this member has applied the log (NODE_NONE: nobody yet), and its round.
- */
-uint16_t lessor_node(const struct replica *r);
-uint64_t lessor_round(const struct replica *r);
 
 /* --- timekeeper.c: this member's clocks and the log's ----------------------------------------- */
 

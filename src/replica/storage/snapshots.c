@@ -35,13 +35,12 @@ enum status snapshots_load_piece(void *owner, struct bytes piece)
     return machine_load_piece(load->loader, piece);
 }
 
-enum status snapshots_boot(struct replica *r, struct text *error, struct snapshot_info *ret_info)
+enum status snapshots_boot(struct replica *r, struct text *error)
 {
     struct load load = {.replica = r};
     struct snapshot_reader reader = {&load, snapshots_load_begin, snapshots_load_piece};
-    enum status status = snapshot_newest(&r->snapshot_config, &reader, error, ret_info);
+    enum status status = snapshot_newest(&r->snapshot_config, &reader, error, &r->snapshot);
     r->machine = load.loader != NULL ? load.machine : snapshots_machine(r);
-    r->snapshots.newest = *ret_info;
     if (status == STATUS_UNSUPPORTED)
         text_add(error, "; it was written by a newer version of synod: use that one");
     if (load.loader == NULL)
@@ -49,17 +48,12 @@ enum status snapshots_boot(struct replica *r, struct text *error, struct snapsho
     enum status end = machine_load_end(load.loader);
     if (status == STATUS_OK)
         status = end;
-    if (status == STATUS_OK && machine_slot(load.machine) != ret_info->slot)
+    if (status == STATUS_OK && machine_slot(load.machine) != r->snapshot.slot)
         status = STATUS_INVALID;
     if (status != STATUS_OK && error->size == 0)
         text_print(error, "the content of the snapshot in \"snap\" cannot be used: %s",
                    status_text(status));
     return status;
-}
-
-const struct snapshot_info *snapshots_newest(const struct replica *r)
-{
-    return &r->snapshots.newest;
 }
 
 void snapshots_on_applied(struct replica *r, size_t size)
@@ -71,7 +65,7 @@ void snapshots_on_applied(struct replica *r, size_t size)
 bool snapshots_give_way(struct replica *r)
 {
     r->snapshots.hurry = true;
-    return r->snapshots.slot_begun == 0;
+    return r->snapshots.begun.slot == 0;
 }
 
 void snapshots_cancel(struct replica *r)
@@ -83,12 +77,17 @@ void snapshots_cancel(struct replica *r)
 /* What must outlive the log before it is written again; then that log may go. */
 static void published(struct replica *r, const struct snapshot_info *info)
 {
-    r->snapshots.newest = *info;
+    r->snapshot = *info;
     if (!catchup_sends_snapshot(r)) /* the next one will see to it */
         snapshot_prune(&r->snapshot_config, SNAPSHOTS_KEPT);
     snapshots_tell(r);
     r->snapshots.restate_lsn = metadata_write(r);
     journal_flush(r->journal);
+}
+
+static uint64_t slice_due(const struct snapshots *s)
+{
+    return s->begun_ns + s->written / PACE_BYTES_PER_MS * MILLISECOND;
 }
 
 /* Everybody else needs the processor and the disk as well, so a snapshot takes its time: as much as
@@ -99,7 +98,7 @@ static bool paced(const struct replica *r)
 {
     const struct snapshots *s = &r->snapshots;
     return !s->hurry && !space_scarce(r) && s->written > s->bytes_since &&
-           replica_now(r) < s->pause_ns;
+           replica_now(r) < slice_due(s);
 }
 
 static bool produce(void *owner, struct buffer *slice)
@@ -109,7 +108,6 @@ static bool produce(void *owner, struct buffer *slice)
     size_t before = slice->size;
     bool more = machine_save_next(s->saver, slice);
     s->written += slice->size - before;
-    s->pause_ns = s->begun_ns + s->written / PACE_BYTES_PER_MS * MILLISECOND;
     s->held = more && paced(r);
     if (s->held)
         snapshot_write_hold(s->writer, true);
@@ -120,14 +118,14 @@ static void on_written(void *owner, enum status status, uint64_t size)
 {
     struct replica *r = owner;
     struct snapshots *s = &r->snapshots;
-    struct snapshot_info info = {.slot = s->slot_begun, .size = size, .mark = s->mark_begun};
-    ensure(s->saver != NULL && s->slot_begun > s->newest.slot);
+    struct snapshot_info info = {.slot = s->begun.slot, .size = size, .mark = s->begun.mark};
+    ensure(s->saver != NULL && s->begun.slot > r->snapshot.slot);
     machine_save_end(s->saver);
     s->saver = NULL;
     s->writer = NULL;
     s->held = false;
     r->store_work = true; /* it may go on with what the snapshot kept waiting */
-    s->slot_begun = 0;
+    s->begun.slot = 0;
     if (r->failed)
         return;
     if (status != STATUS_OK) {
@@ -144,10 +142,8 @@ static void on_written(void *owner, enum status status, uint64_t size)
 
 void snapshots_tell(struct replica *r)
 {
-    const struct snapshots *s = &r->snapshots;
-    replica_step(r, (struct input){.kind = INPUT_SNAPSHOT,
-                                   .slot = s->newest.slot,
-                                   .head = bytes_of(s->newest.mark.data, s->newest.mark.size)});
+    struct bytes mark = bytes_of(r->snapshot.mark.data, r->snapshot.mark.size);
+    replica_step(r, (struct input){.kind = INPUT_SNAPSHOT, .slot = r->snapshot.slot, .head = mark});
 }
 
 void snapshots_on_durable(struct replica *r, uint64_t lsn)
@@ -155,10 +151,11 @@ void snapshots_on_durable(struct replica *r, uint64_t lsn)
     struct snapshots *s = &r->snapshots;
     if (s->restate_lsn == 0 || lsn < s->restate_lsn)
         return;
-    ensure(s->newest.slot <= machine_slot(r->machine)); /* it replaces what was applied, no more */
+    ensure(r->snapshot.slot <=
+           machine_slot(r->machine)); /* it replaces what was applied, no more */
     uint64_t keep =
         r->config.log_keep_bytes != 0 ? r->config.log_keep_bytes : LOG_KEEP_BYTES_DEFAULT;
-    journal_trim(r->journal, s->newest.slot, s->restate_lsn, keep);
+    journal_trim(r->journal, r->snapshot.slot, s->restate_lsn, keep);
     s->restate_lsn = 0;
 }
 
@@ -173,8 +170,7 @@ void snapshots_tick(struct replica *r)
 
 uint64_t snapshots_wake(const struct replica *r)
 {
-    const struct snapshots *s = &r->snapshots;
-    return s->held ? s->pause_ns : TIME_NEVER;
+    return r->snapshots.held ? slice_due(&r->snapshots) : TIME_NEVER;
 }
 
 void snapshots_installed(struct replica *r, const struct snapshot_info *info)
@@ -197,9 +193,9 @@ void snapshots_consider(struct replica *r)
     const struct replica_config *c = &r->config;
     uint64_t bytes = c->snapshot_bytes != 0 ? c->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
     uint64_t slots = c->snapshot_slots != 0 ? c->snapshot_slots : SNAPSHOT_SLOTS_DEFAULT;
-    if (bytes < s->newest.size && c->snapshot_bytes == 0)
-        bytes = s->newest.size; /* no more is written in snapshots than in the log */
-    if (s->slot_begun != 0 || catchup_receives(r) || r->failed || r->diverged ||
+    if (bytes < r->snapshot.size && c->snapshot_bytes == 0)
+        bytes = r->snapshot.size; /* no more is written in snapshots than in the log */
+    if (s->begun.slot != 0 || catchup_receives(r) || r->failed || r->diverged ||
         replica_now(r) < s->retry_ns)
         return;
     /* What a compaction gives back cannot be given back while a snapshot is written: it has the
@@ -207,17 +203,15 @@ void snapshots_consider(struct replica *r)
     if (r->store_work && !s->demanded)
         return;
     uint64_t applied = machine_slot(r->machine);
-    if (s->bytes_since < bytes && applied - s->newest.slot < slots && !s->demanded)
+    bool due = s->bytes_since >= bytes || applied - r->snapshot.slot >= slots || s->demanded;
+    if (!due || applied == r->snapshot.slot)
         return;
-    if (applied == s->newest.slot)
-        return;
-    ensure(s->writer == NULL && applied > s->newest.slot);
-    s->slot_begun = applied;
-    s->mark_begun = r->mark;
+    ensure(s->writer == NULL && applied > r->snapshot.slot);
+    s->begun.slot = applied;
+    s->begun.mark = r->mark;
     s->bytes_since = 0;
     s->begun_ns = replica_now(r);
     s->written = 0;
-    s->pause_ns = 0;
     s->hurry = s->demanded;
     s->demanded = false;
     s->saver = machine_save(r->machine);

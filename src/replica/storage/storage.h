@@ -87,17 +87,14 @@ bool catchup_receives(const struct replica *r);
 /* --- snapshots.c: taking snapshots of the own state ------------------------------------------- */
 
 struct snapshots {
-    struct snapshot_info newest; /* that is published */
-    struct snapshot_mark mark_begun;
-    uint64_t bytes_since; /* of entries applied since */
-    uint64_t slot_begun;  /* of the one being written; 0: none */
-    bool demanded;        /* whatever the log has grown */
+    struct snapshot_info begun; /* that is being written; slot 0: none */
+    uint64_t bytes_since;       /* of entries applied since */
+    bool demanded;              /* whatever the log has grown */
     struct machine_saver *saver;
     struct snapshot_writer *writer; /* NULL: none is being written */
     uint64_t begun_ns;
     uint64_t written;     /* bytes of it that were made */
-    uint64_t pause_ns;    /* the next slice is not made before */
-    bool held;            /* it waits for that */
+    bool held;            /* it waits until the next slice is due */
     bool hurry;           /* somebody waits for it to end */
     uint64_t retry_ns;    /* after a failure: not again before */
     uint64_t restate_lsn; /* once durable, the log before the snapshot may go */
@@ -116,8 +113,7 @@ void snapshots_tell(struct replica *r);
 void snapshots_load_begin(void *owner, uint64_t slot);
 enum status snapshots_load_piece(void *owner, struct bytes piece);
 /* At boot: reads the newest whole snapshot, if there is one, into the member's machine. */
-enum status snapshots_boot(struct replica *r, struct text *error, struct snapshot_info *ret_info);
-const struct snapshot_info *snapshots_newest(const struct replica *r);
+enum status snapshots_boot(struct replica *r, struct text *error);
 void snapshots_on_applied(struct replica *r, size_t size);
 /* Another one is to be received. False while the own one is being written; that hurries then. */
 bool snapshots_give_way(struct replica *r);

@@ -154,8 +154,6 @@ static void ask(struct replica *r, member_set whom)
 
 static void engine_begin(struct replica *r)
 {
-    if (r->greetings.engine_runs)
-        return;
     r->greetings.engine_runs = true;
     if (!standing_votes(r))
         replica_step(r, (struct input){.kind = INPUT_FORGET});
@@ -575,10 +573,8 @@ void standing_on_era(struct replica *r)
     r->greetings.owed = r->greetings.asks = 0;
     ask(r, others(r));
     take_vote(r);
-    if (r->greetings.engine_runs) {
-        r->greetings.engine_runs = false;
+    if (r->greetings.engine_runs)
         engine_begin(r);
-    }
 }
 
 bool standing_is_new(const struct replica *r)

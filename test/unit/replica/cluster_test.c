@@ -266,7 +266,7 @@ static struct cluster *alone_with_snapshots(uint64_t seed, uint64_t slots)
 
 static bool snapshot_under_way(struct cluster *c, uint32_t member)
 {
-    return cluster_replica(c, member)->snapshots.slot_begun != 0;
+    return cluster_replica(c, member)->snapshots.begun.slot != 0;
 }
 
 static uint64_t segments_of(struct cluster *c, uint32_t member)
@@ -316,7 +316,7 @@ static void a_snapshot_takes_its_time(void **state)
     uint64_t began = cluster_now(c);
     while (snapshot_under_way(c, 0))
         cluster_run(c, MS);
-    uint64_t size = cluster_replica(c, 0)->snapshots.newest.size;
+    uint64_t size = cluster_replica(c, 0)->snapshot.size;
     assert_true(size > 1024 * 1024);
     uint64_t paced = size / (32 * 1024) * MS;
     assert_in_range(cluster_now(c) - began, paced * 8 / 10, paced * 5 / 2);
