@@ -1,7 +1,7 @@
 /* Members far apart: round trips between cloud regions. */
 #include "sim/internal.h"
 
-#include "quorum/regions.h"
+#include "quorum/quorum.h"
 
 /* Where a member stands: members of one run take turns in as many regions as it has. */
 static uint32_t region_of(const struct sim_options *options, uint32_t place)

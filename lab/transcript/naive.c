@@ -7,7 +7,7 @@
  *
  *     naive    whoever is silent is dead. The group is the rest, and its lowest number leads
  *     manual   nobody can know. Writes are refused until an operator appoints a leader */
-#include "consensus/local.h"
+#include "consensus/shared/local.h"
 #include "transcript/host.h"
 
 enum {
@@ -136,7 +136,6 @@ static void on_input(void *engine, const struct input *input, struct effects *fx
     } else if (input->kind == INPUT_RECORD) {
         effects_deliver(fx, ++n->committed, (struct bytes){0}, input->entry);
     } else if (input->kind == INPUT_START) {
-        n->my.started = true;
         n->beat_ns = input->now + n->my.config.heartbeat_ns;
         peers_each (peer, &n->my)
             n->alive_ns[peer->place] = input->now;

@@ -7,8 +7,7 @@
 #include "cli/quorum_show.h"
 #include "cli/status/survey.h"
 
-#include "quorum/members.h"
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 
 #include "synod.pb-c.h"
 

@@ -4,8 +4,7 @@
 #include "cli/options.h"
 #include "cli/quorum_show.h"
 
-#include "quorum/members.h"
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 
 static const struct option flags[] = {
     {.group = "Flags",

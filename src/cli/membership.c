@@ -3,7 +3,7 @@
 #include "cli/membership.h"
 
 #include "cli/read_all.h"
-#include "quorum/members.h"
+#include "quorum/quorum.h"
 
 #include <stdlib.h>
 

@@ -6,7 +6,7 @@
 #include "cli/print.h"
 #include "consensus/engine.h"
 
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 
 struct voters {
     uint32_t count;

@@ -33,10 +33,13 @@ static struct bytes effects_keep_head(struct effects *fx, struct bytes head)
 {
     ensure(head.size <= EFFECTS_HEADS_MAX - fx->heads_used);
     uint8_t *at = fx->heads + fx->heads_used;
-    if (head.size > 0)
-        memcpy(at, head.data, head.size);
     fx->heads_used += head.size;
-    return bytes_of(at, head.size);
+    return bytes_copy(at, head);
+}
+
+struct bytes effects_head(struct effects *fx, const struct head_format *format, const void *head)
+{
+    return head_encode(format, head, fx->scratch);
 }
 
 struct lsn effects_persist(struct effects *fx, enum record_type type, uint64_t slot,

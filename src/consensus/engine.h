@@ -29,7 +29,7 @@
 #define SYNOD_CONSENSUS_ENGINE_H
 
 #include "consensus/head.h"
-#include "quorum/members.h"
+#include "quorum/quorum.h"
 
 #define TIME_NEVER UINT64_MAX
 #define NODE_NONE 0
@@ -141,10 +141,13 @@ struct effects {
     size_t heads_used;
     struct effect items[EFFECTS_MAX];
     uint8_t heads[EFFECTS_HEADS_MAX];
+    uint8_t scratch[HEAD_SIZE_MAX];
 };
 
 void effects_init(struct effects *fx, struct lsn lsn_last);
 void effects_clear(struct effects *fx);
+/* Encodes a head for one of the functions below. Good until the next call. */
+struct bytes effects_head(struct effects *fx, const struct head_format *format, const void *head);
 struct lsn effects_persist(struct effects *fx, enum record_type type, uint64_t slot,
                            struct bytes head, struct blob *entry);
 void effects_send(struct effects *fx, uint16_t to, struct bytes head, struct blob *entry);
@@ -178,7 +181,7 @@ struct engine_config {
     uint64_t lease_ns; /* the longest lease for reads that is granted (read_lease.h); 0: none is */
     bool lease_reads;  /* leading, read by a lease of that length instead of asking each time */
     bool local_reads;  /* following, read by a share of the leader's lease (quorum_lease.h) */
-    bool direct_acks;  /* as the era says (quorum/era.h) */
+    bool direct_acks;  /* as the era says (quorum/quorum.h) */
     uint32_t lease_drift; /* millionths by which no clock is faster or slower than true time */
     uint64_t seed;
 };
@@ -215,7 +218,7 @@ struct engine_status {
 struct engine_ops {
     const char *name; /* as in --engine */
     uint16_t id;      /* as in eras; never reused */
-    uint16_t level;   /* that a cluster needs to change to it (quorum/era.h); 0: any */
+    uint16_t level;   /* that a cluster needs to change to it (quorum/quorum.h); 0: any */
     /* A ballot names a round and not who leads in it, so any two phase 1 quorums must meet. */
     bool electors_meet;
     bool direct_acks; /* it can run with engine_config.direct_acks */
@@ -226,7 +229,10 @@ struct engine_ops {
     void (*init)(void *engine, const struct engine_config *config);
     /* Drops every blob that it holds. */
     void (*release)(void *engine);
-    /* One handler for each kind of input; DURABLE and HEARD need none. */
+    const struct engine_ops *extends; /* its state begins with that engine's; NULL: with none */
+    /* A handler for each kind of input; NULL: that of the engine that it extends, or nothing is to
+     * do. engine_step keeps DURABLE and HEARD to itself; passes START on once, and TIME and PEER
+     * (of a peer, whose `down` it has set) only after it. */
     void (*on[INPUT_KINDS])(void *engine, const struct input *input, struct effects *fx);
     /* After every input: whatever has become possible, so that no handler has to think of it. Work
      * that is stopped by the bound on effects goes on at once (local_may_add). */

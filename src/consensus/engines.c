@@ -1,6 +1,6 @@
 /* The engines there are, and the step that all have in common. doc/adding-an-engine.md says how to
  * add one. */
-#include "consensus/local.h"
+#include "consensus/shared/local.h"
 
 const struct engine_ops *const engines_all[] = {
     &engine_multipaxos, &engine_raft, &engine_zab, &engine_mencius, &engine_fastpaxos, NULL,
@@ -22,23 +22,43 @@ const struct engine_ops *engine_by_id(uint16_t id)
     return NULL;
 }
 
+/* Notes what the input says about the member itself. False: that was all. */
+static bool note_input(struct local *my, const struct input *input)
+{
+    bool of_peer = input->kind == INPUT_HEARD || input->kind == INPUT_PEER;
+    struct peer *peer = of_peer ? local_peer(my, input->from) : NULL;
+    my->again = false;
+    my->now = max_u64(my->now, input->now);
+    switch (input->kind) {
+    case INPUT_HEARD:
+        if (peer != NULL && peer->heard_ns != 0)
+            peer_heard(my, peer, peer->delivered_upto, false);
+        return false;
+    case INPUT_DURABLE:
+        my->durable.value = max_u64(my->durable.value, input->lsn.value);
+        return false;
+    case INPUT_PEER:
+        if (peer == NULL || !my->started)
+            return false;
+        peer->down = !input->up;
+        return true;
+    case INPUT_START:
+        if (my->started)
+            return false;
+        my->started = true;
+        return true;
+    default:
+        return input->kind != INPUT_TIME || my->started;
+    }
+}
+
 void engine_step(const struct engine_ops *ops, void *engine, const struct input *input,
                  struct effects *fx)
 {
     struct local *my = engine;
-    my->again = false;
-    if (input->now > my->now)
-        my->now = input->now;
-    if (input->kind == INPUT_HEARD) {
-        struct peer *peer = local_peer(my, input->from);
-        if (peer != NULL && peer->heard_ns != 0)
-            peer_heard(my, peer, peer->delivered_upto, false);
-    } else if (input->kind == INPUT_DURABLE) {
-        if (input->lsn.value > my->durable.value)
-            my->durable = input->lsn;
-    } else {
-        ops->on[input->kind](engine, input, fx);
-    }
+    const struct engine_ops *handles = ops->on[input->kind] != NULL ? ops : ops->extends;
+    if (note_input(my, input) && handles != NULL)
+        handles->on[input->kind](engine, input, fx);
     if (my->started)
         ops->settle(engine, fx);
 }

@@ -1,5 +1,37 @@
 #include "consensus/head.h"
 
+/* Ballots: their order and their eleven bytes. */
+
+int ballot_compare(struct ballot a, struct ballot b)
+{
+    if (a.round != b.round)
+        return a.round < b.round ? -1 : 1;
+    if (a.node != b.node)
+        return a.node < b.node ? -1 : 1;
+    return (int)a.kind - (int)b.kind;
+}
+
+bool ballot_is_zero(struct ballot ballot)
+{
+    return ballot.round == 0 && ballot.node == 0 && ballot.kind == 0;
+}
+
+void write_ballot(struct writer *w, struct ballot ballot)
+{
+    write_u64(w, ballot.round);
+    write_u16(w, ballot.node);
+    write_u8(w, ballot.kind);
+}
+
+struct ballot read_ballot(struct reader *r)
+{
+    struct ballot ballot;
+    ballot.round = read_u64(r);
+    ballot.node = read_u16(r);
+    ballot.kind = read_u8(r);
+    return ballot;
+}
+
 /* What every structure begins with. */
 struct begin {
     uint8_t kind;
@@ -111,15 +143,9 @@ static void describe_field(struct text *text, const struct head_field *field, co
         ballot.round = number_of(field->type, at);
     if (field->type == HEAD_CLOCK || ballot_is_zero(ballot))
         return;
-    text_add(text, " ");
-    text_add(text, field->name);
-    text_add(text, "=");
-    text_u64(text, ballot.round);
-    if (field->type != HEAD_BALLOT)
-        return;
-    text_add(text, ".");
-    text_u64(text, ballot.node);
-    text_add(text, ballot.kind == BALLOT_FAST ? "f" : "");
+    text_print(text, " %s=%" PRIu64, field->name, ballot.round);
+    if (field->type == HEAD_BALLOT)
+        text_print(text, ".%u%s", ballot.node, ballot.kind == BALLOT_FAST ? "f" : "");
 }
 
 void head_describe(const struct head_format *format, struct bytes bytes, struct text *text)
@@ -139,10 +165,7 @@ void head_describe(const struct head_format *format, struct bytes bytes, struct 
         const struct head_field *field = first(tables, left);
         describe_field(text, field, head + field->offset);
     }
-    for (unsigned i = 0; i < 8; i++) {
-        if ((begin->flags >> i & 1) == 0 || tables->flags[i] == NULL)
-            continue;
-        text_add(text, " ");
-        text_add(text, tables->flags[i]);
-    }
+    for (unsigned i = 0; i < 8; i++)
+        if ((begin->flags >> i & 1) != 0 && tables->flags[i] != NULL)
+            text_print(text, " %s", tables->flags[i]);
 }

@@ -12,7 +12,7 @@
  *
  * Invariant: once a value was accepted in one ballot by a quorum of phase 2, every higher ballot
  * proposes that value, for a quorum of phase 1 has told its proposer. */
-#include "consensus/local.h"
+#include "consensus/shared/local.h"
 
 enum paxos_kind {
     PREPARE = 1,
@@ -91,8 +91,7 @@ static const struct head_format records = {.fields = record_fields,
 
 static void say(struct effects *fx, uint16_t to, struct paxos_message message, struct blob *value)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
-    effects_send(fx, to, head_encode(&messages, &message, buffer), value);
+    effects_send(fx, to, effects_head(fx, &messages, &message), value);
 }
 
 /* To all who have not agreed. */
@@ -121,11 +120,10 @@ static void hold(struct blob **at, struct blob *value)
 
 static void write_down(struct paxos *p, enum record_type type, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     const struct paxos_record record = {.ballot = p->promised};
     bool entry = type == RECORD_ENTRY;
     p->written = effects_persist(fx, type, entry ? slot_of(p) : 0,
-                                 head_encode(&records, &record, buffer), entry ? p->value : NULL);
+                                 effects_head(fx, &records, &record), entry ? p->value : NULL);
 }
 
 static bool promise(struct paxos *p, struct ballot ballot, struct effects *fx)
@@ -319,14 +317,6 @@ static void on_record(void *engine, const struct input *input, struct effects *f
     hold(&p->value, input->entry);
 }
 
-static void on_start(void *engine, const struct input *input, struct effects *fx)
-{
-    struct paxos *p = engine;
-    (void)input;
-    (void)fx;
-    p->my.started = true;
-}
-
 static void on_chosen(void *engine, const struct input *input, struct effects *fx)
 {
     learn(engine, input->entry, fx);
@@ -337,15 +327,6 @@ static void on_read(void *engine, const struct input *input, struct effects *fx)
 {
     (void)engine;
     effects_read_fail(fx, input->token);
-}
-
-/* Nobody leads, nothing comes before or behind the one slot, and who has forgotten what it promised
- * may not take part. */
-static void ignore(void *engine, const struct input *input, struct effects *fx)
-{
-    (void)engine;
-    (void)input;
-    (void)fx;
 }
 
 /* --- The table ------------------------------------------------------------------------------- */
@@ -406,46 +387,30 @@ static void check(const void *engine)
     ensure(!p->accepting || p->proposal != NULL);
 }
 
-static uint64_t fold_ballot(uint64_t hash, struct ballot ballot)
-{
-    return hash_fold(hash, ballot.round << 16 | ballot.node);
-}
-
-static uint64_t fold_value(uint64_t hash, const struct blob *value)
-{
-    return hash_bytes(hash_fold(hash, value != NULL), blob_bytes(value));
-}
-
 static uint64_t fingerprint(const void *engine)
 {
     const struct paxos *p = engine;
     uint64_t hash = local_fold_lsn(&p->my, local_fold(&p->my, 0), p->written);
     hash = fold_ballot(fold_ballot(hash, p->promised), p->accepted);
     hash = fold_ballot(fold_ballot(hash, p->ballot), p->highest);
-    hash = fold_value(fold_value(hash, p->value), p->wish);
-    hash = fold_value(fold_value(hash, p->proposal), p->chosen);
-    hash = hash_fold(hash, p->round << 1 | p->accepting);
-    return hash_fold(hash, p->agreed);
+    hash = fold_entry(fold_entry(hash, p->value), p->wish);
+    hash = fold_entry(fold_entry(hash, p->proposal), p->chosen);
+    return FOLD(hash, p->round << 1 | p->accepting, p->agreed);
 }
 
+/* Other inputs mean nothing here: nobody leads, nothing comes before or behind the one slot, and
+ * who has forgotten what it promised may not take part. */
 const struct engine_ops engine_paxos = {
     .name = "paxos",
     .size = size_of,
     .init = init,
     .release = release,
     .on = {[INPUT_RECORD] = on_record,
-           [INPUT_END] = ignore,
-           [INPUT_START] = on_start,
            [INPUT_TIME] = on_time,
            [INPUT_MESSAGE] = on_message,
            [INPUT_PROPOSE] = on_propose,
            [INPUT_READ] = on_read,
-           [INPUT_CHOSEN] = on_chosen,
-           [INPUT_SNAPSHOT] = ignore,
-           [INPUT_PEER] = ignore,
-           [INPUT_TRANSFER] = ignore,
-           [INPUT_FORGET] = ignore,
-           [INPUT_RECALL] = ignore},
+           [INPUT_CHOSEN] = on_chosen},
     .settle = settle,
     .wake = wake,
     .proposer = proposer,

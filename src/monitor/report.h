@@ -4,7 +4,7 @@
 #define SYNOD_MONITOR_REPORT_H
 
 #include "base/base.h"
-#include "quorum/members.h"
+#include "quorum/quorum.h"
 
 #define SILENT_EVER (UINT64_C(1) << 40) /* as a silence in ms: it was never heard */
 

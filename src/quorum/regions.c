@@ -1,5 +1,5 @@
 /* Regions: Azure's published medians over the 30 days to 2 July 2026, mean of both directions. */
-#include "quorum/regions.h"
+#include "quorum/quorum.h"
 
 #include "base/base.h"
 

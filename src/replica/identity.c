@@ -10,7 +10,7 @@
 #define IDENTITY_MAGIC UINT64_C(0x314449444f4e5953) /* "SYNODID1" */
 #define IDENTITY_VERSION 4 /* 1 had no `log`, 2 no `founders`, 3 no `generation` */
 /* Of the messages between members. It is never raised again, or no cluster could be upgraded while
- * it runs: what is new comes with a level (quorum/era.h). */
+ * it runs: what is new comes with a level (quorum/quorum.h). */
 #define LINK_FORMAT 3
 
 static void code_member(struct codec *c, struct identity_member *member)

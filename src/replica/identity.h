@@ -9,7 +9,7 @@
 #ifndef SYNOD_REPLICA_IDENTITY_H
 #define SYNOD_REPLICA_IDENTITY_H
 
-#include "quorum/era.h"
+#include "quorum/quorum.h"
 #include "world/world.h"
 
 #define IDENTITY_NAME_MAX 128

@@ -61,7 +61,7 @@ struct message {
     uint64_t met_log; /* it said itself */
     uint64_t round;   /* the highest ballot that the sender promised */
     uint16_t node;
-    uint16_t level; /* the newest that the sender knows (quorum/era.h) */
+    uint16_t level; /* the newest that the sender knows (quorum/quorum.h) */
     struct bytes inner;
 };
 

@@ -46,7 +46,7 @@ struct replica_config {
                                       * the cluster is made */
     const char *const *client_urls;  /* what this member publishes; outlive the replica */
     uint32_t client_urls_count;
-    bool ranked;  /* at its first start this member gets this rank (quorum/members.h); */
+    bool ranked;  /* at its first start this member gets this rank (quorum/quorum.h); */
     uint8_t rank; /* otherwise the usual one */
     uint64_t heartbeat_ns;
     uint64_t election_ns;
@@ -64,8 +64,8 @@ struct replica_config {
     uint64_t pending_bytes;  /* may wait for the disk before work is held back; 0: default */
     uint64_t
         log_keep_bytes; /* of log kept behind a snapshot for peers that lag a little; 0: default */
-    uint16_t
-        level; /* that this program knows (quorum/era.h); 0: ERA_LEVEL. Tests let members differ */
+    uint16_t level; /* that this program knows (quorum/quorum.h); 0: ERA_LEVEL. Tests let members
+                       differ */
     const struct replica_observer *observer; /* NULL: none; outlives the replica */
     void *owner;
     /* The member cannot go on (its disk failed): the process must end. */

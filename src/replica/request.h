@@ -6,7 +6,7 @@
 #define SYNOD_REPLICA_REQUEST_H
 
 #include "journal/journal.h"
-#include "quorum/era.h"
+#include "quorum/quorum.h"
 #include "service/service.h"
 #include "world/world.h"
 
@@ -32,7 +32,7 @@ struct replica_change {
     const char *engine;  /* by name; empty: as it is */
     const char *quorums; /* as quorum_text.h has them; empty: as they are */
     uint64_t member;     /* id of one that gets another rank; 0: nobody does */
-    uint8_t rank;        /* quorum/members.h */
+    uint8_t rank;        /* quorum/quorum.h */
     enum acks acks;
 };
 
@@ -159,7 +159,7 @@ struct machine *replica_machine(struct replica *replica);
 
 struct replica_peer {
     const struct replica_contact *contact; /* borrowed for this turn; NULL: it has not reported */
-    uint16_t level;                        /* that it knows (quorum/era.h); 0: it has not said */
+    uint16_t level;                        /* that it knows (quorum/quorum.h); 0: it has not said */
     uint64_t id;
     uint16_t node;
     bool up;

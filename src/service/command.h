@@ -4,7 +4,7 @@
 #ifndef SYNOD_SERVICE_COMMAND_H
 #define SYNOD_SERVICE_COMMAND_H
 
-#include "quorum/era.h"
+#include "quorum/quorum.h"
 #include "service/clock.h"
 #include "service/kv/command.h"
 #include "service/lock/command.h"
@@ -153,8 +153,8 @@ void command_encode(struct buffer *buffer, const struct command *command);
  */
 enum status command_decode(struct bytes encoded, struct arena *arena,
                            struct command *ret_command) MUST_CHECK;
-/* The level (quorum/era.h) that the cluster must have before this may be proposed. Until then every
- * member refuses it, whether it knows it or not. */
+/* The level (quorum/quorum.h) that the cluster must have before this may be proposed. Until then
+ * every member refuses it, whether it knows it or not. */
 uint16_t command_level(const struct command *command);
 /* What can be refused before anything is replicated, with etcd's rules and in its order: empty
  * keys, too many operations (nested ones counted as etcd does), duplicate keys, sort options,

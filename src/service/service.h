@@ -32,7 +32,7 @@ struct command_type {
     enum refusal (*apply)(struct machine *machine, const struct command *command);
     /* What it is about: never a value or a password. NULL: nothing. */
     void (*describe)(struct text *fields, const struct command *command);
-    uint16_t level; /* with which it came (quorum/era.h); 0: there is no such command */
+    uint16_t level; /* with which it came (quorum/quorum.h); 0: there is no such command */
     bool data;      /* changes what clients keep here, as opposed to administering the cluster */
     bool timed;     /* reads the clock (clock.h): its batch gets a TICK in front of it */
     bool bulk; /* may fill only three quarters of the quota, so that it stops no keys or locks */

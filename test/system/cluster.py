@@ -31,7 +31,7 @@ import etcd_api as api
 from fault_proxy import FaultProxy
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-ENGINES = sorted(entry.name for entry in os.scandir(os.path.join(ROOT, "src/consensus")) if entry.is_dir())
+ENGINES = sorted(entry.name for entry in os.scandir(os.path.join(ROOT, "src/consensus")) if entry.is_dir() and entry.name != "shared")
 LEVEL = os.environ.get("SYNOD_TEST_LEVEL", "normal")
 # Read when the first channel is made. Before a fork grpc would wait for threads that wait for the fork.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"

@@ -12,7 +12,7 @@
 #include "cli/print.h"
 
 #include "plan/plan.h"
-#include "quorum/regions.h"
+#include "quorum/quorum.h"
 
 #include "synod.pb-c.h"
 

@@ -4,7 +4,7 @@
 #include "cli/json.h"
 #include "cli/print.h"
 
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 
 #include <math.h>
 

@@ -5,8 +5,7 @@
 #include "cli/options.h"
 #include "cli/print.h"
 
-#include "quorum/quorum_text.h"
-#include "quorum/regions.h"
+#include "quorum/quorum.h"
 
 #include <ctype.h>
 #include <math.h>

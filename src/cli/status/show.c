@@ -2,7 +2,7 @@
  */
 #include "cli/print.h"
 #include "cli/status/survey.h"
-#include "quorum/members.h"
+#include "quorum/quorum.h"
 
 #include <stdlib.h>
 #include <sys/ioctl.h>

@@ -3,7 +3,7 @@
 #include "cli/status/survey.h"
 
 #include "cli/ask_status.h"
-#include "quorum/members.h"
+#include "quorum/quorum.h"
 
 #include <time.h>
 

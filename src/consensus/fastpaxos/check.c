@@ -32,9 +32,8 @@ static uint64_t fold_tally(uint64_t hash, const struct local *my, const struct t
 {
     if ((tally->id | tally->against | tally->reports) == 0)
         return hash; /* it was only looked at */
-    hash = hash_fold(hash_fold(hash, tally->slot), tally->id);
-    hash = hash_fold(hash_fold(hash, tally->votes), tally->against);
-    hash = hash_fold(hash_fold(hash, tally->reports), tally->lead);
+    hash = FOLD(hash, tally->slot, tally->id, tally->votes, tally->against, tally->reports,
+                tally->lead);
     return tally->open ? hash_fold(hash, my->now >= tally->deadline) : hash;
 }
 
@@ -43,8 +42,7 @@ static uint64_t fold_coordinator(uint64_t hash, const struct local *my,
 {
     peers_each (peer, my)
         hash = hash_fold(hash, c->ids[peer->place]);
-    hash = hash_fold(hash_fold(hash, c->penalty), c->backoff);
-    return hash_fold(hash_fold(hash, c->fast), my->now >= c->until);
+    return FOLD(hash, c->penalty, c->backoff, c->fast, my->now >= c->until);
 }
 
 uint64_t fastpaxos_fingerprint(const void *engine)
@@ -52,8 +50,7 @@ uint64_t fastpaxos_fingerprint(const void *engine)
     const struct fastpaxos *f = engine;
     const struct multipaxos *p = &f->classic;
     uint64_t hash = hash_fold(multipaxos_fingerprint(p), f->id);
-    hash = hash_fold(hash, f->member.any_from);
-    hash = hash_fold(hash_fold(hash, f->member.proposes), f->member.asked);
+    hash = FOLD(hash, f->member.any_from, f->member.proposes, f->member.asked);
     for (uint32_t i = 0; i < p->my.config.window_slots; i++)
         if (f->tallies[i].slot > p->log.delivered_upto)
             hash = fold_tally(hash, &p->my, &f->tallies[i]);

@@ -79,8 +79,6 @@ static void vote(struct fastpaxos *f, uint16_t proposer, uint64_t id, struct blo
 {
     struct multipaxos *p = &f->classic;
     uint64_t slot = p->next_slot++;
-    bool reach = window_reach(&p->log, slot);
-    ensure(reach);
     multipaxos_accept(p, window_claim(&p->log, slot), p->ballot, entry, fx);
     struct tally *tally = fastpaxos_voted(f, slot, id);
     tally->open = true;

@@ -60,7 +60,7 @@ static void on_peer(void *engine, const struct input *input, struct effects *fx)
 {
     struct fastpaxos *f = engine;
     const struct peer *peer = local_peer(&f->classic.my, input->from);
-    if (peer != NULL && input->anew)
+    if (input->anew)
         fastpaxos_peer_anew(f, peer);
     multipaxos_on_peer(engine, input, fx);
 }
@@ -158,18 +158,13 @@ const struct engine_ops engine_fastpaxos = {
     .size = fastpaxos_size,
     .init = fastpaxos_init,
     .release = multipaxos_release,
+    .extends = &engine_multipaxos,
     .on = {[INPUT_RECORD] = on_record,
-           [INPUT_END] = multipaxos_on_end,
            [INPUT_START] = on_start,
            [INPUT_TIME] = on_time,
            [INPUT_MESSAGE] = on_message,
            [INPUT_PROPOSE] = on_propose,
-           [INPUT_READ] = multipaxos_on_read,
-           [INPUT_CHOSEN] = multipaxos_on_chosen,
-           [INPUT_SNAPSHOT] = multipaxos_on_snapshot,
            [INPUT_PEER] = on_peer,
-           [INPUT_TRANSFER] = multipaxos_on_transfer,
-           [INPUT_FORGET] = multipaxos_on_forget,
            [INPUT_RECALL] = on_recall},
     .settle = fastpaxos_settle,
     .wake = multipaxos_wake,

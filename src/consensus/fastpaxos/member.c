@@ -22,12 +22,9 @@ static void vote(struct fastpaxos *f, uint64_t slot, uint64_t id, struct blob *e
                  struct effects *fx)
 {
     struct multipaxos *p = &f->classic;
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_record record = {
         .ballot = fastpaxos_fast_ballot(f), .delivered_upto = p->log.delivered_upto, .id = id};
-    struct bytes head = head_encode(&fastpaxos_records, &record, buffer);
-    bool reach = window_reach(&p->log, slot);
-    ensure(reach);
+    struct bytes head = effects_head(fx, &fastpaxos_records, &record);
     struct window_cell *cell = window_claim(&p->log, slot);
     cell->lsn = effects_persist(fx, RECORD_ENTRY, slot, head, entry);
     cell->vbal = record.ballot;

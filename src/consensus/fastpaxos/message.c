@@ -46,18 +46,10 @@ const struct head_format fastpaxos_messages = {
 };
 
 /* A fast vote says whose value it is for: in any log, one head stands for one value of a slot. */
-static const struct head_field record_fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_record, ballot)},
-    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_record, delivered_upto)},
-    {"id", HEAD_ANY, offsetof(struct multipaxos_record, id)},
-};
-
-static const struct head_kind record_kind = {"", 1 | 2 | 4};
-
 const struct head_format fastpaxos_records = {
     .flags = {[5] = "chosen"},
-    .fields = record_fields,
-    .kinds = &record_kind,
+    .fields = multipaxos_record_fields,
+    .kinds = &(const struct head_kind){"", 1 | 2 | 4},
     .kinds_count = 1,
     .size = sizeof(struct multipaxos_record),
     .fast_ballots = true,
@@ -66,10 +58,9 @@ const struct head_format fastpaxos_records = {
 void fastpaxos_send(const struct fastpaxos *f, struct effects *fx, uint16_t to,
                     struct multipaxos_message message, struct blob *entry)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     message.ballot = f->ballot;
     message.delivered_upto = f->classic.log.delivered_upto;
-    struct bytes head = head_encode(&fastpaxos_messages, &message, buffer);
+    struct bytes head = effects_head(fx, &fastpaxos_messages, &message);
     if (message.kind == MESSAGE_VOTE)
         effects_send(fx, to, head, entry);
     else

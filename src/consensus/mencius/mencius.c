@@ -39,17 +39,10 @@ static const struct head_format messages = {
     .size = sizeof(struct multipaxos_message),
 };
 
-static const struct head_field record_fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_record, ballot)},
-    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_record, delivered_upto)},
-};
-
-static const struct head_kind record_kind = {"", FIELD_ALL};
-
 static const struct head_format records = {
     .flags = {"forgotten", [5] = "chosen"},
-    .fields = record_fields,
-    .kinds = &record_kind,
+    .fields = multipaxos_record_fields,
+    .kinds = &(const struct head_kind){"", FIELD_ALL},
     .kinds_count = 1,
     .size = sizeof(struct multipaxos_record),
 };
@@ -66,8 +59,7 @@ struct multipaxos_message mencius_compose(const struct mencius *m, uint8_t kind,
 void mencius_send(const struct mencius *m, struct effects *fx, uint16_t to,
                   const struct multipaxos_message *message, struct blob *entry)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
-    struct bytes head = head_encode(&messages, message, buffer);
+    struct bytes head = effects_head(fx, &messages, message);
     ensure(!election_undeclared(&m->paxos.election, &m->paxos.my));
     if (message->kind == MENCIUS_SUGGEST)
         effects_send(fx, to, head, entry);
@@ -179,10 +171,9 @@ static void mencius_on_message(void *engine, const struct input *input, struct e
 
 static void persist_forgotten(const struct mencius *m, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_record record = {.flags = MENCIUS_FLAG_FORGOTTEN};
     if (m->paxos.my.started && m->forgotten_upto != 0)
-        effects_persist(fx, RECORD_HARD, m->forgotten_upto, head_encode(&records, &record, buffer),
+        effects_persist(fx, RECORD_HARD, m->forgotten_upto, effects_head(fx, &records, &record),
                         NULL);
 }
 
@@ -200,8 +191,7 @@ static void mencius_on_recall(void *engine, const struct input *input, struct ef
 {
     struct mencius *m = engine;
     uint64_t upto = input->slot + mencius_rotation(m) + m->paxos.my.config.window_slots;
-    if (upto > m->forgotten_upto)
-        m->forgotten_upto = upto;
+    m->forgotten_upto = max_u64(m->forgotten_upto, upto);
     persist_forgotten(m, fx);
     multipaxos_on_recall(engine, input, fx);
 }
@@ -360,8 +350,7 @@ static uint64_t mencius_fingerprint(const void *engine)
     const struct mencius *m = engine;
     const struct multipaxos *p = &m->paxos;
     uint64_t hash = hash_fold(multipaxos_fingerprint(engine), m->forgotten_upto);
-    hash = hash_fold(hash_fold(hash, m->index), m->durable_upto);
-    hash = hash_fold(hash_fold(hash, m->transfer_upto), m->lost);
+    hash = FOLD(hash, m->index, m->durable_upto, m->transfer_upto, m->lost);
     hash = hash_fold(hash,
                      (uint64_t)m->followed << 2 | (uint64_t)m->claimed << 1 | mencius_revoking(m));
     for (uint32_t i = 0; i < p->my.config.configuration->count; i++)
@@ -382,13 +371,12 @@ const struct engine_ops engine_mencius = {
     .size = mencius_size,
     .init = mencius_init,
     .release = multipaxos_release,
+    .extends = &engine_multipaxos,
     .on = {[INPUT_RECORD] = mencius_on_record,
-           [INPUT_END] = multipaxos_on_end,
            [INPUT_START] = mencius_on_start,
            [INPUT_TIME] = mencius_on_time,
            [INPUT_MESSAGE] = mencius_on_message,
            [INPUT_PROPOSE] = mencius_on_propose,
-           [INPUT_READ] = multipaxos_on_read,
            [INPUT_CHOSEN] = mencius_on_chosen,
            [INPUT_SNAPSHOT] = mencius_on_snapshot,
            [INPUT_PEER] = mencius_on_peer,

@@ -81,8 +81,6 @@ static struct window_cell *record(struct mencius *m, uint64_t slot, struct blob 
                                   struct effects *fx)
 {
     struct multipaxos *p = &m->paxos;
-    bool reach = window_reach(&p->log, slot);
-    ensure(reach);
     struct window_cell *cell = window_claim(&p->log, slot);
     cell->acks = 0;
     if (ballot_compare(cell->vbal, m->ballot) != 0) /* else it did so before a restart */
@@ -235,8 +233,7 @@ void mencius_pump_durable(struct mencius *m, struct effects *fx)
     struct multipaxos_message skip = mencius_compose(m, MENCIUS_SKIP, 0);
     if (!mencius_has_turn(m))
         return;
-    if (m->durable_upto < p->log.base)
-        m->durable_upto = p->log.base;
+    m->durable_upto = max_u64(m->durable_upto, p->log.base);
     uint64_t end = m->index <= p->log.last ? m->index - 1 : p->log.last;
     for (; m->durable_upto < end && local_may_add(&p->my, fx); m->durable_upto++) {
         if (!proposes(m, m->durable_upto + 1))

@@ -99,8 +99,6 @@ void mencius_on_peer(void *engine, const struct input *input, struct effects *fx
     struct mencius *m = engine;
     const struct peer *peer = local_peer(&m->paxos.my, input->from);
     multipaxos_on_peer(engine, input, fx);
-    if (peer == NULL)
-        return;
     if (input->anew && m->members[peer->place].turn_from != 0)
         m->lost |= peer_bit(peer);
     if (input->up && mencius_has_turn(m))

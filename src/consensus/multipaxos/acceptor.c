@@ -15,10 +15,9 @@ static void acceptor_note_recorded(struct multipaxos *p, struct ballot ballot)
 
 void multipaxos_persist_hard(struct multipaxos *p, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_record record = {.ballot = p->promised,
                                        .delivered_upto = p->log.delivered_upto};
-    struct bytes head = head_encode(p->variant->records, &record, buffer);
+    struct bytes head = effects_head(fx, p->variant->records, &record);
     p->election.ballot_lsn = effects_persist(fx, RECORD_HARD, p->jumped_upto, head, NULL);
     acceptor_note_recorded(p, p->promised);
 }
@@ -102,10 +101,9 @@ void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx)
             p->my.again = true;
             return;
         }
-        uint8_t buffer[HEAD_SIZE_MAX];
         struct blob *entry;
         struct multipaxos_message page = acceptor_next_page(p, &entry);
-        struct bytes head = head_encode(&multipaxos_messages, &page, buffer);
+        struct bytes head = effects_head(fx, &multipaxos_messages, &page);
         effects_send(fx, p->page_ballot.node, head, entry);
         bytes += blob_bytes(entry).size;
         p->page_next = page.slot + 1;
@@ -120,9 +118,8 @@ void multipaxos_accept(struct multipaxos *p, struct window_cell *cell, struct ba
     ensure(!cell->chosen);
     ensure(ballot_compare(ballot, cell->vbal) > 0);
     ensure(ballot_compare(ballot, p->promised) == 0);
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_record record = {.ballot = ballot, .delivered_upto = p->log.delivered_upto};
-    struct bytes head = head_encode(p->variant->records, &record, buffer);
+    struct bytes head = effects_head(fx, p->variant->records, &record);
     if (cell->accepted && multipaxos_entries_equal(cell->entry, entry)) {
         cell->lsn = effects_persist(fx, RECORD_ACCEPT, cell->slot, head, NULL);
     } else {
@@ -139,10 +136,9 @@ void multipaxos_accept(struct multipaxos *p, struct window_cell *cell, struct ba
 void multipaxos_send_accepted(const struct multipaxos *p, uint16_t to, uint64_t slot,
                               struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_message accepted = multipaxos_compose(p, MESSAGE_ACCEPTED);
     accepted.slot = slot;
-    struct bytes head = head_encode(&multipaxos_messages, &accepted, buffer);
+    struct bytes head = effects_head(fx, &multipaxos_messages, &accepted);
     effects_send(fx, to, head, NULL);
 }
 
@@ -193,8 +189,6 @@ void multipaxos_take(struct multipaxos *p, uint16_t from, const struct multipaxo
     }
     if (!window_fits(&p->log, message->slot))
         return; /* this member lags: it fetches, and the leader sends again */
-    bool reach = window_reach(&p->log, message->slot);
-    ensure(reach);
     multipaxos_accept(p, window_claim(&p->log, message->slot), message->ballot, entry, fx);
     acceptor_reply(p, from, message->slot, fx);
 }
@@ -216,8 +210,7 @@ void multipaxos_on_recall(void *engine, const struct input *input, struct effect
     struct multipaxos *p = engine;
     ensure(p->my.started);
     ensure(p->election.phase == PHASE_FOLLOWING);
-    if (input->ballot.round > p->round_max)
-        p->round_max = input->ballot.round;
+    p->round_max = max_u64(p->round_max, input->ballot.round);
     if (ballot_compare(input->ballot, p->promised) > 0) {
         multipaxos_give_way(p); /* whom it followed leads in a lower one */
         p->promised = input->ballot;

@@ -56,26 +56,11 @@ void multipaxos_check(const void *engine)
     ensure(!multipaxos_leads(p) || p->election.leader == NODE_NONE);
 }
 
-static uint64_t fold_ballot(uint64_t hash, struct ballot ballot)
-{
-    return hash_fold(hash_fold(hash, ballot.round), (uint64_t)ballot.node << 8 | ballot.kind);
-}
-
-static uint64_t fold_entry(uint64_t hash, const struct blob *entry)
-{
-    return hash_bytes(hash_fold(hash, entry != NULL), blob_bytes(entry));
-}
-
 static uint64_t fold_learner(uint64_t hash, const struct multipaxos *p)
 {
-    hash = hash_fold(hash, p->log.base);
-    hash = hash_fold(hash, p->log.delivered_upto);
-    hash = hash_fold(hash, p->log.last);
+    hash = FOLD(hash, p->log.base, p->log.delivered_upto, p->log.last);
     hash = fold_ballot(hash, p->known_ballot);
-    hash = hash_fold(hash, p->known_upto);
-    hash = hash_fold(hash, p->replay_upto);
-    hash = hash_fold(hash, p->jumped_upto);
-    hash = hash_fold(hash, p->hole_upto);
+    hash = FOLD(hash, p->known_upto, p->replay_upto, p->jumped_upto, p->hole_upto);
     return missing_fold(&p->missing, &p->my, hash);
 }
 
@@ -101,11 +86,7 @@ static uint64_t fold_election(uint64_t hash, const struct multipaxos *p)
     hash = fold_ballot(hash, p->ballot);
     if (p->election.phase == PHASE_CANDIDATE)
         return hash_fold(hash, p->promises);
-    hash = hash_fold(hash, p->takeover_next);
-    hash = hash_fold(hash, p->next_slot);
-    hash = hash_fold(hash, p->barrier);
-    hash = hash_fold(hash, p->self_acked);
-    return hash_fold(hash, p->announced_upto);
+    return FOLD(hash, p->takeover_next, p->next_slot, p->barrier, p->self_acked, p->announced_upto);
 }
 
 static uint64_t fold_peer(uint64_t hash, const struct multipaxos *p,
@@ -114,17 +95,14 @@ static uint64_t fold_peer(uint64_t hash, const struct multipaxos *p,
     hash = fold_ballot(hash, acceptor->promised);
     hash = hash_fold(hash, acceptor->floor);
     if (p->my.config.direct_acks)
-        hash =
-            hash_fold(hash_fold(fold_ballot(hash, acceptor->votes.ballot), acceptor->votes.first),
-                      acceptor->votes.last);
+        hash = FOLD(fold_ballot(hash, acceptor->votes.ballot), acceptor->votes.first,
+                    acceptor->votes.last);
     hash = hash_fold(hash, p->election.phase == PHASE_CANDIDATE ? acceptor->pages_upto : 0);
     if (!multipaxos_leads(p))
         return hash;
-    hash = hash_fold(hash, acceptor->acked_upto);
-    hash = hash_fold(hash, acceptor->resend_next);
-    hash = hash_fold(hash, acceptor->resend_next != 0 ? acceptor->resend_end : 0);
-    hash = hash_fold(hash, acceptor->unacked_slot);
-    return hash_fold(hash, p->my.now >= acceptor->resend_at);
+    return FOLD(hash, acceptor->acked_upto, acceptor->resend_next,
+                acceptor->resend_next != 0 ? acceptor->resend_end : 0, acceptor->unacked_slot,
+                p->my.now >= acceptor->resend_at);
 }
 
 static uint64_t fold_cell(uint64_t hash, const struct multipaxos *p, const struct window_cell *cell)

@@ -97,11 +97,9 @@ bool multipaxos_follow(struct multipaxos *p, uint16_t from, struct ballot ballot
 void multipaxos_on_heartbeat(struct multipaxos *p, struct peer *peer,
                              const struct multipaxos_message *message, struct effects *fx)
 {
-    peer->hears_us = (message->flags & FLAG_HEARS_YOU) != 0;
     peer_measure(&p->my, peer, message->stamp, message->echo);
-    election_meet(&p->election, &p->my);
-    if (!peer->hears_us && peer_greet(&p->my, peer))
-        send_heartbeat(p, peer, fx); /* it has just come: do not let it wait for the next tick */
+    if (election_meet(&p->election, &p->my, peer, (message->flags & FLAG_HEARS_YOU) != 0))
+        send_heartbeat(p, peer, fx);
     if (message->flags & FLAG_LEADING) {
         if (multipaxos_follow(p, peer->node, message->ballot, fx))
             multipaxos_learn_upto(p, message->ballot, message->delivered_upto);
@@ -184,11 +182,8 @@ void multipaxos_on_peer(void *engine, const struct input *input, struct effects 
 {
     struct multipaxos *p = engine;
     struct peer *peer = local_peer(&p->my, input->from);
-    if (peer == NULL || !p->my.started)
-        return;
     if (input->anew)
         multipaxos_peer_anew(p, peer->place);
-    peer->down = !input->up;
     if (input->up) {
         send_heartbeat(p, peer, fx);
         if (multipaxos_leads(p))
@@ -200,9 +195,9 @@ void multipaxos_on_peer(void *engine, const struct input *input, struct effects 
 
 /* Enough to lead with said yes, and nobody in it has let go of slots that are missing here: those
  * are fetched first, for a promise could not report them. */
-static void prepare_if_willing(struct multipaxos *p, struct effects *fx)
+void multipaxos_pump_election(struct multipaxos *p, struct effects *fx)
 {
-    if (!local_suffice(&p->my, p->willing) ||
+    if (p->election.phase != PHASE_PRE_CANDIDATE || !local_suffice(&p->my, p->willing) ||
         !read_lease_lets(&p->reads.lease, p->my.now, p->my.config.self))
         return;
     peers_each (peer, &p->my) {
@@ -216,18 +211,10 @@ static void prepare_if_willing(struct multipaxos *p, struct effects *fx)
     multipaxos_prepare(p, fx);
 }
 
-void multipaxos_pump_election(struct multipaxos *p, struct effects *fx)
-{
-    if (p->election.phase == PHASE_PRE_CANDIDATE)
-        prepare_if_willing(p, fx);
-}
-
 void multipaxos_on_time(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
     (void)input;
-    if (!p->my.started)
-        return;
     switch (election_due(&p->election, &p->my, &p->reads.lease)) {
     case ELECTION_CAMPAIGN:
         campaign(p, fx);

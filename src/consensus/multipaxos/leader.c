@@ -34,8 +34,6 @@ void multipaxos_propose(struct multipaxos *p, uint64_t slot, struct blob *entry,
 {
     ensure(slot > p->log.delivered_upto);
     ensure(slot <= p->log.delivered_upto + p->my.config.window_slots);
-    bool reach = window_reach(&p->log, slot);
-    ensure(reach);
     struct multipaxos_message accept = leader_accept(p, slot);
     multipaxos_broadcast(p, fx, &accept, entry);
     p->announced_upto = p->log.delivered_upto;
@@ -82,8 +80,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
     }
     peer->hears_us = true;
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
-    if (message->slot > acceptor->acked_upto)
-        acceptor->acked_upto = message->slot;
+    acceptor->acked_upto = max_u64(acceptor->acked_upto, message->slot);
     struct window_cell *cell = window_find(&p->log, message->slot);
     if (cell == NULL || message->slot <= p->log.delivered_upto)
         return;
@@ -97,8 +94,7 @@ void multipaxos_pump_votes(struct multipaxos *p)
 {
     if (!multipaxos_leads(p))
         return;
-    if (p->self_acked < p->log.delivered_upto)
-        p->self_acked = p->log.delivered_upto;
+    p->self_acked = max_u64(p->self_acked, p->log.delivered_upto);
     while (p->self_acked + 1 < leader_frontier(p)) {
         struct window_cell *cell = window_find(&p->log, p->self_acked + 1);
         ensure(cell != NULL);
@@ -125,8 +121,7 @@ void multipaxos_resend(struct multipaxos *p, const struct peer *peer)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
     uint64_t end = leader_frontier(p) - 1;
-    if (end > peer->delivered_upto + p->my.config.window_slots)
-        end = peer->delivered_upto + p->my.config.window_slots;
+    end = min_u64(end, peer->delivered_upto + p->my.config.window_slots);
     acceptor->resend_next = p->log.delivered_upto + 1;
     acceptor->resend_end = end;
 }

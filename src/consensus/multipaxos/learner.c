@@ -106,8 +106,7 @@ void multipaxos_learn_upto(struct multipaxos *p, struct ballot ballot, uint64_t 
     if (order < 0 || (order == 0 && upto <= p->known_upto))
         return;
     uint64_t from = order == 0 ? p->known_upto : 0;
-    if (from < p->log.delivered_upto)
-        from = p->log.delivered_upto;
+    from = max_u64(from, p->log.delivered_upto);
     p->known_ballot = ballot;
     p->known_upto = upto;
     for (uint64_t slot = from + 1; slot <= upto && slot <= p->log.last; slot++) {
@@ -125,8 +124,6 @@ bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, s
         return false;
     if (multipaxos_leads(p) && slot >= p->next_slot && !p->variant->shares_ballot)
         multipaxos_give_way(p); /* somebody else proposed this */
-    bool reach = window_reach(&p->log, slot);
-    ensure(reach);
     struct window_cell *cell = window_claim(&p->log, slot);
     bool same = cell->accepted && multipaxos_entries_equal(cell->entry, entry);
     bool proposed = multipaxos_leads(p) && ballot_compare(cell->vbal, p->ballot) == 0;
@@ -138,10 +135,9 @@ bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, s
         return true;
     }
     if (!same) {
-        uint8_t buffer[HEAD_SIZE_MAX];
         struct multipaxos_record record = {.flags = FLAG_CHOSEN,
                                            .delivered_upto = p->log.delivered_upto};
-        struct bytes head = head_encode(p->variant->records, &record, buffer);
+        struct bytes head = effects_head(fx, p->variant->records, &record);
         cell->lsn = effects_persist(fx, RECORD_ENTRY, slot, head, entry);
         cell->vbal = (struct ballot){0};
         window_store(&p->log, cell, entry);

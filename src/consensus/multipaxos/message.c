@@ -52,17 +52,16 @@ const struct head_format multipaxos_messages = {
     .size = sizeof(struct multipaxos_message),
 };
 
-static const struct head_field record_fields[] = {
+const struct head_field multipaxos_record_fields[] = {
     {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_record, ballot)},
     {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_record, delivered_upto)},
+    {"id", HEAD_ANY, offsetof(struct multipaxos_record, id)},
 };
-
-static const struct head_kind record_kind = {"", 1 | 2};
 
 const struct head_format multipaxos_records = {
     .flags = {[5] = "chosen"},
-    .fields = record_fields,
-    .kinds = &record_kind,
+    .fields = multipaxos_record_fields,
+    .kinds = &(const struct head_kind){"", 1 | 2},
     .kinds_count = 1,
     .size = sizeof(struct multipaxos_record),
 };

@@ -35,8 +35,7 @@ void multipaxos_send(const struct multipaxos *p, struct effects *fx, uint16_t to
 {
     if (election_undeclared(&p->election, &p->my))
         return;
-    uint8_t buffer[HEAD_SIZE_MAX];
-    effects_send_early(fx, to, head_encode(&multipaxos_messages, message, buffer), entry);
+    effects_send_early(fx, to, effects_head(fx, &multipaxos_messages, message), entry);
 }
 
 void multipaxos_broadcast(const struct multipaxos *p, struct effects *fx,
@@ -60,12 +59,11 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
                       struct effects *fx)
 {
     const struct multipaxos *p = (const void *)my;
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_message message = multipaxos_compose(p, MESSAGE_READ_ROUND + read->word);
     message.id = read->id;
     message.slot = read->slot;
     message.lease = read->lease;
-    effects_send_until(fx, to, head_encode(&multipaxos_messages, &message, buffer), read->until);
+    effects_send_until(fx, to, effects_head(fx, &multipaxos_messages, &message), read->until);
 }
 
 struct read_index_view multipaxos_reads(const struct multipaxos *p)
@@ -134,11 +132,7 @@ void multipaxos_on_start(void *engine, const struct input *input, struct effects
 {
     struct multipaxos *p = engine;
     (void)input;
-    if (p->my.started)
-        return;
-    p->my.started = true;
-    if (p->round_max < p->promised.round)
-        p->round_max = p->promised.round;
+    p->round_max = max_u64(p->round_max, p->promised.round);
     read_index_start(&p->reads, &p->my, fx->lsn_last.value);
     if (p->restate)
         multipaxos_persist_hard(p, fx);

@@ -10,18 +10,15 @@
  *     direct.c      direct acknowledgements: every voter counts votes
  *     check.c       every invariant that one member can see; its fingerprint
  *
- * What it shares with other engines stands in head.h, local.h, election.h, read_index.h,
- * missing.h and window.h.
+ * What it shares with other engines stands in ../shared.
  *
  * The invariant behind all of it (Lamport 2001): once a quorum accepted a value for a slot in
  * one ballot, every higher ballot proposes that value there. */
 #ifndef SYNOD_CONSENSUS_MULTIPAXOS_H
 #define SYNOD_CONSENSUS_MULTIPAXOS_H
 
-#include "consensus/election.h"
-#include "consensus/missing.h"
-#include "consensus/read_index.h"
-#include "consensus/window.h"
+#include "consensus/shared/read_index.h"
+#include "consensus/shared/window.h"
 
 enum multipaxos_kind {
     MESSAGE_HEARTBEAT = 1, /* everybody to everybody; from a leader it also keeps followers */
@@ -75,6 +72,7 @@ struct multipaxos_record {
 
 extern const struct head_format multipaxos_messages; /* of struct multipaxos_message */
 extern const struct head_format multipaxos_records;  /* of struct multipaxos_record */
+extern const struct head_field multipaxos_record_fields[];
 
 /* An acceptor has accepted all slots from `first` to `last` in this ballot. */
 struct multipaxos_votes {
@@ -159,7 +157,7 @@ void multipaxos_setup(struct multipaxos *p, const struct engine_config *config,
                       const struct multipaxos_variant *variant, struct window_cell *cells);
 void multipaxos_release(void *engine);
 /* Decodes a message and notes what it tells of its sender, which is returned. NULL: it is
- * malformed, not for this member, or one of local_reads.h and handled. */
+ * malformed, not for this member, or one of quorum_lease.h and handled. */
 struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
                                 struct multipaxos_message *ret_message, struct effects *fx);
 void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,

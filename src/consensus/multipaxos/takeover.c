@@ -9,10 +9,9 @@
 
 static void takeover_send_prepare(struct multipaxos *p, const struct peer *peer, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct multipaxos_message message = multipaxos_compose(p, MESSAGE_PREPARE);
     message.slot = p->acceptors[peer->place].pages_upto + 1;
-    effects_send(fx, peer->node, head_encode(&multipaxos_messages, &message, buffer), NULL);
+    effects_send(fx, peer->node, effects_head(fx, &multipaxos_messages, &message), NULL);
 }
 
 void multipaxos_prepare(struct multipaxos *p, struct effects *fx)
@@ -60,8 +59,6 @@ static bool takeover_take_report(struct multipaxos *p, member_set from,
         return true;
     if (!window_fits(&p->log, page->slot))
         return false;
-    bool reach = window_reach(&p->log, page->slot);
-    ensure(reach);
     struct window_cell *cell = window_claim(&p->log, page->slot);
     p->variant->report(p, cell, from, page->vbal, entry);
     return true;
@@ -95,8 +92,7 @@ void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
     }
     if (page->flags & FLAG_FLOOR) {
         acceptor->floor = page->slot;
-        if (peer->delivered_upto < page->slot)
-            peer->delivered_upto = page->slot;
+        peer->delivered_upto = max_u64(peer->delivered_upto, page->slot);
         if (page->slot > p->log.delivered_upto)
             multipaxos_fetch(p, fx);
     } else if (!takeover_take_report(p, bit, page, entry, fx)) {
@@ -136,11 +132,8 @@ static void takeover_begin(struct multipaxos *p)
     p->announced_upto = p->log.delivered_upto;
     for (uint32_t i = 0; i < p->my.config.configuration->count; i++) {
         struct multipaxos_acceptor *acceptor = &p->acceptors[i];
-        acceptor->acked_upto = 0;
-        acceptor->resend_next = 0;
-        acceptor->resend_pause = 0;
-        acceptor->resend_at = 0;
-        acceptor->unacked_slot = 0;
+        acceptor->acked_upto = acceptor->unacked_slot = 0;
+        acceptor->resend_next = acceptor->resend_pause = acceptor->resend_at = 0;
     }
 }
 

@@ -62,8 +62,7 @@ static uint64_t fold_progress(const struct raft *p, uint64_t hash)
         bool answerable = local_passed(&p->my, progress->missed_ns, round_trip_ns);
         hash = hash_fold(hash, (uint64_t)progress->stream << 2 | (uint64_t)progress->asked << 1 |
                                    (uint64_t)answerable);
-        hash = hash_fold(hash, progress->next);
-        hash = hash_fold(hash, progress->match);
+        hash = FOLD(hash, progress->next, progress->match);
     }
     return hash;
 }
@@ -74,21 +73,13 @@ uint64_t raft_fingerprint(const void *engine)
     uint64_t hash = local_fold(&p->my, 0);
     hash = election_fold(&p->election, &p->my, hash);
     hash = missing_fold(&p->missing, &p->my, hash);
-    hash = hash_fold(hash, p->term);
-    hash = hash_fold(hash, p->vote);
+    hash = FOLD(hash, p->term, p->vote);
     hash = local_fold_lsn(&p->my, hash, p->election.ballot_lsn);
-    hash = hash_fold(hash, p->ordered);
-    hash = hash_fold(hash, p->term_leader);
-    hash = hash_fold(hash, p->behind_upto);
-    if (p->election.phase == PHASE_PRE_CANDIDATE || p->election.phase == PHASE_CANDIDATE) {
-        hash = hash_fold(hash, p->granted);
-        hash = hash_fold(hash, p->refused);
-    }
-    if (raft_leads(p)) {
-        hash = hash_fold(hash, p->barrier);
-        hash = hash_fold(hash, p->self_acked);
-        hash = hash_fold(hash, p->announced_upto);
-    }
+    hash = FOLD(hash, p->ordered, p->term_leader, p->behind_upto);
+    if (p->election.phase == PHASE_PRE_CANDIDATE || p->election.phase == PHASE_CANDIDATE)
+        hash = FOLD(hash, p->granted, p->refused);
+    if (raft_leads(p))
+        hash = FOLD(hash, p->barrier, p->self_acked, p->announced_upto);
     hash = term_log_fold(&p->history, hash);
     hash = fold_progress(p, hash);
     return read_index_fold(&p->reads, &p->my, hash);

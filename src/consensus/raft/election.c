@@ -46,12 +46,11 @@ static void fail(struct raft *p)
 
 struct lsn raft_persist_hard(struct raft *p, uint8_t flags, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct raft_record record = {
         .flags = flags, .term = p->term, .vote = p->vote, .delivered_upto = p->log.delivered_upto};
     bool jump = (flags & RAFT_FLAG_JUMP) != 0;
     return effects_persist(fx, RECORD_HARD, jump ? p->log.delivered_upto : 0,
-                           head_encode(&raft_records, &record, buffer), NULL);
+                           effects_head(fx, &raft_records, &record), NULL);
 }
 
 static void enter_term(struct raft *p, uint64_t term)
@@ -146,11 +145,9 @@ void raft_on_beat(struct raft *p, struct peer *peer, const struct raft_message *
                   struct effects *fx)
 {
     struct election *e = &p->election;
-    peer->hears_us = (message->flags & RAFT_FLAG_HEARS_YOU) != 0;
     peer_measure(&p->my, peer, message->stamp, message->echo);
-    election_meet(e, &p->my);
-    if (!peer->hears_us && peer_greet(&p->my, peer))
-        send_beat(p, peer, fx); /* it has just come: do not let it wait for the next tick */
+    if (election_meet(e, &p->my, peer, (message->flags & RAFT_FLAG_HEARS_YOU) != 0))
+        send_beat(p, peer, fx);
     if (message->flags & RAFT_FLAG_LEADING) {
         raft_on_probe(p, peer, message, (message->flags & RAFT_FLAG_ANSWER) != 0, fx);
     } else if (e->leader == peer->node && !e->suspected && message->term >= p->term) {
@@ -407,11 +404,8 @@ void raft_on_peer(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;
     struct peer *peer = local_peer(&p->my, input->from);
-    if (peer == NULL || !p->my.started)
-        return;
     if (input->anew)
         raft_peer_anew(p, peer->place);
-    peer->down = !input->up;
     if (input->up)
         send_beat(p, peer, fx);
     else
@@ -440,8 +434,6 @@ void raft_on_time(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;
     (void)input;
-    if (!p->my.started)
-        return;
     election_time(p, fx);
     if (!election_tick(&p->election, &p->my))
         return;

@@ -7,9 +7,8 @@
 
 void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct raft_record record = {.term = term, .delivered_upto = p->log.delivered_upto};
-    struct bytes head = head_encode(&raft_records, &record, buffer);
+    struct bytes head = effects_head(fx, &raft_records, &record);
     struct window_cell *cell = term_log_append(&p->history, term, entry);
     cell->lsn = effects_persist(fx, RECORD_ENTRY, cell->slot, head, entry);
 }

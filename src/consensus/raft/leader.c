@@ -60,8 +60,7 @@ void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_messa
         return;
     }
     peer->hears_us = true;
-    if (message->slot > progress->match)
-        progress->match = message->slot;
+    progress->match = max_u64(progress->match, message->slot);
     bool met = progress->stream == RAFT_PROBING ? message->slot + 1 >= progress->next
                                                 : message->slot >= p->log.base;
     if (progress->stream != RAFT_STREAMING && met) {

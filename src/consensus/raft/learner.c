@@ -91,8 +91,7 @@ void raft_pump_fetch(struct raft *p, struct effects *fx)
     if (p->behind_upto != 0 && !behind && p->election.leader != NODE_NONE &&
         term_log_follows(&p->history)) {
         struct raft_message message = raft_compose(p, RAFT_APPENDED);
-        if (p->history.verified < p->log.delivered_upto)
-            p->history.verified = p->log.delivered_upto;
+        p->history.verified = max_u64(p->history.verified, p->log.delivered_upto);
         message.slot = p->history.verified;
         raft_send_durable(fx, p->election.leader, &message);
         p->behind_upto = 0;

@@ -97,12 +97,10 @@ static const struct head_field record_fields[] = {
     {"chosen", HEAD_NUMBER, offsetof(struct raft_record, delivered_upto)},
 };
 
-static const struct head_kind record_kind = {"", 1 | 2 | 4};
-
 const struct head_format raft_records = {
     .flags = {[5] = "jump"},
     .fields = record_fields,
-    .kinds = &record_kind,
+    .kinds = &(const struct head_kind){"", 1 | 2 | 4},
     .kinds_count = 1,
     .size = sizeof(struct raft_record),
 };

@@ -30,14 +30,12 @@ void raft_send(const struct raft *p, struct effects *fx, uint16_t to,
 {
     if (election_undeclared(&p->election, &p->my))
         return;
-    uint8_t buffer[HEAD_SIZE_MAX];
-    effects_send_early(fx, to, head_encode(&raft_messages, message, buffer), entry);
+    effects_send_early(fx, to, effects_head(fx, &raft_messages, message), entry);
 }
 
 void raft_send_durable(struct effects *fx, uint16_t to, const struct raft_message *message)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
-    effects_send(fx, to, head_encode(&raft_messages, message, buffer), NULL);
+    effects_send(fx, to, effects_head(fx, &raft_messages, message), NULL);
 }
 
 /* --- Reads ----------------------------------------------------------------------------------- */
@@ -48,12 +46,11 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
                       struct effects *fx)
 {
     const struct raft *p = (const void *)my;
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct raft_message message = raft_compose(p, RAFT_READ_ROUND + read->word);
     message.id = read->id;
     message.slot = read->slot;
     message.lease = read->lease;
-    effects_send_until(fx, to, head_encode(&raft_messages, &message, buffer), read->until);
+    effects_send_until(fx, to, effects_head(fx, &raft_messages, &message), read->until);
 }
 
 struct read_index_view raft_reads(const struct raft *p)
@@ -117,9 +114,6 @@ static void raft_on_start(void *engine, const struct input *input, struct effect
 {
     struct raft *p = engine;
     (void)input;
-    if (p->my.started)
-        return;
-    p->my.started = true;
     read_index_start(&p->reads, &p->my, fx->lsn_last.value);
     bool jump = term_log_start(&p->history);
     if (jump || p->history.restate)

@@ -9,8 +9,7 @@
  *     learner.c     what is chosen: replay, delivery, catch-up, snapshots
  *     check.c       every invariant that one member can see; its fingerprint
  *
- * What it shares with other engines stands in head.h, local.h, election.h, read_index.h,
- * missing.h, window.h and term_log.h.
+ * What it shares with other engines stands in ../shared.
  *
  * The invariant behind all of it (Ongaro 2014): if two logs hold an entry of the same slot and
  * term, they are the same up to there; and the log of every leader holds all that was committed in
@@ -18,10 +17,8 @@
 #ifndef SYNOD_CONSENSUS_RAFT_H
 #define SYNOD_CONSENSUS_RAFT_H
 
-#include "consensus/election.h"
-#include "consensus/missing.h"
-#include "consensus/read_index.h"
-#include "consensus/term_log.h"
+#include "consensus/shared/read_index.h"
+#include "consensus/shared/term_log.h"
 
 enum raft_kind {
     RAFT_BEAT = 1, /* everybody to everybody; a leader's is an empty append: slot, prev_term */

@@ -7,12 +7,11 @@
 
 struct lsn zab_persist(struct zab *z, uint8_t flags, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct zab_head head = {.flags = flags, .epoch = z->accepted_epoch};
     head.current = z->current_epoch;
     head.delivered_upto = z->log.delivered_upto;
     uint64_t slot = flags == ZAB_FLAG_JUMP ? z->log.delivered_upto : flags != 0 ? z->log.last : 0;
-    return effects_persist(fx, RECORD_HARD, slot, head_encode(&zab_records, &head, buffer), NULL);
+    return effects_persist(fx, RECORD_HARD, slot, effects_head(fx, &zab_records, &head), NULL);
 }
 
 void zab_accept_epoch(struct zab *z, uint64_t epoch, struct effects *fx)
@@ -41,12 +40,11 @@ struct lsn zab_accept_history(struct zab *z, uint64_t upto, struct effects *fx)
 
 bool zab_write(struct zab *z, uint64_t slot, uint64_t epoch, struct blob *entry, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     struct zab_head head = {.epoch = epoch, .delivered_upto = z->log.delivered_upto};
     if (!term_log_make_room(&z->history, slot))
         return false;
     term_log_append(&z->history, epoch, entry)->lsn =
-        effects_persist(fx, RECORD_ENTRY, slot, head_encode(&zab_records, &head, buffer), entry);
+        effects_persist(fx, RECORD_ENTRY, slot, effects_head(fx, &zab_records, &head), entry);
     return true;
 }
 
@@ -70,8 +68,7 @@ void zab_on_record(void *engine, const struct input *input, struct effects *fx)
         return;
     }
     zab_accept_epoch(z, head.epoch, fx);
-    if (head.current > z->current_epoch)
-        z->current_epoch = head.current;
+    z->current_epoch = max_u64(z->current_epoch, head.current);
     if (head.flags & ZAB_FLAG_JUMP)
         term_log_replay_jump(&z->history, input->slot);
     else

@@ -69,8 +69,7 @@ void zab_on_follower(struct zab *z, const struct zab_message *m)
     if (m->head.kind == ZAB_ACK && m->head.slot <= z->log.last) {
         m->from->hears_us = true;
         z->answered |= peer_bit(m->from);
-        if (m->head.slot > z->acked[place])
-            z->acked[place] = m->head.slot;
+        z->acked[place] = max_u64(z->acked[place], m->head.slot);
     }
 }
 
@@ -115,8 +114,7 @@ static void commit(struct zab *z, struct effects *fx)
     uint64_t slot = local_quorum_slot(&z->my, z->acked);
     uint64_t limit = read_index_limit(&z->reads, &z->my);
     slot = slot < limit ? slot : limit;
-    if (slot > z->history.commit)
-        z->history.commit = slot;
+    z->history.commit = max_u64(z->history.commit, slot);
     term_log_deliver(&z->history, fx);
     local_told(&z->my, z->log.delivered_upto);
     if (!zab_established(z) && local_phase2(&z->my, z->answered) &&

@@ -79,14 +79,13 @@ const struct head_format zab_records = {.flags = {[3] = "jump", "trunc"},
 
 void zab_send(const struct zab *z, uint16_t to, struct zab_head head, struct effects *fx)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
     head.flags |= zab_leads(z) ? ZAB_FLAG_LEADING : 0;
     head.epoch = z->accepted_epoch;
     head.current = z->current_epoch;
     head.delivered_upto = z->log.delivered_upto;
     head.slot_epoch = term_log_term(&z->history, head.slot);
     head.prev_epoch = term_log_term(&z->history, head.slot - 1);
-    struct bytes bytes = head_encode(&zab_messages, &head, buffer);
+    struct bytes bytes = effects_head(fx, &zab_messages, &head);
     struct blob *entry = has_entry(&head) ? window_find(&z->log, head.slot)->entry : NULL;
     if (head.kind == ZAB_NEWEPOCH || head.kind == ZAB_ACKEPOCH || head.kind == ZAB_ACK)
         effects_send(fx, to, bytes, NULL);

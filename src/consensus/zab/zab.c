@@ -32,7 +32,6 @@ static void on_start(void *engine, const struct input *input, struct effects *fx
 {
     struct zab *z = engine;
     (void)input;
-    z->my.started = true;
     read_index_start(&z->reads, &z->my, fx->lsn_last.value);
     read_lease_start(&z->reads.lease, local_alive(&z->my));
     bool jump = term_log_start(&z->history);
@@ -66,16 +65,13 @@ static void on_read(void *engine, const struct input *input, struct effects *fx)
 static void heard(struct zab *z, struct peer *peer, const struct zab_head *head, struct effects *fx)
 {
     peer_heard(&z->my, peer, head->delivered_upto, head->kind == ZAB_PING);
-    if (head->epoch > z->epochs[peer->place])
-        z->epochs[peer->place] = head->epoch;
+    z->epochs[peer->place] = max_u64(z->epochs[peer->place], head->epoch);
     if (head->epoch > z->accepted_epoch && z->election.phase >= PHASE_CANDIDATE)
         zab_step_down(z); /* the sender can never follow in this epoch */
     if (head->kind != ZAB_PING)
         return;
-    peer->hears_us = (head->flags & ZAB_FLAG_HEARS_YOU) != 0;
     peer_measure(&z->my, peer, head->stamp, head->echo);
-    election_meet(&z->election, &z->my);
-    if (!peer->hears_us && peer_greet(&z->my, peer))
+    if (election_meet(&z->election, &z->my, peer, (head->flags & ZAB_FLAG_HEARS_YOU) != 0))
         zab_ping(z, peer, fx);
     if (z->election.leader == peer->node && !z->election.suspected &&
         (head->flags & ZAB_FLAG_LEADING) == 0 && head->epoch >= z->accepted_epoch)
@@ -142,13 +138,10 @@ static void on_peer(void *engine, const struct input *input, struct effects *fx)
 {
     struct zab *z = engine;
     struct peer *peer = local_peer(&z->my, input->from);
-    if (peer == NULL || !z->my.started)
-        return;
     if (input->anew) {
         z->answered &= ~peer_bit(peer);
         z->acked[peer->place] = z->followers[peer->place].session = 0;
     }
-    peer->down = !input->up;
     if (input->up)
         zab_ping(z, peer, fx);
     else

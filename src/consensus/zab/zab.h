@@ -9,9 +9,9 @@
 #ifndef SYNOD_CONSENSUS_ZAB_H
 #define SYNOD_CONSENSUS_ZAB_H
 
-#include "consensus/missing.h"
-#include "consensus/read_index.h"
-#include "consensus/term_log.h"
+#include "consensus/shared/local.h"
+#include "consensus/shared/read_index.h"
+#include "consensus/shared/term_log.h"
 
 enum zab_kind {
     ZAB_PING = 1, /* everybody to everybody; a leader's has the last zxid that it sent */

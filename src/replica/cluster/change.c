@@ -6,7 +6,7 @@
  * most a window behind, so that writes never wait for it. */
 #include "replica/internal.h"
 
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 
 #define PROMOTE_BEHIND 1000 /* slots that a member may lack to get its vote: a window */
 

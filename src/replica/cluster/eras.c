@@ -1,5 +1,5 @@
 /* Eras: the log passes from one engine to the next, of which each has members, quorums and an
- * algorithm for good (quorum/era.h).
+ * algorithm for good (quorum/quorum.h).
  *
  * The engine delivers an entry with the command ERA, and the machine says that the next one begins
  * behind it. The rules, each of them needed (tried out in all orders of steps of small clusters):

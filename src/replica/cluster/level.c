@@ -1,5 +1,5 @@
 /* Levels: members of different versions work together, because nobody says what only some of them
- * understand (quorum/era.h).
+ * understand (quorum/quorum.h).
  *
  * Each member tells in its greetings which level it knows. The others write that down, so a member
  * that is away holds nobody up. The cluster's level rises in the log, right before the first

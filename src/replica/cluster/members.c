@@ -1,5 +1,5 @@
-/* Who belongs to the cluster. The log decides (quorum/era.h); here a member finds its place in it,
- * tells the world whom to connect to, and introduces newcomers.
+/* Who belongs to the cluster. The log decides (quorum/quorum.h); here a member finds its place in
+ * it, tells the world whom to connect to, and introduces newcomers.
  *
  * A removed member stays until it holds an
  * entry of the era without it: what ended its own may be durable only here, until a quorum of the

@@ -7,8 +7,8 @@
 #ifndef SYNOD_REPLICA_RECALL_H
 #define SYNOD_REPLICA_RECALL_H
 
-#include "consensus/ballot.h"
-#include "quorum/members.h"
+#include "consensus/engine.h"
+#include "quorum/quorum.h"
 
 /* Has a member a vote? See standing.c. */
 enum standing {

@@ -23,7 +23,7 @@ struct meeting {
     uint64_t log;   /* and how far its log was durable then, as it said itself */
     uint64_t holds; /* the last start of ours with a vote, as that peer said; 0: it did not */
     uint64_t lsn;   /* of the record that says so; 0: it was found */
-    uint16_t level; /* that it knows (quorum/era.h); 0: it has not said so yet */
+    uint16_t level; /* that it knows (quorum/quorum.h); 0: it has not said so yet */
 };
 
 struct metadata {

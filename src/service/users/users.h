@@ -81,7 +81,7 @@ struct users {
 };
 
 #define USERS_REVISION_FIRST 1u
-#define USERS_LEVEL 2 /* with which they came (quorum/era.h) */
+#define USERS_LEVEL 2 /* with which they came (quorum/quorum.h) */
 /* Users and roles are saved whole, and seldom large: beyond this nothing is added. */
 #define USERS_BYTES_MAX (16u * 1024 * 1024)
 

@@ -1,6 +1,6 @@
 /* The timing of elections by itself: when a member stands, whom it holds for alive, when a leader
  * gives up, and how it hands over. */
-#include "consensus/election.h"
+#include "consensus/shared/election.h"
 #include "test.h"
 
 #include "consensus/support_local.h"

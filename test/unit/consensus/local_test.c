@@ -1,5 +1,5 @@
 /* What a member knows of its peers, and when it asks for what is missing. */
-#include "consensus/missing.h"
+#include "consensus/shared/local.h"
 #include "test.h"
 
 #include "consensus/support_local.h"

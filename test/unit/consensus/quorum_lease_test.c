@@ -1,6 +1,6 @@
 /* Shares by themselves: a leader and a holder without an engine, whose messages are carried by
  * hand. Whole clusters are in replica/local_reads_test.c. */
-#include "consensus/read_index.h"
+#include "consensus/shared/read_index.h"
 #include "test.h"
 
 #include "consensus/support_local.h"

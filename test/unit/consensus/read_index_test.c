@@ -1,5 +1,5 @@
 /* Read index by itself: three members without an engine, whose messages are carried by hand. */
-#include "consensus/read_index.h"
+#include "consensus/shared/read_index.h"
 #include "test.h"
 
 #include "consensus/support_local.h"

@@ -1,6 +1,6 @@
 /* Leases by themselves: two clocks that drift as far as they may, and what a member does and does
  * not grant. */
-#include "consensus/read_lease.h"
+#include "consensus/shared/read_lease.h"
 #include "test.h"
 
 #include "base/hash.h"

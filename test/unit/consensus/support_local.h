@@ -2,7 +2,7 @@
 #ifndef SYNOD_TEST_CONSENSUS_SUPPORT_LOCAL_H
 #define SYNOD_TEST_CONSENSUS_SUPPORT_LOCAL_H
 
-#include "consensus/local.h"
+#include "consensus/shared/local.h"
 #include "consensus/support_cluster.h" /* MS */
 
 /* Member 1 of so many, with majorities; 100 ms heartbeats, 1 s elections, at 10 s on its clock. It

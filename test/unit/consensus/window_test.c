@@ -1,5 +1,5 @@
 /* The ring of slots against a model: an array indexed by slot that never forgets. */
-#include "consensus/window.h"
+#include "consensus/shared/window.h"
 #include "libc_mem.h"
 #include "test.h"
 

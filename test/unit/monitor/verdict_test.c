@@ -1,6 +1,6 @@
 /* The verdict, of views that are made by hand; and the reports that views are made of. */
 #include "monitor/verdict.h"
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 #include "replica/request.h"
 #include "test.h"
 

@@ -1,6 +1,6 @@
 /* Quorum systems against brute force: the predicates are recomputed from their definition, member
  * by member, over every subset. */
-#include "quorum/members.h"
+#include "quorum/quorum.h"
 #include "test.h"
 
 #include "base/hash.h"

@@ -1,6 +1,6 @@
 /* The text of quorum systems: what each line means, that it survives being printed and read again,
  * and that a wrong one is refused with its reason. */
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 #include "test.h"
 
 #include "base/hash.h"

@@ -1,5 +1,5 @@
 /* Regions: names lead to their numbers, and distances are the same both ways. */
-#include "quorum/regions.h"
+#include "quorum/quorum.h"
 #include "test.h"
 
 static void distances_are_symmetric(void **state)

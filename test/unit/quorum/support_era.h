@@ -2,7 +2,7 @@
 #ifndef SYNOD_TEST_SUPPORT_ERA_H
 #define SYNOD_TEST_SUPPORT_ERA_H
 
-#include "quorum/era.h"
+#include "quorum/quorum.h"
 
 static inline struct era era_of(uint32_t members)
 {

@@ -1,5 +1,5 @@
 /* The log passes from one engine to the next, whatever happens to members meanwhile. */
-#include "consensus/local.h"
+#include "consensus/shared/local.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
 #include "test.h"

@@ -3,7 +3,7 @@
  * The engine is a stub, for members that neither die nor lose a message: they own the slots in
  * turn. Each puts its entries into its own slots, and when it hears of a later one it fills those
  * before it with nothing. A slot is chosen as soon as its owner has spoken. */
-#include "consensus/local.h"
+#include "consensus/shared/local.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -68,13 +68,6 @@ static uint64_t say(struct turns *t, struct blob *entry, struct effects *fx)
     learn(t, slot, entry);
     tell(t, slot, entry, fx);
     return slot;
-}
-
-static void on_nothing(void *engine, const struct input *input, struct effects *fx)
-{
-    (void)engine;
-    (void)input;
-    (void)fx;
 }
 
 static void on_start(void *engine, const struct input *input, struct effects *fx)
@@ -164,18 +157,11 @@ static const struct engine_ops engine_turns = {
     .size = turns_size,
     .init = turns_init,
     .release = turns_release,
-    .on = {[INPUT_RECORD] = on_nothing,
-           [INPUT_START] = on_start,
+    .on = {[INPUT_START] = on_start,
            [INPUT_TIME] = on_time,
            [INPUT_MESSAGE] = on_message,
            [INPUT_PROPOSE] = on_propose,
-           [INPUT_READ] = on_read,
-           [INPUT_CHOSEN] = on_nothing,
-           [INPUT_SNAPSHOT] = on_nothing,
-           [INPUT_PEER] = on_nothing,
-           [INPUT_TRANSFER] = on_nothing,
-           [INPUT_FORGET] = on_nothing,
-           [INPUT_RECALL] = on_nothing},
+           [INPUT_READ] = on_read},
     .settle = turns_settle,
     .wake = turns_wake,
     .proposer = turns_proposer,

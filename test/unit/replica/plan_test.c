@@ -5,8 +5,7 @@
 #include "test.h"
 
 #include "base/text.h"
-#include "quorum/quorum_text.h"
-#include "quorum/regions.h"
+#include "quorum/quorum.h"
 #include "replica/support_cluster.h"
 
 #include "base/hash.h"

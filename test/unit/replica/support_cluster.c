@@ -10,7 +10,7 @@
 #include "sim/workload_internal.h"
 
 #include "base/status.h"
-#include "quorum/regions.h"
+#include "quorum/quorum.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* The text of quorum systems: one function for each kind in each direction. */
-#include "quorum/quorum_text.h"
+#include "quorum/quorum.h"
 
 #define ALLOWED                                                                                    \
     "write majority, q1=N q2=N, weights NAME=N NAME=N ..., or groups NAME+NAME NAME+NAME ..."
@@ -28,33 +28,13 @@ void quorum_text_members(uint64_t set, const char *const *names, const char *sep
     }
 }
 
-/* Moves what stands before the separator from `text` to ret_part: all of it, and false, if there is
- * no separator. */
-static bool cut(struct bytes *text, char separator, struct bytes *ret_part)
-{
-    const uint8_t *at = text->size == 0 ? NULL : memchr(text->data, separator, text->size);
-    *ret_part = *text;
-    *text = BYTES_EMPTY;
-    if (at == NULL)
-        return false;
-    const uint8_t *end = ret_part->data + ret_part->size;
-    ret_part->size = (size_t)(at - ret_part->data);
-    *text = bytes_of(at + 1, (size_t)(end - at - 1));
-    return true;
-}
-
 /* The next word; empty at the end of the line. */
 static struct bytes next_word(struct parser *p)
 {
     struct bytes word = BYTES_EMPTY;
     while (word.size == 0 && p->rest.size > 0)
-        cut(&p->rest, ' ', &word);
+        word = bytes_cut(&p->rest, ' ');
     return word;
-}
-
-static bool is(struct bytes word, const char *text)
-{
-    return bytes_equal(word, bytes_text(text));
 }
 
 /* Begins the complaint about a word; always false. */
@@ -62,9 +42,7 @@ static bool refuse(const struct parser *p, struct bytes word, const char *why)
 {
     text_add(p->error, "\"");
     text_bytes(p->error, word);
-    text_add(p->error, "\": ");
-    text_add(p->error, why);
-    return false;
+    return text_fail(p->error, "\": %s", why);
 }
 
 static bool parse_number(const struct parser *p, struct bytes word, struct bytes digits,
@@ -80,10 +58,7 @@ static bool parse_number(const struct parser *p, struct bytes word, struct bytes
     if (good && number >= minimum && number <= maximum)
         return true;
     refuse(p, word, "it must end with = and a number from ");
-    text_u64(p->error, minimum);
-    text_add(p->error, " to ");
-    text_u64(p->error, maximum);
-    return false;
+    return text_fail(p->error, "%u to %u", minimum, maximum);
 }
 
 /* Finds the member of that name and adds it to those that were `seen`. */
@@ -91,7 +66,7 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
                          uint64_t *seen, uint32_t *ret_place)
 {
     uint32_t i = 0;
-    while (i < p->members && !is(name, p->names[i]))
+    while (i < p->members && !bytes_is(name, p->names[i]))
         i++;
     if (i == p->members) {
         refuse(p, word, "no member has the name \"");
@@ -102,8 +77,7 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
     }
     if (*seen >> i & 1) {
         refuse(p, word, p->names[i]);
-        text_add(p->error, " is there twice");
-        return false;
+        return text_fail(p->error, " is there twice");
     }
     *seen |= (uint64_t)1 << i;
     *ret_place = i;
@@ -118,8 +92,7 @@ static bool all_seen(const struct parser *p, uint64_t seen, const char *remedy)
         return true;
     text_add(p->error, "nothing is said about ");
     quorum_text_members(forgotten, p->names, " ", p->error);
-    text_add(p->error, remedy);
-    return false;
+    return text_fail(p->error, "%s", remedy);
 }
 
 static bool parse_majority(struct parser *p, struct quorum_system *ret_system)
@@ -136,10 +109,8 @@ static bool refuse_counts(const struct parser *p, uint32_t phase1, uint32_t phas
     quorum_text_members(electors, p->names, " ", p->error);
     text_add(p->error, " could elect a leader that does not know what ");
     quorum_text_members(everybody(phase1 + phase2) & ~electors, p->names, " ", p->error);
-    text_add(p->error, " accepted; q1 and q2 must add up to more than the ");
-    text_u64(p->error, p->members);
-    text_add(p->error, " members");
-    return false;
+    return text_fail(p->error, " accepted; q1 and q2 must add up to more than the %u members",
+                     p->members);
 }
 
 static bool parse_counts(struct parser *p, struct quorum_system *ret_system)
@@ -147,11 +118,10 @@ static bool parse_counts(struct parser *p, struct quorum_system *ret_system)
     uint32_t counts[2] = {0, 0};
     for (struct bytes word = next_word(p); word.size > 0; word = next_word(p)) {
         struct bytes digits = word;
-        struct bytes name;
-        cut(&digits, '=', &name);
-        if (!is(name, "q1") && !is(name, "q2"))
+        struct bytes name = bytes_cut(&digits, '=');
+        if (!bytes_is(name, "q1") && !bytes_is(name, "q2"))
             return refuse(p, word, "only q1=N and q2=N may stand here");
-        uint32_t *count = &counts[is(name, "q2")];
+        uint32_t *count = &counts[bytes_is(name, "q2")];
         if (*count != 0)
             return refuse(p, word, "it is there twice");
         if (!parse_number(p, word, digits, 1, p->members, count))
@@ -172,8 +142,7 @@ static bool parse_weights(struct parser *p, struct quorum_system *ret_system)
     uint64_t seen = 0;
     for (struct bytes word = next_word(p); word.size > 0; word = next_word(p)) {
         struct bytes digits = word;
-        struct bytes name;
-        cut(&digits, '=', &name);
+        struct bytes name = bytes_cut(&digits, '=');
         uint32_t place;
         uint32_t weight;
         if (!parse_member(p, word, name, &seen, &place) ||
@@ -186,22 +155,20 @@ static bool parse_weights(struct parser *p, struct quorum_system *ret_system)
     *ret_system = quorum_weighted(p->members, weights);
     if (quorum_system_valid(ret_system, p->members))
         return true;
-    text_add(p->error, "all weights are 0: nobody could decide");
-    return false;
+    return text_fail(p->error, "all weights are 0: nobody could decide");
 }
 
 static bool parse_group(const struct parser *p, struct bytes word, uint64_t *seen,
                         uint64_t *ret_group)
 {
     struct bytes list = word;
-    struct bytes name;
-    bool more = true;
-    if (!cut(&list, '=', &name)) /* what it cut off is a label */
+    if (bytes_cut(&list, '=').size == word.size) /* what it cut off is a label */
         list = word;
     *ret_group = 0;
-    while (more) {
+    for (bool more = true; more;) {
         uint32_t place;
-        more = cut(&list, '+', &name);
+        more = memchr(list.data, '+', list.size) != NULL;
+        struct bytes name = bytes_cut(&list, '+');
         if (!parse_member(p, word, name, seen, &place))
             return false;
         *ret_group |= (uint64_t)1 << place;
@@ -215,12 +182,11 @@ static bool parse_groups(struct parser *p, struct quorum_system *ret_system)
     uint64_t groups[QUORUM_CHECKED_MEMBERS_MAX + 1];
     uint32_t count = 0;
     uint64_t seen = 0;
-    if (p->members > QUORUM_CHECKED_MEMBERS_MAX) {
-        text_add(p->error, "groups are for up to ");
-        text_u64(p->error, QUORUM_CHECKED_MEMBERS_MAX);
-        text_add(p->error, " members: with more it cannot be checked that they are safe");
-        return false;
-    }
+    if (p->members > QUORUM_CHECKED_MEMBERS_MAX)
+        return text_fail(
+            p->error,
+            "groups are for up to %u members: with more it cannot be checked that they are safe",
+            QUORUM_CHECKED_MEMBERS_MAX);
     for (struct bytes word = next_word(p); word.size > 0; word = next_word(p))
         if (!parse_group(p, word, &seen, &groups[count++]))
             return false;
@@ -239,11 +205,11 @@ bool quorum_text_parse(const char *line, const char *const *names, uint32_t memb
     struct parser p = {bytes_text(line), names, members, error};
     struct parser whole = p;
     struct bytes kind = next_word(&p);
-    if (is(kind, "majority"))
+    if (bytes_is(kind, "majority"))
         return parse_majority(&p, ret_system);
-    if (is(kind, "weights"))
+    if (bytes_is(kind, "weights"))
         return parse_weights(&p, ret_system);
-    if (is(kind, "groups"))
+    if (bytes_is(kind, "groups"))
         return parse_groups(&p, ret_system);
     if (kind.size >= 3 && (memcmp(kind.data, "q1=", 3) == 0 || memcmp(kind.data, "q2=", 3) == 0))
         return parse_counts(&whole, ret_system);
@@ -262,10 +228,7 @@ static bool print_counts(const struct quorum_system *system, uint32_t members, s
         text_add(text, "majority");
         return true;
     }
-    text_add(text, "q1=");
-    text_u64(text, phase1->threshold);
-    text_add(text, " q2=");
-    text_u64(text, phase2->threshold);
+    text_print(text, "q1=%u q2=%u", phase1->threshold, phase2->threshold);
     return true;
 }
 
@@ -279,12 +242,8 @@ static bool print_weights(const struct quorum_node *root, const char *const *nam
         root->threshold != total / 2 + 1)
         return false;
     text_add(text, "weights");
-    for (uint32_t i = 0; i < members; i++) {
-        text_add(text, " ");
-        text_add(text, names[i]);
-        text_add(text, "=");
-        text_u64(text, root->weights[i]);
-    }
+    for (uint32_t i = 0; i < members; i++)
+        text_print(text, " %s=%u", names[i], root->weights[i]);
     return true;
 }
 

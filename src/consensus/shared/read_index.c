@@ -1,5 +1,5 @@
 /* Read rounds, and reads forwarded to the leader. */
-#include "consensus/read_index.h"
+#include "consensus/shared/read_index.h"
 
 void read_index_init(struct read_index *reads, const struct engine_config *config)
 {
@@ -407,9 +407,9 @@ void read_index_check(const struct read_index *reads, const struct read_index_vi
 /* Numbers of reads and rounds as they are: answers that name them may still be on their way. */
 uint64_t read_index_fold(const struct read_index *reads, const struct local *my, uint64_t hash)
 {
-    hash = hash_fold(hash_fold(hash, reads->read_id), reads->round_id);
+    hash = FOLD(hash, reads->read_id, reads->round_id);
     if (reads->settled_upto < reads->exposed_upto)
-        hash = hash_fold(hash_fold(hash, reads->exposed_upto), reads->settled_upto);
+        hash = FOLD(hash, reads->exposed_upto, reads->settled_upto);
     for (uint32_t i = 0, left = reads->count; i < READS_MAX && left > 0; i++) {
         const struct pending_read *read = &reads->reads[i];
         if (read->state == READ_FREE)
@@ -417,9 +417,9 @@ uint64_t read_index_fold(const struct read_index *reads, const struct local *my,
         left--;
         hash = hash_fold(hash, (uint64_t)read->state | (uint64_t)read->from << 8 |
                                    (uint64_t)(my->now >= read->deadline) << 32);
-        hash = hash_fold(hash_fold(hash, read->token), read->id);
+        hash = FOLD(hash, read->token, read->id);
         if (read->state == READ_CONFIRMING || read->state == READ_CONFIRMED)
-            hash = hash_fold(hash_fold(hash, read->slot), read->round);
+            hash = FOLD(hash, read->slot, read->round);
     }
     for (uint32_t i = 0; i < READ_INDEX_ROUNDS_MAX; i++) {
         const struct read_index_round *round = &reads->rounds[i];

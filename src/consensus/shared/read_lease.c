@@ -1,6 +1,6 @@
 /* The two clocks of a lease. Invariant: held_until is over in true time before any
  * granted_until that it stands on. */
-#include "consensus/read_lease.h"
+#include "consensus/shared/read_lease.h"
 
 /* A share is what is left of the lease, so one that is shared is renewed so often in its length. */
 #define SHARED_RENEWALS 8

@@ -11,8 +11,8 @@
 #ifndef SYNOD_CONSENSUS_TERM_LOG_H
 #define SYNOD_CONSENSUS_TERM_LOG_H
 
-#include "consensus/local.h"
-#include "consensus/window.h"
+#include "consensus/shared/local.h"
+#include "consensus/shared/window.h"
 
 struct term_log {
     struct local *my;

@@ -7,7 +7,6 @@
 #define SYNOD_CONSENSUS_LOCAL_H
 
 #include "consensus/engine.h"
-#include "consensus/head.h"
 
 struct peer {
     uint16_t node;
@@ -92,7 +91,34 @@ uint64_t local_fold(const struct local *my, uint64_t hash);
 
 /* Has that time passed since then? Always, if `since` never was. */
 bool local_passed(const struct local *my, uint64_t since, uint64_t duration);
+/* Folds numbers into a fingerprint, in their order. */
+#define FOLD(hash, ...)                                                                            \
+    hash_bytes(hash, bytes_of((uint64_t[]){__VA_ARGS__}, sizeof((uint64_t[]){__VA_ARGS__})))
+uint64_t fold_ballot(uint64_t hash, struct ballot ballot);
+uint64_t fold_entry(uint64_t hash, const struct blob *entry);
 /* How far the disk has yet to come for a record, and not where it is. */
 uint64_t local_fold_lsn(const struct local *my, uint64_t hash, struct lsn lsn);
+
+/* Asking the host for chosen slots that are missing here: when. Of whom is its decision. */
+
+struct missing {
+    bool arriving;        /* this step took in what was fetched */
+    uint64_t asked_ns;    /* 0: never */
+    uint64_t asked_upto;  /* how far this member had delivered then, */
+    uint64_t ticked_upto; /* and at the last tick */
+};
+
+/* Asks, if anybody has more than `upto`. */
+void missing_ask(struct missing *missing, const struct local *my, uint64_t upto,
+                 struct effects *fx);
+/* Asked lately: within a heartbeat? One without a vote is sent nothing by the leader: fetching is
+ * how it learns, and its clients wait for it, so it may ask again after a sixteenth of that. */
+bool missing_asked(const struct missing *missing, const struct local *my);
+/* At each heartbeat: whatever was on its way at the last one has arrived or is lost. */
+void missing_tick(struct missing *missing, const struct local *my, uint64_t upto,
+                  struct effects *fx);
+/* After a step: hosts answer in parts, and each part asks for the next. True if there is one. */
+bool missing_more(struct missing *missing, const struct local *my, uint64_t upto);
+uint64_t missing_fold(const struct missing *missing, const struct local *my, uint64_t hash);
 
 #endif

@@ -59,7 +59,7 @@ bool window_fits(const struct window *w, uint64_t slot);
 uint32_t window_left(const struct window *w, uint64_t next);
 /* Lets go of delivered slots until `slot` has a place. False if it cannot have one. */
 bool window_reach(struct window *w, uint64_t slot);
-/* The cell of a slot that has a place. */
+/* The cell of a slot that has a place, or can have one. */
 struct window_cell *window_claim(struct window *w, uint64_t slot);
 void window_store(struct window *w, struct window_cell *cell, struct blob *entry);
 void window_report(struct window *w, struct window_cell *cell, struct ballot vbal,

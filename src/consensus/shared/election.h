@@ -14,8 +14,8 @@
 #ifndef SYNOD_CONSENSUS_ELECTION_H
 #define SYNOD_CONSENSUS_ELECTION_H
 
-#include "consensus/local.h"
-#include "consensus/read_lease.h"
+#include "consensus/shared/local.h"
+#include "consensus/shared/read_lease.h"
 
 enum phase {
     PHASE_FOLLOWING,
@@ -106,8 +106,9 @@ bool election_undeclared(const struct election *e, const struct local *my);
  * are asked again. */
 bool election_stand_on(struct election *e, const struct local *my);
 /* A heartbeat came: if this candidate asked for votes before it heard anybody, whoever enters the
- * era after that has missed the question, and is asked again. */
-void election_meet(struct election *e, const struct local *my);
+ * era after that has missed the question, and is asked again. True: the peer has just come, and is
+ * sent a heartbeat without waiting for the next tick. */
+bool election_meet(struct election *e, struct local *my, struct peer *peer, bool hears_us);
 /* Elected. */
 void election_lead(struct election *e, const struct local *my);
 /* Is it time for heartbeats? */

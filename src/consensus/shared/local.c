@@ -1,5 +1,5 @@
 /* The member under an engine, and its peers. */
-#include "consensus/local.h"
+#include "consensus/shared/local.h"
 
 /* The bulk work of a step stops while so many effects are still free for all else. */
 #define EFFECTS_RESERVE 256
@@ -65,8 +65,7 @@ uint64_t local_quorum_slot(const struct local *my, const uint64_t held[MEMBERS_M
 
 void local_told(struct local *my, uint64_t upto)
 {
-    if (upto > my->told_upto)
-        my->told_upto = upto;
+    my->told_upto = max_u64(my->told_upto, upto);
 }
 
 bool local_may_add(struct local *my, const struct effects *fx)
@@ -172,6 +171,16 @@ bool local_passed(const struct local *my, uint64_t since, uint64_t duration)
     return since == 0 || my->now - since >= duration;
 }
 
+uint64_t fold_ballot(uint64_t hash, struct ballot ballot)
+{
+    return FOLD(hash, ballot.round, ballot.node, ballot.kind);
+}
+
+uint64_t fold_entry(uint64_t hash, const struct blob *entry)
+{
+    return hash_bytes(hash_fold(hash, entry != NULL), blob_bytes(entry));
+}
+
 uint64_t local_fold_lsn(const struct local *my, uint64_t hash, struct lsn lsn)
 {
     return hash_fold(hash, lsn.value > my->durable.value ? lsn.value - my->durable.value : 0);
@@ -187,7 +196,54 @@ uint64_t local_fold(const struct local *my, uint64_t hash)
         flags |= (uint64_t)local_passed(my, peer->heard_ns, my->config.election_ns) << 2;
         flags |= (uint64_t)local_passed(my, peer->greeted_ns, my->config.heartbeat_ns / 4) << 3;
         flags |= (uint64_t)(peer->greeted_ns == my->now) << 4;
-        hash = hash_fold(hash_fold(hash, flags), peer->delivered_upto);
+        hash = FOLD(hash, flags, peer->delivered_upto);
     }
     return hash;
+}
+
+/* Timing of requests for missing slots. */
+
+static bool anybody_has(const struct local *my, uint64_t slot)
+{
+    peers_each (peer, my)
+        if (peer->delivered_upto >= slot && peer_up(my, peer))
+            return true;
+    return false;
+}
+
+void missing_ask(struct missing *missing, const struct local *my, uint64_t upto, struct effects *fx)
+{
+    if (!anybody_has(my, upto + 1))
+        return;
+    missing->asked_ns = my->now;
+    missing->asked_upto = upto;
+    effects_fetch(fx, upto + 1);
+}
+
+bool missing_asked(const struct missing *missing, const struct local *my)
+{
+    return !local_passed(my, missing->asked_ns, my->config.heartbeat_ns / (my->nonvoting ? 16 : 1));
+}
+
+void missing_tick(struct missing *missing, const struct local *my, uint64_t upto,
+                  struct effects *fx)
+{
+    bool stuck = upto == missing->ticked_upto;
+    missing->ticked_upto = upto;
+    if (stuck && !my->again && my->now - missing->asked_ns >= my->config.heartbeat_ns / 2)
+        missing_ask(missing, my, upto, fx);
+}
+
+bool missing_more(struct missing *missing, const struct local *my, uint64_t upto)
+{
+    bool more = missing->arriving && !my->again && upto > missing->asked_upto;
+    missing->arriving = false;
+    return more;
+}
+
+uint64_t missing_fold(const struct missing *missing, const struct local *my, uint64_t hash)
+{
+    return FOLD(hash, missing->arriving, missing->asked_upto, missing->ticked_upto,
+                local_passed(my, missing->asked_ns, my->config.heartbeat_ns / 2),
+                local_passed(my, missing->asked_ns, my->config.heartbeat_ns));
 }

@@ -16,8 +16,8 @@
 #ifndef SYNOD_CONSENSUS_READ_INDEX_H
 #define SYNOD_CONSENSUS_READ_INDEX_H
 
-#include "consensus/election.h"
-#include "consensus/local_reads.h"
+#include "consensus/shared/election.h"
+#include "consensus/shared/quorum_lease.h"
 
 #define READS_MAX 128
 #define READ_INDEX_ROUNDS_NEAR 4

@@ -1,5 +1,5 @@
 /* Timing of elections and of handing over. */
-#include "consensus/election.h"
+#include "consensus/shared/election.h"
 
 #define BACKOFF_MAX 5
 
@@ -46,14 +46,12 @@ void election_yield(struct election *e, const struct local *my)
 {
     uint64_t delay =
         my->config.heartbeat_ns + 2 * peers_round_trip(my) + election_delay(e, my, 0, 100);
-    if (e->campaign_at < my->now + delay)
-        e->campaign_at = my->now + delay;
+    e->campaign_at = max_u64(e->campaign_at, my->now + delay);
 }
 
 static void within(struct election *e, const struct local *my, uint64_t delay)
 {
-    if (e->campaign_at > my->now + delay)
-        e->campaign_at = my->now + delay;
+    e->campaign_at = min_u64(e->campaign_at, my->now + delay);
 }
 
 void election_hurry(struct election *e, const struct local *my)
@@ -184,10 +182,12 @@ bool election_stand_on(struct election *e, const struct local *my)
     return false;
 }
 
-void election_meet(struct election *e, const struct local *my)
+bool election_meet(struct election *e, struct local *my, struct peer *peer, bool hears_us)
 {
     if (e->undisputed && e->phase == PHASE_CANDIDATE)
         e->repeat_at = my->now;
+    peer->hears_us = hears_us;
+    return !hears_us && peer_greet(my, peer);
 }
 
 void election_lead(struct election *e, const struct local *my)
@@ -239,11 +239,6 @@ enum election_due election_due(const struct election *e, const struct local *my,
     return ELECTION_NOTHING;
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t election_wake(const struct election *e, const struct local *my,
                        const struct read_lease *lease)
 {
@@ -252,14 +247,14 @@ uint64_t election_wake(const struct election *e, const struct local *my,
     if (my->again)
         return my->now;
     if (e->phase == PHASE_FOLLOWING)
-        wake = earlier(wake, e->campaign_at > free_at ? e->campaign_at : free_at);
+        wake = min_u64(wake, e->campaign_at > free_at ? e->campaign_at : free_at);
     if (e->phase == PHASE_PRE_CANDIDATE && free_at > my->now)
-        wake = earlier(wake, free_at);
+        wake = min_u64(wake, free_at);
     if ((e->phase == PHASE_PRE_CANDIDATE || e->phase == PHASE_CANDIDATE) &&
         !election_undeclared(e, my))
-        wake = earlier(wake, e->deadline);
+        wake = min_u64(wake, e->deadline);
     if (e->phase == PHASE_CANDIDATE)
-        wake = earlier(wake, e->repeat_at);
+        wake = min_u64(wake, e->repeat_at);
     return wake;
 }
 
@@ -352,20 +347,11 @@ void election_status(const struct election *e, const struct local *my, bool read
 
 uint64_t election_fold(const struct election *e, const struct local *my, uint64_t hash)
 {
-    uint64_t flags = e->campaign_at <= e->tick_at;
-    flags |= (uint64_t)(e->deadline <= e->tick_at) << 1;
-    flags |= (uint64_t)(e->repeat_at <= e->tick_at) << 2;
-    flags |= (uint64_t)(my->now - e->leader_heard_ns < my->config.election_ns) << 3;
-    flags |= (uint64_t)local_passed(my, e->promised_ns, candidacy(my)) << 4;
-    flags |= (uint64_t)e->suspected << 5;
-    if (e->phase >= PHASE_TAKING_OVER) {
-        flags |= (uint64_t)local_passed(my, e->led_since_ns, my->config.election_ns) << 6;
-        flags |= (uint64_t)(my->now >= e->transfer_at) << 7;
-        flags |= (uint64_t)(my->now >= e->transfer_deadline) << 8;
-        flags |= (uint64_t)e->deserted << 9;
-        hash = hash_fold(hash, e->transfer_to);
-    }
-    hash = hash_fold(hash, flags << 32 | (uint64_t)e->phase << 16 | e->leader);
-    hash = hash_fold(hash, (uint64_t)e->told_role << 16 | e->told_leader);
-    return hash_fold(hash, e->attempt);
+    hash = FOLD(hash, e->campaign_at <= e->tick_at, e->deadline <= e->tick_at,
+                e->repeat_at <= e->tick_at, my->now - e->leader_heard_ns < my->config.election_ns,
+                local_passed(my, e->promised_ns, candidacy(my)));
+    if (e->phase >= PHASE_TAKING_OVER)
+        hash = FOLD(hash, local_passed(my, e->led_since_ns, my->config.election_ns), e->deserted,
+                    e->transfer_to, my->now >= e->transfer_at, my->now >= e->transfer_deadline);
+    return FOLD(hash, e->phase, e->leader, e->suspected, e->told_role, e->told_leader, e->attempt);
 }

@@ -1,4 +1,4 @@
-#include "consensus/window.h"
+#include "consensus/shared/window.h"
 
 static uint32_t capacity_of(const struct engine_config *config, uint32_t spare)
 {
@@ -80,13 +80,12 @@ bool window_reach(struct window *w, uint64_t slot)
 
 struct window_cell *window_claim(struct window *w, uint64_t slot)
 {
-    ensure(slot > w->base);
-    ensure(slot <= w->base + w->capacity);
+    bool has_place = window_reach(w, slot);
+    ensure(has_place);
     struct window_cell *cell = cell_of(w, slot);
     ensure(cell->slot == 0 || cell->slot == slot);
     cell->slot = slot;
-    if (slot > w->last)
-        w->last = slot;
+    w->last = max_u64(w->last, slot);
     return cell;
 }
 
@@ -163,8 +162,7 @@ void window_jump(struct window *w, uint64_t slot)
     clear_upto(w, slot);
     w->base = slot;
     w->delivered_upto = slot;
-    if (w->last < slot)
-        w->last = slot;
+    w->last = max_u64(w->last, slot);
 }
 
 void window_release(struct window *w)

@@ -9,7 +9,7 @@
  * snapshot is lost, there is a hole: what lies behind it was acknowledged and cannot be kept, so
  * the member has no vote until it has fetched as much again. Only this replay sees the hole, so
  * the host is told (engine_status.forgot), which remembers it and tells the others. */
-#include "consensus/term_log.h"
+#include "consensus/shared/term_log.h"
 
 void term_log_init(struct term_log *t, struct local *my, struct window *log)
 {
@@ -41,8 +41,7 @@ uint64_t term_log_common(const struct term_log *t, uint64_t last, uint64_t term,
 
 uint64_t term_log_durable(const struct term_log *t, uint64_t upto)
 {
-    if (upto < t->log->delivered_upto)
-        upto = t->log->delivered_upto;
+    upto = max_u64(upto, t->log->delivered_upto);
     while (upto < t->log->last && window_find(t->log, upto + 1)->lsn.value <= t->my->durable.value)
         upto++;
     return upto;
@@ -62,8 +61,7 @@ void term_log_truncate(struct term_log *t, uint64_t slot)
 {
     ensure(slot > t->commit);
     window_cut(t->log, slot);
-    if (t->verified > t->log->last)
-        t->verified = t->log->last;
+    t->verified = min_u64(t->verified, t->log->last);
 }
 
 bool term_log_make_room(struct term_log *t, uint64_t slot)
@@ -101,8 +99,7 @@ void term_log_deliver(struct term_log *t, struct effects *fx)
 void term_log_learn(struct term_log *t, uint64_t upto)
 {
     local_told(t->my, upto);
-    if (upto > t->known_upto)
-        t->known_upto = upto;
+    t->known_upto = max_u64(t->known_upto, upto);
     uint64_t commit = t->known_upto < t->verified ? t->known_upto : t->verified;
     if (commit > t->commit)
         t->commit = commit;
@@ -110,8 +107,7 @@ void term_log_learn(struct term_log *t, uint64_t upto)
 
 void term_log_verify(struct term_log *t, uint64_t slot)
 {
-    if (slot > t->verified)
-        t->verified = slot;
+    t->verified = max_u64(t->verified, slot);
     term_log_learn(t, t->known_upto);
 }
 
@@ -149,8 +145,7 @@ static bool jump(struct term_log *t, uint64_t slot, uint64_t term)
         window_cut(t->log, t->log->delivered_upto + 1);
     window_jump(t->log, slot);
     t->log->base_term = keep ? own : term;
-    if (t->commit < slot)
-        t->commit = slot;
+    t->commit = max_u64(t->commit, slot);
     if (!keep)
         t->verified = 0; /* the leader that it was compared with may be deposed */
     return keep;
@@ -184,8 +179,7 @@ void term_log_damaged(struct term_log *t)
 
 static void must_reach(struct term_log *t, uint64_t slot)
 {
-    if (slot > t->replay_upto)
-        t->replay_upto = slot;
+    t->replay_upto = max_u64(t->replay_upto, slot);
 }
 
 static void cut(struct term_log *t)
@@ -298,13 +292,9 @@ uint64_t term_log_fold(const struct term_log *t, uint64_t hash)
 {
     hash =
         hash_fold(hash, (uint64_t)t->restate << 2 | (uint64_t)t->detached << 1 | (uint64_t)t->hole);
-    hash = hash_fold(hash, t->replay_upto > t->log->delivered_upto ? t->replay_upto : 0);
-    hash = hash_fold(hash_fold(hash, t->verified), t->known_upto);
-    hash = hash_fold(hash, t->log->base);
-    hash = hash_fold(hash, t->log->base_term);
-    hash = hash_fold(hash, t->log->delivered_upto);
-    hash = hash_fold(hash, t->commit);
-    hash = hash_fold(hash, t->log->last);
+    hash = FOLD(hash, t->replay_upto > t->log->delivered_upto ? t->replay_upto : 0, t->verified,
+                t->known_upto, t->log->base, t->log->base_term, t->log->delivered_upto, t->commit,
+                t->log->last);
     for (uint64_t slot = t->log->base + 1; slot <= t->log->last; slot++) {
         const struct window_cell *cell = window_find(t->log, slot);
         hash = hash_fold(hash, cell->term);
