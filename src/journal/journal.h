@@ -109,7 +109,6 @@ struct journal_stats {
     uint64_t records;
     uint64_t bytes;
     uint64_t syncs;
-    uint64_t sync_ns_last;
     uint64_t sync_ns_total;
     uint64_t sync_buckets[16]; /* syncs that took less than 0.1 ms * 2^i; the last: all others */
     uint64_t batch_records_max;
@@ -148,6 +147,11 @@ struct snapshot_info {
     struct snapshot_mark mark; /* as it was given to snapshot_write, here or at its sender */
 };
 
+typedef bool (*snapshot_produce_fn)(void *owner, struct buffer *slice);
+typedef enum status (*snapshot_consume_fn)(void *owner, struct bytes piece);
+typedef void (*snapshot_received_fn)(void *owner, enum status status,
+                                     const struct snapshot_info *info);
+
 struct snapshot_config {
     struct world *world;
     struct mem *mem;
@@ -160,7 +164,7 @@ struct snapshot_config {
  * error. Both get `owner`. */
 struct snapshot_writer *
 snapshot_write(const struct snapshot_config *config, const struct snapshot_header *header,
-               void *owner, bool (*produce)(void *owner, struct buffer *slice),
+               void *owner, snapshot_produce_fn produce,
                void (*done)(void *owner, enum status status, uint64_t size));
 
 /* Held, it asks for no further slice; let go, it goes on. May be called inside `produce`. */
@@ -176,7 +180,7 @@ void snapshot_write_cancel(struct snapshot_writer *writer);
 struct snapshot_reader {
     void *owner;
     void (*begin)(void *owner, uint64_t slot);
-    enum status (*consume)(void *owner, struct bytes piece);
+    snapshot_consume_fn consume;
 };
 
 /* The newest whole snapshot, found, checked and read at boot; leftovers (*.tmp) are removed. slot
@@ -220,9 +224,7 @@ void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes byt
  * inside for errors that are known at once; `info` is that of the published file, borrowed, and
  * means nothing after an error. */
 void snapshot_receive_end(struct snapshot_receiver *receiver, void *owner,
-                          enum status (*consume)(void *owner, struct bytes piece),
-                          void (*done)(void *owner, enum status status,
-                                       const struct snapshot_info *info));
+                          snapshot_consume_fn consume, snapshot_received_fn done);
 void snapshot_receive_cancel(struct snapshot_receiver *receiver);
 
 #endif

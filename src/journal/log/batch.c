@@ -49,24 +49,11 @@ bool batch_full(const struct batch *batch, uint64_t size, uint64_t size_max)
            (batch->size + size > size_max || 2 * batch->entries + 3 > DISK_PARTS_MAX);
 }
 
-static struct batch_item *batch_item_add(struct batch *batch)
-{
-    if (batch->count == batch->capacity) {
-        uint32_t capacity = batch->capacity == 0 ? 16 : batch->capacity * 2;
-        batch->items =
-            mem_resize(batch->buffer.mem, batch->items, batch->capacity * sizeof batch->items[0],
-                       capacity * sizeof batch->items[0]);
-        batch->capacity = capacity;
-    }
-    return &batch->items[batch->count++];
-}
-
 static void batch_pad(struct batch *batch, uint64_t alignment)
 {
     uint64_t size = record_align(batch->size, alignment);
-    uint8_t *at = buffer_extend(&batch->buffer, size - batch->size);
-    ensure(at != NULL);
-    memset(at, 0, size - batch->size);
+    buffer_zeros(&batch->buffer, size - batch->size);
+    ensure(!batch->buffer.failed);
     batch->size = size;
 }
 
@@ -76,7 +63,9 @@ uint64_t batch_add(struct batch *batch, const struct journal_record *record)
     ensure(record->lsn > 0);
     ensure(batch->count == 0 || record->lsn == batch->items[batch->count - 1].header.lsn + 1);
     bool copied = entry.size <= BATCH_COPY_MAX;
-    struct batch_item *item = batch_item_add(batch);
+    batch->items = mem_grow(batch->buffer.mem, batch->items, &batch->capacity, batch->count + 1,
+                            sizeof *batch->items);
+    struct batch_item *item = &batch->items[batch->count++];
     uint64_t before = batch->size;
     *item = (struct batch_item){
         .at = batch->buffer.size,

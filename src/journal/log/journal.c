@@ -1,5 +1,5 @@
 /* The journal's write path: records queue in batches, one batch is written and synced at a time,
- * and what it held is then durable. Also trimming, and the plain questions.
+ * and what it held is then durable. Also the plain questions.
  *
  * Invariant: lsn_durable moves only in on_written, and only after a synced write; once
  * `failed` is set it never moves again. */
@@ -27,20 +27,34 @@ struct segment *journal_segment(const struct journal *journal, uint64_t number)
 void journal_segment_add(struct journal *journal, const struct segment *segment)
 {
     ensure(journal->segments_count == 0 || journal_active(journal)->number + 1 == segment->number);
-    if (journal->segments_count == journal->segments_capacity) {
-        uint32_t capacity = journal->segments_capacity == 0 ? 8 : journal->segments_capacity * 2;
-        journal->segments =
-            mem_resize(journal->config.mem, journal->segments,
-                       journal->segments_capacity * sizeof *segment, capacity * sizeof *segment);
-        journal->segments_capacity = capacity;
-    }
+    journal->segments =
+        mem_grow(journal->config.mem, journal->segments, &journal->segments_capacity,
+                 journal->segments_count + 1, sizeof *segment);
     journal->segments[journal->segments_count++] = *segment;
-    journal->stats.segments++;
     journal->stats.disk_bytes += segment->size;
 }
 
-static void journal_release(struct journal *journal)
+void journal_segment_drop(struct journal *journal, struct segment *segment)
 {
+    journal->stats.disk_bytes -= segment->size;
+    memmove(segment, segment + 1, (size_t)(journal_active(journal) - segment) * sizeof *segment);
+    journal->segments_count--;
+}
+
+void journal_note(struct journal *journal, struct segment *segment,
+                  const struct record_header *header, uint64_t offset)
+{
+    if (header->flags & RECORD_LOCATED)
+        positions_put(&journal->positions, header->slot,
+                      (struct position){segment->number, offset});
+    segment->slot_max = max_u64(segment->slot_max, header->slot);
+    segment->lsn_last = header->lsn;
+}
+
+void journal_close(struct journal *journal)
+{
+    if (journal == NULL)
+        return;
     struct mem *mem = journal->config.mem;
     for (uint32_t i = 0; i < journal->segments_count; i++)
         disk_close_now(journal->config.world, journal->segments[i].file);
@@ -54,46 +68,10 @@ static void journal_release(struct journal *journal)
     }
     batch_free(journal->batch_idle);
     batch_free(journal->flying);
-    while (journal->removals != NULL) {
-        struct removal *removal = journal->removals;
-        journal->removals = removal->next;
-        mem_free(mem, removal, sizeof *removal);
-    }
+    buffer_release(&journal->leaving);
     positions_release(&journal->positions);
     mem_free(mem, journal->segments, journal->segments_capacity * sizeof journal->segments[0]);
     mem_free(mem, journal, sizeof *journal);
-}
-
-enum status journal_open(const struct journal_config *config, journal_replay_fn replay,
-                         struct text *error, struct journal **ret_journal)
-{
-    *ret_journal = NULL;
-    if (config->segment_size % SEGMENT_RECORDS_AT != 0 || config->segment_size > SEGMENT_SIZE_MAX ||
-        config->segment_size <= SEGMENT_RECORDS_AT ||
-        config->record_size_max > SEGMENT_SIZE_MAX / 2) {
-        text_add(error, "the size of log segments must be a multiple of 4096, from 8 KiB to 1 GiB, "
-                        "and that of records at most 512 MiB");
-        return STATUS_INVALID;
-    }
-    struct journal *journal = mem_zero(config->mem, sizeof *journal);
-    journal->config = *config;
-    journal->removals_end = &journal->removals;
-    positions_init(&journal->positions, config->mem);
-    enum status status = journal_recover(journal, replay, error);
-    if (status != STATUS_OK) {
-        journal_release(journal);
-        return status;
-    }
-    journal->batch_first = journal->batch_last = batch_new(config->mem);
-    spare_prepare(journal);
-    *ret_journal = journal;
-    return STATUS_OK;
-}
-
-void journal_close(struct journal *journal)
-{
-    if (journal != NULL)
-        journal_release(journal);
 }
 
 void journal_fail(struct journal *journal, const char *doing, const struct disk_job *job)
@@ -102,16 +80,8 @@ void journal_fail(struct journal *journal, const char *doing, const struct disk_
         return;
     journal->failed = true;
     struct text text = text_of(journal->failure, sizeof journal->failure);
-    text_add(&text, doing);
-    text_add(&text, ": ");
-    disk_explain(&text, job);
+    disk_explain(&text, doing, job);
     journal->config.on_failure(journal->config.owner, job->status, journal->failure);
-}
-
-static uint64_t batch_size_max(const struct journal *journal)
-{
-    uint64_t room = journal->config.segment_size - SEGMENT_RECORDS_AT;
-    return room < BATCH_SIZE_MAX ? room : BATCH_SIZE_MAX;
 }
 
 static struct batch *batch_get(struct journal *journal)
@@ -141,7 +111,8 @@ uint64_t journal_append(struct journal *journal, const struct journal_record *re
     if (journal->failed)
         return numbered.lsn;
     uint64_t padded = record_align(RECORD_HEADER_SIZE + size, SECTOR_SIZE);
-    if (batch_full(journal->batch_last, padded, batch_size_max(journal))) {
+    uint64_t room = journal->config.segment_size - SEGMENT_RECORDS_AT;
+    if (batch_full(journal->batch_last, padded, min_u64(room, BATCH_SIZE_MAX))) {
         struct batch *batch = batch_get(journal);
         journal->batch_last->next = batch;
         journal->batch_last = batch;
@@ -150,19 +121,13 @@ uint64_t journal_append(struct journal *journal, const struct journal_record *re
     return numbered.lsn;
 }
 
-void journal_flush(struct journal *journal)
-{
-    journal_write_next(journal);
-}
-
 static void note_sync(struct journal_stats *stats, uint64_t took_ns)
 {
     uint32_t bucket = 0;
-    uint32_t last = sizeof stats->sync_buckets / sizeof stats->sync_buckets[0] - 1;
+    uint32_t last = COUNT_OF(stats->sync_buckets) - 1;
     while (bucket < last && took_ns >= (uint64_t)SYNC_BUCKET_NS << bucket)
         bucket++;
     stats->syncs++;
-    stats->sync_ns_last = took_ns;
     stats->sync_ns_total += took_ns;
     stats->sync_buckets[bucket]++;
 }
@@ -176,12 +141,10 @@ static void note_batch(struct journal *journal, const struct batch *batch)
         const struct batch_item *item = &batch->items[i];
         const struct record_header *header = &item->header;
         ensure(header->lsn == journal->lsn_durable + i + 1); /* one batch after the other */
-        struct position position = {segment->number, segment->used + item->offset};
-        if (header->flags & RECORD_LOCATED)
-            positions_put(&journal->positions, header->slot, position);
-        if (header->slot > segment->slot_max)
-            segment->slot_max = header->slot;
-        segment->lsn_last = header->lsn;
+        journal_note(journal, segment, header, segment->used + item->offset);
+        uint64_t bytes = record_align(header->length, RECORD_ALIGNMENT);
+        ensure(bytes <= journal->pending_bytes);
+        journal->pending_bytes -= bytes;
     }
     segment->used += batch->size;
     journal->lsn_durable = segment->lsn_last;
@@ -202,56 +165,31 @@ static void on_written(struct disk_job *job)
         /* After a failed sync the system forgets which pages were not written, and a second sync
          * would succeed without them: what it says now cannot be believed. */
         if (job->status != STATUS_OK)
-            journal_fail(journal, "cannot write the log", job);
+            journal_fail(journal, "cannot write the log:", job);
         return;
     }
     note_sync(&journal->stats, job->took_ns);
     note_batch(journal, batch);
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; i < batch->count; i++)
-        bytes += record_align(batch->items[i].header.length, RECORD_ALIGNMENT);
-    ensure(bytes <= journal->pending_bytes);
-    journal->pending_bytes -= bytes;
     batch_put(journal, batch);
     uint64_t durable = journal->lsn_durable;
-    journal_write_next(journal);
+    journal_flush(journal);
     journal->config.on_durable(journal->config.owner, durable);
 }
 
-/* Makes room for a batch of this size; false: it has to wait for the spare. */
-static bool room_for(struct journal *journal, uint64_t size)
-{
-    struct segment *active = journal_active(journal);
-    if (active->used + size <= active->size)
-        return true;
-    spare_fit(journal, size);
-    journal->waiting = journal->spare.state != SPARE_READY;
-    if (journal->waiting) {
-        if (!journal->stats.full)
-            spare_prepare(journal);
-        return false;
-    }
-    struct segment segment = spare_take(journal);
-    ensure(segment.used + size <= segment.size);
-    journal_segment_add(journal, &segment);
-    spare_prepare(journal);
-    return true;
-}
-
-void journal_write_next(struct journal *journal)
+void journal_flush(struct journal *journal)
 {
     struct batch *batch = journal->batch_first;
     if (journal->failed || journal->flying != NULL || batch->count == 0)
         return;
-    if (!room_for(journal, record_align(batch->size, SECTOR_SIZE)))
+    if (!spare_room_for(journal, record_align(batch->size, SECTOR_SIZE)))
         return;
     journal->batch_first = batch->next;
     if (journal->batch_first == NULL)
         journal->batch_first = journal->batch_last = batch_get(journal);
     batch->next = NULL;
     struct segment *segment = journal_active(journal);
-    ensure(segment->used % SECTOR_SIZE ==
-           0); /* no sector with an acknowledged record is written again */
+    /* No sector with an acknowledged record is written again. */
+    ensure(segment->used % SECTOR_SIZE == 0);
     journal->chain = batch_seal(batch, segment->seed, journal->chain);
     journal->flying = batch;
     journal->write_job = (struct disk_job){
@@ -293,4 +231,5 @@ uint64_t journal_first_slot(const struct journal *journal)
 void journal_stats(const struct journal *journal, struct journal_stats *ret_stats)
 {
     *ret_stats = journal->stats;
+    ret_stats->segments = journal->segments_count;
 }

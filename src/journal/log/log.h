@@ -22,7 +22,7 @@ struct positions {
     uint64_t *words; /* segment << 32 | offset / 8; 0: none */
     uint64_t base;   /* the slot of words[0] */
     uint64_t count;
-    uint64_t capacity;
+    uint32_t capacity;
     uint64_t forgotten; /* the last slot whose position was dropped; 0: none */
 };
 
@@ -41,11 +41,6 @@ uint64_t positions_first(const struct positions *positions);
  *
  * Invariant: at most one batch is being written at any time. Recovery builds on it: a
  * record that was written at all proves that every earlier batch was durable. */
-
-#define LOG_DIRECTORY "log"
-#define LOG_SUFFIX ".log"
-#define LOG_SUFFIX_NEW ".new"
-#define LOG_SUFFIX_FLOOR ".floor"
 
 struct segment {
     uint64_t number;
@@ -96,15 +91,6 @@ struct spare {
     uint8_t header[SEGMENT_HEADER_SIZE];
 };
 
-/* A segment that is on its way out. */
-struct removal {
-    struct removal *next;
-    struct journal *journal;
-    uint64_t number;
-    uint64_t slot_max;
-    struct disk_job job;
-};
-
 struct journal {
     struct journal_config config;
     struct segment *segments; /* in order, consecutive numbers; the last one is written to */
@@ -125,8 +111,8 @@ struct journal {
     struct bytes write_parts[DISK_PARTS_MAX];
 
     struct spare spare;
-    struct removal *removals; /* the first is under way */
-    struct removal **removals_end;
+    struct buffer leaving; /* of struct segment, on their way out: the first is under way */
+    struct disk_job trim_job;
     bool trim_stuck;
     bool trim_waits; /* the first removal found the disk full */
     uint64_t floor;  /* slots up to it may be in removed segments; durable */
@@ -141,27 +127,20 @@ struct segment *journal_active(const struct journal *journal);
 /* NULL: not (any more) in the log. */
 struct segment *journal_segment(const struct journal *journal, uint64_t number);
 void journal_segment_add(struct journal *journal, const struct segment *segment);
+/* Forgets the first or the last one; its file is the caller's. */
+void journal_segment_drop(struct journal *journal, struct segment *segment);
+/* A record is durable at this offset of the segment. */
+void journal_note(struct journal *journal, struct segment *segment,
+                  const struct record_header *header, uint64_t offset);
 /* The end: reported once. `job` failed while `doing`. */
 void journal_fail(struct journal *journal, const char *doing, const struct disk_job *job);
-/* Starts the next write, if there is something to write and nothing in the way. */
-void journal_write_next(struct journal *journal);
 
 /* spare.c */
-void spare_header_fill(const struct journal *journal, uint64_t number, uint64_t size,
-                       struct segment *segment, uint8_t *at);
+/* Fills in the spare, and one job that serves to create it, to write its header and to name it. */
+void spare_plan(struct journal *journal, uint64_t number, uint64_t size);
 void spare_prepare(struct journal *journal);
-/* The next segment has to hold a batch of so many bytes: a spare that cannot is given up. */
-void spare_fit(struct journal *journal, uint64_t batch_size);
-/* Takes a spare that is ready. */
-struct segment spare_take(struct journal *journal);
-
-/* trim.c */
-/* Tries the removal again that found the disk full. */
-void trim_go_on(struct journal *journal);
-
-/* recovery.c */
-enum status journal_recover(struct journal *journal, journal_replay_fn replay,
-                            struct text *error) MUST_CHECK;
+/* Makes room for a batch of this size; false: it has to wait for the spare. */
+bool spare_room_for(struct journal *journal, uint64_t size);
 
 /* batch.c */
 struct batch *batch_new(struct mem *mem);

@@ -21,41 +21,24 @@ void positions_release(struct positions *positions)
     positions_init(positions, positions->mem);
 }
 
-static void reserve(struct positions *positions, uint64_t count)
-{
-    if (count <= positions->capacity)
-        return;
-    uint64_t capacity = positions->capacity < 64 ? 64 : positions->capacity * 2;
-    if (capacity < count)
-        capacity = count;
-    positions->words =
-        mem_resize(positions->mem, positions->words, positions->capacity * sizeof(uint64_t),
-                   capacity * sizeof(uint64_t));
-    positions->capacity = capacity;
-}
-
 static void forget_slot(struct positions *positions, uint64_t slot)
 {
     if (slot > positions->forgotten)
         positions->forgotten = slot;
 }
 
-static void extend_back(struct positions *positions, uint64_t slot)
+/* Makes words up to the slot. Slots may be written out of order, so it may be at either end. */
+static void extend(struct positions *positions, uint64_t slot)
 {
-    uint64_t count = slot - positions->base + 1;
-    reserve(positions, count);
-    memset(positions->words + positions->count, 0, (count - positions->count) * sizeof(uint64_t));
-    positions->count = count;
-}
-
-/* Slots may be written out of order, so the first one seen need not be the lowest. */
-static void extend_front(struct positions *positions, uint64_t slot)
-{
-    uint64_t more = positions->base - slot;
-    reserve(positions, positions->count + more);
-    memmove(positions->words + more, positions->words, positions->count * sizeof(uint64_t));
-    memset(positions->words, 0, more * sizeof(uint64_t));
-    positions->base = slot;
+    bool front = slot < positions->base;
+    uint64_t more = front ? positions->base - slot : slot + 1 - positions->base - positions->count;
+    positions->words = mem_grow(positions->mem, positions->words, &positions->capacity,
+                                positions->count + more, sizeof(uint64_t));
+    if (front) {
+        memmove(positions->words + more, positions->words, positions->count * sizeof(uint64_t));
+        positions->base = slot;
+    }
+    memset(positions->words + (front ? 0 : positions->count), 0, more * sizeof(uint64_t));
     positions->count += more;
 }
 
@@ -76,10 +59,8 @@ void positions_put(struct positions *positions, uint64_t slot, struct position p
     }
     if (positions->count == 0)
         positions->base = slot;
-    if (slot < positions->base)
-        extend_front(positions, slot);
-    if (slot >= positions->base + positions->count)
-        extend_back(positions, slot);
+    if (slot < positions->base || slot >= positions->base + positions->count)
+        extend(positions, slot);
     positions->words[slot - positions->base] =
         position.segment << 32 | position.offset / OFFSET_UNIT;
 }

@@ -12,12 +12,9 @@
 struct reading {
     struct journal *journal;
     struct journal_read *read;
-    struct disk_job job;
-    uint64_t segment; /* the stretch in memory */
-    uint64_t offset;
-    uint64_t size;
-    uint8_t *stretch;
-    uint64_t capacity;
+    struct disk_job job;           /* has read the stretch in memory, */
+    uint64_t segment;              /* of this one */
+    uint64_t capacity;             /* of job.into */
     struct journal_entry *entries; /* until the end only the sizes of their heads are known */
     struct buffer heads;           /* one after the other */
     uint32_t count;
@@ -32,18 +29,15 @@ static void reading_end(struct reading *reading, enum status status)
     if (reading->count > 0 && status == STATUS_NOT_FOUND)
         status = STATUS_OK;
     uint32_t count = status == STATUS_OK ? reading->count : 0;
-    const uint8_t *head = reading->heads.data;
-    for (uint32_t i = 0; i < count; i++) {
-        reading->entries[i].head.data = head;
-        if (head != NULL) /* all of them may be empty */
-            head += reading->entries[i].head.size;
-    }
+    struct bytes heads = buffer_bytes(&reading->heads);
+    for (uint32_t i = 0; i < count; i++)
+        reading->entries[i].head = bytes_take(&heads, reading->entries[i].head.size);
     read->done(read, status, reading->entries, count); /* which may ask for more with it */
     for (uint32_t i = 0; i < reading->count; i++)
         blob_drop(reading->entries[i].entry);
     buffer_release(&reading->heads);
     mem_free(mem, reading->entries, entries_size);
-    mem_free(mem, reading->stretch, reading->capacity);
+    mem_free(mem, reading->job.into, reading->capacity);
     mem_free(mem, reading, sizeof *reading);
 }
 
@@ -52,7 +46,6 @@ static void reading_step(struct reading *reading);
 static void on_stretch(struct disk_job *job)
 {
     struct reading *reading = job->owner;
-    reading->size = job->moved;
     if (job->status != STATUS_OK)
         reading_end(reading, job->status);
     else if (job->moved < job->size)
@@ -65,35 +58,17 @@ static void stretch_fetch(struct reading *reading, const struct segment *segment
                           uint64_t size)
 {
     struct journal *journal = reading->journal;
-    if (size > segment->size - offset)
-        size = segment->size - offset;
+    size = min_u64(size, segment->size - offset);
     if (size > reading->capacity) {
-        mem_free(journal->config.mem, reading->stretch, reading->capacity);
-        reading->stretch = mem_alloc(journal->config.mem, size);
+        mem_free(journal->config.mem, reading->job.into, reading->capacity);
+        reading->job.into = mem_alloc(journal->config.mem, size);
         reading->capacity = size;
     }
     reading->segment = segment->number;
-    reading->offset = offset;
-    reading->size = 0;
-    reading->job = (struct disk_job){
-        .op = DISK_READ,
-        .file = segment->file,
-        .offset = offset,
-        .into = reading->stretch,
-        .size = size,
-        .done = on_stretch,
-        .owner = reading,
-    };
-    journal->config.world->ops->disk_submit(journal->config.world, DISK_QUEUE_BULK, &reading->job);
-}
-
-/* So much in one go as the request may need: many small reads cost more than one larger. */
-static uint64_t stretch_size(const struct reading *reading)
-{
-    uint64_t wanted = reading->read->bytes_max - reading->bytes;
-    if (wanted < STRETCH_MIN)
-        return STRETCH_MIN;
-    return wanted > STRETCH_MAX ? STRETCH_MAX : wanted;
+    reading->job.file = segment->file;
+    reading->job.offset = offset;
+    reading->job.size = size;
+    disk_start(journal->config.world, &reading->job, DISK_READ, on_stretch);
 }
 
 /* Verifies the record at `at`, of which `left` bytes are in memory. TRUNCATED: ret_size bytes are
@@ -136,19 +111,21 @@ static void reading_step(struct reading *reading)
             status = STATUS_NOT_FOUND;
             break;
         }
-        uint64_t size = stretch_size(reading);
-        uint64_t skip = position.offset - reading->offset;
-        bool inside = segment->number == reading->segment && position.offset >= reading->offset &&
-                      skip < reading->size;
+        /* As much as the request may need: many small reads cost more than one larger. */
+        uint64_t size =
+            min_u64(max_u64(read->bytes_max - reading->bytes, STRETCH_MIN), STRETCH_MAX);
+        uint64_t skip = position.offset - reading->job.offset;
+        bool inside = segment->number == reading->segment &&
+                      position.offset >= reading->job.offset && skip < reading->job.moved;
         uint64_t needed = 0;
         status = STATUS_TRUNCATED;
         if (inside)
-            status = take_entry(reading, segment, reading->stretch + skip, reading->size - skip,
-                                slot, &needed);
+            status = take_entry(reading, segment, (uint8_t *)reading->job.into + skip,
+                                reading->job.moved - skip, slot, &needed);
         /* A stretch fetched for an earlier slot may be older than this record. */
         bool stale = status == STATUS_CORRUPT && skip > 0;
         if (stale || (status == STATUS_TRUNCATED && needed <= segment->size - position.offset)) {
-            stretch_fetch(reading, segment, position.offset, needed > size ? needed : size);
+            stretch_fetch(reading, segment, position.offset, max_u64(needed, size));
             return;
         }
         if (status != STATUS_OK) {
@@ -165,9 +142,8 @@ void journal_read(struct journal *journal, struct journal_read *read)
         read->done(read, STATUS_NOT_FOUND, NULL, 0);
         return;
     }
-    struct reading *reading = mem_zero(journal->config.mem, sizeof *reading);
-    reading->journal = journal;
-    reading->read = read;
+    struct reading *reading = mem_alloc(journal->config.mem, sizeof *reading);
+    *reading = (struct reading){.journal = journal, .read = read, .job.owner = reading};
     reading->entries = mem_zero(journal->config.mem, read->count_max * sizeof reading->entries[0]);
     buffer_init(&reading->heads, journal->config.mem, SIZE_MAX);
     reading_step(reading);

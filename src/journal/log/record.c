@@ -3,23 +3,29 @@
  * Invariant: decode accepts only what encode can have written; there is one encoding. */
 #include "journal/format.h"
 
-static const uint8_t segment_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'L', 'O', 'G'};
+#include "base/codec.h"
 
 #define SEGMENT_CHECK_AT (SEGMENT_HEADER_SIZE - 4)
 
+static void code_segment(struct codec *c, struct segment_header *header)
+{
+    uint32_t unused = 0;
+    code_magic(c, "SYNODLOG");
+    code_u32(c, &header->version);
+    code_u32(c, &unused);
+    code_u64(c, &header->cluster);
+    code_u64(c, &header->member);
+    code_u64(c, &header->number);
+    code_u64(c, &header->size);
+    code_u64(c, &header->nonce);
+    code_u32(c, &unused);
+}
+
 void segment_header_encode(struct segment_header *header, uint8_t *at)
 {
-    struct writer w = writer_of(at, SEGMENT_HEADER_SIZE);
-    write_bytes(&w, bytes_of(segment_magic, sizeof segment_magic));
-    write_u32(&w, header->version);
-    write_u32(&w, 0);
-    write_u64(&w, header->cluster);
-    write_u64(&w, header->member);
-    write_u64(&w, header->number);
-    write_u64(&w, header->size);
-    write_u64(&w, header->nonce);
-    write_u32(&w, 0);
-    write_u32(&w, crc32c(0, bytes_of(at, SEGMENT_CHECK_AT)));
+    struct buffer out = buffer_over(at, SEGMENT_HEADER_SIZE);
+    code_segment(&(struct codec){.out = &out}, header);
+    buffer_u32(&out, crc32c(0, bytes_of(at, SEGMENT_CHECK_AT)));
     header->seed = crc32c(0, bytes_of(at, SEGMENT_HEADER_SIZE));
 }
 
@@ -27,22 +33,11 @@ void segment_header_encode(struct segment_header *header, uint8_t *at)
  * program can tell "newer" from "damaged". */
 enum status segment_header_decode(struct bytes bytes, struct segment_header *ret_header)
 {
-    memset(ret_header, 0, sizeof *ret_header);
-    if (bytes.size < SEGMENT_HEADER_SIZE ||
-        memcmp(bytes.data, segment_magic, sizeof segment_magic) != 0)
+    struct codec c = {.in = reader_of(bytes)};
+    code_segment(&c, ret_header);
+    uint32_t check = read_u32(&c.in);
+    if (c.in.failed || check != crc32c(0, bytes_of(bytes.data, SEGMENT_CHECK_AT)))
         return STATUS_CORRUPT;
-    if (load_u32(bytes.data + SEGMENT_CHECK_AT) !=
-        crc32c(0, bytes_of(bytes.data, SEGMENT_CHECK_AT)))
-        return STATUS_CORRUPT;
-    struct reader r = reader_of(bytes_of(bytes.data, SEGMENT_HEADER_SIZE));
-    read_bytes(&r, sizeof segment_magic);
-    ret_header->version = read_u32(&r);
-    read_u32(&r);
-    ret_header->cluster = read_u64(&r);
-    ret_header->member = read_u64(&r);
-    ret_header->number = read_u64(&r);
-    ret_header->size = read_u64(&r);
-    ret_header->nonce = read_u64(&r);
     ret_header->seed = crc32c(0, bytes_of(bytes.data, SEGMENT_HEADER_SIZE));
     if (ret_header->version != SEGMENT_VERSION)
         return ret_header->version > SEGMENT_VERSION ? STATUS_UNSUPPORTED : STATUS_CORRUPT;

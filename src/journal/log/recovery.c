@@ -12,17 +12,6 @@
  * the configured size and is made in the background. */
 #define FIRST_SEGMENT_SIZE (1u << 20)
 
-enum file_kind {
-    FILE_SEGMENT,
-    FILE_UNFINISHED, /* a segment that was being made */
-    FILE_FLOOR,      /* its number is a slot; see trim.c */
-};
-
-struct file_number {
-    uint64_t number;
-    enum file_kind kind;
-};
-
 /* A segment on its way from the disk. */
 struct reading {
     uint64_t number;
@@ -36,43 +25,15 @@ struct recovery {
     journal_replay_fn replay;
     struct text *error;
     struct scan scan;
-    struct segment current;     /* being scanned */
-    struct buffer segments;     /* uint64_t each, in rising order */
-    struct buffer others;       /* of struct file_number */
+    struct segment current; /* being scanned */
+    struct listing files;
+    uint32_t files_seen;
     struct reading readings[2]; /* one is read while the one before it is scanned */
 };
 
-static enum status explain(struct recovery *recovery, const char *doing, const struct disk_job *job)
-{
-    text_add(recovery->error, doing);
-    text_add(recovery->error, ": ");
-    disk_explain(recovery->error, job);
-    return job->status;
-}
-
 static enum status run(struct recovery *recovery, const char *doing, struct disk_job *job)
 {
-    if (disk_run(recovery->journal->config.world, job) == STATUS_OK)
-        return STATUS_OK;
-    return explain(recovery, doing, job);
-}
-
-static const char *const suffixes[] = {LOG_SUFFIX, LOG_SUFFIX_NEW, LOG_SUFFIX_FLOOR};
-
-static void on_listed(void *owner, const char *name)
-{
-    struct recovery *recovery = owner;
-    struct journal *journal = recovery->journal;
-    struct file_number file = {.kind = FILE_SEGMENT};
-    while (!name_number(name, suffixes[file.kind], &file.number))
-        if (file.kind++ == FILE_FLOOR)
-            return;
-    if (file.kind == FILE_FLOOR && file.number > journal->floor)
-        journal->floor = file.number;
-    if (file.kind == FILE_SEGMENT)
-        buffer_append(&recovery->segments, bytes_of(&file.number, sizeof file.number));
-    else
-        buffer_append(&recovery->others, bytes_of(&file, sizeof file));
+    return disk_try(recovery->journal->config.world, job, doing, recovery->error);
 }
 
 static void on_record(void *owner, const struct scan_record *found)
@@ -88,12 +49,7 @@ static void on_record(void *owner, const struct scan_record *found)
         .slot = header->slot,
         .head = found->head,
     };
-    if (record.located)
-        positions_put(&journal->positions, header->slot,
-                      (struct position){found->segment, found->offset});
-    if (header->slot > recovery->current.slot_max)
-        recovery->current.slot_max = header->slot;
-    recovery->current.lsn_last = header->lsn;
+    journal_note(journal, &recovery->current, header, found->offset);
     if (found->entry.size > 0)
         record.entry = blob_copy(journal->config.mem, found->entry);
     recovery->replay(journal->config.owner, &record);
@@ -110,16 +66,20 @@ static void reading_reserve(struct recovery *recovery, struct reading *reading, 
     reading->capacity = size;
 }
 
-/* Opens a segment and begins to read it. What fails is told when it is its turn. */
-static void reading_begin(struct recovery *recovery, struct reading *reading, uint64_t number)
+/* Opens the next segment in the listing and begins to read it; false: there is none. What fails is
+ * told when it is its turn. */
+static bool reading_begin(struct recovery *recovery, struct reading *reading)
 {
     struct world *world = recovery->journal->config.world;
     struct disk_job *job = &reading->job;
-    reading->number = number;
     *job = (struct disk_job){.op = DISK_OPEN};
-    name_format(job->name, LOG_DIRECTORY, number, LOG_SUFFIX);
+    do {
+        if (recovery->files_seen == recovery->files.count)
+            return false;
+        name_copy(job->name, recovery->files.names[recovery->files_seen++]);
+    } while (!name_number(job->name, LOG_SUFFIX, &reading->number));
     if (disk_run(world, job) != STATUS_OK)
-        return;
+        return true;
     if (job->size > SEGMENT_SIZE_MAX)
         job->size = SEGMENT_HEADER_SIZE;
     reading_reserve(recovery, reading, job->size);
@@ -127,87 +87,68 @@ static void reading_begin(struct recovery *recovery, struct reading *reading, ui
     job->into = reading->image;
     job->direct = true;
     disk_ahead(world, job);
-}
-
-static enum status reading_end(struct recovery *recovery, struct reading *reading)
-{
-    struct disk_job *job = &reading->job;
-    if (job->op == DISK_OPEN)
-        return explain(recovery, "cannot open the log", job);
-    enum status status = run(recovery, "cannot read the log", job);
-    if (status != STATUS_OK)
-        disk_close_now(recovery->journal->config.world, job->file);
-    return status;
-}
-
-/* The segment behind one that was refused. */
-static void reading_drop(struct recovery *recovery, struct reading *reading)
-{
-    struct world *world = recovery->journal->config.world;
-    if (reading->job.op == DISK_OPEN)
-        return;
-    (void)!disk_run(world, &reading->job);
-    disk_close_now(world, reading->job.file);
+    return true;
 }
 
 static enum status recover_segment(struct recovery *recovery, const struct reading *reading)
 {
-    struct journal *journal = recovery->journal;
     const struct disk_job *job = &reading->job;
-    recovery->current =
-        (struct segment){.number = reading->number, .file = job->file, .size = job->size};
+    recovery->current = (struct segment){.number = reading->number,
+                                         .file = job->file,
+                                         .size = job->size,
+                                         .used = SEGMENT_RECORDS_AT};
     struct segment_header header = {0};
     enum status status = scan_segment(&recovery->scan, reading->number,
                                       bytes_of(reading->image, job->moved), &header);
-    if (status != STATUS_OK) {
-        disk_close_now(journal->config.world, job->file);
-        return status;
-    }
     recovery->current.seed = header.seed;
-    recovery->current.used = SEGMENT_RECORDS_AT;
-    journal_segment_add(journal, &recovery->current);
-    return STATUS_OK;
+    if (status == STATUS_OK)
+        journal_segment_add(recovery->journal, &recovery->current);
+    return status;
 }
 
 static enum status recover_segments(struct recovery *recovery)
 {
-    uint64_t count = recovery->segments.size / sizeof(uint64_t);
-    const uint8_t *numbers = recovery->segments.data;
-    if (count > 0)
-        reading_begin(recovery, &recovery->readings[0], load_u64(numbers));
-    enum status status = STATUS_OK;
-    for (uint64_t i = 0; i < count && status == STATUS_OK; i++) {
+    struct world *world = recovery->journal->config.world;
+    bool more = reading_begin(recovery, &recovery->readings[0]);
+    for (size_t i = 0; more; i++) {
+        struct reading *reading = &recovery->readings[i % 2];
         struct reading *next = &recovery->readings[(i + 1) % 2];
-        bool more = i + 1 < count;
-        status = reading_end(recovery, &recovery->readings[i % 2]);
-        if (status != STATUS_OK)
-            break;
-        if (more)
-            reading_begin(recovery, next, load_u64(numbers + (i + 1) * sizeof(uint64_t)));
-        status = recover_segment(recovery, &recovery->readings[i % 2]);
-        if (status != STATUS_OK && more)
-            reading_drop(recovery, next);
+        if (reading->job.op == DISK_OPEN)
+            return disk_explain(recovery->error, "cannot open the log:", &reading->job);
+        enum status status = run(recovery, "cannot read the log:", &reading->job);
+        more = status == STATUS_OK && reading_begin(recovery, next);
+        if (status == STATUS_OK)
+            status = recover_segment(recovery, reading);
+        if (status == STATUS_OK)
+            continue;
+        disk_close_now(world, reading->job.file);
+        if (more && next->job.op == DISK_READ) { /* begun, so it has to be awaited */
+            (void)!disk_run(world, &next->job);
+            disk_close_now(world, next->job.file);
+        }
+        return status;
     }
-    return status;
+    return STATUS_OK;
 }
 
 static enum status remove_now(struct recovery *recovery, uint64_t number, const char *suffix)
 {
     struct disk_job job = {.op = DISK_REMOVE};
     name_format(job.name, LOG_DIRECTORY, number, suffix);
-    return run(recovery, "cannot remove an unused file of the log", &job);
+    return run(recovery, "cannot remove an unused file of the log:", &job);
 }
 
 /* What is no use any more. */
 static enum status remove_others(struct recovery *recovery)
 {
     enum status status = STATUS_OK;
-    for (uint64_t at = 0; at < recovery->others.size && status == STATUS_OK;) {
-        struct file_number file;
-        memcpy(&file, recovery->others.data + at, sizeof file);
-        at += sizeof file;
-        if (file.kind == FILE_UNFINISHED || file.number != recovery->journal->floor)
-            status = remove_now(recovery, file.number, suffixes[file.kind]);
+    for (uint32_t i = 0; i < recovery->files.count && status == STATUS_OK; i++) {
+        const char *name = recovery->files.names[i];
+        uint64_t number;
+        if (name_number(name, LOG_SUFFIX_NEW, &number))
+            status = remove_now(recovery, number, LOG_SUFFIX_NEW);
+        else if (name_number(name, LOG_SUFFIX_FLOOR, &number) && number != recovery->journal->floor)
+            status = remove_now(recovery, number, LOG_SUFFIX_FLOOR);
     }
     return status;
 }
@@ -215,33 +156,23 @@ static enum status remove_others(struct recovery *recovery)
 /* What was promised about slots that were trimmed is kept by the snapshot alone. */
 static enum status check_floor(struct recovery *recovery)
 {
-    const struct journal *journal = recovery->journal;
-    if (journal->floor <= journal->config.snapshot_slot)
-        return STATUS_OK;
-    text_add(recovery->error, "the log was trimmed up to slot ");
-    text_u64(recovery->error, journal->floor);
-    text_add(recovery->error, ", but the newest snapshot that can be read ");
-    if (journal->config.snapshot_slot == 0) {
-        text_add(recovery->error, "is gone.");
-    } else {
-        text_add(recovery->error, "ends at slot ");
-        text_u64(recovery->error, journal->config.snapshot_slot);
-        text_add(recovery->error, ".");
-    }
-    text_add(recovery->error, scan_remedy);
-    return STATUS_CORRUPT;
-}
-
-static enum status recover_records(struct recovery *recovery)
-{
     struct journal *journal = recovery->journal;
-    scan_init(&recovery->scan, recovery, on_record, recovery->error);
-    recovery->scan.cluster = journal->config.cluster;
-    recovery->scan.member = journal->config.member;
-    enum status status = recover_segments(recovery);
-    if (status == STATUS_OK)
-        status = remove_others(recovery);
-    return status == STATUS_OK ? scan_finish(&recovery->scan) : status;
+    uint64_t floor;
+    for (uint32_t i = 0; i < recovery->files.count; i++)
+        if (name_number(recovery->files.names[i], LOG_SUFFIX_FLOOR, &floor))
+            journal->floor = max_u64(journal->floor, floor);
+    uint64_t snapshot = journal->config.snapshot_slot;
+    if (journal->floor <= snapshot)
+        return STATUS_OK;
+    text_print(recovery->error,
+               "the log was trimmed up to slot %" PRIu64
+               ", but the newest snapshot that can be read ",
+               journal->floor);
+    if (snapshot == 0)
+        text_add(recovery->error, "is gone." SCAN_REMEDY);
+    else
+        text_print(recovery->error, "ends at slot %" PRIu64 "." SCAN_REMEDY, snapshot);
+    return STATUS_CORRUPT;
 }
 
 /* Segments behind the end hold nothing, or a torn batch: they go, the last one first, so that the
@@ -257,9 +188,7 @@ static enum status remove_unused(struct recovery *recovery)
         if (status != STATUS_OK)
             return status;
         disk_close_now(journal->config.world, segment->file);
-        journal->stats.segments--;
-        journal->stats.disk_bytes -= segment->size;
-        journal->segments_count--;
+        journal_segment_drop(journal, journal_active(journal));
     }
     return STATUS_OK;
 }
@@ -280,7 +209,7 @@ static enum status write_tail(struct recovery *recovery)
                            .into = reading->image,
                            .size = size};
     name_format(job.name, LOG_DIRECTORY, segment->number, LOG_SUFFIX);
-    enum status status = run(recovery, "cannot read the log", &job);
+    enum status status = run(recovery, "cannot read the log:", &job);
     if (status != STATUS_OK)
         return status;
     uint64_t whole = scan->tail_offset - scan->tail_batch;
@@ -290,56 +219,46 @@ static enum status write_tail(struct recovery *recovery)
     job.parts = &part;
     job.parts_count = 1;
     job.sync = true;
-    return run(recovery, "cannot write the end of the log", &job);
+    return run(recovery, "cannot write the end of the log:", &job);
 }
 
 static enum status create_first(struct recovery *recovery)
 {
+    static const enum disk_op steps[] = {DISK_CREATE, DISK_WRITE, DISK_RENAME};
     struct journal *journal = recovery->journal;
-    uint64_t size = journal->config.segment_size;
-    if (size > FIRST_SEGMENT_SIZE)
-        size = FIRST_SEGMENT_SIZE;
-    uint8_t bytes[SEGMENT_HEADER_SIZE];
-    struct segment segment;
-    spare_header_fill(journal, 1, size, &segment, bytes);
-    struct disk_job job = {.op = DISK_CREATE, .size = size};
-    name_format(job.name, LOG_DIRECTORY, 1, LOG_SUFFIX_NEW);
-    name_format(job.to, LOG_DIRECTORY, 1, LOG_SUFFIX);
-    enum status status = run(recovery, "cannot create the log", &job);
-    if (status != STATUS_OK)
-        return status;
-    segment.file = job.file;
-    journal_segment_add(journal, &segment);
-    struct bytes part = bytes_of(bytes, sizeof bytes);
-    job.op = DISK_WRITE;
-    job.parts = &part;
-    job.parts_count = 1;
-    job.sync = true;
-    status = run(recovery, "cannot create the log", &job);
-    if (status != STATUS_OK)
-        return status;
-    job.op = DISK_RENAME;
-    return run(recovery, "cannot create the log", &job);
+    struct spare *spare = &journal->spare;
+    spare_plan(journal, 1, min_u64(journal->config.segment_size, FIRST_SEGMENT_SIZE));
+    for (size_t i = 0; i < COUNT_OF(steps); i++) {
+        spare->job.op = steps[i];
+        if (run(recovery, "cannot create the log:", &spare->job) != STATUS_OK)
+            return spare->job.status;
+        spare->segment.file = spare->job.file;
+        if (steps[i] == DISK_CREATE)
+            journal_segment_add(journal, &spare->segment);
+    }
+    return STATUS_OK;
 }
 
 static enum status recover(struct recovery *recovery)
 {
     struct journal *journal = recovery->journal;
-    struct disk_job job = {.op = DISK_MAKE_DIRECTORY};
-    name_copy(job.name, LOG_DIRECTORY);
-    enum status status = run(recovery, "cannot make the directory of the log", &job);
+    struct disk_job job = {.op = DISK_MAKE_DIRECTORY, .name = LOG_DIRECTORY};
+    enum status status = run(recovery, "cannot make the directory of the log:", &job);
     if (status == STATUS_OK)
-        status =
-            disk_list(journal->config.world, LOG_DIRECTORY, recovery, on_listed, recovery->error);
+        status = listing_read(&recovery->files, journal->config.world, recovery->error);
     if (status == STATUS_OK)
         status = check_floor(recovery);
     /* A segment or a floor that was named by a process that died: is its name on the disk? Before
      * anything is removed because of it. */
     job.op = DISK_SYNC_DIRECTORY;
     if (status == STATUS_OK)
-        status = run(recovery, "cannot sync the directory of the log", &job);
+        status = run(recovery, "cannot sync the directory of the log:", &job);
     if (status == STATUS_OK)
-        status = recover_records(recovery);
+        status = recover_segments(recovery);
+    if (status == STATUS_OK)
+        status = remove_others(recovery);
+    if (status == STATUS_OK)
+        status = scan_finish(&recovery->scan);
     if (status == STATUS_OK)
         status = remove_unused(recovery);
     if (status == STATUS_OK)
@@ -347,20 +266,48 @@ static enum status recover(struct recovery *recovery)
     return status;
 }
 
-enum status journal_recover(struct journal *journal, journal_replay_fn replay, struct text *error)
+/* The journal as the disk has it. NULL after a failure. */
+static enum status journal_recover(const struct journal_config *config, journal_replay_fn replay,
+                                   struct text *error, struct journal **ret_journal)
 {
+    struct journal *journal = mem_zero(config->mem, sizeof *journal);
+    journal->config = *config;
+    positions_init(&journal->positions, config->mem);
+    buffer_init(&journal->leaving, config->mem, SIZE_MAX);
     struct recovery recovery = {.journal = journal, .replay = replay, .error = error};
-    buffer_init(&recovery.segments, journal->config.mem, UINT32_MAX);
-    buffer_init(&recovery.others, journal->config.mem, UINT32_MAX);
+    recovery.files = (struct listing){.mem = config->mem, .directory = LOG_DIRECTORY};
+    scan_init(&recovery.scan, &recovery, on_record, error);
+    recovery.scan.cluster = config->cluster;
+    recovery.scan.member = config->member;
     enum status status = recover(&recovery);
     journal->lsn_last = recovery.scan.lsn_next - 1;
     journal->lsn_durable = journal->lsn_last;
     journal->chain = recovery.scan.chain;
-    buffer_release(&recovery.segments);
-    buffer_release(&recovery.others);
+    listing_release(&recovery.files);
     for (size_t i = 0; i < 2; i++)
-        disk_pages_free(journal->config.mem, recovery.readings[i].image,
-                        recovery.readings[i].capacity);
+        disk_pages_free(config->mem, recovery.readings[i].image, recovery.readings[i].capacity);
+    *ret_journal = status == STATUS_OK ? journal : NULL;
+    if (status != STATUS_OK)
+        journal_close(journal);
+    return status;
+}
+
+enum status journal_open(const struct journal_config *config, journal_replay_fn replay,
+                         struct text *error, struct journal **ret_journal)
+{
+    *ret_journal = NULL;
+    if (config->segment_size % SEGMENT_RECORDS_AT != 0 || config->segment_size > SEGMENT_SIZE_MAX ||
+        config->segment_size <= SEGMENT_RECORDS_AT ||
+        config->record_size_max > SEGMENT_SIZE_MAX / 2) {
+        text_add(error, "the size of log segments must be a multiple of 4096, from 8 KiB to 1 GiB, "
+                        "and that of records at most 512 MiB");
+        return STATUS_INVALID;
+    }
+    enum status status = journal_recover(config, replay, error, ret_journal);
+    if (status == STATUS_OK) {
+        (*ret_journal)->batch_first = (*ret_journal)->batch_last = batch_new(config->mem);
+        spare_prepare(*ret_journal);
+    }
     return status;
 }
 
@@ -374,42 +321,35 @@ enum status journal_create(struct world *world, struct mem *mem, uint64_t cluste
                            uint64_t segment_size, struct text *error)
 {
     bool used = false;
-    struct journal *journal = mem_zero(mem, sizeof *journal);
-    journal->config = (struct journal_config){
-        .world = world,
-        .mem = mem,
-        .cluster = cluster,
-        .member = member,
-        .segment_size = segment_size != 0 ? segment_size : FIRST_SEGMENT_SIZE,
-        .snapshot_slot = UINT64_MAX,
-        .owner = &used};
-    positions_init(&journal->positions, mem);
-    enum status status = journal_recover(journal, on_used, error);
+    struct journal *journal;
+    struct journal_config config = {.world = world,
+                                    .mem = mem,
+                                    .cluster = cluster,
+                                    .member = member,
+                                    .segment_size =
+                                        segment_size != 0 ? segment_size : FIRST_SEGMENT_SIZE,
+                                    .snapshot_slot = UINT64_MAX,
+                                    .owner = &used};
+    enum status status = journal_recover(&config, on_used, error, &journal);
     journal_close(journal);
     if (status != STATUS_OK || !used)
         return status;
-    text_add(error,
-             "the identity of this member is gone: there are records in its log, but there is "
-             "no file \"identity\" in its data directory; put it back, if there is a copy.");
-    text_add(error, scan_remedy);
+    text_add(
+        error,
+        "the identity of this member is gone: there are records in its log, but there is "
+        "no file \"identity\" in its data directory; put it back, if there is a copy." SCAN_REMEDY);
     return STATUS_CORRUPT;
-}
-
-static void on_expected(void *owner, const char *name)
-{
-    uint64_t number;
-    if (name_number(name, LOG_SUFFIX, &number))
-        *(bool *)owner = true;
 }
 
 enum status journal_expect(struct world *world, struct text *error)
 {
-    bool found = false;
-    enum status status = disk_list(world, LOG_DIRECTORY, &found, on_expected, error);
-    if (status != STATUS_OK || found)
+    struct listing files = {.mem = world->mem, .directory = LOG_DIRECTORY};
+    enum status status = listing_read(&files, world, error);
+    listing_keep(&files, LOG_SUFFIX);
+    listing_release(&files);
+    if (status != STATUS_OK || files.count > 0)
         return status;
     text_add(error, "the log of this member is gone: there is no \"" LOG_DIRECTORY
-                    "\" in its data directory, or nothing in it.");
-    text_add(error, scan_remedy);
+                    "\" in its data directory, or nothing in it." SCAN_REMEDY);
     return STATUS_CORRUPT;
 }

@@ -6,12 +6,6 @@
 
 #include "journal/files.h"
 
-const char scan_remedy[] =
-    " What this member promised there can no longer be read. Where others of its cluster know it, "
-    "a "
-    "member begins anew by itself and learns everything from them; one that is alone needs a copy "
-    "of its data directory from before the damage.";
-
 void scan_init(struct scan *scan, void *owner,
                void (*on_record)(void *owner, const struct scan_record *record), struct text *error)
 {
@@ -21,18 +15,14 @@ void scan_init(struct scan *scan, void *owner,
 static void explain_place(struct scan *scan, uint64_t segment, uint64_t offset)
 {
     char name[DISK_NAME_MAX];
-    name_format(name, "log", segment, ".log");
-    text_add(scan->error, name);
-    text_add(scan->error, ", byte ");
-    text_u64(scan->error, offset);
+    name_format(name, LOG_DIRECTORY, segment, LOG_SUFFIX);
+    text_print(scan->error, "%s, byte %" PRIu64, name, offset);
 }
 
 static enum status refuse(struct scan *scan, enum status status, uint64_t segment, const char *why)
 {
     explain_place(scan, segment, 0);
-    text_add(scan->error, ": ");
-    text_add(scan->error, why);
-    text_add(scan->error, status == STATUS_CORRUPT ? scan_remedy : "");
+    text_print(scan->error, ": %s%s", why, status == STATUS_CORRUPT ? SCAN_REMEDY : "");
     return status;
 }
 
@@ -125,18 +115,18 @@ static void batch_deliver(struct scan *scan, struct bytes image, uint32_t seed, 
     scan->batches++;
 }
 
+static bool sector_is_zero(struct bytes image, uint64_t at)
+{
+    return is_zero(image.data + at, min_u64(image.size - at, SECTOR_SIZE));
+}
+
 /* Where the last sector with anything in it ends; at least `from`. */
 static uint64_t nonzero_end(struct bytes image, uint64_t from)
 {
     uint64_t end = record_align(image.size, SECTOR_SIZE);
-    while (end > from) {
-        uint64_t begin = end - SECTOR_SIZE;
-        uint64_t size = image.size - begin < SECTOR_SIZE ? image.size - begin : SECTOR_SIZE;
-        if (!is_zero(image.data + begin, size))
-            return end;
-        end = begin;
-    }
-    return from;
+    while (end > from && sector_is_zero(image, end - SECTOR_SIZE))
+        end -= SECTOR_SIZE;
+    return max_u64(end, from);
 }
 
 /* May this record stand here although the batch that begins at `from` is torn? Only as a part of
@@ -178,12 +168,9 @@ static enum scan_end judge_end(struct bytes image, uint32_t seed, uint64_t offse
         return SCAN_END_CLEAN;
     struct found found;
     (void)record_whole(image, seed, bad, &found);
-    uint64_t end = found.header_whole ? found.end : bad + RECORD_HEADER_SIZE;
-    if (end > image.size)
-        end = image.size;
+    uint64_t end = min_u64(found.header_whole ? found.end : bad + RECORD_HEADER_SIZE, image.size);
     for (uint64_t at = bad / SECTOR_SIZE * SECTOR_SIZE; at < end; at += SECTOR_SIZE) {
-        uint64_t size = image.size - at < SECTOR_SIZE ? image.size - at : SECTOR_SIZE;
-        if (is_zero(image.data + at, size))
+        if (sector_is_zero(image, at))
             return SCAN_END_TORN;
     }
     return SCAN_END_DAMAGED;
@@ -293,15 +280,12 @@ enum status scan_finish(struct scan *scan)
                               ? " is missing, here or at the start of the next segment"
                               : " or one written together with it is damaged");
     if (scan->later_segment != 0) {
-        text_add(scan->error, ", but record ");
-        text_u64(scan->error, scan->later_lsn);
-        text_add(scan->error, " behind it is intact (");
+        text_print(scan->error, ", but record %" PRIu64 " behind it is intact (", scan->later_lsn);
         explain_place(scan, scan->later_segment, scan->later_offset);
         text_add(scan->error, ")");
     } else {
         text_add(scan->error, ", and not by a power cut");
     }
-    text_add(scan->error, ".");
-    text_add(scan->error, scan_remedy);
+    text_add(scan->error, "." SCAN_REMEDY);
     return STATUS_CORRUPT;
 }

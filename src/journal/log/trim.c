@@ -7,105 +7,68 @@
  * and its floor are durable, and the first that fails is the last, or is tried again. */
 #include "journal/log/log.h"
 
-static void removal_start(struct journal *journal);
+static void on_step(struct disk_job *job);
 
-static void removal_end(struct removal *removal)
+static const struct segment *first_leaving(const struct journal *journal)
 {
-    struct journal *journal = removal->journal;
-    ensure(journal->removals == removal); /* one after the other */
-    journal->removals = removal->next;
-    if (journal->removals == NULL)
-        journal->removals_end = &journal->removals;
-    mem_free(journal->config.mem, removal, sizeof *removal);
-    removal_start(journal);
+    ensure(journal->leaving.size > 0);
+    return (const void *)journal->leaving.data;
+}
+
+/* Removes the first segment that waits, if the floor, which is durable, covers it. */
+static void removal_start(struct journal *journal)
+{
+    if (journal->leaving.size == 0 || journal->trim_stuck)
+        return;
+    const struct segment *segment = first_leaving(journal);
+    struct disk_job *job = &journal->trim_job;
+    *job = (struct disk_job){.owner = journal};
+    journal->trim_waits = false;
+    if (segment->slot_max <= journal->floor) {
+        name_format(job->name, LOG_DIRECTORY, segment->number, LOG_SUFFIX);
+        disk_start(journal->config.world, job, DISK_REMOVE, on_step);
+    } else {
+        name_format(job->name, LOG_DIRECTORY, segment->slot_max, LOG_SUFFIX_FLOOR);
+        disk_start(journal->config.world, job, DISK_CREATE, on_step);
+    }
 }
 
 /* A full disk is no reason to give up what makes room on it: the removal stays the first. */
-static void removal_fail(struct removal *removal, const char *doing)
+static void removal_fail(struct journal *journal, const struct disk_job *job)
 {
-    struct journal *journal = removal->journal;
-    if (removal->job.status == STATUS_NO_SPACE && removal->job.op != DISK_SYNC_DIRECTORY) {
-        journal->trim_waits = true;
-        return;
+    journal->trim_waits = job->status == STATUS_NO_SPACE && job->op != DISK_SYNC_DIRECTORY;
+    journal->trim_stuck = !journal->trim_waits;
+    const char *doing = job->op == DISK_CREATE   ? "the log is not trimmed any more: cannot make"
+                        : job->op == DISK_REMOVE ? "the log is not trimmed any more: cannot remove"
+                                                 : "the log is not trimmed any more: cannot sync";
+    if (journal->trim_stuck)
+        disk_warn(journal->config.world, doing, job);
+}
+
+static void on_step(struct disk_job *job)
+{
+    struct journal *journal = job->owner;
+    const struct journal_config *config = &journal->config;
+    /* An attempt that found the disk full may have left a floor: it says no more than its name. */
+    bool left = job->op == DISK_CREATE && job->status == STATUS_EXISTS;
+    if (job->status != STATUS_OK && !left) {
+        removal_fail(journal, job);
+    } else if (job->op == DISK_CREATE) {
+        if (!left)
+            disk_close_later(config->world, config->mem, job->file);
+        name_copy(job->name, LOG_DIRECTORY);
+        disk_start(config->world, job, DISK_SYNC_DIRECTORY, on_step);
+    } else if (job->op == DISK_SYNC_DIRECTORY) {
+        name_format(job->name, LOG_DIRECTORY, journal->floor, LOG_SUFFIX_FLOOR);
+        if (journal->floor > 0)
+            disk_remove_later(config->world, config->mem, job->name);
+        ensure(first_leaving(journal)->slot_max > journal->floor);
+        journal->floor = first_leaving(journal)->slot_max;
+        removal_start(journal);
+    } else {
+        buffer_consume(&journal->leaving, sizeof(struct segment));
+        removal_start(journal);
     }
-    char line[256];
-    struct text text = text_of(line, sizeof line);
-    text_add(&text, "the log is not trimmed any more: ");
-    text_add(&text, doing);
-    disk_explain(&text, &removal->job);
-    journal->config.world->ops->log(journal->config.world, LOG_WARN, line, "");
-    journal->trim_stuck = true;
-    removal_end(removal);
-}
-
-static void submit(struct removal *removal, enum disk_op op, void (*done)(struct disk_job *job))
-{
-    struct world *world = removal->journal->config.world;
-    removal->job.op = op;
-    removal->job.done = done;
-    removal->job.owner = removal;
-    world->ops->disk_submit(world, DISK_QUEUE_BULK, &removal->job);
-}
-
-static void on_removed(struct disk_job *job)
-{
-    struct removal *removal = job->owner;
-    if (job->status != STATUS_OK)
-        removal_fail(removal, "cannot remove ");
-    else
-        removal_end(removal);
-}
-
-static void remove_segment(struct removal *removal)
-{
-    ensure(removal->slot_max <= removal->journal->floor); /* which is durable */
-    name_format(removal->job.name, LOG_DIRECTORY, removal->number, LOG_SUFFIX);
-    submit(removal, DISK_REMOVE, on_removed);
-}
-
-static void on_floor_synced(struct disk_job *job)
-{
-    struct removal *removal = job->owner;
-    struct journal *journal = removal->journal;
-    if (job->status != STATUS_OK) {
-        removal_fail(removal, "cannot sync ");
-        return;
-    }
-    char name[DISK_NAME_MAX];
-    name_format(name, LOG_DIRECTORY, journal->floor, LOG_SUFFIX_FLOOR);
-    if (journal->floor > 0)
-        disk_remove_later(journal->config.world, journal->config.mem, name);
-    ensure(removal->slot_max > journal->floor);
-    journal->floor = removal->slot_max;
-    remove_segment(removal);
-}
-
-static void on_floor_made(struct disk_job *job)
-{
-    struct removal *removal = job->owner;
-    /* An attempt that found the disk full may have left it: it says no more than its name. */
-    if (job->status != STATUS_OK && job->status != STATUS_EXISTS) {
-        removal_fail(removal, "cannot make ");
-        return;
-    }
-    if (job->status == STATUS_OK)
-        disk_close_later(removal->journal->config.world, removal->journal->config.mem,
-                         DISK_QUEUE_BULK, job->file);
-    name_copy(job->name, LOG_DIRECTORY);
-    submit(removal, DISK_SYNC_DIRECTORY, on_floor_synced);
-}
-
-static void removal_start(struct journal *journal)
-{
-    struct removal *removal = journal->removals;
-    if (removal == NULL || journal->trim_stuck)
-        return;
-    if (removal->slot_max <= journal->floor) {
-        remove_segment(removal);
-        return;
-    }
-    name_format(removal->job.name, LOG_DIRECTORY, removal->slot_max, LOG_SUFFIX_FLOOR);
-    submit(removal, DISK_CREATE, on_floor_made);
 }
 
 static void remove_first(struct journal *journal)
@@ -115,18 +78,10 @@ static void remove_first(struct journal *journal)
     ensure(segment->lsn_last < journal->lsn_durable);
     positions_forget(&journal->positions, segment->number);
     /* Behind any read of it that is under way on the same queue. */
-    disk_close_later(journal->config.world, journal->config.mem, DISK_QUEUE_BULK, segment->file);
-    struct removal *removal = mem_zero(journal->config.mem, sizeof *removal);
-    removal->journal = journal;
-    removal->number = segment->number;
-    removal->slot_max = segment->slot_max;
-    bool idle = journal->removals == NULL;
-    *journal->removals_end = removal;
-    journal->removals_end = &removal->next;
-    journal->stats.segments--;
-    journal->stats.disk_bytes -= segment->size;
-    journal->segments_count--;
-    memmove(segment, segment + 1, journal->segments_count * sizeof *segment);
+    disk_close_later(journal->config.world, journal->config.mem, segment->file);
+    bool idle = journal->leaving.size == 0;
+    buffer_append(&journal->leaving, bytes_of(segment, sizeof *segment));
+    journal_segment_drop(journal, segment);
     if (idle)
         removal_start(journal);
 }
@@ -144,17 +99,18 @@ static bool first_may_go(const struct journal *journal, uint64_t slot, uint64_t 
            segment->lsn_last < journal->lsn_durable && left >= keep_bytes;
 }
 
-void trim_go_on(struct journal *journal)
+void journal_try_again(struct journal *journal)
 {
-    if (!journal->trim_waits)
-        return;
-    journal->trim_waits = false;
-    removal_start(journal);
+    if (journal->trim_waits)
+        removal_start(journal);
+    if (journal->stats.full)
+        spare_prepare(journal);
 }
 
 void journal_trim(struct journal *journal, uint64_t slot, uint64_t lsn_keep, uint64_t keep_bytes)
 {
-    trim_go_on(journal);
+    if (journal->trim_waits)
+        removal_start(journal);
     while (first_may_go(journal, slot, lsn_keep, keep_bytes)) {
         remove_first(journal);
         spare_prepare(journal); /* there may be space for it now */

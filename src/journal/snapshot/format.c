@@ -3,21 +3,27 @@
  * Invariant: nothing is handed out of a block whose check does not hold. */
 #include "journal/format.h"
 
-static const uint8_t header_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'S', 'N', 'P'};
-static const uint8_t footer_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'E', 'N', 'D'};
+#include "base/codec.h"
+
+/* Zeros follow, and then the check. */
+static void code_header(struct codec *c, uint32_t *version, struct snapshot_header *header)
+{
+    code_magic(c, "SYNODSNP");
+    code_u32(c, version);
+    code_u32(c, &header->era);
+    code_u64(c, &header->cluster);
+    code_u64(c, &header->slot);
+    code_u8(c, &header->mark.size);
+    for (size_t i = 0; i < min_u64(header->mark.size, SNAPSHOT_MARK_MAX); i++)
+        code_u8(c, &header->mark.data[i]);
+}
 
 void snapshot_header_encode(const struct snapshot_header *header, uint8_t *at,
                             struct snapshot_sums *sums)
 {
-    memset(at, 0, SNAPSHOT_HEADER_SIZE);
-    struct writer w = writer_of(at, SNAPSHOT_HEADER_SIZE);
-    write_bytes(&w, bytes_of(header_magic, sizeof header_magic));
-    write_u32(&w, SNAPSHOT_VERSION);
-    write_u32(&w, header->era);
-    write_u64(&w, header->cluster);
-    write_u64(&w, header->slot);
-    write_u8(&w, header->mark.size);
-    write_bytes(&w, bytes_of(header->mark.data, header->mark.size));
+    struct snapshot_header copy = *header;
+    struct buffer out = buffer_over(memset(at, 0, SNAPSHOT_HEADER_SIZE), SNAPSHOT_HEADER_SIZE);
+    code_header(&(struct codec){.out = &out}, &(uint32_t){SNAPSHOT_VERSION}, &copy);
     uint32_t check = crc32c(0, bytes_of(at, SNAPSHOT_HEADER_SIZE - 4));
     store_u32(at + SNAPSHOT_HEADER_SIZE - 4, check);
     *sums = (struct snapshot_sums){.chain = check};
@@ -39,31 +45,26 @@ void snapshot_block_encode(struct bytes content, uint8_t *at, struct snapshot_su
 
 void snapshot_footer_encode(uint8_t *at, const struct snapshot_sums *sums)
 {
-    struct writer w = writer_of(at, SNAPSHOT_FOOTER_SIZE);
-    write_u32(&w, 0); /* where a block would have its size */
-    write_bytes(&w, bytes_of(footer_magic, sizeof footer_magic));
-    write_u64(&w, sums->blocks);
-    write_u64(&w, sums->bytes);
-    write_u32(&w, crc32c(sums->chain, bytes_of(at, SNAPSHOT_FOOTER_SIZE - 4)));
+    struct buffer out = buffer_over(at, SNAPSHOT_FOOTER_SIZE);
+    buffer_u32(&out, 0); /* where a block would have its size */
+    buffer_text(&out, "SYNODEND");
+    buffer_u64(&out, sums->blocks);
+    buffer_u64(&out, sums->bytes);
+    buffer_u32(&out, crc32c(sums->chain, bytes_of(at, SNAPSHOT_FOOTER_SIZE - 4)));
 }
 
 static enum status take_header(struct snapshot_check *check, const uint8_t *at)
 {
-    if (memcmp(at, header_magic, sizeof header_magic) != 0)
-        return STATUS_CORRUPT;
+    uint32_t version;
+    struct codec c = {.in = reader_of(bytes_of(at, SNAPSHOT_HEADER_SIZE))};
+    code_header(&c, &version, &check->header);
     uint32_t sum = crc32c(0, bytes_of(at, SNAPSHOT_HEADER_SIZE - 4));
-    if (load_u32(at + SNAPSHOT_HEADER_SIZE - 4) != sum)
+    if (c.in.failed || load_u32(at + SNAPSHOT_HEADER_SIZE - 4) != sum || version == 0)
         return STATUS_CORRUPT;
-    uint32_t version = load_u32(at + 8);
-    if (version == 0 || version > SNAPSHOT_VERSION)
-        return version == 0 ? STATUS_CORRUPT : STATUS_UNSUPPORTED;
-    if (at[32] > SNAPSHOT_MARK_MAX)
+    if (version > SNAPSHOT_VERSION)
+        return STATUS_UNSUPPORTED;
+    if (check->header.mark.size > SNAPSHOT_MARK_MAX)
         return STATUS_CORRUPT;
-    check->header.era = load_u32(at + 12);
-    check->header.cluster = load_u64(at + 16);
-    check->header.slot = load_u64(at + 24);
-    check->header.mark.size = at[32];
-    memcpy(check->header.mark.data, at + 33, SNAPSHOT_MARK_MAX);
     check->sums = (struct snapshot_sums){.chain = sum};
     check->expected = SNAPSHOT_PART_BLOCK;
     return STATUS_OK;

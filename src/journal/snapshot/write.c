@@ -1,5 +1,5 @@
-/* Writing a snapshot: slices come from the owner one at a time, go out as checked blocks, and the
- * file gets its name when all of it is on the disk.
+/* Making the file of a snapshot: of slices from the owner, or of the bytes that a peer sends.
+ * Either is a draft, which gets its name when all of it is on the disk.
  *
  * Invariant: one job at a time, in the order remove, create, write..., sync, close, rename.
  */
@@ -11,195 +11,186 @@
 #define SYNC_EVERY (8u << 20)
 #define BLOCKS_MAX (DISK_PARTS_MAX / 2 - 2)
 
-struct snapshot_writer {
+struct draft {
     struct snapshot_config config;
+    uint64_t slot;
+    const char *suffix;
+    void (*advance)(struct draft *draft); /* it was created, or a job on its content is done */
+    void (*over)(struct draft *draft);    /* after draft_end */
+    enum status status;
+    bool opened;
+    uint64_t size;       /* with the write that is under way */
+    struct disk_job job; /* keeps name and file from one to the next */
+};
+
+/* The first failure is the one that counts. */
+static void draft_note(struct draft *draft, enum status status)
+{
+    if (draft->status == STATUS_OK)
+        draft->status = status;
+}
+
+static void draft_submit(struct draft *draft, enum disk_op op, void (*done)(struct disk_job *job))
+{
+    disk_start(draft->config.world, &draft->job, op, done);
+}
+
+static void on_done(struct disk_job *job)
+{
+    struct draft *draft = job->owner;
+    draft->opened |= job->op == DISK_CREATE && job->status == STATUS_OK;
+    draft_note(draft, job->status);
+    draft->advance(draft);
+}
+
+static void on_cleared(struct disk_job *job)
+{
+    draft_submit(job->owner, DISK_CREATE, on_done);
+}
+
+static void on_directory(struct disk_job *job)
+{
+    struct draft *draft = job->owner;
+    name_format(job->name, SNAPSHOT_DIRECTORY, draft->slot, draft->suffix);
+    draft_submit(draft, DISK_REMOVE, on_cleared);
+}
+
+static void draft_begin(struct draft *draft, const struct snapshot_config *config, uint64_t slot,
+                        const char *suffix)
+{
+    draft->config = *config;
+    draft->slot = slot;
+    draft->suffix = suffix;
+    draft->job = (struct disk_job){.name = SNAPSHOT_DIRECTORY, .owner = draft};
+    draft_submit(draft, DISK_MAKE_DIRECTORY, on_directory);
+}
+
+static void draft_append(struct draft *draft, struct bytes *parts, uint32_t count, bool sync)
+{
+    struct disk_job *job = &draft->job;
+    job->offset = draft->size;
+    job->parts = parts;
+    job->parts_count = count;
+    for (uint32_t i = 0; i < count; i++)
+        draft->size += parts[i].size;
+    job->sync = sync || draft->size / SYNC_EVERY != job->offset / SYNC_EVERY;
+    draft_submit(draft, DISK_WRITE, on_done);
+}
+
+static void on_over(struct disk_job *job)
+{
+    struct draft *draft = job->owner;
+    draft_note(draft, job->status);
+    draft->over(draft);
+}
+
+static void on_closed(struct disk_job *job)
+{
+    struct draft *draft = job->owner;
+    name_format(job->to, SNAPSHOT_DIRECTORY, draft->slot, SNAPSHOT_SUFFIX);
+    draft_submit(draft, draft->status == STATUS_OK ? DISK_RENAME : DISK_REMOVE, on_over);
+}
+
+/* Publishes it if nothing has failed: then it is synced. Otherwise removes it. */
+static void draft_end(struct draft *draft, enum status status)
+{
+    draft_note(draft, status);
+    if (draft->opened)
+        draft_submit(draft, DISK_CLOSE, on_closed);
+    else
+        draft->over(draft);
+}
+
+/* --- Writing: slices come one at a time, and go out as checked blocks ------------------------- */
+
+struct snapshot_writer {
+    struct draft draft;
     struct snapshot_header header;
     void *owner;
-    bool (*produce)(void *owner, struct buffer *slice);
+    snapshot_produce_fn produce;
     void (*done)(void *owner, enum status status, uint64_t size);
 
     struct snapshot_sums sums;
     struct buffer slice;
-    size_t taken; /* of the slice */
+    struct bytes left; /* of the slice */
     bool more;
     bool ended; /* the footer is written or being written */
     bool cancelled;
     bool held;
     bool waiting; /* to be let go: no job is under way */
-    uint64_t offset;
-    enum status status;
-    struct disk_job job;
     struct bytes parts[DISK_PARTS_MAX];
     uint8_t edge[SNAPSHOT_HEADER_SIZE]; /* header or footer */
     uint8_t heads[BLOCKS_MAX][SNAPSHOT_BLOCK_HEADER_SIZE];
 };
 
-static void submit(struct snapshot_writer *writer, enum disk_op op, const char *suffix,
-                   void (*done)(struct disk_job *job))
+static void writer_over(struct draft *draft)
 {
-    struct disk_job *job = &writer->job;
-    job->op = op;
-    job->done = done;
-    job->owner = writer;
-    if (suffix != NULL)
-        name_format(job->name, SNAPSHOT_DIRECTORY, writer->header.slot, suffix);
-    struct world *world = writer->config.world;
-    world->ops->disk_submit(world, DISK_QUEUE_BULK, job);
-}
-
-static void finish(struct snapshot_writer *writer)
-{
-    writer->done(writer->owner, writer->status, writer->offset);
+    struct snapshot_writer *writer = container_of(draft, struct snapshot_writer, draft);
+    if (draft->status != STATUS_OK && draft->job.op != DISK_REMOVE) {
+        draft_submit(draft, DISK_REMOVE, on_over); /* what creating or naming it has left */
+        return;
+    }
+    writer->done(writer->owner, draft->status, draft->size);
     buffer_release(&writer->slice);
-    mem_free(writer->config.mem, writer, sizeof *writer);
-}
-
-static void on_removed(struct disk_job *job)
-{
-    finish(job->owner);
-}
-
-static void on_named(struct disk_job *job)
-{
-    struct snapshot_writer *writer = job->owner;
-    writer->status = job->status;
-    if (job->status == STATUS_OK)
-        finish(writer);
-    else
-        submit(writer, DISK_REMOVE, SNAPSHOT_SUFFIX_WRITING, on_removed);
-}
-
-static void on_closed(struct disk_job *job)
-{
-    struct snapshot_writer *writer = job->owner;
-    if (writer->status != STATUS_OK) {
-        submit(writer, DISK_REMOVE, SNAPSHOT_SUFFIX_WRITING, on_removed);
-        return;
-    }
-    ensure(writer->ended && writer->taken == writer->slice.size);
-    name_format(job->to, SNAPSHOT_DIRECTORY, writer->header.slot, SNAPSHOT_SUFFIX);
-    submit(writer, DISK_RENAME, SNAPSHOT_SUFFIX_WRITING, on_named);
-}
-
-static void give_up(struct snapshot_writer *writer, enum status status)
-{
-    writer->status = status;
-    submit(writer, DISK_CLOSE, NULL, on_closed);
-}
-
-/* Cuts the slice into blocks, as many as one write takes. */
-static uint32_t add_blocks(struct snapshot_writer *writer)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < BLOCKS_MAX && writer->taken < writer->slice.size; i++) {
-        size_t size = writer->slice.size - writer->taken;
-        size = size < SNAPSHOT_BLOCK_MAX ? size : SNAPSHOT_BLOCK_MAX;
-        struct bytes content = bytes_of(writer->slice.data + writer->taken, size);
-        snapshot_block_encode(content, writer->heads[i], &writer->sums);
-        writer->parts[count++] = bytes_of(writer->heads[i], SNAPSHOT_BLOCK_HEADER_SIZE);
-        writer->parts[count++] = content;
-        writer->taken += size;
-    }
-    return count;
-}
-
-static void write_next(struct snapshot_writer *writer);
-
-static void on_written(struct disk_job *job)
-{
-    struct snapshot_writer *writer = job->owner;
-    if (job->status != STATUS_OK) {
-        give_up(writer, job->status);
-        return;
-    }
-    if (writer->ended)
-        submit(writer, DISK_CLOSE, NULL, on_closed);
-    else
-        write_next(writer);
+    mem_free(draft->config.mem, writer, sizeof *writer);
 }
 
 /* Asks for the next slice when the last one is used up; false when it grew out of bounds. */
 static bool next_slice(struct snapshot_writer *writer)
 {
-    while (writer->taken == writer->slice.size && writer->more && !writer->slice.failed) {
+    while (writer->left.size == 0 && writer->more && !writer->slice.failed) {
         buffer_clear(&writer->slice);
-        writer->taken = 0;
         writer->more = writer->produce(writer->owner, &writer->slice);
+        writer->left = buffer_bytes(&writer->slice);
     }
     return !writer->slice.failed;
 }
 
-static uint32_t next_parts(struct snapshot_writer *writer)
+/* Cuts the slice into blocks, as many as one write takes. */
+static void write_blocks(struct snapshot_writer *writer)
 {
-    if (writer->offset == 0) {
-        snapshot_header_encode(&writer->header, writer->edge, &writer->sums);
-        writer->parts[0] = bytes_of(writer->edge, SNAPSHOT_HEADER_SIZE);
-        return 1;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < BLOCKS_MAX && writer->left.size > 0; i++) {
+        struct bytes content = bytes_take(&writer->left, SNAPSHOT_BLOCK_MAX);
+        snapshot_block_encode(content, writer->heads[i], &writer->sums);
+        writer->parts[count++] = bytes_of(writer->heads[i], SNAPSHOT_BLOCK_HEADER_SIZE);
+        writer->parts[count++] = content;
     }
-    uint32_t count = add_blocks(writer);
-    if (writer->taken == writer->slice.size && !writer->more) {
+    writer->ended = writer->left.size == 0 && !writer->more;
+    if (writer->ended) {
         snapshot_footer_encode(writer->edge, &writer->sums);
         writer->parts[count++] = bytes_of(writer->edge, SNAPSHOT_FOOTER_SIZE);
-        writer->ended = true;
     }
-    return count;
+    draft_append(&writer->draft, writer->parts, count, writer->ended);
 }
 
-static void write_next(struct snapshot_writer *writer)
+static void writer_advance(struct draft *draft)
 {
-    if (writer->cancelled) {
-        give_up(writer, STATUS_STOPPED);
-        return;
-    }
-    bool wants = writer->offset > 0 && writer->taken == writer->slice.size && writer->more;
-    if (writer->held && wants) {
+    struct snapshot_writer *writer = container_of(draft, struct snapshot_writer, draft);
+    ensure(!writer->ended || writer->left.size == 0);
+    writer->waiting = false;
+    if (draft->status != STATUS_OK || writer->ended || writer->cancelled) {
+        draft_end(draft, writer->ended ? STATUS_OK : STATUS_STOPPED);
+    } else if (draft->size == 0) {
+        snapshot_header_encode(&writer->header, writer->edge, &writer->sums);
+        writer->parts[0] = bytes_of(writer->edge, SNAPSHOT_HEADER_SIZE);
+        draft_append(draft, writer->parts, 1, false);
+    } else if (writer->held && writer->left.size == 0 && writer->more) {
         writer->waiting = true;
-        return;
+    } else if (next_slice(writer)) {
+        write_blocks(writer);
+    } else {
+        draft_end(draft, STATUS_TOO_LARGE);
     }
-    if (writer->offset > 0 && !next_slice(writer)) {
-        give_up(writer, STATUS_TOO_LARGE);
-        return;
-    }
-    struct disk_job *job = &writer->job;
-    job->offset = writer->offset;
-    job->parts = writer->parts;
-    job->parts_count = next_parts(writer);
-    for (uint32_t i = 0; i < job->parts_count; i++)
-        writer->offset += writer->parts[i].size;
-    job->sync = writer->ended || writer->offset / SYNC_EVERY != job->offset / SYNC_EVERY;
-    submit(writer, DISK_WRITE, NULL, on_written);
-}
-
-static void on_created(struct disk_job *job)
-{
-    struct snapshot_writer *writer = job->owner;
-    if (job->status != STATUS_OK) {
-        writer->status = job->status;
-        submit(writer, DISK_REMOVE, SNAPSHOT_SUFFIX_WRITING, on_removed);
-        return;
-    }
-    write_next(writer);
-}
-
-static void on_cleared(struct disk_job *job)
-{
-    struct snapshot_writer *writer = job->owner;
-    job->size = 0;
-    submit(writer, DISK_CREATE, SNAPSHOT_SUFFIX_WRITING, on_created);
-}
-
-static void on_directory(struct disk_job *job)
-{
-    submit(job->owner, DISK_REMOVE, SNAPSHOT_SUFFIX_WRITING, on_cleared);
 }
 
 struct snapshot_writer *snapshot_write(const struct snapshot_config *config,
                                        const struct snapshot_header *header, void *owner,
-                                       bool (*produce)(void *owner, struct buffer *slice),
+                                       snapshot_produce_fn produce,
                                        void (*done)(void *owner, enum status status, uint64_t size))
 {
     struct snapshot_writer *writer = mem_zero(config->mem, sizeof *writer);
-    writer->config = *config;
+    writer->draft = (struct draft){.advance = writer_advance, .over = writer_over};
     writer->header = *header;
     writer->header.cluster = config->cluster;
     writer->owner = owner;
@@ -207,28 +198,145 @@ struct snapshot_writer *snapshot_write(const struct snapshot_config *config,
     writer->done = done;
     writer->more = true;
     buffer_init(&writer->slice, config->mem, SLICE_MAX);
-    name_copy(writer->job.name, SNAPSHOT_DIRECTORY);
-    submit(writer, DISK_MAKE_DIRECTORY, NULL, on_directory);
+    draft_begin(&writer->draft, config, header->slot, SNAPSHOT_SUFFIX_WRITING);
     return writer;
-}
-
-static void writer_go_on(struct snapshot_writer *writer)
-{
-    if (!writer->waiting)
-        return;
-    writer->waiting = false;
-    write_next(writer);
 }
 
 void snapshot_write_hold(struct snapshot_writer *writer, bool hold)
 {
     writer->held = hold;
-    if (!hold)
-        writer_go_on(writer);
+    if (!hold && writer->waiting)
+        writer_advance(&writer->draft);
 }
 
 void snapshot_write_cancel(struct snapshot_writer *writer)
 {
     writer->cancelled = true;
-    writer_go_on(writer);
+    if (writer->waiting)
+        writer_advance(&writer->draft);
+}
+
+/* --- Receiving ------------------------------------------------------------------------------- */
+
+/* Bytes are written as they come, and believed for nothing but their place in the file. At the end
+ * the file is read back through all of its checks. */
+struct snapshot_receiver {
+    struct draft draft;
+    uint64_t size;
+    uint64_t received;
+    struct buffer filling; /* came while a write is under way */
+    struct buffer writing;
+    struct bytes part;
+    bool idle;   /* no job is under way */
+    bool ending; /* no more bytes come */
+    bool synced; /* or being synced */
+    struct snapshot_stream stream;
+    snapshot_received_fn done; /* NULL: cancelled */
+};
+
+static void receiver_over(struct draft *draft)
+{
+    struct snapshot_receiver *receiver = container_of(draft, struct snapshot_receiver, draft);
+    struct snapshot_info info = snapshot_stream_end(&receiver->stream);
+    if (receiver->done != NULL)
+        receiver->done(receiver->stream.owner, draft->status, &info);
+    buffer_release(&receiver->filling);
+    buffer_release(&receiver->writing);
+    mem_free(draft->config.mem, receiver, sizeof *receiver);
+}
+
+static void receiver_advance(struct draft *draft)
+{
+    struct snapshot_receiver *receiver = container_of(draft, struct snapshot_receiver, draft);
+    struct snapshot_stream *stream = &receiver->stream;
+    ensure(draft->size <= receiver->received);
+    receiver->idle = false;
+    buffer_clear(&receiver->writing);
+    if (draft->status == STATUS_OK && draft->job.op == DISK_READ) {
+        struct bytes piece = snapshot_stream_arrived(stream, &draft->job);
+        draft_note(draft, snapshot_stream_take(stream, piece));
+    }
+    if (draft->status == STATUS_OK && receiver->filling.size > 0) {
+        struct buffer next = receiver->filling;
+        receiver->filling = receiver->writing;
+        receiver->writing = next;
+        receiver->part = buffer_bytes(&next);
+        draft_append(draft, &receiver->part, 1, false);
+    } else if (!receiver->ending) {
+        receiver->idle = true;
+    } else if (draft->status != STATUS_OK || receiver->received != receiver->size) {
+        draft_end(draft, STATUS_TRUNCATED);
+    } else if (!receiver->synced) {
+        receiver->synced = true;
+        draft_submit(draft, DISK_SYNC, on_done);
+    } else if (!stream->whole) {
+        snapshot_stream_next(stream, &draft->job);
+        draft_submit(draft, DISK_READ, on_done);
+    } else {
+        ensure(receiver->synced && draft->size == receiver->size);
+        draft_end(draft, STATUS_OK);
+    }
+}
+
+struct snapshot_receiver *snapshot_receive(const struct snapshot_config *config, uint64_t slot,
+                                           uint64_t size)
+{
+    struct snapshot_receiver *receiver = mem_zero(config->mem, sizeof *receiver);
+    receiver->draft = (struct draft){.advance = receiver_advance, .over = receiver_over};
+    receiver->stream = (struct snapshot_stream){.config = &receiver->draft.config, .slot = slot};
+    receiver->size = size;
+    buffer_init(&receiver->filling, config->mem, size);
+    buffer_init(&receiver->writing, config->mem, size);
+    draft_begin(&receiver->draft, config, slot, SNAPSHOT_SUFFIX_RECEIVING);
+    return receiver;
+}
+
+uint64_t snapshot_receive_offset(const struct snapshot_receiver *receiver)
+{
+    return receiver->received;
+}
+
+uint64_t snapshot_receive_unwritten(const struct snapshot_receiver *receiver)
+{
+    return snapshot_receive_failed(receiver) ? 0 : receiver->filling.size + receiver->writing.size;
+}
+
+bool snapshot_receive_failed(const struct snapshot_receiver *receiver)
+{
+    return receiver->draft.status != STATUS_OK;
+}
+
+void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes bytes)
+{
+    ensure(!receiver->ending);
+    if (bytes.size > receiver->size - receiver->received) {
+        draft_note(&receiver->draft, STATUS_INVALID);
+        return;
+    }
+    receiver->received += bytes.size;
+    if (receiver->draft.status == STATUS_OK)
+        buffer_append(&receiver->filling, bytes);
+    if (receiver->idle)
+        receiver_advance(&receiver->draft);
+}
+
+void snapshot_receive_end(struct snapshot_receiver *receiver, void *owner,
+                          snapshot_consume_fn consume, snapshot_received_fn done)
+{
+    ensure(!receiver->ending);
+    receiver->stream.owner = owner;
+    receiver->stream.consume = consume;
+    receiver->done = done;
+    receiver->ending = true;
+    if (receiver->idle)
+        receiver_advance(&receiver->draft);
+}
+
+void snapshot_receive_cancel(struct snapshot_receiver *receiver)
+{
+    draft_note(&receiver->draft, STATUS_STOPPED);
+    receiver->done = NULL;
+    receiver->ending = true;
+    if (receiver->idle)
+        receiver_advance(&receiver->draft);
 }
