@@ -1,3 +1,4 @@
+/* CRC-32C, by the processor's instruction or by a table. */
 #include "base/hash.h"
 
 #if defined(__x86_64__)

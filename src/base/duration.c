@@ -1,3 +1,4 @@
+/* Durations in Go's notation. */
 #include "base/text.h"
 
 #include <string.h>

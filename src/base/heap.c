@@ -1,3 +1,4 @@
+/* The heap of deadlines. */
 #include "base/containers.h"
 
 #include "base/status.h"

@@ -1,3 +1,4 @@
+/* The map from numbers to pointers. */
 #include "base/containers.h"
 
 #include "base/hash.h"

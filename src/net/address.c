@@ -1,3 +1,4 @@
+/* Addresses: from URLs to what sockets take, and back to text. */
 #include "net/net.h"
 
 #include <arpa/inet.h>
@@ -51,7 +52,7 @@ static const char *parse_host(const char *host, struct net_address *address)
 const char *net_address_parse(const char *url, struct net_address *ret_address)
 {
     memset(ret_address, 0, sizeof *ret_address);
-    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(schemes); i++) {
         size_t size = strlen(schemes[i].text);
         if (strncmp(url, schemes[i].text, size) != 0)
             continue;
@@ -72,8 +73,7 @@ const char *net_address_parse_as(const char *url, const char *scheme,
     struct text http = text_of(room, sizeof room);
     if (strncmp(url, scheme, strlen(scheme)) != 0)
         return net_address_parse(url, ret_address);
-    text_add(&http, "http");
-    text_add(&http, url + strlen(scheme));
+    text_print(&http, "http%s", url + strlen(scheme));
     return net_address_parse(http.truncated ? url : room, ret_address);
 }
 
@@ -86,9 +86,7 @@ bool net_address_equal(const struct net_address *a, const struct net_address *b)
 void net_address_text(const struct net_address *address, struct text *text)
 {
     bool bracket = !address->local && strchr(address->host, ':') != NULL;
-    text_add(text, bracket ? "[" : "");
-    text_add(text, address->host);
-    text_add(text, bracket ? "]" : "");
+    text_print(text, "%s%s%s", bracket ? "[" : "", address->host, bracket ? "]" : "");
     if (address->local)
         return;
     text_add(text, ":");

@@ -186,6 +186,10 @@ bool net_stream_subject(const struct net_stream *stream, struct text *subject);
 void net_stream_tune(struct net_stream *stream, unsigned keepalive_s);
 /* Reads, or lets the other side wait; of what has come already `read` may still tell. */
 int net_stream_read(struct net_stream *stream, bool on);
+static inline uv_buf_t net_vector(const void *data, size_t size)
+{
+    return (uv_buf_t){.base = (char *)(uintptr_t)data, .len = size};
+}
 /* Sends the bytes of `vectors`, which it may change. Returns 0: they have gone. 1: some wait, and
  * nothing may be written until `written` comes; they were copied if `copy`, otherwise they must
  * stay where they are. Negative: the stream is lost, which only this says. */

@@ -24,10 +24,7 @@ static int wire_read(BIO *wire, char *into, int size)
         BIO_set_retry_read(wire);
         return -1;
     }
-    size_t taken = secure->input.size < (size_t)size ? secure->input.size : (size_t)size;
-    memcpy(into, secure->input.data, taken);
-    secure->input = bytes_of(secure->input.data + taken, secure->input.size - taken);
-    return (int)taken;
+    return (int)bytes_copy(into, bytes_take(&secure->input, (size_t)size)).size;
 }
 
 static int wire_write(BIO *wire, const char *from, int size)
@@ -85,6 +82,12 @@ void secure_attach(struct net_stream *stream, SSL *ssl)
     buffer_init(&secure->owed, stream->net->mem, SIZE_MAX / 2);
     BIO_set_data(SSL_get_rbio(ssl), secure);
     stream->secure = secure;
+}
+
+void net_stream_secure(struct net_stream *stream, struct net_tls *tls, bool plain_too)
+{
+    secure_attach(stream, secure_begin(tls, NULL));
+    stream->secure->plain_too = plain_too;
 }
 
 void secure_release(struct net_stream *stream)
@@ -160,7 +163,7 @@ static int send_owed(struct net_stream *stream)
     struct secure *secure = stream->secure;
     if (secure->sending || secure->owed.size == 0)
         return secure->sending;
-    uv_buf_t whole = uv_buf_init((char *)secure->owed.data, (unsigned)secure->owed.size);
+    uv_buf_t whole = net_vector(secure->owed.data, secure->owed.size);
     int taken = uv_try_write(&stream->handle.stream, &whole, 1);
     if (taken < 0 && taken != UV_EAGAIN)
         return taken;
@@ -200,7 +203,7 @@ void secure_farewell(struct net_stream *stream)
     if (secure->ssl == NULL || !secure->established || secure->sending)
         return;
     (void)SSL_shutdown(secure->ssl);
-    uv_buf_t whole = uv_buf_init((char *)secure->owed.data, (unsigned)secure->owed.size);
+    uv_buf_t whole = net_vector(secure->owed.data, secure->owed.size);
     (void)uv_try_write(&stream->handle.stream, &whole, 1);
 }
 
@@ -223,13 +226,12 @@ uv_buf_t secure_room(struct net_stream *stream)
         return uv_buf_init(NULL, 0);
     if (net->cipher == NULL)
         net->cipher = mem_alloc(net->mem, CIPHER_SIZE);
-    return uv_buf_init((char *)net->cipher, CIPHER_SIZE);
+    return net_vector(net->cipher, CIPHER_SIZE);
 }
 
-void secure_room_release(struct net_loop *net)
+void net_loop_release(struct net_loop *net)
 {
-    if (net->cipher != NULL)
-        mem_free(net->mem, net->cipher, CIPHER_SIZE);
+    mem_free(net->mem, net->cipher, CIPHER_SIZE);
     net->cipher = NULL;
 }
 
@@ -285,10 +287,7 @@ static void take_plain(struct net_stream *stream, struct bytes bytes)
     secure_release(stream);
     while (bytes.size > 0 && !stream->closing) {
         uv_buf_t room = stream->events->room(stream);
-        size_t size = bytes.size < room.len ? bytes.size : room.len;
-        memcpy(room.base, bytes.data, size);
-        bytes = bytes_of(bytes.data + size, bytes.size - size);
-        stream->events->read(stream, bytes_of(room.base, size));
+        stream->events->read(stream, bytes_copy(room.base, bytes_take(&bytes, room.len)));
     }
 }
 

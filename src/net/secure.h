@@ -30,7 +30,6 @@ bool secure_at_rest(const struct secure *secure);
 SSL *secure_detach(struct secure *secure);
 /* Where encrypted bytes go that come next; no room if it is the turn of others. */
 uv_buf_t secure_room(struct net_stream *stream);
-void secure_room_release(struct net_loop *net);
 void secure_take(struct net_stream *stream, struct bytes bytes);
 /* The connection is there, and we have the first word. */
 void secure_greet(struct net_stream *stream);
@@ -51,9 +50,6 @@ int verify_certificate(int good, X509_STORE_CTX *store);
 bool verify_expect(SSL *ssl, const struct net_address *to);
 /* False: it has none, or one that is not whole. */
 bool verify_common_name(X509 *certificate, struct text *name);
-/* That of the other side, if it was asked for one. */
-bool verify_name(const SSL *ssl, struct text *name);
-bool verify_subject(const SSL *ssl, struct text *subject);
 /* Why the last call on `ssl` failed, for a person; empties OpenSSL's queue of errors. */
 void verify_explain(const SSL *ssl, struct text *reason);
 

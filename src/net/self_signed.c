@@ -30,9 +30,7 @@ static bool add_hosts(X509 *certificate, const char *const *hosts, size_t count)
     struct text names = text_of(room, sizeof room);
     for (size_t i = 0; i < count; i++) {
         ASN1_OCTET_STRING *number = a2i_IPADDRESS(hosts[i]);
-        text_add(&names, i > 0 ? "," : "");
-        text_add(&names, number != NULL ? "IP:" : "DNS:");
-        text_add(&names, hosts[i]);
+        text_print(&names, "%s%s%s", i > 0 ? "," : "", number != NULL ? "IP:" : "DNS:", hosts[i]);
         ASN1_OCTET_STRING_free(number);
     }
     return !names.truncated && add_extension(certificate, NID_subject_alt_name, room);
@@ -79,8 +77,7 @@ enum status net_tls_make(const char *certificate, const char *key, const char *c
         text_add(error, "cannot make a certificate for the addresses that are listened on");
         status = STATUS_INVALID;
     } else if (!write_file(key, NULL, pair) || !write_file(certificate, made, NULL)) {
-        text_add(error, "cannot write the certificate ");
-        text_add(error, certificate);
+        text_print(error, "cannot write the certificate %s", certificate);
         status = STATUS_IO;
     }
     X509_free(made);

@@ -1,3 +1,4 @@
+/* Streams and listeners over libuv's handles; what TLS adds is in secure.c. */
 #include "net/net.h"
 #include "net/secure.h"
 
@@ -11,11 +12,6 @@
 void net_loop_init(struct net_loop *net, uv_loop_t *loop, struct mem *mem)
 {
     *net = (struct net_loop){.loop = loop, .mem = mem};
-}
-
-void net_loop_release(struct net_loop *net)
-{
-    secure_room_release(net);
 }
 
 const char *net_loop_why(const struct net_loop *net, int error)
@@ -35,6 +31,7 @@ static void stream_init(struct net_stream *stream, struct net_loop *net,
                         const struct net_events *events)
 {
     memset(stream, 0, sizeof *stream);
+    stream->handle.any.data = stream;
     stream->net = net;
     stream->events = events;
     buffer_init(&stream->rest, net->mem, SIZE_MAX / 2);
@@ -45,7 +42,6 @@ static void stream_open(struct net_stream *stream, struct net_loop *net, bool lo
 {
     stream_init(stream, net, events);
     handle_init(&stream->handle, net->loop, local);
-    stream->handle.any.data = stream;
 }
 
 static void stream_lost(struct net_stream *stream, int error)
@@ -99,22 +95,6 @@ void net_stream_detached(struct net_stream *stream, struct net_loop *net,
 {
     stream_init(stream, net, events);
     stream->detached = true;
-}
-
-void net_stream_secure(struct net_stream *stream, struct net_tls *tls, bool plain_too)
-{
-    secure_attach(stream, secure_begin(tls, NULL));
-    stream->secure->plain_too = plain_too;
-}
-
-bool net_stream_name(const struct net_stream *stream, struct text *name)
-{
-    return stream->secure != NULL && verify_name(stream->secure->ssl, name);
-}
-
-bool net_stream_subject(const struct net_stream *stream, struct text *subject)
-{
-    return stream->secure != NULL && verify_subject(stream->secure->ssl, subject);
 }
 
 void net_stream_tune(struct net_stream *stream, unsigned keepalive_s)
@@ -204,7 +184,7 @@ int net_stream_write(struct net_stream *stream, uv_buf_t *vectors, unsigned coun
     uv_buf_t whole;
     if (copy) {
         keep(stream, vectors, count);
-        whole = uv_buf_init((char *)stream->rest.data, (unsigned)stream->rest.size);
+        whole = net_vector(stream->rest.data, stream->rest.size);
         vectors = &whole;
         count = 1;
     }
@@ -249,12 +229,10 @@ void net_stream_close(struct net_stream *stream)
     if (stream->secure != NULL)
         secure_farewell(stream);
     stream->closing = true;
-    if (!stream->detached) {
+    if (stream->detached)
+        on_closed(&stream->handle.any);
+    else
         uv_close(&stream->handle.any, on_closed);
-        return;
-    }
-    buffer_release(&stream->rest);
-    stream->events->closed(stream);
 }
 
 uint16_t net_stream_peer(const struct net_stream *stream, struct text *text)
@@ -330,14 +308,13 @@ int net_listen(union net_handle *listener, uv_loop_t *loop, const struct sockadd
                int backlog, uv_connection_cb on_connection)
 {
     int error;
+    handle_init(listener, loop, at->ss_family == AF_UNIX);
     if (at->ss_family == AF_UNIX) {
         const struct sockaddr_un *local = (const struct sockaddr_un *)at;
-        (void)uv_pipe_init(loop, &listener->pipe, 0);
         if (is_abandoned(local))
             (void)unlink(local->sun_path);
         error = uv_pipe_bind(&listener->pipe, local->sun_path);
     } else {
-        (void)uv_tcp_init(loop, &listener->tcp);
         error = uv_tcp_bind(&listener->tcp, (const struct sockaddr *)at, 0);
     }
     return error == 0 ? uv_listen(&listener->stream, backlog, on_connection) : error;

@@ -1,3 +1,4 @@
+/* From the files of TLS to OpenSSL's context, at first and whenever they change. */
 #include "net/secure.h"
 
 #include <openssl/err.h>
@@ -16,18 +17,12 @@ struct stamp {
     struct timespec written;
 };
 
-/* What was read of the files. */
-struct contents {
-    SSL_CTX *context;
-    int64_t expires;
-};
-
 struct net_tls {
     struct net_tls_config config;
-    struct contents contents;
-    STACK_OF(X509_CRL) *
-        revoked;                /* apart: no trouble with other files may hold back a revocation */
-    struct stamp stamps[FILES]; /* of what was read last, good or not */
+    SSL_CTX *context;
+    int64_t expires;
+    STACK_OF(X509_CRL) * revoked; /* apart: no trouble with other files may hold these back */
+    struct stamp stamps[FILES];   /* of what was read last, good or not */
 };
 
 /* --- One file after the other -----------------------------------------------------------------*/
@@ -36,8 +31,7 @@ struct net_tls {
 static bool complain(struct text *error, const char *file, const char *what)
 {
     unsigned long number = ERR_peek_error();
-    text_add(error, file);
-    text_add(error, ": ");
+    text_print(error, "%s: ", file);
     if (ERR_SYSTEM_ERROR(number))
         net_errno_text(ERR_GET_REASON(number), error);
     else
@@ -56,10 +50,8 @@ static int no_passphrase(char *into, int size, int writing, void *owner)
     return -1;
 }
 
-static bool read_own(const struct net_tls_config *config, struct contents *contents,
-                     struct text *error)
+static bool read_own(const struct net_tls_config *config, SSL_CTX *context, struct text *error)
 {
-    SSL_CTX *context = contents->context;
     if (config->certificate == NULL)
         return true;
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
@@ -163,12 +155,8 @@ static bool read_version(const char *text, int usual, int *ret_version, struct t
                    : strcmp(text, "TLS1.2") == 0 ? TLS1_2_VERSION
                    : strcmp(text, "TLS1.3") == 0 ? TLS1_3_VERSION
                                                  : 0;
-    if (*ret_version != 0)
-        return true;
-    text_add(error, "unexpected TLS version \"");
-    text_add(error, text);
-    text_add(error, "\": it must be TLS1.2 or TLS1.3");
-    return false;
+    return *ret_version != 0 ||
+           text_fail(error, "unexpected TLS version \"%s\": it must be TLS1.2 or TLS1.3", text);
 }
 
 static bool set_versions(const struct net_tls_config *config, SSL_CTX *context, struct text *error)
@@ -178,10 +166,8 @@ static bool set_versions(const struct net_tls_config *config, SSL_CTX *context, 
     if (!read_version(config->version_min, TLS1_2_VERSION, &min, error) ||
         !read_version(config->version_max, TLS1_3_VERSION, &max, error))
         return false;
-    if (min > max) {
-        text_add(error, "the lowest version of TLS is above the highest");
-        return false;
-    }
+    if (min > max)
+        return text_fail(error, "the lowest version of TLS is above the highest");
     return SSL_CTX_set_min_proto_version(context, min) == 1 &&
            SSL_CTX_set_max_proto_version(context, max) == 1;
 }
@@ -212,15 +198,10 @@ static bool set_suites(const struct net_tls_config *config, SSL_CTX *context, st
     (void)SSL_CTX_set_cipher_list(context, "ALL");
     for (size_t i = 0; i < config->suites_count; i++) {
         const SSL_CIPHER *suite = find_suite(context, config->suites[i]);
-        if (suite == NULL) {
-            text_add(error, "unexpected TLS cipher suite \"");
-            text_add(error, config->suites[i]);
-            text_add(error, "\"");
-            return false;
-        }
+        if (suite == NULL)
+            return text_fail(error, "unexpected TLS cipher suite \"%s\"", config->suites[i]);
         struct text *list = strcmp(SSL_CIPHER_get_version(suite), "TLSv1.3") == 0 ? &new : &old;
-        text_add(list, list->size > 0 ? ":" : "");
-        text_add(list, SSL_CIPHER_get_name(suite));
+        text_print(list, "%s%s", list->size > 0 ? ":" : "", SSL_CIPHER_get_name(suite));
     }
     bool good = !old.truncated && !new.truncated;
     if (new.size > 0)
@@ -264,31 +245,29 @@ static void set_manners(const struct net_tls_config *config, SSL_CTX *context)
 
 /* --- All of it --------------------------------------------------------------------------------*/
 
-static void contents_release(struct contents *contents)
-{
-    SSL_CTX_free(contents->context);
-    *contents = (struct contents){0};
-}
-
-static bool contents_read(struct net_tls *tls, struct contents *contents, struct text *error)
+/* Replaces the context in use, if the files are good. One that is valid is not replaced by one
+ * that has expired. */
+static bool read_context(struct net_tls *tls, struct text *error)
 {
     const struct net_tls_config *config = &tls->config;
     bool checks = config->accepts ? config->asks : !config->trusts_all;
-    *contents = (struct contents){.context = SSL_CTX_new(TLS_method())};
+    SSL_CTX *context = SSL_CTX_new(TLS_method());
     ERR_clear_error();
-    if (contents->context == NULL) {
-        text_add(error, "TLS cannot be set up: there is no memory");
-        return false;
+    if (context == NULL)
+        return text_fail(error, "TLS cannot be set up: there is no memory");
+    set_manners(config, context);
+    bool good = SSL_CTX_set_app_data(context, tls) == 1 && set_versions(config, context, error) &&
+                set_suites(config, context, error) && read_own(config, context, error) &&
+                (!checks || read_trusted(config, context, error));
+    int64_t expires = good && config->certificate != NULL ? chain_end(context) : 0;
+    int64_t now = time(NULL);
+    if (good && expires < now && tls->expires >= now)
+        good = complain(error, config->certificate, "it has expired, or its authority has");
+    SSL_CTX_free(good ? tls->context : context);
+    if (good) {
+        tls->context = context;
+        tls->expires = expires;
     }
-    set_manners(config, contents->context);
-    bool good = SSL_CTX_set_app_data(contents->context, tls) == 1 &&
-                set_versions(config, contents->context, error) &&
-                set_suites(config, contents->context, error) && read_own(config, contents, error) &&
-                (!checks || read_trusted(config, contents->context, error));
-    if (good && config->certificate != NULL)
-        contents->expires = chain_end(contents->context);
-    if (!good)
-        contents_release(contents);
     return good;
 }
 
@@ -309,21 +288,6 @@ static void look(const struct net_tls_config *config, struct stamp stamps[FILES]
     }
 }
 
-static bool contents_renew(struct net_tls *tls, struct text *error)
-{
-    struct contents contents;
-    int64_t now = time(NULL);
-    if (!contents_read(tls, &contents, error))
-        return false;
-    if (contents.expires < now && tls->contents.expires >= now) {
-        contents_release(&contents);
-        return complain(error, tls->config.certificate, "it has expired, or its authority has");
-    }
-    contents_release(&tls->contents);
-    tls->contents = contents;
-    return true;
-}
-
 void net_tls_refresh(struct net_tls *tls)
 {
     struct stamp stamps[FILES];
@@ -333,7 +297,7 @@ void net_tls_refresh(struct net_tls *tls)
     if (memcmp(stamps, tls->stamps, sizeof stamps) == 0)
         return;
     memcpy(tls->stamps, stamps, sizeof stamps);
-    bool good = read_revoked(tls, &problem) && contents_renew(tls, &problem);
+    bool good = read_revoked(tls, &problem) && read_context(tls, &problem);
     if (tls->config.on_renewed != NULL)
         tls->config.on_renewed(tls->config.owner, tls->config.certificate, good ? NULL : room);
 }
@@ -341,7 +305,7 @@ void net_tls_refresh(struct net_tls *tls)
 SSL_CTX *tls_context(struct net_tls *tls)
 {
     net_tls_refresh(tls);
-    return tls->contents.context;
+    return tls->context;
 }
 
 enum status net_tls_open(const struct net_tls_config *config, struct text *error,
@@ -354,7 +318,7 @@ enum status net_tls_open(const struct net_tls_config *config, struct text *error
     }
     tls->config = *config;
     look(config, tls->stamps);
-    if (contents_read(tls, &tls->contents, error) && read_revoked(tls, error)) {
+    if (read_context(tls, error) && read_revoked(tls, error)) {
         *ret_tls = tls;
         return STATUS_OK;
     }
@@ -366,14 +330,14 @@ void net_tls_close(struct net_tls *tls)
 {
     if (tls == NULL)
         return;
-    contents_release(&tls->contents);
+    SSL_CTX_free(tls->context);
     sk_X509_CRL_pop_free(tls->revoked, X509_CRL_free);
     free(tls);
 }
 
 int64_t net_tls_expires(const struct net_tls *tls)
 {
-    return tls->contents.expires;
+    return tls->expires;
 }
 
 static const struct net_tls *tls_of(const SSL *ssl)

@@ -67,9 +67,10 @@ int verify_certificate(int good, X509_STORE_CTX *store)
 }
 
 /* The other side's certificate, if it was asked for and is good. */
-static X509 *verified(const SSL *ssl)
+static X509 *verified(const struct net_stream *stream)
 {
-    bool good = (SSL_get_verify_mode(ssl) & SSL_VERIFY_PEER) != 0 &&
+    const SSL *ssl = stream->secure != NULL ? stream->secure->ssl : NULL;
+    bool good = ssl != NULL && (SSL_get_verify_mode(ssl) & SSL_VERIFY_PEER) != 0 &&
                 SSL_get_verify_result(ssl) == X509_V_OK;
     return good ? SSL_get0_peer_certificate(ssl) : NULL;
 }
@@ -85,18 +86,19 @@ bool verify_expect(SSL *ssl, const struct net_address *to)
     return SSL_set1_host(ssl, host) == 1 && SSL_set_tlsext_host_name(ssl, host) == 1;
 }
 
-bool verify_name(const SSL *ssl, struct text *name)
+bool net_stream_name(const struct net_stream *stream, struct text *name)
 {
-    return verified(ssl) != NULL && verify_common_name(verified(ssl), name);
+    return verified(stream) != NULL && verify_common_name(verified(stream), name);
 }
 
-bool verify_subject(const SSL *ssl, struct text *subject)
+bool net_stream_subject(const struct net_stream *stream, struct text *subject)
 {
     const unsigned long in_utf8 = XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
-    BIO *printed = verified(ssl) != NULL ? BIO_new(BIO_s_mem()) : NULL;
+    BIO *printed = verified(stream) != NULL ? BIO_new(BIO_s_mem()) : NULL;
     char *data = NULL;
-    bool good = printed != NULL &&
-                X509_NAME_print_ex(printed, X509_get_subject_name(verified(ssl)), 0, in_utf8) > 0;
+    bool good =
+        printed != NULL &&
+        X509_NAME_print_ex(printed, X509_get_subject_name(verified(stream)), 0, in_utf8) > 0;
     long size = good ? BIO_get_mem_data(printed, &data) : 0;
     if (good)
         text_bytes(subject, bytes_of(data, (size_t)size));
@@ -141,7 +143,7 @@ void verify_explain(const SSL *ssl, struct text *reason)
     unsigned long error = ERR_peek_last_error();
     int number = ERR_GET_REASON(error);
     const char *text = ERR_reason_error_string(error);
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(known); i++) {
         if (number == known[i].number)
             text = known[i].text;
     }

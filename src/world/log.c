@@ -22,71 +22,13 @@ uint64_t log_wall_us(void)
     return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
-static struct bytes log_message(const char *message)
-{
-    return bytes_of(message, strnlen(message, LOG_MESSAGE_MAX));
-}
-
-static void log_digits(struct text *text, uint64_t value, unsigned width)
-{
-    uint64_t ceiling = 1;
-    for (unsigned i = 1; i < width; i++)
-        ceiling *= 10;
-    for (; ceiling > 1 && value < ceiling; ceiling /= 10)
-        text_add(text, "0");
-    text_u64(text, value);
-}
-
 static void log_time(struct text *text, uint64_t wall_us)
 {
     time_t seconds = (time_t)(wall_us / 1000000);
     struct tm tm;
     gmtime_r(&seconds, &tm);
-    log_digits(text, (uint64_t)tm.tm_year + 1900, 4);
-    const int fields[5] = {tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec};
-    for (int i = 0; i < 5; i++) {
-        text_bytes(text, bytes_of(&"--T::"[i], 1));
-        log_digits(text, (uint64_t)fields[i], 2);
-    }
-    text_add(text, ".");
-    log_digits(text, wall_us % 1000000, 6);
-    text_add(text, "Z");
-}
-
-static void log_render_json(struct text *line, uint64_t wall_us, const char *level,
-                            const char *caller, const char *message, const char *fields)
-{
-    text_add(line, "{\"level\":\"");
-    text_add(line, level);
-    text_add(line, "\",\"ts\":\"");
-    log_time(line, wall_us);
-    text_add(line, "\",\"caller\":\"");
-    text_add(line, caller);
-    text_add(line, "\",\"msg\":");
-    text_json(line, log_message(message));
-    text_add(line, fields);
-    text_add(line, "}\n");
-}
-
-static void log_render_console(struct text *line, uint64_t wall_us, const char *level,
-                               const char *caller, const char *message, const char *fields)
-{
-    log_time(line, wall_us);
-    text_add(line, "\t");
-    for (const char *c = level; *c != '\0'; c++) {
-        char upper = (char)(*c - ('a' - 'A'));
-        text_bytes(line, bytes_of(&upper, 1));
-    }
-    text_add(line, "\t");
-    text_add(line, caller);
-    text_add(line, "\t");
-    text_bytes(line, log_message(message));
-    if (fields[0] != '\0') {
-        text_add(line, "\t{");
-        text_add(line, fields + 1);
-        text_add(line, "}");
-    }
-    text_add(line, "\n");
+    text_print(text, "%04d-%02d-%02dT%02d:%02d:%02d.%06" PRIu64 "Z", tm.tm_year + 1900,
+               tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, wall_us % 1000000);
 }
 
 void log_render(struct text *line, enum log_format format, uint64_t wall_us, const char *level,
@@ -95,27 +37,39 @@ void log_render(struct text *line, enum log_format format, uint64_t wall_us, con
     struct text begin = *line;
     for (int attempt = 0; attempt < 2; attempt++) {
         *line = begin;
-        if (format == LOG_CONSOLE)
-            log_render_console(line, wall_us, level, caller, message, fields);
-        else
-            log_render_json(line, wall_us, level, caller, message, fields);
+        if (format == LOG_CONSOLE) {
+            log_time(line, wall_us);
+            text_add(line, "\t");
+            for (const char *c = level; *c != '\0'; c++)
+                text_print(line, "%c", *c - 'a' + 'A');
+            text_print(line, "\t%s\t%.*s", caller, LOG_MESSAGE_MAX, message);
+            if (fields[0] != '\0')
+                text_print(line, "\t{%s}", fields + 1);
+            text_add(line, "\n");
+        } else {
+            text_print(line, "{\"level\":\"%s\",\"ts\":\"", level);
+            log_time(line, wall_us);
+            text_print(line, "\",\"caller\":\"%s\",\"msg\":", caller);
+            text_json(line, bytes_of(message, strnlen(message, LOG_MESSAGE_MAX)));
+            text_print(line, "%s}\n", fields);
+        }
         if (!line->truncated)
             return;
         fields = ",\"truncated\":true";
     }
 }
 
-static bool log_put(struct log *log, struct bytes line)
+static bool log_put(struct log *log, const char *level, const char *caller, const char *message,
+                    const char *fields)
 {
+    char room[LOG_LINE_MAX];
+    struct text line = text_of(room, sizeof room);
+    log_render(&line, log->format, log_wall_us(), level, caller, message, fields);
     struct pollfd ready = {.fd = log->fd, .events = POLLOUT};
     int patience = log->dropped > 0 ? 0 : LOG_PATIENCE_MS;
     if (poll(&ready, 1, patience) != 1 || (ready.revents & POLLOUT) == 0)
         return false;
-    ssize_t written;
-    do
-        written = write(log->fd, line.data, line.size);
-    while (written < 0 && errno == EINTR);
-    return written == (ssize_t)line.size;
+    return TEMP_FAILURE_RETRY(write(log->fd, line.data, line.size)) == (ssize_t)line.size;
 }
 
 void log_write(struct log *log, enum log_level level, const char *caller, const char *message,
@@ -124,40 +78,27 @@ void log_write(struct log *log, enum log_level level, const char *caller, const 
     static const char *const words[] = {"debug", "info", "warn", "error"};
     if (level < log->level)
         return;
-    char room[LOG_LINE_MAX];
     if (log->dropped > 0) {
         char count[64];
         struct text counted = text_of(count, sizeof count);
         log_field_u64(&counted, "lines", log->dropped);
-        struct text line = text_of(room, sizeof room);
-        log_render(&line, log->format, log_wall_us(), "warn", "world/log",
-                   "log lines were dropped because nobody read them", count);
-        if (log_put(log, bytes_of(line.data, line.size)))
+        if (log_put(log, "warn", "world/log", "log lines were dropped because nobody read them",
+                    count))
             log->dropped = 0;
     }
-    struct text line = text_of(room, sizeof room);
-    log_render(&line, log->format, log_wall_us(), words[level], caller, message, fields);
-    if (!log_put(log, bytes_of(line.data, line.size)))
+    if (!log_put(log, words[level], caller, message, fields))
         log->dropped++;
-}
-
-static void log_key(struct text *fields, const char *key)
-{
-    text_add(fields, ",\"");
-    text_add(fields, key);
-    text_add(fields, "\":");
 }
 
 void log_field_text(struct text *fields, const char *key, const char *value)
 {
-    log_key(fields, key);
+    text_print(fields, ",\"%s\":", key);
     text_json(fields, bytes_text(value));
 }
 
 void log_field_u64(struct text *fields, const char *key, uint64_t value)
 {
-    log_key(fields, key);
-    text_u64(fields, value);
+    text_print(fields, ",\"%s\":%" PRIu64, key, value);
 }
 
 /* What the real program does on a panic: says where and why in one line of the log's format, and
@@ -169,9 +110,7 @@ static void panic_hook(const char *file, int line, const char *what)
 {
     char caller_room[256];
     struct text caller = text_of(caller_room, sizeof caller_room);
-    text_add(&caller, file);
-    text_add(&caller, ":");
-    text_i64(&caller, line);
+    text_print(&caller, "%s:%d", file, line);
 
     char line_room[LOG_LINE_MAX];
     struct text out = text_of(line_room, sizeof line_room);

@@ -206,6 +206,15 @@ static void real_after_poll(uv_check_t *handle)
     real_turn(handle->data);
 }
 
+static void real_free(struct real_world *real)
+{
+    struct mem *mem = real->world.mem;
+    disk_close(&real->disk);
+    net_loop_release(&real->net);
+    mem_free(mem, real->receive, RECEIVE_SIZE);
+    mem_free(mem, real, sizeof *real);
+}
+
 void real_world_hold(struct real_world *real)
 {
     real->handles_open++;
@@ -218,11 +227,7 @@ void real_world_unhold(struct real_world *real)
         return;
     void (*closed)(void *owner) = real->closed;
     void *owner = real->closed_owner;
-    struct mem *mem = real->world.mem;
-    disk_close(&real->disk);
-    net_loop_release(&real->net);
-    mem_free(mem, real->receive, RECEIVE_SIZE);
-    mem_free(mem, real, sizeof *real);
+    real_free(real);
     if (closed != NULL)
         closed(owner);
 }
@@ -230,6 +235,12 @@ void real_world_unhold(struct real_world *real)
 static void real_handle_closed(uv_handle_t *handle)
 {
     real_world_unhold(handle->data);
+}
+
+static void real_adopt(struct real_world *real, uv_handle_t *handle)
+{
+    handle->data = real;
+    real_world_hold(real);
 }
 
 static void real_finish(struct real_world *real)
@@ -249,19 +260,10 @@ static void real_finish(struct real_world *real)
 static void real_disk_finished(uv_async_t *async)
 {
     struct real_world *real = async->data;
-    uint32_t open = 0;
     for (size_t i = 0; i < 2; i++)
         disk_queue_collect(&real->workers[i]);
-    for (size_t i = 0; i < 2; i++)
-        open += real->workers[i].jobs_open;
-    if (real->closing && open == 0)
+    if (real->closing && real->workers[0].jobs_open + real->workers[1].jobs_open == 0)
         real_finish(real);
-}
-
-static void real_adopt(struct real_world *real, uv_handle_t *handle)
-{
-    handle->data = real;
-    real_world_hold(real);
 }
 
 /* The one handle whose making can fail (it needs a descriptor) comes first. */
@@ -303,15 +305,6 @@ static struct real_world *real_new(const struct real_world_config *config)
     list_init(&real->peers);
     list_init(&real->incoming);
     return real;
-}
-
-static void real_free(struct real_world *real)
-{
-    struct mem *mem = real->world.mem;
-    disk_close(&real->disk);
-    net_loop_release(&real->net);
-    mem_free(mem, real->receive, RECEIVE_SIZE);
-    mem_free(mem, real, sizeof *real);
 }
 
 enum status real_world_open(const struct real_world_config *config, struct text *error,

@@ -60,8 +60,7 @@ struct peer {
     uint32_t addresses_count;
     uint32_t addresses_tried;
     struct net_stream stream;
-    uint8_t
-        greeting[GREETING_SIZE + 1]; /* the answer; the last byte catches what nobody may send */
+    uint8_t greeting[GREETING_SIZE + 1]; /* the answer, and a byte that nobody may send */
     size_t greeting_size;
     uint64_t largest;         /* message, since nothing was unsent */
     uint32_t message_max;     /* that both of us accept */
@@ -162,6 +161,9 @@ void peer_report(struct peer *peer);
 /* A line about a peer; `address` and `reason` may be NULL. */
 void peer_log(const struct peer *peer, enum log_level level, const char *message,
               const char *address, const char *reason);
+/* A greeting in the name of this member. */
+void peer_greeting(const struct real_world *real, enum greeting_kind kind, uint16_t to,
+                   uint8_t ret_raw[GREETING_SIZE]);
 /* Options for a link's socket: no delay, and dead hosts noticed. */
 void peer_tune_socket(struct net_stream *stream);
 
@@ -183,7 +185,7 @@ uint64_t send_queued(const struct peer *peer);
 /* dial.c, for send.c: the link is no good any more. */
 void dial_fail(struct peer *peer, const char *what, int error);
 /* What was left of a write has gone. */
-void send_done(struct peer *peer);
+void send_done(struct net_stream *stream);
 
 /* listen.c and incoming.c: incoming links */
 enum status listen_start(struct real_world *real, struct text *error);

@@ -89,9 +89,8 @@ enum link_trouble {
 /* What happened on the links with one peer since it became one; for metrics and tests. */
 struct world_link {
     bool up;
-    uint64_t
-        incoming_ns; /* since when the connection on which it speaks to us is open; 0: it is not */
-    uint64_t heard_ns; /* when bytes last came from it, by `now`; 0: never */
+    uint64_t incoming_ns; /* since when its connection to us is open; 0: it is not */
+    uint64_t heard_ns;    /* when bytes last came from it, by `now`; 0: never */
     enum link_trouble trouble;
     const char *reason; /* the same in words, unless LINK_FINE; borrowed for this turn */
     uint64_t connects;  /* links established by us */
@@ -136,8 +135,7 @@ struct world_ops {
     /* Calls job->done on the core thread when it is done, never from inside this call. */
     void (*disk_submit)(struct world *world, enum disk_queue queue, struct disk_job *job);
     /* One line of the log: a message and key=value fields that are already formatted as JSON
-     * members
-     * (",\"key\":value"...) or empty. */
+     * members (",\"key\":value"...) or empty. */
     void (*log)(struct world *world, enum log_level level, const char *message, const char *fields);
 };
 

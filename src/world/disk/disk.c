@@ -8,17 +8,13 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <sys/uio.h>
-#include <time.h>
 #include <unistd.h>
 
 #define DISK_FLAGS (O_NOFOLLOW | O_CLOEXEC)
-
-_Static_assert(DISK_PARTS_MAX <= IOV_MAX, "the parts of a job go in one system call");
+#define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | DISK_FLAGS)
 
 enum status disk_status(int error)
 {
@@ -58,31 +54,20 @@ static bool disk_name_valid(const char name[DISK_NAME_MAX])
     size_t size = strnlen(name, DISK_NAME_MAX);
     if (size == 0 || size == DISK_NAME_MAX || name[0] == '/')
         return false;
-    for (const char *part = name; part != NULL; part = strchr(part, '/')) {
-        part += part[0] == '/';
-        size_t length = strcspn(part, "/");
-        if (length == 2 && part[0] == '.' && part[1] == '.')
+    for (struct bytes rest = bytes_text(name); rest.size > 0;)
+        if (bytes_is(bytes_cut(&rest, '/'), ".."))
             return false;
-    }
     return true;
 }
 
 /* The functions below return an errno, 0 for success. */
 
-static int disk_open_directory(const struct disk *disk, const char *name, int *ret_file)
-{
-    *ret_file = openat(disk->root, name, O_RDONLY | O_DIRECTORY | DISK_FLAGS);
-    return *ret_file < 0 ? errno : 0;
-}
-
 static int disk_sync_directory(const struct disk *disk, const char *name)
 {
-    int file;
-    int error = disk_open_directory(disk, name, &file);
-    if (error != 0)
-        return error;
-    if (fsync(file) != 0)
-        error = errno;
+    int file = openat(disk->root, name, DIRECTORY_FLAGS);
+    if (file < 0)
+        return errno;
+    int error = fsync(file) != 0 ? errno : 0;
     close(file);
     return error;
 }
@@ -101,61 +86,6 @@ static int disk_sync_parent(const struct disk *disk, const char name[DISK_NAME_M
     char parent[DISK_NAME_MAX];
     disk_parent(name, parent);
     return disk_sync_directory(disk, parent);
-}
-
-/* Drops `size` bytes from the front of a vector; returns how many of its elements are done with. */
-static int disk_skip(struct iovec *iov, int count, uint64_t size)
-{
-    int done = 0;
-    while (done < count && size >= iov[done].iov_len)
-        size -= iov[done++].iov_len;
-    if (done < count) {
-        iov[done].iov_base = (uint8_t *)iov[done].iov_base + size;
-        iov[done].iov_len -= size;
-    }
-    return done;
-}
-
-/* Writes the vector at the offset, whatever pieces the system takes it in. */
-static int disk_write_all(int file, struct iovec *iov, int count, uint64_t offset)
-{
-    for (int done = disk_skip(iov, count, 0); done < count;) {
-        ssize_t written = pwritev(file, iov + done, count - done, (off_t)offset);
-        if (written < 0 && errno == EINTR)
-            continue;
-        if (written <= 0)
-            return written < 0 ? errno : EIO;
-        offset += (uint64_t)written;
-        done += disk_skip(iov + done, count - done, (uint64_t)written);
-    }
-    return 0;
-}
-
-static int disk_sync(int file)
-{
-    while (fdatasync(file) != 0) {
-        if (errno != EINTR)
-            return errno;
-    }
-    return 0;
-}
-
-static int disk_fill_zeros(int file, uint64_t size)
-{
-    static uint8_t zeros[DISK_PIECE_SIZE];
-    uint64_t at;
-    /* A full disk says so here, before it was given anything to do. */
-    if (size > 0 && fallocate(file, 0, 0, (off_t)size) != 0 &&
-        disk_status(errno) == STATUS_NO_SPACE)
-        return errno;
-    int error = disk_direct_zeros(file, size, &at);
-    while (error == 0 && at < size) {
-        uint64_t left = size - at;
-        struct iovec iov = {zeros, left < DISK_PIECE_SIZE ? (size_t)left : DISK_PIECE_SIZE};
-        error = disk_write_all(file, &iov, 1, at);
-        at += left < DISK_PIECE_SIZE ? left : DISK_PIECE_SIZE;
-    }
-    return error != 0 ? error : disk_sync(file);
 }
 
 static int disk_do_create(const struct disk *disk, struct disk_job *job)
@@ -200,59 +130,6 @@ static int disk_do_close(struct disk_job *job)
     return error;
 }
 
-static int disk_do_read(struct disk_job *job)
-{
-    int error = job->direct ? disk_direct_read(job) : 0;
-    if (error != 0)
-        return error;
-    while (job->moved < job->size) {
-        ssize_t size = pread(job->file, (uint8_t *)job->into + job->moved,
-                             (size_t)(job->size - job->moved), (off_t)(job->offset + job->moved));
-        if (size < 0 && errno == EINTR)
-            continue;
-        if (size < 0)
-            return errno;
-        if (size == 0)
-            break;
-        job->moved += (uint64_t)size;
-    }
-    return 0;
-}
-
-/* From job->moved on until before `to`, through the page cache. */
-static int disk_write_cached(struct disk_job *job, uint64_t to)
-{
-    struct iovec iov[DISK_PARTS_MAX];
-    if (job->moved >= to)
-        return 0;
-    int count = disk_vector(job, job->moved, to, iov);
-    int error = disk_write_all(job->file, iov, count, job->offset + job->moved);
-    if (error == 0)
-        job->moved = to;
-    return error;
-}
-
-static int disk_do_write(const struct disk *disk, struct disk_direct *direct, struct disk_job *job)
-{
-    if (job->parts_count > DISK_PARTS_MAX)
-        return EINVAL;
-    uint64_t size = 0;
-    for (uint32_t i = 0; i < job->parts_count; i++)
-        size += job->parts[i].size;
-    int error = 0;
-    if (direct != NULL) {
-        uint64_t begin;
-        uint64_t end;
-        disk_direct_span(job, size, &begin, &end);
-        error = disk_write_cached(job, begin);
-        if (error == 0)
-            error = disk_direct_write(direct, disk->root, job, end);
-    }
-    if (error == 0)
-        error = disk_write_cached(job, size);
-    return error == 0 && job->sync ? disk_sync(job->file) : error;
-}
-
 static int disk_do_rename(const struct disk *disk, struct disk_job *job)
 {
     if (!disk_name_valid(job->to))
@@ -287,17 +164,11 @@ static int disk_do_make_directory(const struct disk *disk, const struct disk_job
     /* Synced even if it is there: whoever made it may have been cut off before the sync. */
     if (mkdirat(disk->root, job->name, 0700) != 0 && errno != EEXIST)
         return errno;
-    int file;
-    int error = disk_open_directory(disk, job->name, &file);
-    if (error != 0)
-        return error;
+    int file = openat(disk->root, job->name, DIRECTORY_FLAGS);
+    if (file < 0)
+        return errno;
     close(file);
     return disk_sync_parent(disk, job->name);
-}
-
-static int disk_listed(const struct dirent *entry)
-{
-    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
 }
 
 static int disk_compare_names(const struct dirent **a, const struct dirent **b)
@@ -307,13 +178,12 @@ static int disk_compare_names(const struct dirent **a, const struct dirent **b)
 
 static int disk_do_list(const struct disk *disk, struct disk_job *job)
 {
-    int directory;
-    int error = disk_open_directory(disk, job->name, &directory);
-    if (error != 0)
-        return error;
+    int directory = openat(disk->root, job->name, DIRECTORY_FLAGS);
+    if (directory < 0)
+        return errno;
     struct dirent **entries = NULL;
-    int count = scandirat(directory, ".", &entries, disk_listed, disk_compare_names);
-    error = count < 0 ? errno : 0;
+    int count = scandirat(directory, ".", &entries, NULL, disk_compare_names);
+    int error = count < 0 ? errno : 0;
     for (int i = 0; i < count; i++) {
         struct stat stat;
         if (fstatat(directory, entries[i]->d_name, &stat, AT_SYMLINK_NOFOLLOW) == 0 &&
@@ -345,9 +215,9 @@ static int disk_dispatch(const struct disk *disk, struct disk_thread *thread, st
     case DISK_CLOSE:
         return disk_do_close(job);
     case DISK_READ:
-        return disk_do_read(job);
+        return disk_read(job);
     case DISK_WRITE:
-        return disk_do_write(disk, thread != NULL ? &thread->direct : NULL, job);
+        return disk_write(disk->root, thread != NULL ? &thread->direct : NULL, job);
     case DISK_SYNC:
         return disk_sync(job->file);
     case DISK_RENAME:
@@ -364,13 +234,6 @@ static int disk_dispatch(const struct disk *disk, struct disk_thread *thread, st
     return EINVAL;
 }
 
-uint64_t disk_clock_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
-
 /* Where a disk is full, what this thread has not given back yet may be all that is missing. */
 static bool disk_finds_room(struct disk_thread *thread, const struct disk_job *job)
 {
@@ -382,7 +245,7 @@ static bool disk_finds_room(struct disk_thread *thread, const struct disk_job *j
 
 void disk_do(const struct disk *disk, struct disk_thread *thread, struct disk_job *job)
 {
-    uint64_t began = disk_clock_ns();
+    uint64_t began = uv_hrtime();
     if (thread != NULL && job->op != DISK_WRITE)
         disk_direct_close(&thread->direct);
     do {
@@ -390,11 +253,13 @@ void disk_do(const struct disk *disk, struct disk_thread *thread, struct disk_jo
         job->error = disk_dispatch(disk, thread, job);
     } while (disk_finds_room(thread, job));
     job->status = disk_status(job->error);
-    job->took_ns = disk_clock_ns() - began;
+    job->took_ns = uv_hrtime() - began;
 }
 
 void disk_thread_release(struct disk_thread *thread)
 {
-    disk_direct_release(&thread->direct);
+    disk_direct_close(&thread->direct);
+    free(thread->direct.bounce);
+    thread->direct = (struct disk_direct){.refused = true};
     disk_remains_release(&thread->remains);
 }

@@ -4,9 +4,6 @@
 
 #include "world/world.h"
 
-#include <pthread.h>
-#include <stdbool.h>
-#include <stdint.h>
 #include <uv.h>
 
 /* Direct writes and reads: the log, fresh zeros and snapshots go with direct I/O.
@@ -39,30 +36,14 @@ struct disk_direct {
     uint8_t *bounce; /* DISK_PIECE_SIZE; aligned as the device wants its memory */
 };
 
-/* Which bytes of the job should go directly: from `begin` on until before `end`, counted from the
- * job's first. All of them, or all but the broken pages at both ends of a large piece, or none. */
-void disk_direct_span(const struct disk_job *job, uint64_t size, uint64_t *ret_begin,
-                      uint64_t *ret_end);
-/* Writes from job->moved on until `end`, and moves job->moved on; where it stops early without an
- * error, the caller writes the rest through the cache. The job's name must be that of its file.
- * Returns an errno, 0 for success. */
-int disk_direct_write(struct disk_direct *direct, int root, struct disk_job *job, uint64_t end);
-/* Zeros from `offset` on until `size`; returns an errno. `ret_offset` is how far it came: less than
- * `size` without an error means that the rest has to go through the cache. */
-int disk_direct_zeros(int file, uint64_t size, uint64_t *ret_offset);
-/* Reads whole pages from the job's first byte on and moves job->moved on, if there are many of them
- * and they lie well in the file and in memory; the caller reads the rest through the cache, and
- * meets there whatever went wrong here. Returns an errno only if the descriptor, which was made a
- * direct one meanwhile, could not be made what it was. */
-int disk_direct_read(struct disk_job *job);
+/* These return an errno, 0 for success. The name of a write must be that of its file; without
+ * `direct` it goes through the cache. Zeros are synced. */
+int disk_write(int root, struct disk_direct *direct, struct disk_job *job);
+int disk_read(struct disk_job *job);
+int disk_fill_zeros(int file, uint64_t size);
+int disk_sync(int file);
 /* Gives up the descriptor: a file that was removed must not keep its place on the disk. */
 void disk_direct_close(struct disk_direct *direct);
-void disk_direct_release(struct disk_direct *direct);
-
-/* The bytes of a write job from `from` on until before `to`; returns how many elements they take,
- * at most as many as the job has parts. */
-struct iovec;
-int disk_vector(const struct disk_job *job, uint64_t from, uint64_t to, struct iovec *iov);
 
 /* What is left of removed files: their space on the disk, given back a piece at a time.
  *
@@ -90,9 +71,9 @@ struct disk_remains {
 
 /* Before a name is removed: opens its file, if it is too large to go in one piece; otherwise -1. */
 int disk_remains_open(int root, const char *name);
-/* Behind the removal: takes the descriptor, which may be -1, over. */
+/* Behind the removal: takes the descriptor over. */
 void disk_remains_take(struct disk_remains *remains, int file);
-/* When the next piece is to go, on the clock of disk_clock_ns; UINT64_MAX: nothing is left. */
+/* When the next piece is to go, on the clock of uv_hrtime; UINT64_MAX: nothing is left. */
 uint64_t disk_remains_due(const struct disk_remains *remains);
 /* Gives a piece back, at the time `now_ns`. */
 void disk_remains_step(struct disk_remains *remains, uint64_t now_ns);
@@ -128,8 +109,6 @@ void disk_close(struct disk *disk);
  * thread's own; NULL: every write goes through the page cache, every file in one piece. */
 void disk_do(const struct disk *disk, struct disk_thread *thread, struct disk_job *job);
 void disk_thread_release(struct disk_thread *thread);
-/* Monotonic time. */
-uint64_t disk_clock_ns(void);
 /* The status for a system's errno. */
 enum status disk_status(int error);
 
@@ -148,10 +127,10 @@ struct disk_worker {
     uv_async_t *wake_core; /* sent when jobs are finished */
     uint32_t jobs_open;    /* submitted and not yet collected; the core's */
     bool started;          /* the core's */
-    pthread_t thread;
-    pthread_mutex_t mutex; /* of everything below */
-    pthread_cond_t submitted;
-    pthread_cond_t done;
+    uv_thread_t thread;
+    uv_mutex_t mutex; /* of everything below */
+    uv_cond_t submitted;
+    uv_cond_t done;
     struct disk_jobs waiting;
     struct disk_jobs finished;
     bool stopping;

@@ -7,23 +7,16 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #define DISK_LOCK_NAME "lock"
 
-static enum status disk_complain(struct text *error, const char *before, const char *path,
-                                 const char *after, int number)
+static enum status disk_cannot(struct text *error, const char *what, const char *path, int number)
 {
-    text_add(error, before);
-    text_add(error, path);
-    text_add(error, after);
-    if (number != 0) {
-        text_add(error, ": ");
-        text_add(error, strerror(number));
-    }
+    text_print(error, "cannot %s data directory %s: %s", what, path, strerror(number));
     return disk_status(number);
 }
 
@@ -36,59 +29,39 @@ static enum status disk_sync_parent(int root, struct text *error, const char *pa
         close(parent);
     if (failed == 0)
         return STATUS_OK;
-    return disk_complain(error, "cannot sync the parent of data directory ", path, "", failed);
+    return disk_cannot(error, "sync the parent of", path, failed);
 }
 
 static enum status disk_judge(int root, struct text *error, const char *path)
 {
     struct stat stat;
     if (fstat(root, &stat) != 0)
-        return disk_complain(error, "cannot examine data directory ", path, "", errno);
-    if (stat.st_uid != geteuid()) {
-        disk_complain(error, "data directory ", path, " belongs to user ", 0);
-        text_u64(error, stat.st_uid);
-        text_add(error, ", but this process runs as user ");
-        text_u64(error, geteuid());
-        text_add(error, ": run it as the owner, or chown the directory");
-        return STATUS_PERMISSION;
-    }
-    if ((stat.st_mode & 022) != 0) {
-        disk_complain(error, "data directory ", path,
-                      " can be changed by other users of this machine: name a new directory in it, "
-                      "or run chmod go-w ",
-                      0);
-        text_add(error, path);
-        return STATUS_PERMISSION;
-    }
-    return STATUS_OK;
-}
-
-static void disk_name_holder(int lock, struct text *error)
-{
-    char pid[16];
-    ssize_t size = pread(lock, pid, sizeof pid, 0);
-    if (size <= 0)
-        return;
-    text_add(error, " (process ");
-    for (ssize_t i = 0; i < size && pid[i] >= '0' && pid[i] <= '9'; i++)
-        text_bytes(error, bytes_of(&pid[i], 1));
-    text_add(error, ")");
+        return disk_cannot(error, "examine", path, errno);
+    if (stat.st_uid == geteuid() && (stat.st_mode & 022) == 0)
+        return STATUS_OK;
+    if (stat.st_uid != geteuid())
+        text_print(error,
+                   "data directory %s belongs to user %u, but this process runs as user %u: run it "
+                   "as the owner, or chown the directory",
+                   path, stat.st_uid, geteuid());
+    else
+        text_print(error,
+                   "data directory %s can be changed by other users of this machine: name a new "
+                   "directory in it, or run chmod go-w %s",
+                   path, path);
+    return STATUS_PERMISSION;
 }
 
 /* A member that was killed holds its lock until the system has taken its memory back: a supervisor
  * that starts the next one at once must not find the directory busy. */
 static int disk_lock_patiently(int lock)
 {
-    const struct timespec pause = {.tv_nsec = 10 * 1000 * 1000};
-    for (int i = 0; i < 200; i++) {
-        if (flock(lock, LOCK_EX | LOCK_NB) == 0)
-            return 0;
-        if (errno != EWOULDBLOCK)
+    for (int i = 0; flock(lock, LOCK_EX | LOCK_NB) != 0; i++) {
+        if (errno != EWOULDBLOCK || i == 200)
             return -1;
-        nanosleep(&pause, NULL);
+        uv_sleep(10);
     }
-    errno = EWOULDBLOCK;
-    return flock(lock, LOCK_EX | LOCK_NB);
+    return 0;
 }
 
 /* The lock is the system's, bound to our open file: it goes when the process does, however that
@@ -99,47 +72,38 @@ static enum status disk_take_lock(struct disk *disk, struct text *error, const c
     disk->lock =
         openat(disk->root, DISK_LOCK_NAME, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (disk->lock < 0)
-        return disk_complain(error, "cannot open the lock in data directory ", path, "", errno);
+        return disk_cannot(error, "open the lock in", path, errno);
     if (disk_lock_patiently(disk->lock) != 0) {
         if (errno != EWOULDBLOCK)
-            return disk_complain(error, "cannot lock data directory ", path, "", errno);
-        disk_complain(error, "data directory ", path, " is in use by another process", 0);
-        disk_name_holder(disk->lock, error);
+            return disk_cannot(error, "lock", path, errno);
+        char pid[16] = "";
+        text_print(error, "data directory %s is in use by another process", path);
+        if (pread(disk->lock, pid, sizeof pid - 1, 0) > 0)
+            text_print(error, " (process %.*s)", (int)strspn(pid, "0123456789"), pid);
         return STATUS_BUSY;
     }
-    char room[24];
-    struct text pid = text_of(room, sizeof room);
-    text_u64(&pid, (uint64_t)getpid());
-    text_add(&pid, "\n");
     if (ftruncate(disk->lock, 0) == 0)
-        (void)!pwrite(disk->lock, pid.data, pid.size, 0);
+        (void)dprintf(disk->lock, "%d\n", getpid());
     return STATUS_OK;
 }
 
 enum status disk_open(const char *path, struct text *error, struct disk *ret_disk)
 {
-    struct disk disk = DISK_CLOSED;
-    enum status status = STATUS_OK;
+    *ret_disk = DISK_CLOSED;
     bool made = mkdir(path, 0700) == 0;
-    if (!made && errno != EEXIST) {
-        status = disk_complain(error, "cannot make data directory ", path, "", errno);
-        goto out;
-    }
+    if (!made && errno != EEXIST)
+        return disk_cannot(error, "make", path, errno);
     /* The path itself may be a link: people put data on another disk that way. */
-    disk.root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (disk.root < 0) {
-        status = disk_complain(error, "cannot open data directory ", path, "", errno);
-        goto out;
-    }
-    status = disk_judge(disk.root, error, path);
+    ret_disk->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (ret_disk->root < 0)
+        return disk_cannot(error, "open", path, errno);
+    enum status status = disk_judge(ret_disk->root, error, path);
     if (status == STATUS_OK)
-        status = disk_take_lock(&disk, error, path);
+        status = disk_take_lock(ret_disk, error, path);
     if (status == STATUS_OK && made)
-        status = disk_sync_parent(disk.root, error, path);
-out:
+        status = disk_sync_parent(ret_disk->root, error, path);
     if (status != STATUS_OK)
-        disk_close(&disk);
-    *ret_disk = disk;
+        disk_close(ret_disk);
     return status;
 }
 

@@ -1,10 +1,9 @@
-/* How a removed file is made shorter; see disk_remains.h.
+/* How a removed file is made shorter; see disk.h.
  *
  * Invariant: a descriptor in the list is of a file that passed is_ours_alone. */
 #include "world/disk/disk.h"
 
 #include <fcntl.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -35,13 +34,10 @@ static bool is_ours_alone(int file, uint64_t *ret_size)
 void disk_remains_take(struct disk_remains *remains, int file)
 {
     uint64_t size;
-    if (file < 0)
-        return;
-    if (remains->count == DISK_REMAINS_MAX || !is_ours_alone(file, &size)) {
+    if (remains->count == DISK_REMAINS_MAX || !is_ours_alone(file, &size))
         close(file);
-        return;
-    }
-    remains->list[remains->count++] = (struct disk_remnant){file, size};
+    else
+        remains->list[remains->count++] = (struct disk_remnant){file, size};
 }
 
 uint64_t disk_remains_due(const struct disk_remains *remains)

@@ -3,10 +3,8 @@
  * where nothing is to be found here: then the top of what is mounted has the container's limit. */
 #include "world/real.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #define PATH_SIZE 4096
@@ -31,9 +29,7 @@ static uint64_t least_above(const char *root, const char *tree, char *group, con
     for (;;) {
         char path[PATH_SIZE];
         int size = snprintf(path, sizeof path, "%s%s%s/%s", root, tree, group, file);
-        uint64_t limit = size < PATH_SIZE ? read_limit(path) : UINT64_MAX;
-        if (limit < least)
-            least = limit;
+        least = min_u64(least, size < PATH_SIZE ? read_limit(path) : UINT64_MAX);
         char *slash = strrchr(group, '/');
         if (slash == NULL)
             return least;
@@ -65,9 +61,7 @@ uint64_t memory_limit(const char *root)
     (void)snprintf(line, sizeof line, "%s/proc/self/cgroup", root);
     FILE *groups = fopen(line, "re");
     while (groups != NULL && fgets(line, sizeof line, groups) != NULL) {
-        uint64_t limit = group_limit(root, line);
-        if (limit < least)
-            least = limit;
+        least = min_u64(least, group_limit(root, line));
     }
     if (groups != NULL)
         (void)fclose(groups);

@@ -80,53 +80,38 @@ static void block_free(void *at, size_t size)
     free(at);
 }
 
-static void *block_resize(void *at, size_t size_old, size_t size_new)
+/* --- Slabs for the core thread, blocks for all ------------------------------------------------*/
+
+static inline void *resize(bool with_slabs, void *at, size_t size_old, size_t size_new)
 {
-    if (at != NULL && !accounted(size_old) && !accounted(size_new))
-        return realloc(at, size_new);
-    if (accounted(size_old) && accounted(size_new) && size_new < size_old) {
-        atomic_fetch_sub_explicit(&blocks_used, size_old - size_new, memory_order_relaxed);
-        return realloc(at, size_new); /* it stays where it is */
+    bool slab_old = with_slabs && slabs_take(size_old);
+    bool slab_new = with_slabs && slabs_take(size_new);
+    if (at != NULL && size_new > 0 && !slab_old && !slab_new) {
+        if (!accounted(size_old) && !accounted(size_new))
+            return realloc(at, size_new);
+        if (accounted(size_old) && accounted(size_new) && size_new < size_old) {
+            atomic_fetch_sub_explicit(&blocks_used, size_old - size_new, memory_order_relaxed);
+            return realloc(at, size_new); /* it stays where it is */
+        }
     }
-    void *moved = block_alloc(size_new);
-    if (at == NULL || moved == NULL)
-        return moved;
-    memcpy(moved, at, size_old < size_new ? size_old : size_new);
-    block_free(at, size_old);
-    return moved;
-}
-
-/* --- For the core thread ----------------------------------------------------------------------*/
-
-static bool from_slab(size_t size)
-{
-    return MEM_SLABS && slabs_take(size);
-}
-
-static void give_back(void *at, size_t size)
-{
-    if (from_slab(size))
-        slabs_free(&slabs, at, size);
+    void *moved = NULL;
+    if (size_new > 0) {
+        moved = slab_new ? slabs_alloc(&slabs, size_new) : block_alloc(size_new);
+        if (at == NULL || moved == NULL)
+            return moved;
+        memcpy(moved, at, min_u64(size_old, size_new));
+    }
+    if (at != NULL && slab_old)
+        slabs_free(&slabs, at, size_old);
     else
-        block_free(at, size);
+        block_free(at, size_old);
+    return moved;
 }
 
 static void *mem_system_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
 {
     (void)mem;
-    if (size_new == 0) {
-        if (at != NULL)
-            give_back(at, size_old);
-        return NULL;
-    }
-    if (at != NULL && !from_slab(size_old) && !from_slab(size_new))
-        return block_resize(at, size_old, size_new);
-    void *moved = from_slab(size_new) ? slabs_alloc(&slabs, size_new) : block_alloc(size_new);
-    if (at == NULL || moved == NULL)
-        return moved;
-    memcpy(moved, at, size_old < size_new ? size_old : size_new);
-    give_back(at, size_old);
-    return moved;
+    return resize(MEM_SLABS, at, size_old, size_new);
 }
 
 struct mem *mem_system(void)
@@ -143,16 +128,10 @@ struct mem *mem_system(void)
     return &mem;
 }
 
-/* --- For others ---------------------------------------------------------------------------------
- */
-
 static void *mem_thread_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
 {
     (void)mem;
-    if (size_new > 0)
-        return block_resize(at, size_old, size_new);
-    block_free(at, size_old);
-    return NULL;
+    return resize(false, at, size_old, size_new);
 }
 
 struct mem mem_for_threads(uint32_t threads)

@@ -1,9 +1,6 @@
 /* Ask, on a loop that lives as long as the question: there is no other yet.
  *
  * Invariant: it ends at the deadline, however slowly the other side speaks. */
-#include "world/real.h"
-
-#include "net/net.h"
 #include "world/real_internal.h"
 
 #define ASK_REPLY_MAX (GREETING_SIZE + FRAME_HEADER_SIZE + ANSWER_SIZE_MAX)
@@ -33,9 +30,7 @@ static void ask_next(struct asking *ask);
 
 static enum status ask_fail(struct asking *ask, enum status status, const char *what)
 {
-    text_add(ask->error, ask->url);
-    text_add(ask->error, ": ");
-    text_add(ask->error, what);
+    text_print(ask->error, "%s: %s", ask->url, what);
     return status;
 }
 
@@ -67,7 +62,7 @@ static void ask_closed(struct net_stream *stream)
 static uv_buf_t ask_room(struct net_stream *stream)
 {
     struct asking *ask = container_of(stream, struct asking, stream);
-    return uv_buf_init((char *)ask->room, sizeof ask->room);
+    return net_vector(ask->room, sizeof ask->room);
 }
 
 /* The answer ends with the connection. */
@@ -93,9 +88,8 @@ static void ask_say(struct net_stream *stream)
         .version = LINK_VERSION, .kind = GREETING_QUESTION, .message_max = ANSWER_SIZE_MAX};
     greeting_encode(&greeting, raw);
     frame_encode_header(ask->question, BYTES_EMPTY, raw + GREETING_SIZE);
-    uv_buf_t vectors[] = {
-        uv_buf_init((char *)raw, sizeof raw),
-        uv_buf_init((char *)(uintptr_t)ask->question.data, (unsigned)ask->question.size)};
+    uv_buf_t vectors[] = {net_vector(raw, sizeof raw),
+                          net_vector(ask->question.data, ask->question.size)};
     ask->connected = true;
     uv_timer_start(&ask->timer, ask_timer, ask_left_ms(ask), 0);
     int error = net_stream_write(stream, vectors, 2, true);
@@ -167,18 +161,6 @@ static enum status ask_judge(struct asking *ask, struct buffer *answer)
     return ask->ended == UV_ETIMEDOUT ? STATUS_TIMEOUT : STATUS_IO;
 }
 
-static enum status ask_resolve(struct asking *ask)
-{
-    const char *problem = net_address_parse(ask->url, &ask->address);
-    if (problem != NULL)
-        return ask_fail(ask, STATUS_INVALID, problem);
-    if (ask->address.tls && ask->tls == NULL)
-        return ask_fail(ask, STATUS_INVALID, NO_TLS);
-    if (net_address_resolve(&ask->address, ask->addresses, &ask->count) != 0)
-        return ask_fail(ask, STATUS_IO, "cannot resolve its name");
-    return STATUS_OK;
-}
-
 enum status link_ask(const char *url, struct net_tls *tls, struct bytes question,
                      uint64_t timeout_ms, struct buffer *answer, struct text *error)
 {
@@ -189,9 +171,13 @@ enum status link_ask(const char *url, struct net_tls *tls, struct bytes question
                          .tls = tls};
     if (question.size > QUESTION_SIZE_MAX)
         return ask_fail(&ask, STATUS_TOO_LARGE, "the question is too long");
-    enum status status = ask_resolve(&ask);
-    if (status != STATUS_OK)
-        return status;
+    const char *problem = net_address_parse(ask.url, &ask.address);
+    if (problem != NULL)
+        return ask_fail(&ask, STATUS_INVALID, problem);
+    if (ask.address.tls && ask.tls == NULL)
+        return ask_fail(&ask, STATUS_INVALID, NO_TLS);
+    if (net_address_resolve(&ask.address, ask.addresses, &ask.count) != 0)
+        return ask_fail(&ask, STATUS_IO, "cannot resolve its name");
     if (uv_loop_init(&ask.loop) != 0)
         return ask_fail(&ask, STATUS_IO, "there is no memory to ask");
     net_loop_init(&ask.net, &ask.loop, answer->mem);
@@ -200,7 +186,7 @@ enum status link_ask(const char *url, struct net_tls *tls, struct bytes question
     ask.timer.data = &ask;
     ask_next(&ask);
     (void)uv_run(&ask.loop, UV_RUN_DEFAULT);
-    status = ask_judge(&ask, answer);
+    enum status status = ask_judge(&ask, answer);
     buffer_release(&ask.reply);
     net_loop_release(&ask.net);
     (void)uv_loop_close(&ask.loop);

@@ -62,10 +62,8 @@ static void dial_log_failure(struct peer *peer, const char *what, int error)
     char reason_room[REASON_SIZE];
     struct text reason = text_of(reason_room, sizeof reason_room);
     text_add(&reason, what);
-    if (error != 0) {
-        text_add(&reason, ": ");
-        text_add(&reason, net_loop_why(&peer->real->net, error));
-    }
+    if (error != 0)
+        text_print(&reason, ": %s", net_loop_why(&peer->real->net, error));
     char address_room[NET_HOST_MAX + 8];
     struct text address = text_of(address_room, sizeof address_room);
     net_address_text(&peer->address, &address);
@@ -177,8 +175,7 @@ static void dial_answered(struct peer *peer)
     uv_timer_stop(&peer->timer);
     peer->state = DIAL_UP;
     peer->at_once = false;
-    peer->message_max = answer.message_max < config->message_bytes_max ? answer.message_max
-                                                                       : config->message_bytes_max;
+    peer->message_max = (uint32_t)min_u64(answer.message_max, config->message_bytes_max);
     peer->up_at = real_world_now();
     peer->incoming_lost = false;
     peer->reason[0] = '\0';
@@ -193,8 +190,8 @@ static void dial_answered(struct peer *peer)
 static uv_buf_t dial_room(struct net_stream *stream)
 {
     struct peer *peer = container_of(stream, struct peer, stream);
-    return uv_buf_init((char *)peer->greeting + peer->greeting_size,
-                       (unsigned)(sizeof peer->greeting - peer->greeting_size));
+    return net_vector(peer->greeting + peer->greeting_size,
+                      sizeof peer->greeting - peer->greeting_size);
 }
 
 static void dial_lost(struct net_stream *stream, int error)
@@ -219,18 +216,11 @@ static void dial_read(struct net_stream *stream, struct bytes bytes)
 static void dial_greet(struct net_stream *stream)
 {
     struct peer *peer = container_of(stream, struct peer, stream);
-    const struct real_world_config *config = &peer->real->config;
     uint8_t raw[HELLO_SIZE];
-    struct greeting hello = {.version = LINK_VERSION,
-                             .kind = GREETING_HELLO,
-                             .from = config->self,
-                             .to = peer->node,
-                             .cluster = config->cluster,
-                             .message_max = config->message_bytes_max};
-    greeting_encode(&hello, raw);
+    peer_greeting(peer->real, GREETING_HELLO, peer->node, raw);
     proof_encode(&(struct proof){.token = peer->token, .echo = peer->echo}, raw + GREETING_SIZE);
     peer->told = 0;
-    uv_buf_t vector = uv_buf_init((char *)raw, sizeof raw);
+    uv_buf_t vector = net_vector(raw, sizeof raw);
     peer_tune_socket(stream);
     peer->state = DIAL_GREETING;
     peer->greeting_size = 0;
@@ -241,15 +231,10 @@ static void dial_greet(struct net_stream *stream)
         dial_fail(peer, "cannot greet", error);
 }
 
-static void dial_written(struct net_stream *stream)
-{
-    send_done(container_of(stream, struct peer, stream));
-}
-
 static const struct net_events dial_events = {.room = dial_room,
                                               .read = dial_read,
                                               .connected = dial_greet,
-                                              .written = dial_written,
+                                              .written = send_done,
                                               .lost = dial_lost,
                                               .closed = dial_closed};
 
@@ -280,8 +265,7 @@ static void dial_wait(struct peer *peer)
     uint64_t half = peer->backoff_ms / 2;
     uint64_t wait = peer->at_once ? 0 : half + prng_below(&peer->real->prng, half + 1);
     peer->at_once = false;
-    peer->backoff_ms =
-        peer->backoff_ms * 2 < DIAL_BACKOFF_MAX_MS ? peer->backoff_ms * 2 : DIAL_BACKOFF_MAX_MS;
+    peer->backoff_ms = (uint32_t)min_u64(2 * (uint64_t)peer->backoff_ms, DIAL_BACKOFF_MAX_MS);
     peer->state = DIAL_IDLE;
     uv_timer_start(&peer->timer, dial_timer, wait, 0);
 }
@@ -338,8 +322,7 @@ void dial_at_once(struct peer *peer)
 
 static void dial_timer_closed(uv_handle_t *handle)
 {
-    struct peer *peer = handle->data;
-    peer_unhold(peer);
+    peer_unhold(handle->data);
 }
 
 void dial_stop(struct peer *peer)
@@ -350,8 +333,7 @@ void dial_stop(struct peer *peer)
     if (peer->state == DIAL_UP)
         send_flush(peer);
     if (peer->state == DIAL_RESOLVING)
-        uv_cancel(
-            (uv_req_t *)&peer->resolve); /* if it is too late, its callback comes all the same */
+        uv_cancel((uv_req_t *)&peer->resolve); /* if too late, its callback comes all the same */
     else if (peer->state != DIAL_NEW && peer->state != DIAL_IDLE && peer->state != DIAL_CLOSING)
         dial_close(peer);
     uv_close((uv_handle_t *)&peer->timer, dial_timer_closed);

@@ -4,36 +4,36 @@
  * whole, and gathered when they did not; which of the two happened shows in nothing but speed. */
 #include "world/peer/frame.h"
 
-static const uint8_t greeting_magic[8] = {'S', 'Y', 'N', 'O', 'D', 'L', 'N', 'K'};
+#include "base/codec.h"
+
+static void code_greeting(struct codec *c, struct greeting *greeting)
+{
+    code_magic(c, "SYNODLNK");
+    code_u16(c, &greeting->version);
+    code_u16(c, &greeting->kind);
+    code_u16(c, &greeting->from);
+    code_u16(c, &greeting->to);
+    code_u64(c, &greeting->cluster);
+    code_u32(c, &greeting->message_max);
+}
 
 void greeting_encode(const struct greeting *greeting, uint8_t ret_raw[GREETING_SIZE])
 {
-    struct writer w = writer_of(ret_raw, GREETING_SIZE);
-    write_bytes(&w, bytes_of(greeting_magic, sizeof greeting_magic));
-    write_u16(&w, greeting->version);
-    write_u16(&w, greeting->kind);
-    write_u16(&w, greeting->from);
-    write_u16(&w, greeting->to);
-    write_u64(&w, greeting->cluster);
-    write_u32(&w, greeting->message_max);
-    write_u32(&w, crc32c(0, writer_bytes(&w)));
-    ensure(!w.failed && writer_size(&w) == GREETING_SIZE);
+    struct greeting copy = *greeting;
+    struct buffer out = buffer_over(ret_raw, GREETING_SIZE);
+    code_greeting(&(struct codec){.out = &out}, &copy);
+    buffer_u32(&out, crc32c(0, buffer_bytes(&out)));
+    ensure(!out.failed && out.size == GREETING_SIZE);
 }
 
 enum status greeting_decode(const uint8_t raw[GREETING_SIZE], struct greeting *ret_greeting)
 {
-    struct reader r = reader_of(bytes_of(raw, GREETING_SIZE));
-    struct bytes magic = read_bytes(&r, sizeof greeting_magic);
-    if (!bytes_equal(magic, bytes_of(greeting_magic, sizeof greeting_magic)))
+    struct codec c = {.in = reader_of(bytes_of(raw, GREETING_SIZE))};
+    code_greeting(&c, ret_greeting);
+    if (c.in.failed)
         return STATUS_INVALID;
-    ret_greeting->version = read_u16(&r);
-    ret_greeting->kind = read_u16(&r);
-    ret_greeting->from = read_u16(&r);
-    ret_greeting->to = read_u16(&r);
-    ret_greeting->cluster = read_u64(&r);
-    ret_greeting->message_max = read_u32(&r);
     uint32_t crc = crc32c(0, bytes_of(raw, GREETING_SIZE - 4));
-    return read_u32(&r) == crc ? STATUS_OK : STATUS_CORRUPT;
+    return read_u32(&c.in) == crc ? STATUS_OK : STATUS_CORRUPT;
 }
 
 void proof_encode(const struct proof *proof, uint8_t ret_raw[PROOF_SIZE])
@@ -88,14 +88,6 @@ static void frame_forget(struct frame_decoder *decoder)
     buffer_clear(&decoder->kept);
 }
 
-static struct bytes frame_take(struct bytes *input, size_t size)
-{
-    struct bytes taken = bytes_of(input->data, size);
-    if (size > 0)
-        *input = bytes_of(input->data + size, input->size - size);
-    return taken;
-}
-
 /* The first `size` bytes of the frame in one piece: borrowed from the input when they all are
  * there, gathered otherwise; NULL while some are missing. Borrowed bytes stay in the input. */
 static const uint8_t *frame_gather(struct frame_decoder *decoder, struct bytes *input, size_t size)
@@ -104,7 +96,7 @@ static const uint8_t *frame_gather(struct frame_decoder *decoder, struct bytes *
     if (kept->size == 0 && input->size >= size)
         return input->data;
     size_t missing = size > kept->size ? size - kept->size : 0;
-    buffer_append(kept, frame_take(input, missing < input->size ? missing : input->size));
+    buffer_append(kept, bytes_take(input, missing));
     ensure(!kept->failed);
     return kept->size >= size ? kept->data : NULL;
 }
@@ -130,7 +122,7 @@ static enum status frame_decode_head(struct frame_decoder *decoder, struct bytes
     decoder->entry_size = entry_size;
     decoder->entry_crc = load_u32(raw + 16);
     if (decoder->kept.size == 0) {
-        frame_take(input, size);
+        bytes_take(input, size);
         if (entry_size > input->size) {
             /* The rest comes with a later input, and this one will be gone by then. */
             buffer_append(&decoder->kept, bytes_of(raw, size));
@@ -155,13 +147,10 @@ enum status frame_decode(struct frame_decoder *decoder, struct bytes *input,
         if (status != STATUS_OK || !decoder->head_done)
             return status;
     }
-    size_t left = decoder->entry_size - decoder->entry_used;
-    size_t taken = left < input->size ? left : input->size;
-    if (taken > 0) {
-        memcpy(decoder->entry->data + decoder->entry_used, input->data, taken);
-        frame_take(input, taken);
-        decoder->entry_used += (uint32_t)taken;
-    }
+    struct bytes taken = bytes_take(input, decoder->entry_size - decoder->entry_used);
+    if (taken.size > 0)
+        memcpy(decoder->entry->data + decoder->entry_used, taken.data, taken.size);
+    decoder->entry_used += (uint32_t)taken.size;
     if (decoder->entry_used < decoder->entry_size)
         return STATUS_OK;
     if (crc32c(0, blob_bytes(decoder->entry)) != decoder->entry_crc)

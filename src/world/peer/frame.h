@@ -5,9 +5,7 @@
 #ifndef SYNOD_WORLD_PEER_FRAME_H
 #define SYNOD_WORLD_PEER_FRAME_H
 
-#include "base/base.h"
-
-#include <uv.h>
+#include "net/net.h"
 
 #define LINK_VERSION 3
 #define GREETING_SIZE 32 /* in every version */
@@ -118,7 +116,7 @@ void outbox_release(struct outbox *outbox);
 void outbox_clear(struct outbox *outbox);
 /* Copies the head, keeps the entry. */
 void outbox_add(struct outbox *outbox, struct bytes head, struct blob *entry);
-/* The bytes after the first `skipped`, as vectors that are valid until the next change. */
-uv_buf_t *outbox_vectors(struct outbox *outbox, size_t skipped, unsigned *ret_count);
+/* The bytes, as vectors that are valid until the next change. */
+uv_buf_t *outbox_vectors(struct outbox *outbox, unsigned *ret_count);
 
 #endif

@@ -18,8 +18,7 @@
 /* From this size on the rest of an entry is read straight into its place. */
 #define INCOMING_DIRECT_MIN ((size_t)32 * 1024)
 
-static void incoming_log(struct incoming *incoming, enum log_level level, const char *message,
-                         const char *reason)
+static void incoming_log(struct incoming *incoming, const char *message, const char *reason)
 {
     char host[64];
     struct text address = text_of(host, sizeof host);
@@ -30,7 +29,7 @@ static void incoming_log(struct incoming *incoming, enum log_level level, const 
         log_field_text(&fields, "peer", incoming->peer->name);
     log_field_text(&fields, "address", host);
     log_field_text(&fields, "reason", reason);
-    log_write(&incoming->real->log, level, "world/link", message, fields.data);
+    log_write(&incoming->real->log, LOG_WARN, "world/link", message, fields.data);
 }
 
 static void incoming_closed(struct incoming *incoming)
@@ -59,7 +58,7 @@ void incoming_close(struct incoming *incoming, const char *reason)
     if (incoming->closing)
         return;
     if (peer != NULL && !peer->stopped)
-        incoming_log(incoming, LOG_WARN, "lost the link from a member", reason);
+        incoming_log(incoming, "lost the link from a member", reason);
     incoming->closing = true;
     incoming->real->incoming_count--;
     list_remove(&incoming->link);
@@ -79,7 +78,7 @@ static void incoming_refuse(struct incoming *incoming, const char *reason)
     uint64_t now = real_world_now();
     if (real->refused_at == 0 || now - real->refused_at >= INCOMING_REFUSAL_NS) {
         real->refused_at = now;
-        incoming_log(incoming, LOG_WARN, "refused a connection on the members' port", reason);
+        incoming_log(incoming, "refused a connection on the members' port", reason);
     }
     incoming_close(incoming, reason);
 }
@@ -87,22 +86,18 @@ static void incoming_refuse(struct incoming *incoming, const char *reason)
 /* The one thing that is said on this connection: a greeting, with the answer to a question behind
  * it if there is one. True: some of it waits. If the connection is gone, reading will say so. */
 static bool incoming_answer(struct incoming *incoming, enum greeting_kind kind, uint16_t to,
-                            struct bytes more)
+                            const struct buffer *answer)
 {
-    const struct real_world_config *config = &incoming->real->config;
-    uint8_t raw[GREETING_SIZE];
+    uint8_t raw[GREETING_SIZE + FRAME_HEADER_SIZE];
     if (incoming->closing)
         return false;
-    struct greeting answer = {.version = LINK_VERSION,
-                              .kind = (uint16_t)kind,
-                              .from = config->self,
-                              .to = to,
-                              .cluster = config->cluster,
-                              .message_max = config->message_bytes_max};
-    greeting_encode(&answer, raw);
-    uv_buf_t vectors[] = {uv_buf_init((char *)raw, sizeof raw),
-                          uv_buf_init((char *)(uintptr_t)more.data, (unsigned)more.size)};
-    return net_stream_write(&incoming->stream, vectors, more.size > 0 ? 2 : 1, true) > 0;
+    peer_greeting(incoming->real, kind, to, raw);
+    uv_buf_t vectors[2] = {net_vector(raw, answer != NULL ? sizeof raw : GREETING_SIZE)};
+    if (answer != NULL) {
+        frame_encode_header(buffer_bytes(answer), BYTES_EMPTY, raw + GREETING_SIZE);
+        vectors[1] = net_vector(answer->data, answer->size);
+    }
+    return net_stream_write(&incoming->stream, vectors, vectors[1].len > 0 ? 2 : 1, true) > 0;
 }
 
 static void incoming_hold_timer(uv_timer_t *timer)
@@ -133,7 +128,7 @@ static void incoming_welcome(struct incoming *incoming, struct peer *peer)
     peer->counters.incoming_ns = peer->counters.heard_ns = real_world_now();
     uv_timer_stop(&incoming->timer);
     incoming_hold(incoming);
-    (void)incoming_answer(incoming, GREETING_WELCOME, peer->node, BYTES_EMPTY);
+    (void)incoming_answer(incoming, GREETING_WELCOME, peer->node, NULL);
     dial_at_once(peer);
     peer_report(peer);
 }
@@ -172,7 +167,7 @@ static void incoming_greeted(struct incoming *incoming)
     if (reason == NULL) {
         incoming->claims = peer;
     } else {
-        (void)incoming_answer(incoming, verdict, hello.from, BYTES_EMPTY);
+        (void)incoming_answer(incoming, verdict, hello.from, NULL);
         incoming_refuse(incoming, reason);
     }
 }
@@ -202,7 +197,7 @@ static void incoming_judge(struct incoming *incoming)
         incoming_welcome(incoming, peer);
         return;
     }
-    (void)incoming_answer(incoming, GREETING_UNPROVEN, peer->node, BYTES_EMPTY);
+    (void)incoming_answer(incoming, GREETING_UNPROVEN, peer->node, NULL);
     if (peer->incoming != NULL) {
         incoming_refuse(incoming, "it cannot prove to be a member that has a link already");
     } else {
@@ -216,19 +211,6 @@ static void incoming_written(struct net_stream *stream)
     struct incoming *incoming = container_of(stream, struct incoming, stream);
     if (incoming->asks)
         incoming_close(incoming, NULL);
-}
-
-/* Whoever is slow to read it has what is left of a stranger's time. */
-static void incoming_reply(struct incoming *incoming, struct bytes answer)
-{
-    struct outbox frame;
-    unsigned count;
-    outbox_init(&frame, incoming->real->world.mem);
-    outbox_add(&frame, answer, NULL);
-    const uv_buf_t *whole = outbox_vectors(&frame, 0, &count);
-    if (!incoming_answer(incoming, GREETING_WELCOME, 0, bytes_of(whole->base, whole->len)))
-        incoming_close(incoming, NULL);
-    outbox_release(&frame);
 }
 
 /* Who asks stays a stranger, whatever he says, and is gone after one answer. */
@@ -249,10 +231,10 @@ static void incoming_asked(struct incoming *incoming, struct bytes input)
     buffer_init(&answer, incoming->real->world.mem, ANSWER_SIZE_MAX);
     bool answered = events->on_question != NULL &&
                     events->on_question(events->owner, frame.head, &answer) && !answer.failed;
-    if (answered && !incoming->closing)
-        incoming_reply(incoming, buffer_bytes(&answer));
-    else if (!incoming->closing)
-        incoming_close(incoming, "no answer"); /* as at every first start; who asked says so */
+    /* Whoever is slow to read it has what is left of a stranger's time. To have no answer is usual
+     * at every first start; who asked says so. */
+    if (!answered || !incoming_answer(incoming, GREETING_WELCOME, 0, &answer))
+        incoming_close(incoming, NULL);
     buffer_release(&answer);
 }
 
@@ -279,11 +261,8 @@ static void incoming_decode(struct incoming *incoming, struct bytes input)
 /* Moves input into the hello until that has `size` bytes; false: some are still to come. */
 static bool incoming_gather(struct incoming *incoming, struct bytes *input, size_t size)
 {
-    size_t missing = size - incoming->hello_size;
-    size_t taken = missing < input->size ? missing : input->size;
-    memcpy(incoming->hello + incoming->hello_size, input->data, taken);
-    incoming->hello_size += taken;
-    *input = bytes_of(input->data + taken, input->size - taken);
+    struct bytes taken = bytes_take(input, size - incoming->hello_size);
+    incoming->hello_size += bytes_copy(incoming->hello + incoming->hello_size, taken).size;
     return incoming->hello_size == size;
 }
 
@@ -308,11 +287,8 @@ static uv_buf_t incoming_room(struct net_stream *stream)
     struct incoming *incoming = container_of(stream, struct incoming, stream);
     size_t size = 0;
     uint8_t *space = frame_decoder_space(&incoming->decoder, &size);
-    if (space == NULL || size < INCOMING_DIRECT_MIN) {
-        space = incoming->real->receive;
-        size = RECEIVE_SIZE;
-    }
-    return uv_buf_init((char *)space, (unsigned)size);
+    bool direct = space != NULL && size >= INCOMING_DIRECT_MIN;
+    return direct ? net_vector(space, size) : net_vector(incoming->real->receive, RECEIVE_SIZE);
 }
 
 static void incoming_lost(struct net_stream *stream, int error)

@@ -80,8 +80,7 @@ enum status listen_start(struct real_world *real, struct text *error)
         if (failed != 0) {
             text_add(error, "cannot listen for members on ");
             net_address_text(&address, error);
-            text_add(error, ": ");
-            text_add(error, possible ? uv_strerror(failed) : NO_TLS);
+            text_print(error, ": %s", possible ? uv_strerror(failed) : NO_TLS);
             return failed == UV_EADDRINUSE ? STATUS_EXISTS : STATUS_IO;
         }
     }

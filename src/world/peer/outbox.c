@@ -36,13 +36,8 @@ void outbox_clear(struct outbox *outbox)
 
 static void outbox_reference(struct outbox *outbox, struct blob *entry)
 {
-    if (outbox->pieces_count == outbox->pieces_capacity) {
-        uint32_t capacity = outbox->pieces_capacity == 0 ? 16 : outbox->pieces_capacity * 2;
-        outbox->pieces = mem_resize(outbox->mem, outbox->pieces,
-                                    outbox->pieces_capacity * sizeof *outbox->pieces,
-                                    capacity * sizeof *outbox->pieces);
-        outbox->pieces_capacity = capacity;
-    }
+    outbox->pieces = mem_grow(outbox->mem, outbox->pieces, &outbox->pieces_capacity,
+                              outbox->pieces_count + 1, sizeof *outbox->pieces);
     outbox->pieces[outbox->pieces_count++] =
         (struct outbox_piece){outbox->copied.size, blob_keep(entry)};
 }
@@ -62,42 +57,20 @@ void outbox_add(struct outbox *outbox, struct bytes head, struct blob *entry)
     outbox->size += sizeof header + head.size + body.size;
 }
 
-/* Adds what is left of the bytes after skipping, and counts the skip down. */
-static void outbox_vector(struct outbox *outbox, unsigned *count, struct bytes bytes,
-                          size_t *skipped)
+uv_buf_t *outbox_vectors(struct outbox *outbox, unsigned *ret_count)
 {
-    size_t skip = *skipped < bytes.size ? *skipped : bytes.size;
-    *skipped -= skip;
-    if (bytes.size > skip) {
-        uv_buf_t *vector = &outbox->vectors[(*count)++];
-        vector->base = (char *)(uintptr_t)(bytes.data + skip);
-        vector->len = bytes.size - skip;
-    }
-}
-
-static struct bytes outbox_copied(const struct outbox *outbox, size_t begin, size_t end)
-{
-    return begin == end ? BYTES_EMPTY : bytes_of(outbox->copied.data + begin, end - begin);
-}
-
-uv_buf_t *outbox_vectors(struct outbox *outbox, size_t skipped, unsigned *ret_count)
-{
-    uint32_t needed = outbox->pieces_count * 2 + 1;
-    if (needed > outbox->vectors_capacity) {
-        outbox->vectors = mem_resize(outbox->mem, outbox->vectors,
-                                     outbox->vectors_capacity * sizeof *outbox->vectors,
-                                     needed * sizeof *outbox->vectors);
-        outbox->vectors_capacity = needed;
-    }
+    outbox->vectors = mem_grow(outbox->mem, outbox->vectors, &outbox->vectors_capacity,
+                               outbox->pieces_count * 2 + 1, sizeof *outbox->vectors);
     unsigned count = 0;
     size_t at = 0;
     for (uint32_t i = 0; i < outbox->pieces_count; i++) {
         const struct outbox_piece *piece = &outbox->pieces[i];
-        outbox_vector(outbox, &count, outbox_copied(outbox, at, piece->copied_end), &skipped);
-        outbox_vector(outbox, &count, blob_bytes(piece->entry), &skipped);
+        outbox->vectors[count++] = net_vector(outbox->copied.data + at, piece->copied_end - at);
+        outbox->vectors[count++] = net_vector(piece->entry->data, piece->entry->size);
         at = piece->copied_end;
     }
-    outbox_vector(outbox, &count, outbox_copied(outbox, at, outbox->copied.size), &skipped);
+    if (at < outbox->copied.size)
+        outbox->vectors[count++] = net_vector(outbox->copied.data + at, outbox->copied.size - at);
     *ret_count = count;
     return outbox->vectors;
 }

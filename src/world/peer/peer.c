@@ -147,6 +147,18 @@ void peer_report(struct peer *peer)
         events->on_peer(events->owner, peer->node, up);
 }
 
+void peer_greeting(const struct real_world *real, enum greeting_kind kind, uint16_t to,
+                   uint8_t ret_raw[GREETING_SIZE])
+{
+    struct greeting greeting = {.version = LINK_VERSION,
+                                .kind = (uint16_t)kind,
+                                .from = real->config.self,
+                                .to = to,
+                                .cluster = real->config.cluster,
+                                .message_max = real->config.message_bytes_max};
+    greeting_encode(&greeting, ret_raw);
+}
+
 void peer_tune_socket(struct net_stream *stream)
 {
     /* Best effort: a link without these works, it only notices a dead host later. */

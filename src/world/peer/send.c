@@ -23,30 +23,26 @@ static bool send_fits(struct peer *peer, uint64_t size)
 void send_add(struct peer *peer, struct bytes head, struct blob *entry)
 {
     uint64_t size = (uint64_t)head.size + blob_bytes(entry).size;
-    if (peer->state != DIAL_UP) {
-        peer->counters.messages_dropped++;
+    bool up = peer->state == DIAL_UP;
+    bool allowed = head.size <= FRAME_HEAD_MAX && size <= peer->message_max;
+    if (up && allowed && send_fits(peer, size + FRAME_HEADER_SIZE)) {
+        peer->counters.messages_sent++;
+        outbox_add(&peer->filling, head, entry);
         return;
     }
-    if (head.size > FRAME_HEAD_MAX || size > peer->message_max) {
-        peer->counters.messages_dropped++;
+    peer->counters.messages_dropped++;
+    if (up && !allowed) {
         peer_log(peer, LOG_ERROR, "dropped a message that is larger than the link allows", NULL,
                  NULL);
-        return;
-    }
-    if (!send_fits(peer, size + FRAME_HEADER_SIZE)) {
-        peer->counters.messages_dropped++;
-        if (!peer->dropping)
-            peer_log(peer, LOG_WARN, "a member reads too slowly: dropping messages for it", NULL,
-                     NULL);
+    } else if (up && !peer->dropping) {
+        peer_log(peer, LOG_WARN, "a member reads too slowly: dropping messages for it", NULL, NULL);
         peer->dropping = true;
-        return;
     }
-    peer->counters.messages_sent++;
-    outbox_add(&peer->filling, head, entry);
 }
 
-void send_done(struct peer *peer)
+void send_done(struct net_stream *stream)
 {
+    struct peer *peer = container_of(stream, struct peer, stream);
     outbox_clear(&peer->writing);
     if (peer->dropping)
         peer_log(peer, LOG_INFO, "a member reads again", NULL, NULL);
@@ -62,7 +58,7 @@ void send_flush(struct peer *peer)
     peer->writing = filled;
 
     unsigned count;
-    uv_buf_t *vectors = outbox_vectors(&peer->writing, 0, &count);
+    uv_buf_t *vectors = outbox_vectors(&peer->writing, &count);
     int waits = net_stream_write(&peer->stream, vectors, count, false);
     if (waits < 0) {
         dial_fail(peer, "cannot write", waits);
@@ -70,7 +66,7 @@ void send_flush(struct peer *peer)
     }
     peer->counters.bytes_sent += peer->writing.size;
     if (waits == 0)
-        send_done(peer);
+        send_done(&peer->stream);
 }
 
 void send_clear(struct peer *peer)

@@ -75,12 +75,12 @@ static void every_damaged_bit_of_a_greeting_is_noticed(void **state)
 }
 
 /* A stream of frames as an outbox would write it. */
-static struct buffer stream_of(struct outbox *outbox, size_t skipped)
+static struct buffer stream_of(struct outbox *outbox)
 {
     struct buffer stream;
     unsigned count;
     buffer_init(&stream, mem_system(), SIZE_MAX / 2);
-    uv_buf_t *vectors = outbox_vectors(outbox, skipped, &count);
+    uv_buf_t *vectors = outbox_vectors(outbox, &count);
     for (unsigned i = 0; i < count; i++)
         buffer_append(&stream, bytes_of(vectors[i].base, vectors[i].len));
     return stream;
@@ -184,7 +184,7 @@ static void frames_come_out_as_they_went_in_however_the_stream_is_cut(void **sta
                 prng_below(&prng, 3) == 0 ? 0 : (size_t)prng_below(&prng, bound);
             add_frame(&outbox, &expected[i], i);
         }
-        struct buffer stream = stream_of(&outbox, 0);
+        struct buffer stream = stream_of(&outbox);
         assert_int_equal(stream.size, outbox.size);
         static const size_t pieces[] = {1, 20, 1000, 5000, 1 << 20};
         size_t piece = pieces[round % 5];
@@ -195,7 +195,7 @@ static void frames_come_out_as_they_went_in_however_the_stream_is_cut(void **sta
     }
 }
 
-static void an_outbox_continues_after_any_part_was_written(void **state)
+static void an_outbox_knows_its_size(void **state)
 {
     (void)state;
     struct outbox outbox;
@@ -203,14 +203,8 @@ static void an_outbox_continues_after_any_part_was_written(void **state)
     static const struct expected frames[] = {{5, 0}, {0, 600}, {20, 100}, {7, 2000}, {1, 700}};
     for (uint64_t i = 0; i < 5; i++)
         add_frame(&outbox, &frames[i], i);
-    struct buffer whole = stream_of(&outbox, 0);
-    for (size_t skipped = 0; skipped <= outbox.size; skipped++) {
-        struct buffer rest = stream_of(&outbox, skipped);
-        assert_int_equal(rest.size, whole.size - skipped);
-        if (rest.size > 0)
-            assert_memory_equal(rest.data, whole.data + skipped, rest.size);
-        buffer_release(&rest);
-    }
+    struct buffer whole = stream_of(&outbox);
+    assert_int_equal(whole.size, outbox.size);
     buffer_release(&whole);
     outbox_release(&outbox);
 }
@@ -232,7 +226,7 @@ static void every_damaged_bit_of_a_frame_is_noticed(void **state)
     struct outbox outbox;
     outbox_init(&outbox, mem_system());
     add_frame(&outbox, &(struct expected){13, 37}, 1);
-    struct buffer stream = stream_of(&outbox, 0);
+    struct buffer stream = stream_of(&outbox);
     bool complete;
     assert_int_equal(decode_once(buffer_bytes(&stream), LIMIT, &complete), STATUS_OK);
     assert_true(complete);
@@ -314,7 +308,7 @@ int main(void)
         FRAME_TEST(every_damaged_bit_of_a_greeting_is_noticed),
         FRAME_TEST(a_proof_has_the_documented_bytes),
         FRAME_TEST(frames_come_out_as_they_went_in_however_the_stream_is_cut),
-        FRAME_TEST(an_outbox_continues_after_any_part_was_written),
+        FRAME_TEST(an_outbox_knows_its_size),
         FRAME_TEST(every_damaged_bit_of_a_frame_is_noticed),
         FRAME_TEST(sizes_past_the_limit_are_refused_before_anything_is_allocated),
         FRAME_TEST(a_damaged_size_is_noticed_before_anything_follows),

@@ -1,0 +1,223 @@
+/* Moving the bytes of a job: directly where that is possible, and the rest through the page cache.
+ *
+ * Invariant: a piece is either written whole through the direct descriptor or reported;
+ * what was refused (EINVAL) or came back short is left to the write through the cache. */
+#include "world/disk/disk.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+/* Memory and lengths that every disk takes: its page. Offsets may be finer, as the log's are: most
+ * disks take a sector of 512 bytes, and the one that does not says EINVAL. */
+#define DIRECT_MEMORY DISK_PAGE
+#define DIRECT_SECTOR 512u
+/* A write that begins or ends within a sector goes directly if its whole pages are worth it. */
+#define DIRECT_BROKEN_MIN (64u << 10)
+/* Smaller reads gain nothing. */
+#define DIRECT_READ_MIN (256u << 10)
+
+_Static_assert(DISK_PARTS_MAX <= IOV_MAX, "the parts of a job go in one system call");
+
+int disk_sync(int file)
+{
+    return TEMP_FAILURE_RETRY(fdatasync(file)) != 0 ? errno : 0;
+}
+
+void disk_direct_close(struct disk_direct *direct)
+{
+    if (direct->open)
+        close(direct->file);
+    direct->open = false;
+}
+
+/* Which inode a descriptor is of. Times are not asked for: a system that keeps them finely writes
+ * the inode anew at the sync after somebody has looked at them, one more request to the disk. */
+static bool direct_identify(int file, struct disk_inode *ret_inode)
+{
+    struct statx found;
+    if (statx(file, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &found) != 0)
+        return false;
+    *ret_inode = (struct disk_inode){found.stx_dev_major, found.stx_dev_minor, found.stx_ino};
+    return true;
+}
+
+static bool same_inode(struct disk_inode a, struct disk_inode b)
+{
+    return a.number == b.number && a.major == b.major && a.minor == b.minor;
+}
+
+/* Whether the descriptor is that of the job's file; opens it if it is not. */
+static bool direct_open(struct disk_direct *direct, int root, const struct disk_job *job)
+{
+    struct disk_inode wanted;
+    if (!direct_identify(job->file, &wanted))
+        return false;
+    if (direct->open && same_inode(direct->inode, wanted))
+        return true;
+    disk_direct_close(direct);
+    direct->file = openat(root, job->name, O_WRONLY | O_DIRECT | O_NOFOLLOW | O_CLOEXEC);
+    if (direct->file < 0) {
+        direct->refused = errno == EINVAL;
+        return false;
+    }
+    direct->open = true;
+    if (direct_identify(direct->file, &direct->inode) && same_inode(direct->inode, wanted))
+        return true;
+    disk_direct_close(direct);
+    return false;
+}
+
+/* The bytes of a write from `from` on until before `to`; returns how many elements they take. */
+static int disk_vector(const struct disk_job *job, uint64_t from, uint64_t to, struct iovec *iov)
+{
+    int count = 0;
+    uint64_t at = 0;
+    for (uint32_t i = 0; i < job->parts_count && at < to; i++) {
+        struct bytes part = job->parts[i];
+        uint64_t skip = from > at ? from - at : 0;
+        uint64_t size = to - at < part.size ? to - at : part.size;
+        if (skip < size)
+            iov[count++] = (struct iovec){(void *)(uintptr_t)(part.data + skip), size - skip};
+        at += part.size;
+    }
+    return count;
+}
+
+/* From job->moved on until before `end`, whatever pieces the system takes it in. */
+static int write_cached(struct disk_job *job, uint64_t end)
+{
+    while (job->moved < end) {
+        struct iovec iov[DISK_PARTS_MAX];
+        int count = disk_vector(job, job->moved, end, iov);
+        ssize_t written =
+            TEMP_FAILURE_RETRY(pwritev(job->file, iov, count, (off_t)(job->offset + job->moved)));
+        if (written <= 0)
+            return written < 0 ? errno : EIO;
+        job->moved += (uint64_t)written;
+    }
+    return 0;
+}
+
+/* The same, but it may stop early without an error. Each piece is copied to where the device wants
+ * it. */
+static int write_direct(struct disk_direct *direct, int root, struct disk_job *job, uint64_t end)
+{
+    if (job->moved >= end || direct->refused || !direct_open(direct, root, job))
+        return 0;
+    if (direct->bounce == NULL)
+        direct->bounce = aligned_alloc(DIRECT_MEMORY, DISK_PIECE_SIZE);
+    while (direct->bounce != NULL && job->moved < end) {
+        struct iovec iov[DISK_PARTS_MAX];
+        int count = disk_vector(job, job->moved, min_u64(end, job->moved + DISK_PIECE_SIZE), iov);
+        struct buffer piece = buffer_over(direct->bounce, DISK_PIECE_SIZE);
+        for (int i = 0; i < count; i++)
+            buffer_append(&piece, bytes_of(iov[i].iov_base, iov[i].iov_len));
+        ssize_t written = TEMP_FAILURE_RETRY(
+            pwrite(direct->file, piece.data, piece.size, (off_t)(job->offset + job->moved)));
+        direct->refused = written < 0 && errno == EINVAL;
+        if (written < 0)
+            return direct->refused ? 0 : errno;
+        job->moved += (uint64_t)written;
+        if ((size_t)written < piece.size)
+            break;
+    }
+    return 0;
+}
+
+int disk_write(int root, struct disk_direct *direct, struct disk_job *job)
+{
+    if (job->parts_count > DISK_PARTS_MAX)
+        return EINVAL;
+    uint64_t size = 0;
+    for (uint32_t i = 0; i < job->parts_count; i++)
+        size += job->parts[i].size;
+    int error = 0;
+    if (direct != NULL && job->offset % DIRECT_SECTOR == 0 && size % DIRECT_SECTOR == 0) {
+        error = write_direct(direct, root, job, size);
+    } else if (direct != NULL && size >= DIRECT_BROKEN_MIN) {
+        /* All but the broken pages at both ends. */
+        error = write_cached(job, (DIRECT_MEMORY - job->offset % DIRECT_MEMORY) % DIRECT_MEMORY);
+        if (error == 0)
+            error = write_direct(direct, root, job, size - (job->offset + size) % DIRECT_MEMORY);
+    }
+    if (error == 0)
+        error = write_cached(job, size);
+    return error == 0 && job->sync ? disk_sync(job->file) : error;
+}
+
+/* Makes the descriptor a direct one, if it can be one. */
+static bool direct_on(int file, int *ret_flags)
+{
+    *ret_flags = fcntl(file, F_GETFL);
+    return *ret_flags >= 0 && fcntl(file, F_SETFL, *ret_flags | O_DIRECT) == 0;
+}
+
+static int write_zeros(int file, uint64_t *at, uint64_t end)
+{
+    static _Alignas(DIRECT_MEMORY) const uint8_t zeros[DISK_PIECE_SIZE];
+    while (*at < end) {
+        size_t size = min_u64(end - *at, sizeof zeros);
+        ssize_t written = TEMP_FAILURE_RETRY(pwrite(file, zeros, size, (off_t)*at));
+        if (written <= 0)
+            return written < 0 ? errno : EIO;
+        *at += (uint64_t)written;
+    }
+    return 0;
+}
+
+int disk_fill_zeros(int file, uint64_t size)
+{
+    /* A full disk says so here, before it was given anything to do. */
+    if (size > 0 && fallocate(file, 0, 0, (off_t)size) != 0 &&
+        disk_status(errno) == STATUS_NO_SPACE)
+        return errno;
+    uint64_t at = 0;
+    int flags;
+    int error = 0;
+    if (direct_on(file, &flags)) {
+        error = write_zeros(file, &at, size - size % DIRECT_MEMORY);
+        if (fcntl(file, F_SETFL, flags) != 0)
+            return errno;
+    }
+    if (error == 0 || error == EINVAL)
+        error = write_zeros(file, &at, size);
+    return error != 0 ? error : disk_sync(file);
+}
+
+/* From job->moved on until before `end`, or the end of the file. */
+static int read_pieces(struct disk_job *job, uint64_t end)
+{
+    while (job->moved < end) {
+        uint8_t *into = (uint8_t *)job->into + job->moved;
+        size_t size = min_u64(end - job->moved, DISK_PIECE_SIZE);
+        ssize_t read =
+            TEMP_FAILURE_RETRY(pread(job->file, into, size, (off_t)(job->offset + job->moved)));
+        if (read <= 0)
+            return read < 0 ? errno : 0;
+        job->moved += (uint64_t)read;
+    }
+    return 0;
+}
+
+/* Whole pages go directly, if there are many of them and they lie well in the file and in memory.
+ */
+int disk_read(struct disk_job *job)
+{
+    uint64_t end = job->size - job->size % DIRECT_MEMORY;
+    int flags;
+    if (job->direct && end >= DIRECT_READ_MIN && job->offset % DIRECT_MEMORY == 0 &&
+        (uintptr_t)job->into % DIRECT_MEMORY == 0 && direct_on(job->file, &flags)) {
+        /* What the cache holds may be what a failed sync left there, and later reads and writes of
+         * parts of a page would go by it. */
+        (void)posix_fadvise(job->file, (off_t)job->offset, (off_t)end, POSIX_FADV_DONTNEED);
+        (void)read_pieces(job, end); /* whatever goes wrong is met again through the cache */
+        if (fcntl(job->file, F_SETFL, flags) != 0)
+            return errno;
+    }
+    return read_pieces(job, job->size);
+}
