@@ -97,6 +97,7 @@ void election_follow(struct election *e, const struct local *my, uint16_t leader
     e->leader = leader;
     e->suspected = false;
     e->backoff = 0;
+    e->yields_until = 0;
     e->leader_heard_ns = my->now;
     e->campaign_at = my->now + my->config.election_ns + e->jitter_ns;
 }
@@ -142,6 +143,10 @@ void election_step_down(struct election *e)
 bool election_ask(struct election *e, const struct local *my)
 {
     ensure(e->phase == PHASE_FOLLOWING);
+    if (my->now < e->yields_until) {
+        e->campaign_at = e->yields_until;
+        return false;
+    }
     if (!local_suffice(my, peers_connected(my))) {
         e->campaign_at = my->now + election_delay(e, my, 50, 100);
         return false;
@@ -302,6 +307,9 @@ const struct peer *election_successor(const struct election *e, const struct loc
 void election_told_successor(struct election *e, const struct local *my)
 {
     e->transfer_at = my->now + my->config.heartbeat_ns;
+    /* Any other leader would have to ask those who support the successor, and be refused. */
+    if (local_phase1(my, my->self))
+        e->yields_until = my->now + candidacy(my);
 }
 
 /* --- What the host hears --------------------------------------------------------------------- */
@@ -353,5 +361,6 @@ uint64_t election_fold(const struct election *e, const struct local *my, uint64_
     if (e->phase >= PHASE_TAKING_OVER)
         hash = FOLD(hash, local_passed(my, e->led_since_ns, my->config.election_ns), e->deserted,
                     e->transfer_to, my->now >= e->transfer_at, my->now >= e->transfer_deadline);
-    return FOLD(hash, e->phase, e->leader, e->suspected, e->told_role, e->told_leader, e->attempt);
+    return FOLD(hash, e->phase, e->leader, e->suspected, e->told_role, e->told_leader, e->attempt,
+                my->now < e->yields_until);
 }

@@ -49,6 +49,7 @@ struct election {
     uint16_t transfer_to; /* who is to lead next; NODE_NONE: nobody */
     uint64_t transfer_at; /* it is told then, and again */
     uint64_t transfer_deadline;
+    uint64_t yields_until; /* it does not stand against its successor before then */
     /* What the host was told last. */
     enum role told_role;
     uint16_t told_leader;
@@ -95,7 +96,8 @@ void election_support(struct election *e, const struct local *my);
 bool election_supports(const struct election *e, const struct local *my, uint16_t node);
 /* Neither leads nor stands any more, and knows of no leader. */
 void election_step_down(struct election *e);
-/* Begins to ask. False, and a later try, if too few are connected to lead. */
+/* Begins to ask. False, and a later try, if too few are connected to lead, or it has just handed
+ * over. */
 bool election_ask(struct election *e, const struct local *my);
 /* A ballot of its own; `election_ns` from now it is given up. */
 void election_stand(struct election *e, struct local *my);

@@ -175,6 +175,24 @@ static void it_hands_over_to_whoever_has_come_furthest(void **state)
     assert_false(election_leaving(&s.e, &s.my, &s.lease));
 }
 
+/* It may hear of the new ballot from a third member, before it is asked for its vote. */
+static void who_needs_no_consent_gives_its_successor_time(void **state)
+{
+    (void)state;
+    struct stage s;
+    stage_init(&s, 3);
+    struct configuration heavy = *s.my.config.configuration;
+    heavy.quorums = quorum_weighted(3, (const uint8_t[]){3, 1, 1});
+    s.my.config.configuration = &heavy;
+    election_told_successor(&s.e, &s.my);
+    election_step_down(&s.e);
+    election_hurry(&s.e, &s.my);
+    sleep_until(&s, s.e.campaign_at);
+    assert_false(election_ask(&s.e, &s.my));
+    sleep_until(&s, s.e.campaign_at);
+    assert_true(election_ask(&s.e, &s.my));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -186,6 +204,7 @@ int main(void)
         cmocka_unit_test(a_candidate_asks_again_until_its_time_is_over),
         cmocka_unit_test(a_leader_without_a_quorum_gives_up_at_the_second_tick),
         cmocka_unit_test(it_hands_over_to_whoever_has_come_furthest),
+        cmocka_unit_test(who_needs_no_consent_gives_its_successor_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
