@@ -9,9 +9,8 @@
 #define SYNOD_CLI_BENCH_H
 
 #include "cli/bench/histogram.h"
-#include "cli/host.h"
-#include "cli/options.h"
-#include "cli/session.h"
+#include "cli/demo/demo.h"
+#include "cli/json.h"
 
 enum bench_kind {
     BENCH_PUT,
@@ -29,7 +28,6 @@ enum bench_phase {
     BENCH_WARMUP,
     BENCH_MEASURE,
     BENCH_DRAIN, /* the last events of a watch are awaited */
-    BENCH_DONE,
 };
 
 /* What a latency is counted as. */
@@ -47,8 +45,8 @@ struct bench_config {
     size_t connections;
     size_t streams; /* workers on each connection */
     uint64_t total; /* 0: by duration */
-    uint64_t duration_ms;
-    uint64_t warmup_ms;
+    uint64_t duration_ns;
+    uint64_t warmup_ns;
     uint64_t timeout_ms;
     uint64_t rate; /* requests a second over all workers; 0: as fast as answers come */
     uint64_t seed;
@@ -61,12 +59,9 @@ struct bench_config {
     bool fill;
     uint64_t reads_percent; /* of a mixed load */
     uint64_t span;          /* keys in a range */
-    size_t watchers;
-    size_t watch_streams; /* on each connection */
+    size_t watchers;        /* 0 in other loads */
+    size_t watch_streams;   /* on each connection */
     int64_t ttl;
-    bool leader_only;
-    bool json;
-    bool histogram;
     bool quiet;
 };
 
@@ -92,96 +87,90 @@ struct bench_lane {
     struct list waiting; /* workers that could not start yet */
 };
 
-struct bench_error {
-    int code;
-    char message[256];
-    uint64_t count;
-};
-
 #define BENCH_ERRORS_MAX 8
 
-struct bench_watch_stream {
-    struct grpc_call call;
-    struct bench *bench;
-    size_t lane;
-    size_t first; /* its watchers are [first, first + count) */
-    size_t count;
-    size_t created;
-};
-
 struct bench {
+    /* The caller's; all else begins as zero. */
     struct bench_config config;
     struct cli_host *client; /* logged in, if need be; of no other use afterwards */
-    struct grpc_endpoint *endpoints;
+    const struct grpc_endpoint *endpoints;
     size_t endpoints_count;
-    struct bench_lane *lanes;
-    struct bench_worker *workers;
-    size_t workers_count;
-    struct bench_watch_stream *watch_streams;
-    size_t watch_streams_count;
-    size_t watchers_created;
-    struct arena arena; /* a watcher's message while it is looked at */
-    uint64_t setup_ns;  /* how long creating the watchers took */
 
-    enum bench_phase phase;
+    struct arena memory; /* of the run */
+    struct bench_lane *lanes;
+    struct arena message; /* an answer while it is looked at */
     struct prng prng;
     uint64_t next_key;
-    uint8_t *value;     /* random bytes, value_size and some more to begin anywhere in */
-    uint64_t issued;    /* in this phase */
-    uint64_t completed; /* of those, failures included */
-    uint64_t in_flight;
-    uint64_t next_slot_ns; /* when the next request of a limited rate is due */
-    uint64_t phase_started_ns;
-    uint64_t measure_started_ns;
-    uint64_t measure_ended_ns;
-    uint64_t progress_ns; /* when something last succeeded */
-    uint64_t events;
-    uint64_t events_expected;
-    uint64_t event_last_ns; /* when the newest of them came */
-    uint32_t *windows;      /* requests done in each BENCH_WINDOW_MS of the measured phase */
-    size_t windows_count;
-    uint64_t cpu_started_us;
-    uint64_t cpu_used_us;
+    uint8_t *value;  /* random bytes, value_size and some more to begin anywhere in */
+    uv_timer_t pace; /* wakes waiting workers, ends phases */
+    uv_signal_t interrupt;
     bool interrupted;
     bool stalled;
 
-    struct histogram *series[SERIES_COUNT];
-    uint64_t errors[SERIES_COUNT];
-    struct bench_error messages[BENCH_ERRORS_MAX];
-    size_t messages_count;
+    enum bench_phase phase;
+    uint64_t started_ns; /* the last phase with requests, */
+    uint64_t ended_ns;
+    uint64_t cpu_us;
+    uint64_t issued;
+    uint64_t completed;    /* of those, failures included */
+    uint64_t next_slot_ns; /* when the next request of a limited rate is due */
+    uint64_t progress_ns;  /* when something last succeeded */
 
-    uv_timer_t pace;     /* wakes waiting workers, ends phases */
-    uv_timer_t progress; /* the line on a terminal */
-    uv_signal_t interrupt;
+    struct histogram series[SERIES_COUNT];
+    uint64_t errors[SERIES_COUNT];
+    struct bench_error {
+        struct grpc_status status;
+        uint64_t count;
+    } messages[BENCH_ERRORS_MAX];
+    size_t messages_count;
+    uint32_t
+        windows[BENCH_WINDOWS_MAX]; /* requests done in each BENCH_WINDOW_MS that is measured */
+    size_t windows_count;
+    size_t watchers_created;
+    uint64_t setup_ns; /* how long that took */
+    uint64_t events_expected;
+    uint64_t event_last_ns; /* when a watcher last heard something that counts */
 };
 
-/* --- bench_run.c ----------------------------------------------------------------------------- */
-/* What a run needs besides its configuration: random values, and room for what is measured. */
-void bench_init(struct bench *bench);
-void bench_release(struct bench *bench);
-/* Runs all phases; returns an exit code, after a message if nothing could be measured. */
-enum exit_code bench_run(struct bench *bench);
+/* run.c */
+/* Runs all phases; false after a message if it cannot connect. */
+bool bench_run(struct bench *bench);
 /* Accounts for a finished request and starts the worker's next. */
 void bench_complete(struct bench_worker *worker, const struct grpc_status *status);
 void bench_count_error(struct bench *bench, enum bench_series series,
                        const struct grpc_status *status);
 
-/* --- bench_work.c ---------------------------------------------------------------------------- */
+/* work.c */
 /* Builds and starts the worker's next request; false if its connection takes none. */
 bool work_start(struct bench_worker *worker);
-/* What a message in flight means for workers that read the answer. */
-void work_on_message(struct grpc_call *call, struct bytes message);
-size_t work_key(const struct bench *bench, uint64_t index, uint8_t *ret_key);
+/* Creates the watchers, on so many streams, which are zeroed. */
+void work_watch(struct bench *bench, struct grpc_call *streams, size_t count);
 
-/* --- bench_watch.c --------------------------------------------------------------------------- */
-void watch_streams_open(struct bench *bench);
-void watch_streams_close(struct bench *bench);
+/* report.c */
+/* On a terminal; `share` of the phase is done. */
+void report_progress(const struct bench *bench, double share);
+void report_print(const struct bench *bench, bool histograms);
+void report_json(const struct bench *bench);
+/* The same in every load's table, and in its JSON. */
+#define LATENCY_TITLES ">MEAN", ">P50", ">P90", ">P99", ">P99.9", ">MAX"
+void latency_cells(struct table *table, const struct histogram *latency);
+void latency_json(struct json *json, const struct histogram *latency);
+void time_cell(struct table *table, double ns);
+void count_cell(struct table *table, double count);
 
-/* --- bench_report.c -------------------------------------------------------------------------- */
-void report_progress(const struct bench *bench);
-void report_clear_line(const struct bench *bench);
-void report_result(const struct bench *bench);
+/* steady.c: a load on a demo's cluster as the planner knows it: one put a second, through each
+ * member in turn, and linearizable gets through all of them meanwhile. Nothing waits for an answer.
+ */
+/* Times in milliseconds, by member. */
+struct steady {
+    double put[DEMO_MEMBERS_MAX]; /* the median: they are few, and all alike */
+    double get[DEMO_MEMBERS_MAX]; /* the mean: some meet a put, and most do not */
+};
 
-extern const char *const bench_series_names[SERIES_COUNT];
+/* Each member takes `puts` in all, and about `gets` a second, which begin `warmup_ms` earlier.
+ * All that is done `passes` times, and each request counts with its median. False after a message.
+ */
+bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t passes,
+                    uint64_t warmup_ms, struct steady *ret_steady);
 
 #endif

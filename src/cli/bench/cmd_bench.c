@@ -2,10 +2,9 @@
  *
  * What passes the checks here can be run: keys fit their size, watchers divide among keys, values
  * have room for what a load keeps in them. */
+#include "cli/ask_status.h"
 #include "cli/bench/bench.h"
 #include "cli/commands.h"
-
-#include <stdlib.h>
 
 #define MILLION INT64_C(1000000)
 
@@ -147,49 +146,9 @@ static const struct options_spec spec = {
     .tables = {load_flags, key_flags, read_flags, watch_flags, session_flags},
 };
 
-static const struct {
-    const char *name;
-    const char *second;
-    const char *title;
-    enum bench_kind kind;
-} loads[] = {
-    {"put", NULL, "put", BENCH_PUT},
-    {"get", NULL, "get", BENCH_GET},
-    {"range", NULL, "range", BENCH_RANGE},
-    {"mixed", NULL, "mixed", BENCH_MIXED},
-    {"watch", NULL, "watch", BENCH_WATCH},
-    {"lease", "grant", "lease grant", BENCH_LEASE_GRANT},
-    {"lease", "keepalive", "lease keepalive", BENCH_LEASE_KEEP_ALIVE},
-};
-
-static bool find_load(const struct options *options, struct bench_config *config)
-{
-    const char *name = options->arguments[0];
-    const char *second = options->arguments_count > 1 ? options->arguments[1] : NULL;
-    if (strcmp(name, "lease") == 0 && second == NULL)
-        second = "grant";
-    for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
-        bool same_second = second == NULL
-                               ? loads[i].second == NULL
-                               : loads[i].second != NULL && strcmp(loads[i].second, second) == 0;
-        if (strcmp(loads[i].name, name) == 0 && same_second) {
-            config->kind = loads[i].kind;
-            config->name = loads[i].title;
-            return true;
-        }
-    }
-    return false;
-}
-
-static enum exit_code read_consistency(const struct options *options, struct bench_config *config)
-{
-    const char *text = options_string(options, "consistency");
-    config->serializable = strcmp(text, "s") == 0 || strcmp(text, "serializable") == 0;
-    if (!config->serializable && strcmp(text, "l") != 0 && strcmp(text, "linearizable") != 0)
-        return usage_error(options, "--consistency takes linearizable or serializable, not \"%s\"",
-                           text);
-    return EXIT_CODE_OK;
-}
+/* In the order of enum bench_kind. */
+static const char *const loads[] = {"put",   "get",         "range",           "mixed",
+                                    "watch", "lease grant", "lease keepalive", NULL};
 
 /* What holds between several flags. */
 static enum exit_code check_config(const struct options *options, struct bench_config *config)
@@ -205,7 +164,7 @@ static enum exit_code check_config(const struct options *options, struct bench_c
                            "%llu keys after the prefix \"%s\" do not fit into %zu bytes: raise "
                            "--key-size or shorten --prefix",
                            (unsigned long long)config->keys, config->prefix, config->key_size);
-    if (config->kind == BENCH_WATCH && config->watchers % config->keys != 0)
+    if (config->watchers % config->keys != 0)
         return usage_error(options, "--watchers must be a multiple of --keys");
     if (config->kind == BENCH_WATCH && config->value_size < 8)
         return usage_error(options, "bench watch needs values of 8 bytes, for the time");
@@ -216,17 +175,27 @@ static enum exit_code check_config(const struct options *options, struct bench_c
 
 static enum exit_code read_config(const struct options *options, struct bench_config *config)
 {
-    if (!find_load(options, config))
-        return usage_error(options,
-                           "there is no load \"%s%s%s\"; there are put, get, range, mixed, "
-                           "watch, queue, topic, lease grant and lease keepalive",
-                           options->arguments[0], options->arguments_count > 1 ? " " : "",
-                           options->arguments_count > 1 ? options->arguments[1] : "");
+    const char *consistency = options_string(options, "consistency");
+    const char *second = options->arguments[1];
+    char name[128];
+    if (second == NULL)
+        second = strcmp(options->arguments[0], "lease") == 0 ? "grant" : "";
+    snprintf(name, sizeof name, "%s%s%s", options->arguments[0], *second ? " " : "", second);
+    while ((config->name = loads[config->kind]) != NULL && strcmp(config->name, name) != 0)
+        config->kind++;
+    if (config->name == NULL)
+        return usage_error(options, "there is no load \"%s\"; there are %s", name, spec.arguments);
+    config->serializable =
+        strcmp(consistency, "s") == 0 || strcmp(consistency, "serializable") == 0;
+    if (!config->serializable && strcmp(consistency, "l") != 0 &&
+        strcmp(consistency, "linearizable") != 0)
+        return usage_error(options, "--consistency takes linearizable or serializable, not \"%s\"",
+                           consistency);
     config->connections = (size_t)options_number(options, "connections");
     config->streams = (size_t)options_number(options, "streams");
     config->total = (uint64_t)options_number(options, "total");
-    config->duration_ms = (uint64_t)(options_duration_ns(options, "duration") / MILLION);
-    config->warmup_ms = (uint64_t)(options_duration_ns(options, "warmup") / MILLION);
+    config->duration_ns = (uint64_t)options_duration_ns(options, "duration");
+    config->warmup_ns = (uint64_t)options_duration_ns(options, "warmup");
     config->timeout_ms = (uint64_t)(options_duration_ns(options, "timeout") / MILLION);
     config->rate = (uint64_t)options_number(options, "rate");
     config->seed = (uint64_t)options_number(options, "seed");
@@ -238,31 +207,29 @@ static enum exit_code read_config(const struct options *options, struct bench_co
     config->fill = options_bool(options, "fill");
     config->reads_percent = (uint64_t)options_number(options, "reads");
     config->span = (uint64_t)options_number(options, "span");
-    config->watchers = (size_t)options_number(options, "watchers");
+    config->watchers =
+        config->kind == BENCH_WATCH ? (size_t)options_number(options, "watchers") : 0;
     config->watch_streams = (size_t)options_number(options, "watch-streams");
     config->ttl = options_number(options, "ttl");
-    config->leader_only = options_bool(options, "leader-only");
-    config->json = options_bool(options, "json");
-    config->histogram = options_bool(options, "histogram");
     config->quiet = options_bool(options, "quiet");
-    enum exit_code code = read_consistency(options, config);
-    return code == EXIT_CODE_OK ? check_config(options, config) : code;
+    return check_config(options, config);
 }
 
-static enum exit_code run(struct bench *bench)
+/* NULL after a message. */
+static const struct grpc_endpoint *leader_of(struct session *session)
 {
-    bench_init(bench);
-    enum exit_code code = bench_run(bench);
-    report_clear_line(bench);
-    uint64_t succeeded = 0;
-    for (size_t i = 0; i < SERIES_COUNT; i++)
-        succeeded += bench->series[i]->count;
-    if (code == EXIT_CODE_OK) {
-        report_result(bench);
-        code = succeeded > 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+    const struct grpc_endpoint *leader = NULL;
+    struct target *all =
+        targets_ask(session, &rpc_status, session->endpoints, session->endpoints_count);
+    for (size_t i = 0; i < session->endpoints_count; i++) {
+        const Etcdserverpb__StatusResponse *said = target_response(&all[i]);
+        if (said != NULL && said->header != NULL && said->leader == said->header->member_id)
+            leader = &session->endpoints[i];
     }
-    bench_release(bench);
-    return code;
+    targets_free(session, all, session->endpoints_count);
+    if (leader == NULL)
+        fprintf(stderr, "synod bench: none of the endpoints leads\n");
+    return leader;
 }
 
 static enum exit_code run_session(struct session *session, const struct options *options)
@@ -277,9 +244,16 @@ static enum exit_code run_session(struct session *session, const struct options 
         return code;
     }
     bench.client = &session->client;
-    bench.endpoints = session->endpoints;
-    bench.endpoints_count = session->endpoints_count;
-    return run(&bench);
+    bool leader_only = options_bool(options, "leader-only");
+    bench.endpoints = leader_only ? leader_of(session) : session->endpoints;
+    bench.endpoints_count = leader_only ? 1 : session->endpoints_count;
+    if (bench.endpoints == NULL || !bench_run(&bench))
+        return EXIT_CODE_UNREACHABLE;
+    if (session->json)
+        report_json(&bench);
+    else
+        report_print(&bench, options_bool(options, "histogram"));
+    return bench.windows_count > 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
 int cmd_bench(int argc, char **argv)

@@ -1,15 +1,9 @@
 /* synod bench engines: every consensus algorithm under the same loads, on this machine and over
  * distances. Each gets clusters of its own, one after the other. */
 #include "cli/bench/bench.h"
-#include "cli/bench/scrape.h"
-#include "cli/bench/steady.h"
 #include "cli/commands.h"
-#include "cli/demo/demo.h"
 #include "cli/engine_choice.h"
-#include "cli/exit_code.h"
-#include "cli/json.h"
 #include "cli/member_change.h"
-#include "cli/print.h"
 
 #include "plan/plan.h"
 #include "quorum/quorum.h"
@@ -17,9 +11,11 @@
 #include "synod.pb-c.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 #define MILLION INT64_C(1000000)
+#define METRIC_MESSAGES "synod_peer_messages_sent_total"
+#define METRIC_SYNCS "etcd_disk_wal_fsync_duration_seconds_count"
+#define METRIC_PUTS "synod_commands_total"
 #define RESULTS_MAX 32
 #define CONNECTIONS 20 /* to each member, under full load, */
 #define STREAMS 10     /* and requests in flight on each */
@@ -134,106 +130,93 @@ struct race {
     size_t members;
     unsigned port;
     uint64_t duration_ms;
-    uint64_t load_ms; /* the same, or enough for some puts over the distances */
+    uint64_t load_ns; /* the same, or enough for some puts over the distances */
     bool far;
     struct demo demo;
-    struct bench bench;
     struct results near;
     struct results apart;
 };
 
-/* Puts through `count` members from `first` on; returns their time, 0 after a message. */
-static double measure_puts(struct race *race, size_t first, size_t count, size_t connections,
-                           size_t streams, double *ret_per_second)
+/* Puts through `count` members from `first` on. Returns their time; under `full` load, their rate.
+ */
+static double measure_puts(struct race *race, size_t first, size_t count, bool full)
 {
-    struct bench *bench = &race->bench;
+    struct demo *demo = &race->demo;
     struct grpc_endpoint endpoints[DEMO_MEMBERS_MAX];
-    for (size_t i = 0; i < count; i++)
-        endpoints[i] = race->demo.members[first + i].endpoint;
-    memset(bench, 0, sizeof *bench);
-    bench->endpoints = endpoints;
-    bench->endpoints_count = count;
-    bench->config = (struct bench_config){.kind = BENCH_PUT,
-                                          .name = "put",
-                                          .connections = connections * count,
-                                          .streams = streams,
-                                          .duration_ms = race->load_ms,
-                                          .warmup_ms = race->load_ms / 4,
-                                          .timeout_ms = 10000,
-                                          .seed = 1,
-                                          .keys = 10000,
-                                          .key_size = 16,
-                                          .value_size = 256,
-                                          .prefix = "bench/",
-                                          .quiet = true};
-    bench_init(bench);
     struct cli_host host;
+    if (demo->failure[0] != '\0')
+        return 0;
+    for (size_t i = 0; i < count; i++)
+        endpoints[i] = demo->members[first + i].endpoint;
+    struct bench bench = {.client = &host, .endpoints = endpoints, .endpoints_count = count};
+    bench.config = (struct bench_config){.kind = BENCH_PUT,
+                                         .connections = (full ? CONNECTIONS : 1) * count,
+                                         .streams = full ? STREAMS : 1,
+                                         .duration_ns = race->load_ns,
+                                         .warmup_ns = race->load_ns / 4,
+                                         .timeout_ms = 10000,
+                                         .keys = 10000,
+                                         .key_size = 16,
+                                         .value_size = 256,
+                                         .prefix = "bench/",
+                                         .quiet = true};
+    const struct histogram *puts = &bench.series[SERIES_WRITE];
     cli_host_init(&host, NULL);
-    bench->client = &host;
-    bool ran = bench_run(bench) == EXIT_CODE_OK;
+    if (!bench_run(&bench) || puts->count == 0 || bench.interrupted)
+        demo_fail(demo, "%s: puts through %s failed: %s", demo->engine, demo->members[first].name,
+                  bench.interrupted ? "interrupted" : bench.messages[0].status.message);
     cli_host_release(&host);
-    bench->client = NULL;
-    const struct histogram *puts = bench->series[SERIES_WRITE];
-    uint64_t median = histogram_quantile(puts, 0.5);
-    double ns = race->far ? histogram_mean(puts) : (double)median;
-    double seconds = (double)(bench->measure_ended_ns - bench->measure_started_ns) / 1e9;
-    *ret_per_second = seconds > 0 ? (double)puts->count / seconds : 0;
-    if (bench->interrupted)
-        race->demo.interrupted = true;
-    if (!ran || median == 0 || bench->interrupted)
-        (void)show_failed(&race->demo, "%s: no put through %s succeeded%s%s", race->demo.engine,
-                          race->demo.members[first].name, bench->messages_count > 0 ? ": " : "",
-                          bench->messages[0].message);
-    bench_release(bench);
-    return race->demo.failure[0] == '\0' ? ns / 1e6 : 0;
-}
-
-enum count {
-    COUNT_MESSAGES,
-    COUNT_SYNCS,
-    COUNT_PUTS,
-    COUNTS,
-};
-
-static bool read_counts(struct race *race, double counts[COUNTS])
-{
-    static const char *const names[COUNTS] = {"synod_peer_messages_sent_total",
-                                              "etcd_disk_wal_fsync_duration_seconds_count",
-                                              "synod_commands_total"};
-    memset(counts, 0, COUNTS * sizeof counts[0]);
-    for (size_t i = 0; i < race->members; i++)
-        if (!scrape_add(race->demo.members[i].client_port, names, COUNTS, counts))
-            return show_failed(&race->demo, "%s does not tell its metrics",
-                               race->demo.members[i].name);
-    return true;
-}
-
-static bool measure_alone(struct race *race, struct result *result)
-{
-    double before[COUNTS];
-    double after[COUNTS];
-    double rate;
-    if (!read_counts(race, before))
-        return false;
-    for (size_t i = 0; i < race->members; i++) {
-        result->measured.via.put[i] = measure_puts(race, i, 1, 1, 1, &rate);
-        if (result->measured.via.put[i] == 0)
-            return false;
-    }
-    if (!read_counts(race, after))
-        return false;
-    double puts = after[COUNT_PUTS] - before[COUNT_PUTS];
-    result->messages = (after[COUNT_MESSAGES] - before[COUNT_MESSAGES]) / puts;
-    result->syncs = (after[COUNT_SYNCS] - before[COUNT_SYNCS]) / puts;
-    return true;
+    demo->interrupted |= bench.interrupted;
+    if (full)
+        return (double)puts->count * 1e9 / (double)(bench.ended_ns - bench.started_ns);
+    return (race->far ? histogram_mean(puts) : (double)histogram_quantile(puts, 0.5)) / 1e6;
 }
 
 static bool measure_loads(struct race *race, struct figures *measured)
 {
-    double rate;
-    measured->together = measure_puts(race, 0, race->members, 1, 1, &rate);
-    return measured->together != 0 &&
-           measure_puts(race, 0, race->members, CONNECTIONS, STREAMS, &measured->per_second) != 0;
+    measured->together = measure_puts(race, 0, race->members, false);
+    measured->per_second = measure_puts(race, 0, race->members, true);
+    return race->demo.failure[0] == '\0';
+}
+
+/* The sum of a metric over all its labels, and over all members. */
+static double scrape(struct demo *demo, const char *name)
+{
+    double sum = 0;
+    for (size_t i = 0; i < demo->count; i++) {
+        char line[1024];
+        int fd = local_connect(demo->members[i].port);
+        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){.tv_sec = 2},
+                   sizeof(struct timeval));
+        dprintf(fd, "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        FILE *answer = fdopen(fd, "r");
+        bool found = false;
+        while (answer != NULL && fgets(line, sizeof line, answer) != NULL) {
+            const char *value = strrchr(line, ' ');
+            line[strcspn(line, " {")] = '\0';
+            if (value != NULL && strcmp(line, name) == 0) {
+                sum += strtod(value + 1, NULL);
+                found = true;
+            }
+        }
+        if (answer == NULL || fclose(answer) != 0 || !found)
+            demo_fail(demo, "%s does not tell its metrics", demo->members[i].name);
+    }
+    return sum;
+}
+
+static bool measure_near(struct race *race, struct result *result)
+{
+    struct demo *demo = &race->demo;
+    double messages = scrape(demo, METRIC_MESSAGES);
+    double syncs = scrape(demo, METRIC_SYNCS);
+    double puts = scrape(demo, METRIC_PUTS);
+    for (size_t i = 0; i < race->members; i++)
+        result->measured.via.put[i] = measure_puts(race, i, 1, false);
+    puts = scrape(demo, METRIC_PUTS) - puts;
+    result->messages = (scrape(demo, METRIC_MESSAGES) - messages) / puts;
+    result->syncs = (scrape(demo, METRIC_SYNCS) - syncs) / puts;
+    return measure_loads(race, &result->measured);
 }
 
 /* At each member: so few that none waits for the rounds of others. */
@@ -284,31 +267,15 @@ static bool spread(struct race *race, struct plan_layout *layout)
     Synod__ChangeRequest change = SYNOD__CHANGE_REQUEST__INIT;
     char direct[] = "direct";
     change.acks = direct;
-    if (layout->direct_acks &&
-        !probe_call(demo, &demo->members[0], &rpc_change, &change.base, 10000))
-        return show_failed(demo, "no direct acknowledgements: %s",
-                           demo->members[0].rpc.status.message);
-    for (uint32_t a = 0; a < race->members; a++) {
-        uint16_t node = member_node(demo, &demo->members[a]);
-        layout->sites[node - 1] = a;
-        for (uint32_t b = 0; b < a; b++)
-            far_links_set(&demo->links, node, member_node(demo, &demo->members[b]),
-                          (uint32_t)race->world.rtt[a][b]);
-    }
-    layout->leader = member_node(demo, &demo->members[0]) - 1U;
-    return true;
-}
-
-/* Lines can only be compared if the same member leads in all: the first. */
-static bool lead_from_first(struct demo *demo, struct demo_member *leader)
-{
-    Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
-    if (leader == NULL)
+    if (layout->direct_acks && demo_call(demo, demo->members, &rpc_change, &change.base) == NULL)
         return false;
-    request.targetid = demo->members[0].id;
-    return probe_call(demo, leader, &rpc_move_leader, &request.base, 10000) ||
-           show_failed(demo, "%s: %s does not hand the leadership over", demo->engine,
-                       leader->name);
+    for (uint32_t a = 0; a < race->members; a++) {
+        layout->sites[demo_node(demo, a) - 1] = a;
+        for (uint32_t b = 0; b < race->members; b++)
+            demo_link(demo, a, b)->round_trip_ms = (uint32_t)race->world.rtt[a][b];
+    }
+    layout->leader = demo_node(demo, 0) - 1U;
+    return true;
 }
 
 /* Each load would disturb the next: after collisions Fast Paxos runs classic rounds for long, and
@@ -326,56 +293,37 @@ static bool measure_far(struct race *race, struct result *result)
            (race->steady_only || loads_first || measure_loads(race, &result->measured));
 }
 
-static bool measure(struct race *race, struct result *result)
+/* Lines can only be compared if the same member leads in all: the first. */
+static void measure(struct race *race, struct result *result)
 {
     struct demo *demo = &race->demo;
-    if (!cluster_make_directory(demo, "") || (race->far && !cluster_open_links(&race->demo)) ||
-        !cluster_ports_free(demo) || !lead_from_first(demo, step_start(demo)))
-        return false;
-    uint64_t longest = race->far ? (uint64_t)race->longest : 0;
-    demo->writer.timeout_ms += 5 * longest;
-    race->load_ms = race->duration_ms > 10 * longest ? race->duration_ms : 10 * longest;
-    if (!(race->far ? measure_far(race, result)
-                    : measure_alone(race, result) && measure_loads(race, &result->measured)))
-        return false;
-    if (race->far && race->steady_only)
-        return true;
-    probe_members(demo);
-    struct demo_member *leader = probe_leader(demo, race->members);
-    if (leader == NULL)
-        return show_failed(demo, "%s: the members do not agree on a leader", demo->engine);
-    if (step_kill(demo, leader) == NULL)
-        return false;
-    result->measured.outage = demo->outage_ms;
-    return true;
+    Etcdserverpb__MoveLeaderRequest move = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    move.targetid = demo->members[0].id;
+    if (demo_call(demo, demo->leader, &rpc_move_leader, &move.base) != NULL &&
+        (race->far ? measure_far(race, result) && !race->steady_only
+                   : measure_near(race, result)) &&
+        step_kill(demo))
+        result->measured.outage = demo->outage_ms;
 }
 
 static bool run_engine(struct race *race, struct result *result)
 {
-    static char more[4][40];
-    struct plan_timings timings = plan_timings(&race->world, &result->layout);
+    const struct plan_layout *layout = &result->layout;
+    struct plan_timings timings = plan_timings(&race->world, layout);
     struct demo *demo = &race->demo;
-    memset(demo, 0, sizeof *demo);
-    snprintf(more[0], sizeof more[0], "--heartbeat-interval=%u", timings.heartbeat);
-    snprintf(more[1], sizeof more[1], "--election-timeout=%u", timings.election);
-    snprintf(more[2], sizeof more[2], "--read-lease=%ums", timings.lease);
-    snprintf(more[3], sizeof more[3], "--read-mode=%s", plan_read_mode(result->layout.reads));
-    for (int i = 0; race->far && i < (result->layout.reads == PLAN_QUORUM ? 2 : 4); i++)
-        demo->flags[i] = more[i];
-    demo->members_count = race->members;
-    demo->engine = result->layout.engine->name;
-    demo->quiet = true;
-    demo_prepare(demo, race->port);
-    bool held = measure(race, result);
-    demo_finish(demo, held);
-    return demo->failure[0] == '\0';
-}
-
-static void print_time(struct table *table, double ms)
-{
-    char text[32];
-    format_ns(ms * 1e6, text, sizeof text);
-    table_cell(table, "%s", text);
+    uint64_t longest = race->far ? (uint64_t)race->longest : 0;
+    *demo = (struct demo){.count = race->members, .engine = layout->engine->name, .quiet = true};
+    demo->write_slack_ms = 5 * longest;
+    race->load_ns =
+        (race->duration_ms > 10 * longest ? race->duration_ms : 10 * longest) * MILLISECOND;
+    if (race->far)
+        snprintf(demo->flags, sizeof demo->flags,
+                 " --heartbeat-interval=%u --election-timeout=%u --read-lease=%ums --read-mode=%s",
+                 timings.heartbeat, timings.election,
+                 layout->reads == PLAN_QUORUM ? 100 : timings.lease, plan_read_mode(layout->reads));
+    if (demo_open(demo, race->port, "", race->far) && step_start(demo))
+        measure(race, result);
+    return demo_close(demo);
 }
 
 /* The engine, a column for each member, and the `others`, up to NULL. */
@@ -411,16 +359,14 @@ static void print_near(const struct race *race)
     table_begin(race, &table, "VIA", others);
     for (size_t i = 0; i < race->near.count; i++) {
         const struct result *result = &race->near.of[i];
-        char count[32];
         table_cell(&table, "%s", result->layout.engine->name);
         for (size_t m = 0; m < race->members; m++)
-            print_time(&table, result->measured.via.put[m]);
-        print_time(&table, result->measured.together);
-        format_count((uint64_t)result->measured.per_second, count, sizeof count);
-        table_cell(&table, "%s", count);
+            time_cell(&table, result->measured.via.put[m] * 1e6);
+        time_cell(&table, result->measured.together * 1e6);
+        count_cell(&table, result->measured.per_second);
         table_cell(&table, "%.1f", result->messages);
         table_cell(&table, "%.1f", result->syncs);
-        print_time(&table, result->measured.outage);
+        time_cell(&table, result->measured.outage * 1e6);
     }
     printf("On this machine:\n\n");
     table_end(&table);

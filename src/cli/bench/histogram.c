@@ -26,11 +26,6 @@ static uint64_t bucket_top(size_t bucket)
     return (((uint64_t)bucket - HISTOGRAM_HALF * shift + 1) << shift) - 1;
 }
 
-void histogram_clear(struct histogram *histogram)
-{
-    memset(histogram, 0, sizeof *histogram);
-}
-
 void histogram_record(struct histogram *histogram, uint64_t value)
 {
     histogram->counts[bucket_of(value)]++;
@@ -40,20 +35,6 @@ void histogram_record(struct histogram *histogram, uint64_t value)
         histogram->most = value;
     histogram->count++;
     histogram->sum += (double)value;
-}
-
-void histogram_merge(struct histogram *histogram, const struct histogram *more)
-{
-    if (more->count == 0)
-        return;
-    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++)
-        histogram->counts[i] += more->counts[i];
-    if (histogram->count == 0 || more->least < histogram->least)
-        histogram->least = more->least;
-    if (more->most > histogram->most)
-        histogram->most = more->most;
-    histogram->count += more->count;
-    histogram->sum += more->sum;
 }
 
 double histogram_mean(const struct histogram *histogram)

@@ -13,7 +13,7 @@
 #define HISTOGRAM_HALF 128
 #define HISTOGRAM_BUCKETS (HISTOGRAM_HALF * 48)
 
-struct histogram {
+struct histogram { /* all zero: empty */
     uint64_t counts[HISTOGRAM_BUCKETS];
     uint64_t count;
     uint64_t least;
@@ -21,9 +21,7 @@ struct histogram {
     double sum;
 };
 
-void histogram_clear(struct histogram *histogram);
 void histogram_record(struct histogram *histogram, uint64_t value);
-void histogram_merge(struct histogram *histogram, const struct histogram *more);
 double histogram_mean(const struct histogram *histogram);
 /* The value that a share (0 to 1) of all values does not exceed; 0 when empty. */
 uint64_t histogram_quantile(const struct histogram *histogram, double share);

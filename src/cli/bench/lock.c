@@ -1,14 +1,10 @@
 /* synod bench lock: how long a lock takes from one holder to the next, in puts. The two are timed
  * in turns and through the same member, so a busy machine slows both alike. */
-#include "cli/bench/histogram.h"
+#include "cli/bench/bench.h"
 #include "cli/commands.h"
-#include "cli/json.h"
-#include "cli/lock/claim.h"
-#include "cli/print.h"
 #include "service/service.h"
 
 #include <etcd_lock.pb-c.h>
-#include <stdlib.h>
 
 #define LEASE_TTL 3600
 #define AT_ONCE 256u
@@ -113,25 +109,18 @@ static bool set_leases(struct contest *c, bool live)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    struct rpc *rpcs = mem_alloc(cli_mem(), AT_ONCE * sizeof *rpcs);
-    bool good = true;
     grant.ttl = LEASE_TTL;
-    for (size_t first = 0; good && first < c->count; first += AT_ONCE) {
-        size_t count = c->count - first < AT_ONCE ? c->count - first : AT_ONCE;
-        for (size_t i = 0; i < count; i++) {
-            grant.id = revoke.id = c->all[first + i].lease;
-            rpc_init(&rpcs[i]);
-            (void)rpc_start(&rpcs[i], c->all[0].connection,
-                            live ? &rpc_lease_grant : &rpc_lease_revoke,
-                            live ? &grant.base : &revoke.base, c->session->timeout_ms);
-        }
-        for (size_t i = 0; i < count; i++) {
-            good = good && await(c, &rpcs[i]);
-            rpc_release(&rpcs[i]);
-        }
+    for (size_t i = 0; i < c->count + AT_ONCE; i++) {
+        if (i >= AT_ONCE && !await(c, &c->all[i - AT_ONCE].rpc))
+            return false;
+        if (i >= c->count)
+            continue;
+        grant.id = revoke.id = c->all[i].lease;
+        (void)rpc_start(&c->all[i].rpc, c->all[0].connection,
+                        live ? &rpc_lease_grant : &rpc_lease_revoke,
+                        live ? &grant.base : &revoke.base, c->session->timeout_ms);
     }
-    mem_free(cli_mem(), rpcs, AT_ONCE * sizeof *rpcs);
-    return good;
+    return true;
 }
 
 /* A put that is not timed shows that what was sent before it on its connection is done. */
@@ -173,37 +162,28 @@ static bool measure(struct contest *c, uint64_t total)
 
 static void report(const struct contest *c)
 {
-    static const char *const names[] = {"put", "handover"};
-    const struct histogram *times[] = {&c->puts, &c->handovers};
-    double medians[2];
-    struct json json = json_of(stdout);
+    double put = (double)histogram_quantile(&c->puts, 0.5);
+    double handover = (double)histogram_quantile(&c->handovers, 0.5);
     struct table table;
-    table_init(&table, (const char *const[]){"", ">MEDIAN", ">MEAN", ">99 %", NULL});
-    for (size_t i = 0; i < 2; i++) {
-        medians[i] = (double)histogram_quantile(times[i], 0.5);
-        double row[] = {medians[i], histogram_mean(times[i]),
-                        (double)histogram_quantile(times[i], 0.99)};
-        table_cell(&table, "%s", names[i]);
-        for (size_t column = 0; column < 3; column++) {
-            char text[32];
-            format_ns(row[column], text, sizeof text);
-            table_cell(&table, "%s", text);
-        }
-    }
     if (c->session->json) {
+        struct json json = json_of(stdout);
         json_object_begin(&json, NULL);
         json_u64(&json, "waiters", c->count - 1);
-        json_double(&json, "put_median_ns", medians[0]);
-        json_double(&json, "handover_median_ns", medians[1]);
-        json_double(&json, "puts_per_handover", medians[1] / medians[0]);
+        json_double(&json, "put_median_ns", put);
+        json_double(&json, "handover_median_ns", handover);
+        json_double(&json, "puts_per_handover", handover / put);
         json_object_end(&json);
         json_line(&json);
-    } else {
-        table_print(&table, stdout);
-        printf("With %zu waiting, a lock is handed over in %.2f puts.\n", c->count - 1,
-               medians[1] / medians[0]);
+        return;
     }
+    table_init(&table, (const char *const[]){"", LATENCY_TITLES, NULL});
+    table_cell(&table, "put");
+    latency_cells(&table, &c->puts);
+    table_cell(&table, "handover");
+    latency_cells(&table, &c->handovers);
+    table_print(&table, stdout);
     table_release(&table);
+    printf("With %zu waiting, a lock is handed over in %.2f puts.\n", c->count - 1, handover / put);
 }
 
 static enum exit_code run(struct session *session, const struct options *options)
@@ -221,8 +201,6 @@ static enum exit_code run(struct session *session, const struct options *options
     c.count = (size_t)options_number(options, "waiters") + 1;
     c.all = mem_zero(cli_mem(), c.count * sizeof *c.all);
     snprintf(c.name, sizeof c.name, "bench/lock-%" PRIx64, (uint64_t)first_lease);
-    histogram_clear(&c.puts);
-    histogram_clear(&c.handovers);
     rpc_init(&c.rpc);
     for (size_t i = 0; i < members; i++) {
         connections[i].endpoints = &session->endpoints[i];

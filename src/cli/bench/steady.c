@@ -3,9 +3,7 @@
  *
  * One stall of the machine spoils a mean, and slow gets cannot just be left out: those that meet a
  * put are what is measured. But they are the same ones in every pass, and a stall hits others. */
-#include "cli/bench/steady.h"
-
-#include <stdlib.h>
+#include "cli/bench/bench.h"
 
 #define UNDER_WAY_MAX 1024
 #define TIMEOUT_MS 10000
@@ -15,19 +13,12 @@ struct timed {
     double *ms; /* where its time goes; NULL: there is no call */
 };
 
-static void on_due(uv_timer_t *timer)
-{
-    uv_stop(timer->loop);
-}
-
-/* The writer does not run meanwhile, and lends its timer. */
 static void wait_until(struct demo *demo, uint64_t ns)
 {
     for (uint64_t now = uv_hrtime(); now < ns; now = uv_hrtime()) {
-        uv_timer_start(&demo->writer.retry, on_due, (ns - now) / 1000000 + 1, 0);
-        uv_run(&demo->client.loop, UV_RUN_ONCE);
+        uv_run(&demo->client.loop, UV_RUN_NOWAIT); /* sends, and hears of signals */
+        grpc_client_turn(demo->client.grpc, (int)((ns - now) / MILLISECOND) + 1);
     }
-    uv_timer_stop(&demo->writer.retry);
 }
 
 static void collect(struct demo *demo, struct timed *timed)
@@ -36,9 +27,8 @@ static void collect(struct demo *demo, struct timed *timed)
         return;
     while (!timed->rpc.done)
         uv_run(&demo->client.loop, UV_RUN_ONCE);
-    if (timed->rpc.response == NULL && demo->failure[0] == '\0')
-        (void)show_failed(demo, "%s: a request failed: %s", demo->engine,
-                          timed->rpc.status.message);
+    if (timed->rpc.response == NULL)
+        demo_fail(demo, "%s: a request failed: %s", demo->engine, timed->rpc.status.message);
     *timed->ms = (double)(timed->rpc.ended_ns - timed->rpc.started_ns) / 1e6;
     rpc_release(&timed->rpc);
 }
@@ -60,7 +50,7 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
     uint8_t key[] = "bench/steady";
-    uint64_t members = demo->members_count;
+    uint64_t members = demo->count;
     uint64_t seconds = puts * members;
     const uint64_t each[2] = {seconds * gets + 1, puts}; /* gets and puts of a member in a pass */
     uint64_t gap_ns = seconds * 1000000000 / (each[0] * members);
@@ -100,5 +90,5 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
     free(times[0]);
     free(times[1]);
     free(all);
-    return demo->interrupted ? show_failed(demo, "interrupted") : demo->failure[0] == '\0';
+    return demo->interrupted ? demo_fail(demo, "interrupted") : demo->failure[0] == '\0';
 }

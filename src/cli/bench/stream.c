@@ -1,8 +1,17 @@
-/* synod bench queue, synod bench topic: flags, and the result of each server that was measured. */
-#include "cli/bench/load.h"
+/* synod bench queue, synod bench topic: in Redis's protocol, so that the very same commands
+ * measure Synod and Redis. Each connection has one pipeline under way. Publishers are held back by
+ * the consumers (or by a rate), so the stream keeps its length. */
+#include "cli/bench/bench.h"
 #include "cli/commands.h"
-#include "cli/json.h"
-#include "cli/print.h"
+#include "cli/dial.h"
+#include "front/redis/resp.h"
+#include "service/service.h"
+
+#define FIELD "data"
+#define GROUP "bench"
+#define FILL_BYTES 65536u /* of one pipeline of the backlog */
+#define READ_COUNT 1000u  /* of a topic at once */
+#define TOPIC_LENGTH 100000u
 
 #define NUMBER(name_, preset_, least, most)                                                        \
     .name = (name_), .kind = OPTION_NUMBER, .preset = (preset_), .minimum = (least),               \
@@ -48,6 +57,335 @@ static const struct options_spec spec = {
     .tables = {flags, session_flags},
 };
 
+struct load_config {
+    bool topic; /* every consumer reads every entry; otherwise they are one group */
+    uint64_t publishers;
+    uint64_t consumers;
+    uint64_t batch;
+    uint64_t value_size; /* at least 8: it begins with the time */
+    uint64_t backlog;    /* entries that are published beforehand */
+    uint64_t rate;       /* entries a second; 0: as many as are consumed */
+    uint64_t duration_ns;
+};
+
+struct load_target {
+    const char *name;
+    const struct grpc_endpoint *endpoints;
+    size_t endpoints_count;
+    struct login login;
+    /* What was measured. */
+    double seconds;
+    uint64_t published;
+    uint64_t consumed;        /* read from a topic; taken from a queue, settled and deleted */
+    struct histogram latency; /* nanoseconds from sending an entry to receiving it */
+};
+
+enum phase {
+    PHASE_PAUSE, /* nothing new is sent */
+    PHASE_FILL,
+    PHASE_MEASURE,
+};
+
+struct connection {
+    struct dial dial;
+    struct load *load;
+    struct resp out;
+    int64_t awaited; /* tokens, until all that was sent is answered */
+    struct resp ids; /* of the entries that were taken */
+    uint64_t ids_count;
+    char id[STREAM_ID_TEXT_SIZE]; /* of the last entry */
+    bool value_follows;
+};
+
+struct load {
+    struct session *session;
+    const struct load_config *config;
+    struct load_target *target;
+    struct connection *connections; /* publishers, then consumers */
+    size_t count;
+    char name[40];
+    uint8_t *value;
+    enum phase phase;
+    uint64_t sent; /* entries, in this phase */
+    uint64_t began_ns;
+    uint64_t heard_ns;
+    uv_timer_t pace;
+    uv_signal_t interrupt;
+    bool interrupted;
+    enum exit_code code;
+};
+
+static void fail(struct load *load, enum exit_code code, struct bytes why)
+{
+    if (load->code != EXIT_CODE_OK)
+        return;
+    fprintf(stderr, "synod bench: %s at %s: %.*s\n", load->target->name,
+            load->target->endpoints[0].text, (int)why.size, (const char *)why.data);
+    load->code = code;
+}
+
+/* --- Requests ---------------------------------------------------------------------------------*/
+
+/* Begins a command with these words, up to NULL, and `more` that the caller writes. */
+static void command(struct connection *c, uint64_t more, const char *const *words)
+{
+    size_t begin = c->out.bytes.size;
+    for (; *words != NULL; words++, more++)
+        resp_text(&c->out, *words);
+    resp_head_at(&c->out, begin, RESP_ARRAY, (int64_t)more);
+    c->awaited++;
+}
+
+#define COMMAND(c, more, ...) command(c, more, (const char *const[]){__VA_ARGS__, NULL})
+
+/* How many entries a publisher may send now, and from when their latency counts: with a rate, from
+ * when they were due if that is long ago, so that a stall shows in all that it has delayed. */
+static uint64_t publishable(const struct load *load, uint64_t *since_ns)
+{
+    const struct load_config *config = load->config;
+    if (load->phase == PHASE_FILL) {
+        uint64_t most = 1 + FILL_BYTES / config->value_size;
+        return config->backlog - load->sent < most ? config->backlog - load->sent : most;
+    }
+    if (config->rate != 0) {
+        uint64_t due = load->began_ns + (uint64_t)((double)load->sent * 1e9 / (double)config->rate);
+        if (due + 2000000 < *since_ns) /* later than our own timer explains */
+            *since_ns = due;
+        return due <= *since_ns ? config->batch : 0;
+    }
+    if (config->consumers == 0)
+        return config->batch;
+    uint64_t consumed = load->target->consumed / (config->topic ? config->consumers : 1);
+    return load->sent < consumed + 2 * config->batch * load->count ? config->batch : 0;
+}
+
+static void publish(struct connection *c)
+{
+    struct load *load = c->load;
+    const struct load_config *config = load->config;
+    uint64_t since = uv_hrtime();
+    uint64_t count = publishable(load, &since);
+    store_u64(load->value, since);
+    for (uint64_t i = 0; i < count; i++, load->sent++) {
+        if (config->topic) {
+            COMMAND(c, 4, "XADD", load->name, "MAXLEN", "~");
+            resp_decimal(&c->out, TOPIC_LENGTH + config->backlog);
+        } else {
+            COMMAND(c, 3, "XADD", load->name);
+        }
+        resp_named_text(&c->out, "*", FIELD);
+        resp_bulk(&c->out, bytes_of(load->value, config->value_size));
+    }
+}
+
+static void consume(struct connection *c)
+{
+    struct load *load = c->load;
+    char own[24];
+    if (load->config->topic) {
+        COMMAND(c, 4, "XREAD", "BLOCK", "100", "COUNT");
+        resp_decimal(&c->out, READ_COUNT);
+    } else if (c->ids_count == 0) {
+        snprintf(own, sizeof own, "c%td", c - load->connections);
+        COMMAND(c, 4, "XREADGROUP", "GROUP", GROUP, own, "BLOCK", "100", "COUNT");
+        resp_decimal(&c->out, load->config->batch);
+    } else { /* XACKDEL, in words that every Redis knows */
+        COMMAND(c, c->ids_count, "XACK", load->name, GROUP);
+        buffer_append(&c->out.bytes, buffer_bytes(&c->ids.bytes));
+        COMMAND(c, c->ids_count, "XDEL", load->name);
+        buffer_append(&c->out.bytes, buffer_bytes(&c->ids.bytes));
+        buffer_clear(&c->ids.bytes);
+        c->ids_count = 0;
+        return;
+    }
+    resp_named_text(&c->out, "STREAMS", load->name);
+    resp_text(&c->out, load->config->topic ? c->id : ">");
+}
+
+static bool is_publisher(const struct connection *c)
+{
+    return c < c->load->connections + c->load->config->publishers;
+}
+
+/* --- Answers ----------------------------------------------------------------------------------*/
+
+/* Of the strings that a consumer gets, the one before the field is an id, the one behind a value.
+ */
+static void take_string(struct connection *c, struct bytes text)
+{
+    struct load *load = c->load;
+    if (c->value_follows && text.size >= sizeof(uint64_t)) {
+        histogram_record(&load->target->latency, c->dial.heard_ns - load_u64(text.data));
+        c->value_follows = false;
+    } else if (!bytes_equal(text, bytes_text(FIELD))) {
+        struct text id = text_of(c->id, sizeof c->id);
+        text_bytes(&id, text);
+    } else if (load->config->topic) {
+        c->value_follows = true;
+        load->target->consumed++;
+    } else {
+        c->value_follows = true;
+        resp_text(&c->ids, c->id);
+        c->ids_count++;
+    }
+}
+
+static void take_token(struct connection *c, const struct resp_token *token)
+{
+    struct load *load = c->load;
+    c->awaited += (token->type == RESP_ARRAY && token->number > 0 ? token->number : 0) - 1;
+    if (token->type == RESP_ERROR)
+        fail(load, EXIT_CODE_FAILED, token->text);
+    if (load->phase != PHASE_MEASURE)
+        return;
+    if (is_publisher(c))
+        load->target->published++;
+    else if (token->type == RESP_BULK)
+        take_string(c, token->text);
+    else if (token->type == RESP_INTEGER && c->awaited == 0) /* what XDEL says */
+        load->target->consumed += (uint64_t)token->number;
+}
+
+static void take_answers(struct connection *c)
+{
+    struct bytes rest = buffer_bytes(&c->dial.input);
+    struct resp_token token;
+    enum resp_parsed parsed = RESP_WHOLE;
+    while (rest.size > 0 && (parsed = resp_token(&rest, &token)) == RESP_WHOLE)
+        take_token(c, &token);
+    if (rest.size < c->dial.input.size) {
+        buffer_consume(&c->dial.input, c->dial.input.size - rest.size);
+        c->load->heard_ns = c->dial.heard_ns;
+    }
+    if (parsed == RESP_BAD)
+        fail(c->load, EXIT_CODE_FAILED, bytes_text("it does not speak Redis's protocol"));
+    if (c->dial.why[0] != '\0')
+        fail(c->load, EXIT_CODE_UNREACHABLE, bytes_text(c->dial.why));
+}
+
+/* --- The run ----------------------------------------------------------------------------------*/
+
+/* Gives work to those that have none; returns whether anything is under way. */
+static bool go_on(struct load *load)
+{
+    bool busy = false;
+    for (struct connection *c = load->connections; c < load->connections + load->count; c++) {
+        take_answers(c);
+        if (c->awaited == 0 && load->phase != PHASE_PAUSE) {
+            if (is_publisher(c))
+                publish(c);
+            else if (load->phase == PHASE_MEASURE)
+                consume(c);
+        }
+        dial_send(&c->dial, &c->out.bytes);
+        busy |= c->awaited > 0;
+    }
+    return busy;
+}
+
+static void connect_next(struct load *load)
+{
+    const struct load_target *target = load->target;
+    const struct net_address *url = &target->endpoints[load->count % target->endpoints_count].url;
+    struct cli_host *client = &load->session->client;
+    if (url->tls && grpc_client_tls(client->grpc) == NULL) {
+        fail(load, EXIT_CODE_USAGE, bytes_text(client->grpc->tls_problem));
+        return;
+    }
+    struct connection *c = &load->connections[load->count++];
+    *c = (struct connection){.load = load, .id = "0"};
+    dial_open(&c->dial, client, url, client->grpc->tls);
+    buffer_init(&c->out.bytes, cli_mem(), INT32_MAX);
+    buffer_init(&c->ids.bytes, cli_mem(), INT32_MAX);
+    if (target->login.name[0] != '\0')
+        COMMAND(c, 0, "AUTH", target->login.name, target->login.password);
+    COMMAND(c, 0, "PING");
+}
+
+/* Until nothing is under way; the measurement, until its time is over. */
+static void run_phase(struct load *load, enum phase phase)
+{
+    uint64_t patience = (load->session->timeout_ms + 100) * 1000000;
+    load->phase = phase;
+    load->sent = 0;
+    load->began_ns = load->heard_ns = uv_hrtime();
+    while (load->code == EXIT_CODE_OK && (phase == PHASE_PAUSE || !load->interrupted)) {
+        uint64_t now = uv_hrtime();
+        bool busy = go_on(load);
+        if (phase == PHASE_MEASURE ? now - load->began_ns >= load->config->duration_ns : !busy)
+            return;
+        if (!busy)
+            load->heard_ns = now;
+        if (now - load->heard_ns > patience)
+            fail(load, EXIT_CODE_FAILED, bytes_text("no answer within --timeout"));
+        uv_run(&load->session->client.loop, UV_RUN_ONCE);
+    }
+}
+
+static void run_phases(struct load *load)
+{
+    const struct load_config *config = load->config;
+    while (load->count < config->publishers + config->consumers && load->code == EXIT_CODE_OK) {
+        connect_next(load);
+        run_phase(load, PHASE_PAUSE);
+    }
+    if (load->code != EXIT_CODE_OK)
+        return;
+    if (!config->topic)
+        COMMAND(load->connections, 0, "XGROUP", "CREATE", load->name, GROUP, "0", "MKSTREAM");
+    run_phase(load, PHASE_PAUSE);
+    run_phase(load, PHASE_FILL);
+    run_phase(load, PHASE_MEASURE);
+    load->target->seconds = (double)(uv_hrtime() - load->began_ns) / 1e9;
+    run_phase(load, PHASE_PAUSE);
+    if (load->code != EXIT_CODE_OK) {
+        fprintf(stderr, "synod bench: its stream may be left: redis-cli DEL %s\n", load->name);
+        return;
+    }
+    COMMAND(load->connections, 0, "DEL", load->name);
+    run_phase(load, PHASE_PAUSE);
+}
+
+/* Timers are run before the loop sleeps, which it must not do then. */
+static void on_pace(uv_timer_t *timer)
+{
+    uv_stop(timer->loop);
+}
+
+static void on_interrupt(uv_signal_t *handle, int number)
+{
+    (void)number;
+    container_of(handle, struct load, interrupt)->interrupted = true;
+}
+
+/* Makes a stream, runs the load on it, and deletes it. Prints why if it fails. */
+static enum exit_code load_run(struct session *session, const struct load_config *config,
+                               struct load_target *target)
+{
+    uv_loop_t *loop = &session->client.loop;
+    size_t size = (config->publishers + config->consumers) * sizeof(struct connection);
+    struct load load = {.session = session, .config = config, .target = target};
+    snprintf(load.name, sizeof load.name, "bench/%llx", (unsigned long long)uv_hrtime());
+    load.connections = mem_alloc(cli_mem(), size);
+    load.value = memset(mem_alloc(cli_mem(), config->value_size), 'x', config->value_size);
+    uv_timer_init(loop, &load.pace);
+    uv_timer_start(&load.pace, on_pace, 1, config->rate != 0 ? 1 : 10);
+    uv_signal_init(loop, &load.interrupt);
+    uv_signal_start(&load.interrupt, on_interrupt, SIGINT);
+    run_phases(&load);
+    for (struct connection *c = load.connections; c < load.connections + load.count; c++) {
+        dial_close(&c->dial);
+        buffer_release(&c->out.bytes);
+        buffer_release(&c->ids.bytes);
+    }
+    cli_host_close_handles(&session->client);
+    mem_free(cli_mem(), load.connections, size);
+    mem_free(cli_mem(), load.value, config->value_size);
+    return load.code;
+}
+
+/* --- The command ------------------------------------------------------------------------------ */
+
 static bool parse_redis(const char *url, struct grpc_endpoint *endpoint, struct login *login)
 {
     char room[sizeof *login];
@@ -67,25 +405,22 @@ static bool parse_redis(const char *url, struct grpc_endpoint *endpoint, struct 
 }
 
 /* What the load is judged by. */
-static double rate_of(const struct load_config *config, const struct load_result *result)
+static double rate_of(const struct load_config *config, const struct load_target *target)
 {
-    return (double)(config->consumers == 0 ? result->published : result->consumed) /
-           result->seconds;
+    return (double)(config->consumers == 0 ? target->published : target->consumed) /
+           target->seconds;
 }
 
-static void print_json(const struct load_target *targets, const struct load_result *results,
-                       size_t count)
+static void print_json(const struct load_target *targets, size_t count)
 {
     struct json json = json_of(stdout);
     json_object_begin(&json, NULL);
-    for (const struct load_result *result = results; result < results + count; result++) {
-        json_object_begin(&json, targets[result - results].name);
-        json_double(&json, "seconds", result->seconds);
-        json_double(&json, "published_per_second", (double)result->published / result->seconds);
-        json_double(&json, "consumed_per_second", (double)result->consumed / result->seconds);
-        json_double(&json, "p50_us", (double)histogram_quantile(&result->latency, 0.5) / 1000);
-        json_double(&json, "p99_us", (double)histogram_quantile(&result->latency, 0.99) / 1000);
-        json_double(&json, "max_us", (double)result->latency.most / 1000);
+    for (const struct load_target *at = targets; at < targets + count; at++) {
+        json_object_begin(&json, at->name);
+        json_double(&json, "seconds", at->seconds);
+        json_double(&json, "published_per_second", (double)at->published / at->seconds);
+        json_double(&json, "consumed_per_second", (double)at->consumed / at->seconds);
+        latency_json(&json, &at->latency);
         json_object_end(&json);
     }
     json_object_end(&json);
@@ -93,42 +428,33 @@ static void print_json(const struct load_target *targets, const struct load_resu
 }
 
 static void print_table(const struct load_config *config, const struct load_target *targets,
-                        const struct load_result *results, size_t count)
+                        size_t count)
 {
-    static const double shares[] = {0.5, 0.99, 1};
-    const char *const titles[] = {
-        "SERVER", ">PUBLISHED/S", config->topic ? ">READ/S" : ">SETTLED/S", ">P50", ">P99", ">MAX",
-        NULL};
+    const char *const titles[] = {"SERVER", ">PUBLISHED/S",
+                                  config->topic ? ">READ/S" : ">SETTLED/S", LATENCY_TITLES, NULL};
     struct table table;
-    char text[32];
     printf("%s: %" PRIu64 " publishing, %" PRIu64 " consuming, batches of %" PRIu64
            ", entries of %" PRIu64 " B, backlog %" PRIu64 "\n\n",
            config->topic ? "topic" : "queue", config->publishers, config->consumers, config->batch,
            config->value_size, config->backlog);
     table_init(&table, titles);
-    for (const struct load_result *result = results; result < results + count; result++) {
-        table_cell(&table, "%s", targets[result - results].name);
-        format_count((uint64_t)((double)result->published / result->seconds), text, sizeof text);
-        table_cell(&table, "%s", text);
-        format_count((uint64_t)((double)result->consumed / result->seconds), text, sizeof text);
-        table_cell(&table, "%s", text);
-        for (size_t i = 0; i < sizeof shares / sizeof *shares; i++) {
-            format_ns((double)histogram_quantile(&result->latency, shares[i]), text, sizeof text);
-            table_cell(&table, "%s", result->latency.count == 0 ? "-" : text);
-        }
+    for (const struct load_target *at = targets; at < targets + count; at++) {
+        table_cell(&table, "%s", at->name);
+        count_cell(&table, (double)at->published / at->seconds);
+        count_cell(&table, (double)at->consumed / at->seconds);
+        latency_cells(&table, &at->latency);
     }
     table_print(&table, stdout);
     table_release(&table);
-    if (count == 2 && rate_of(config, &results[1]) > 0)
-        printf("\nsynod / redis: %.2f\n", rate_of(config, results) / rate_of(config, &results[1]));
+    if (count == 2 && rate_of(config, &targets[1]) > 0)
+        printf("\nsynod / redis: %.2f\n", rate_of(config, targets) / rate_of(config, &targets[1]));
 }
 
 static enum exit_code run(struct session *session, const struct options *options)
 {
-    static struct load_result results[2];
     struct grpc_endpoint redis;
     struct load_target targets[2] = {
-        {"synod", session->endpoints, session->endpoints_count, session->login},
+        {"synod", session->endpoints, session->endpoints_count, .login = session->login},
         {.name = "redis", .endpoints = &redis, .endpoints_count = 1}};
     const struct load_config config = {
         .topic = strcmp(options->arguments[0], "topic") == 0,
@@ -143,14 +469,14 @@ static enum exit_code run(struct session *session, const struct options *options
     if (count == 2 && !parse_redis(options_string(options, "redis"), &redis, &targets[1].login))
         return usage_error(options, "--redis takes a URL such as redis://127.0.0.1:6379");
     for (size_t i = 0; i < count; i++) {
-        enum exit_code code = load_run(session, &config, &targets[i], &results[i]);
+        enum exit_code code = load_run(session, &config, &targets[i]);
         if (code != EXIT_CODE_OK)
             return code;
     }
     if (session->json)
-        print_json(targets, results, count);
+        print_json(targets, count);
     else
-        print_table(&config, targets, results, count);
+        print_table(&config, targets, count);
     return EXIT_CODE_OK;
 }
 

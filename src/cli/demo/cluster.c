@@ -1,63 +1,93 @@
-/* Demo cluster: starting, killing and stopping the member processes, and where they keep things.
- *
- * A member's pid is non-zero exactly while the process exists and has not been waited for; the
- * kernel kills it if this process dies. */
+/* Demo cluster: the members' processes, where they keep things, and what the user is told. */
 #include "cli/demo/demo.h"
 
-#include <arpa/inet.h>
-#include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <ftw.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/random.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #define STOP_LIMIT_MS 10000
 
-extern char **environ;
+/* --- Telling ---------------------------------------------------------------------------------- */
+
+void demo_remark(const struct demo *demo, const char *text)
+{
+    if (demo->quiet || !terminal_stdout())
+        return;
+    printf("\r\033[K%s", text);
+    fflush(stdout);
+}
+
+static void say(const struct demo *demo, const char *mark, const char *format, va_list values)
+{
+    if (demo->quiet)
+        return;
+    demo_remark(demo, "");
+    fputs(mark, stdout);
+    vprintf(format, values);
+    putchar('\n');
+    fflush(stdout);
+}
+
+void demo_say(const struct demo *demo, const char *format, ...)
+{
+    va_list values;
+    va_start(values, format);
+    say(demo, "", format, values);
+    va_end(values);
+}
+
+void demo_done(const struct demo *demo, const char *format, ...)
+{
+    va_list values;
+    va_start(values, format);
+    say(demo, terminal_unicode() ? "\033[32m\xe2\x9c\x93\033[0m " : "ok  ", format, values);
+    va_end(values);
+}
+
+bool demo_fail(struct demo *demo, const char *format, ...)
+{
+    va_list values;
+    if (demo->failure[0] != '\0')
+        return false;
+    va_start(values, format);
+    vsnprintf(demo->failure, sizeof demo->failure, format, values);
+    va_end(values);
+    demo_remark(demo, "");
+    fprintf(stderr, "%s %s\n",
+            terminal_unicode() && !demo->quiet ? "\xe2\x9c\x97" : "FAILED:", demo->failure);
+    return false;
+}
+
+/* --- Files and ports -------------------------------------------------------------------------- */
 
 /* A data directory that is used again must keep its cluster's token. */
 static bool read_token(struct demo *demo)
 {
     char path[600];
     snprintf(path, sizeof path, "%s/token", demo->directory);
-    FILE *file = fopen(path, "r");
-    bool had = file != NULL && fscanf(file, "%39s", demo->token) == 1;
-    if (file != NULL)
-        fclose(file);
-    if (had)
-        return true;
-    uint64_t random = 0;
-    if (getrandom(&random, sizeof random, 0) != sizeof random)
-        return show_failed(demo, "no randomness for the cluster's token");
-    snprintf(demo->token, sizeof demo->token, "demo-%016llx", (unsigned long long)random);
-    file = fopen(path, "w");
-    if (file == NULL || fprintf(file, "%s\n", demo->token) < 0 || fclose(file) != 0)
-        return show_failed(demo, "cannot write %s: %s", path, strerror(errno));
-    return true;
+    FILE *file = fopen(path, "a+");
+    if (file != NULL && fscanf(file, "%39s", demo->token) != 1) {
+        snprintf(demo->token, sizeof demo->token, "demo-%08x%08x", arc4random(), arc4random());
+        fprintf(file, "%s\n", demo->token);
+    }
+    return (file != NULL && fclose(file) == 0) ||
+           demo_fail(demo, "cannot write %s: %s", path, strerror(errno));
 }
 
-bool cluster_make_directory(struct demo *demo, const char *given)
+static bool make_directory(struct demo *demo, const char *given)
 {
     const char *temporary = getenv("TMPDIR");
+    bool made;
     if (given[0] != '\0') {
         snprintf(demo->directory, sizeof demo->directory, "%s", given);
-        if (mkdir(given, 0700) != 0 && errno != EEXIST)
-            return show_failed(demo, "cannot make %s: %s", given, strerror(errno));
-        return read_token(demo);
+        made = mkdir(given, 0700) == 0 || errno == EEXIST;
+    } else {
+        snprintf(demo->directory, sizeof demo->directory, "%s/synod-demo-XXXXXX",
+                 temporary != NULL && temporary[0] != '\0' ? temporary : "/tmp");
+        made = demo->directory_is_ours = mkdtemp(demo->directory) != NULL;
     }
-    snprintf(demo->directory, sizeof demo->directory, "%s/synod-demo-XXXXXX",
-             temporary != NULL && temporary[0] != '\0' ? temporary : "/tmp");
-    if (mkdtemp(demo->directory) == NULL)
-        return show_failed(demo, "cannot make %s: %s", demo->directory, strerror(errno));
-    demo->directory_is_ours = true;
-    return read_token(demo);
+    return made || demo_fail(demo, "cannot make %s: %s", demo->directory, strerror(errno));
 }
 
 static int remove_entry(const char *path, const struct stat *info, int kind, struct FTW *where)
@@ -68,254 +98,212 @@ static int remove_entry(const char *path, const struct stat *info, int kind, str
     return remove(path);
 }
 
-void cluster_remove_directory(struct demo *demo)
+int local_connect(unsigned port)
 {
-    if (demo->directory_is_ours)
-        nftw(demo->directory, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
-    demo->directory_is_ours = false;
-}
-
-static bool port_free(unsigned port)
-{
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    struct sockaddr_in to;
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    int on = 1;
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    bool free_port = bind(fd, (const struct sockaddr *)&address, sizeof address) == 0;
+    uv_ip4_addr("127.0.0.1", (int)port, &to);
+    if (connect(fd, (const struct sockaddr *)&to, sizeof to) == 0)
+        return fd;
     close(fd);
-    return free_port;
+    return -1;
 }
 
-bool cluster_ports_free(struct demo *demo)
+static int local_listen(struct demo *demo, unsigned port)
 {
-    for (size_t i = 0; i < demo->members_count; i++) {
-        const struct demo_member *member = &demo->members[i];
-        unsigned taken = !port_free(member->client_port) ? member->client_port
-                         : !port_free(member->peer_port) ? member->peer_port
-                                                         : 0;
-        if (taken != 0)
-            return show_failed(demo,
-                               "port %u of 127.0.0.1 is in use: stop what uses it or choose "
-                               "others with --port",
-                               taken);
-    }
-    return true;
+    struct sockaddr_in at;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    uv_ip4_addr("127.0.0.1", (int)port, &at);
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+    if (bind(fd, (const struct sockaddr *)&at, sizeof at) != 0 || listen(fd, SOMAXCONN) != 0)
+        demo_fail(demo,
+                  "port %u of 127.0.0.1 is in use: stop what uses it or choose others with --port",
+                  port);
+    return fd;
 }
 
-bool cluster_open_links(struct demo *demo)
-{
-    struct far_door doors[DEMO_MEMBERS_MAX];
-    if (!cluster_ports_free(demo))
-        return false;
-    for (size_t i = 0; i < demo->members_count; i++) {
-        struct demo_member *member = &demo->members[i];
-        member->peer_port = demo->members[0].client_port + (unsigned)(2 * demo->members_count + i);
-        doors[i] = (struct far_door){(uint16_t)member->reach_port, (uint16_t)member->peer_port};
-    }
-    return cluster_ports_free(demo) &&
-           (far_links_open(&demo->links, doors, (uint32_t)demo->members_count) ||
-            show_failed(demo, "cannot start the links: %s", strerror(errno)));
-}
+/* --- Processes -------------------------------------------------------------------------------- */
 
-/* Nodes are numbered in the order of the members' ids. */
-uint16_t member_node(const struct demo *demo, const struct demo_member *member)
+/* True in the child, which the kernel kills when this process dies. It has a session of its own:
+ * Ctrl-C is for the demo, which then stops the members in order. */
+static bool fork_child(struct demo *demo, pid_t *ret_pid)
 {
-    unsigned node = 1;
-    for (size_t i = 0; i < demo->members_count; i++)
-        node += demo->members[i].id < member->id ? 1 : 0;
-    return (uint16_t)node;
-}
-
-static void initial_cluster(const struct demo *demo, char *ret_text, size_t capacity)
-{
-    size_t size = 0;
-    for (size_t i = 0; i < demo->members_count && size < capacity; i++)
-        size +=
-            (size_t)snprintf(ret_text + size, capacity - size, "%s%s=http://127.0.0.1:%u",
-                             i > 0 ? "," : "", demo->members[i].name, demo->members[i].reach_port);
-}
-
-/* Variables meant for a member of the user's own must not reach these. */
-static void drop_member_environment(void)
-{
-    for (size_t i = 0; environ[i] != NULL;) {
-        char name[256];
-        snprintf(name, sizeof name, "%.*s", (int)strcspn(environ[i], "="), environ[i]);
-        if (strncmp(name, "ETCD_", 5) == 0 && unsetenv(name) == 0)
-            i = 0;
-        else
-            i++;
-    }
-}
-
-/* In the child; does not return. */
-static void become_member(char *const *arguments, const char *log, pid_t parent)
-{
-    int null = open("/dev/null", O_RDONLY);
-    int out = open(log, O_WRONLY | O_CREAT | O_APPEND, 0600);
-    /* A session of its own: Ctrl-C is for the demo, which then stops the members in order. */
-    setsid();
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent || null < 0 || out < 0)
+    pid_t parent = getpid();
+    fflush(NULL);
+    pid_t pid = fork();
+    if (pid < 0)
+        return demo_fail(demo, "cannot start a process: %s", strerror(errno));
+    if (pid == 0 && (setsid() < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent))
         _exit(126);
-    dup2(null, STDIN_FILENO);
-    dup2(out, STDOUT_FILENO);
-    dup2(out, STDERR_FILENO);
+    *ret_pid = pid;
+    return pid == 0;
+}
+
+static void end_child(pid_t *pid)
+{
+    if (*pid != 0 && kill(*pid, SIGKILL) == 0)
+        waitpid(*pid, NULL, 0);
+    *pid = 0;
+}
+
+static _Noreturn void become_member(struct demo *demo, const struct demo_member *member)
+{
+    char line[1024];
+    char data[600];
+    char *arguments[sizeof line + 2] = {NULL};
+    size_t count = 0;
     sigset_t none;
+    snprintf(data, sizeof data, "%s/%s.log", demo->directory, member->name);
+    int log = open(data, O_WRONLY | O_CREAT | O_APPEND, 0600);
+    if (dup2(open("/dev/null", O_RDONLY), STDIN_FILENO) < 0 || dup2(log, STDOUT_FILENO) < 0 ||
+        dup2(log, STDERR_FILENO) < 0)
+        _exit(126);
+
+    struct text words = text_of(line, sizeof line);
+    text_print(&words,
+               "synod serve --name %s --engine=%s --initial-cluster-token=%s "
+               "--listen-client-urls=http://%s --advertise-client-urls=http://%s "
+               "--listen-peer-urls=http://127.0.0.1:%u "
+               "--initial-advertise-peer-urls=http://127.0.0.1:%u --initial-cluster",
+               member->name, demo->engine, demo->token, member->endpoint.text,
+               member->endpoint.text, member->peer_port, member->port + 1);
+    for (size_t i = 0; i < demo->count; i++)
+        text_print(&words, "%c%s=http://127.0.0.1:%u", i == 0 ? '=' : ',', demo->members[i].name,
+                   demo->members[i].port + 1);
+    text_add(&words, demo->flags);
+    for (char *rest = line; rest != NULL;)
+        arguments[count++] = strsep(&rest, " ");
+    snprintf(data, sizeof data, "--data-dir=%s/%s", demo->directory, member->name);
+    arguments[count] = data;
+
+    char **kept = environ; /* not the variables that are meant for a member of the user's own */
+    for (char **at = environ; *at != NULL; at++)
+        if (strncmp(*at, "ETCD_", 5) != 0)
+            *kept++ = *at;
+    *kept = NULL;
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    signal(SIGPIPE, SIG_DFL);
-    drop_member_environment();
     execv("/proc/self/exe", arguments);
     fprintf(stderr, "cannot execute /proc/self/exe: %s\n", strerror(errno));
     _exit(127);
 }
 
-bool cluster_start(struct demo *demo, struct demo_member *member)
+bool demo_start(struct demo *demo, struct demo_member *member)
 {
-    char data[600];
-    char log[600];
-    char client_url[64];
-    char peer_url[64];
-    char reach_url[64];
-    char cluster[DEMO_MEMBERS_MAX * 64];
-    snprintf(data, sizeof data, "%s/%s", demo->directory, member->name);
-    snprintf(log, sizeof log, "%s/%s.log", demo->directory, member->name);
-    snprintf(client_url, sizeof client_url, "http://127.0.0.1:%u", member->client_port);
-    snprintf(peer_url, sizeof peer_url, "http://127.0.0.1:%u", member->peer_port);
-    snprintf(reach_url, sizeof reach_url, "http://127.0.0.1:%u", member->reach_port);
-    initial_cluster(demo, cluster, sizeof cluster);
-    const char *arguments[] = {
-        "synod",
-        "serve",
-        "--name",
-        member->name,
-        "--data-dir",
-        data,
-        "--listen-client-urls",
-        client_url,
-        "--advertise-client-urls",
-        client_url,
-        "--listen-peer-urls",
-        peer_url,
-        "--initial-advertise-peer-urls",
-        reach_url,
-        "--initial-cluster",
-        cluster,
-        "--initial-cluster-token",
-        demo->token,
-        "--initial-cluster-state",
-        "new",
-        "--engine",
-        demo->engine,
-        demo->flags[0],
-        demo->flags[1],
-        demo->flags[2],
-        demo->flags[3],
-        NULL,
-    };
-    fflush(NULL);
-    pid_t parent = getpid();
-    pid_t pid = fork();
-    if (pid == 0)
-        become_member((char *const *)(uintptr_t)arguments, log, parent);
-    if (pid < 0)
-        return show_failed(demo, "cannot start %s: %s", member->name, strerror(errno));
-    member->pid = pid;
+    if (fork_child(demo, &member->pid))
+        become_member(demo, member);
     member->killed = false;
-    return true;
+    return member->pid != 0;
 }
 
-void cluster_kill(struct demo *demo, struct demo_member *member, int number)
+void demo_kill(struct demo_member *member)
 {
     member->killed = true;
-    if (member->pid != 0)
-        kill(member->pid, number);
-    while (number == SIGKILL && member->pid != 0) {
-        cluster_reap(demo);
-        usleep(200);
-    }
+    end_child(&member->pid);
 }
 
-static void report_end(struct demo *demo, const struct demo_member *member, int status)
+/* Collects the ends of members, and prints those that are surprises. True if some still run. */
+static bool reap(struct demo *demo)
 {
-    if (member->killed || demo->stopping || demo->playing)
-        return;
-    if (WIFSIGNALED(status))
-        show_line(demo, "%s was ended by signal %d; the others go on", member->name,
-                  WTERMSIG(status));
-    else
-        show_line(demo, "%s ended with exit code %d; its log is %s/%s.log", member->name,
-                  WEXITSTATUS(status), demo->directory, member->name);
-}
-
-void cluster_reap(struct demo *demo)
-{
-    for (size_t i = 0; i < demo->members_count; i++) {
-        struct demo_member *member = &demo->members[i];
-        int status = 0;
-        if (member->pid == 0 || waitpid(member->pid, &status, WNOHANG) != member->pid)
+    bool running = false;
+    for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++) {
+        int status;
+        bool ended = m->pid != 0 && waitpid(m->pid, &status, WNOHANG) == m->pid;
+        m->pid = ended ? 0 : m->pid;
+        running |= m->pid != 0;
+        if (!ended || m->killed || demo->playing)
             continue;
-        member->pid = 0;
-        report_end(demo, member, status);
+        if (WIFSIGNALED(status))
+            demo_say(demo, "%s was ended by signal %d; the others go on", m->name,
+                     WTERMSIG(status));
+        else
+            demo_say(demo, "%s ended with exit code %d; its log is %s/%s.log", m->name,
+                     WEXITSTATUS(status), demo->directory, m->name);
     }
-}
-
-static size_t running_count(const struct demo *demo)
-{
-    size_t running = 0;
-    for (size_t i = 0; i < demo->members_count; i++)
-        running += demo->members[i].pid != 0 ? 1 : 0;
     return running;
 }
 
-bool cluster_stop(struct demo *demo)
+static void on_signal(uv_signal_t *handle, int number)
 {
-    demo->stopping = true;
-    for (size_t i = 0; i < demo->members_count; i++)
-        if (demo->members[i].pid != 0)
-            kill(demo->members[i].pid, SIGTERM);
-    for (unsigned ms = 0; running_count(demo) > 0 && ms < STOP_LIMIT_MS; ms += 5) {
-        cluster_reap(demo);
-        usleep(5000);
+    struct demo *demo = handle->data;
+    demo->interrupted |= number != SIGCHLD;
+    reap(demo);
+}
+
+/* Nodes are numbered in the order of the members' ids. */
+unsigned demo_node(const struct demo *demo, size_t i)
+{
+    unsigned node = 1;
+    for (size_t other = 0; other < demo->count; other++)
+        node += demo->members[other].id < demo->members[i].id;
+    return node;
+}
+
+struct relay_link *demo_link(const struct demo *demo, size_t from, size_t to)
+{
+    return &demo->relay->links[demo_node(demo, from)][demo_node(demo, to)];
+}
+
+bool demo_open(struct demo *demo, unsigned port, const char *directory, bool relayed)
+{
+    static const int signals[] = {SIGINT, SIGTERM, SIGCHLD};
+    if (relayed)
+        demo->relay = mmap(NULL, sizeof *demo->relay, PROT_READ | PROT_WRITE,
+                           MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    ensure(demo->relay != MAP_FAILED);
+    for (unsigned i = 0; i < demo->count; i++) {
+        struct demo_member *m = &demo->members[i];
+        char address[32];
+        char error[128];
+        m->port = port + 2 * i;
+        m->peer_port = relayed ? port + 2 * (unsigned)demo->count + i : m->port + 1;
+        snprintf(m->name, sizeof m->name, "m%u", i + 1);
+        snprintf(address, sizeof address, "127.0.0.1:%u", m->port);
+        (void)grpc_endpoint_parse(address, false, &m->endpoint, error, sizeof error);
+        m->connection = (struct grpc_connection){
+            .endpoints = &m->endpoint, .endpoints_count = 1, .state = GRPC_CLOSED};
+        rpc_init(&m->rpc);
+        close(local_listen(demo, m->port)); /* to see that they are free */
+        close(local_listen(demo, m->peer_port));
+        int listener = local_listen(demo, m->port + 1);
+        if (relayed && demo->failure[0] == '\0' && fork_child(demo, &m->relay_pid))
+            relay_run(demo->relay, listener, m->peer_port);
+        close(listener);
     }
-    bool obeyed = running_count(demo) == 0;
-    for (size_t i = 0; i < demo->members_count; i++)
-        if (demo->members[i].pid != 0)
-            cluster_kill(demo, &demo->members[i], SIGKILL);
-    return obeyed;
+    cli_host_init(&demo->client, NULL);
+    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
+        uv_signal_init(&demo->client.loop, &demo->signals[i]);
+        demo->signals[i].data = demo;
+        uv_signal_start(&demo->signals[i], on_signal, signals[i]);
+    }
+    return demo->failure[0] == '\0' && make_directory(demo, directory) && read_token(demo);
 }
 
-uint64_t member_memory(const struct demo_member *member)
+bool demo_close(struct demo *demo)
 {
-    char path[64];
-    unsigned long long size = 0;
-    unsigned long long resident = 0;
-    snprintf(path, sizeof path, "/proc/%d/statm", (int)member->pid);
-    FILE *file = fopen(path, "r");
-    if (file == NULL)
-        return 0;
-    if (fscanf(file, "%llu %llu", &size, &resident) != 2)
-        resident = 0;
-    fclose(file);
-    return resident * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
-void member_print_log(const struct demo *demo, const struct demo_member *member)
-{
-    char path[600];
-    char tail[2001];
-    snprintf(path, sizeof path, "%s/%s.log", demo->directory, member->name);
-    FILE *file = fopen(path, "r");
-    if (file == NULL)
-        return;
-    if (fseek(file, -2000, SEEK_END) != 0)
-        rewind(file);
-    size_t size = fread(tail, 1, sizeof tail - 1, file);
-    tail[size] = '\0';
-    fclose(file);
-    const char *line =
-        size == sizeof tail - 1 && strchr(tail, '\n') ? strchr(tail, '\n') + 1 : tail;
-    fprintf(stderr, "--- the end of %s\n%s", path, line);
+    demo_remark(demo, "  stopping the members ...");
+    for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++)
+        m->killed = m->pid != 0 && kill(m->pid, SIGTERM) == 0;
+    for (unsigned ms = 0; reap(demo) && ms < STOP_LIMIT_MS; ms += 5)
+        uv_sleep(5);
+    for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++) {
+        if (m->pid != 0)
+            demo_fail(demo, "%s did not stop on SIGTERM", m->name);
+        end_child(&m->pid);
+        end_child(&m->relay_pid);
+        grpc_connection_close(&m->connection);
+        rpc_release(&m->rpc);
+    }
+    bool held = demo->failure[0] == '\0';
+    demo_remark(demo, "");
+    if (held)
+        demo_done(demo, "all members stopped");
+    if (!held && !demo->interrupted && demo->directory[0] != '\0')
+        fprintf(stderr, "Logs and data are kept in %s\n", demo->directory);
+    else if (demo->directory_is_ours)
+        nftw(demo->directory, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
+    if (demo->relay != NULL)
+        munmap(demo->relay, sizeof *demo->relay);
+    cli_host_release(&demo->client);
+    return held;
 }

@@ -3,7 +3,13 @@
 #include "cli/commands.h"
 #include "cli/demo/demo.h"
 #include "cli/engine_choice.h"
-#include "cli/exit_code.h"
+#include "cli/json.h"
+#include "cli/stream/stream.h"
+
+#define KEY "demo/greeting"
+#define VALUE "hello"
+#define QUEUE "demo/jobs"
+#define JOBS 10
 
 static const struct option flags[] = {
     {.group = "Cluster",
@@ -58,45 +64,188 @@ static const struct options_spec spec = {
     .tables = {flags},
 };
 
+static void show_members(struct demo *demo)
+{
+    static const char *const titles[] = {"MEMBER", "ID",        "CLIENTS", ">PID", "ROLE",
+                                         ">TERM",  ">REVISION", ">MEMORY", NULL};
+    struct table table;
+    if (demo->quiet)
+        return;
+    table_init(&table, titles);
+    for (size_t i = 0; i < demo->count; i++) {
+        const struct demo_member *member = &demo->members[i];
+        char memory[32];
+        format_size(member->memory, memory, sizeof memory);
+        table_cell(&table, "%s", member->name);
+        table_cell(&table, "%" PRIx64, member->id);
+        table_cell(&table, "http://127.0.0.1:%u", member->port);
+        table_cell(&table, "%d", (int)member->pid);
+        table_cell(&table, "%s", member == demo->leader ? "leader" : "follower");
+        table_cell(&table, "%" PRIu64, member->term);
+        table_cell(&table, "%" PRId64, member->revision);
+        table_cell(&table, "%s", memory);
+    }
+    putchar('\n');
+    table_print(&table, stdout);
+    putchar('\n');
+    fflush(stdout);
+    table_release(&table);
+}
+
+static void show_connect(const struct demo *demo)
+{
+    char endpoints[DEMO_MEMBERS_MAX * 24];
+    struct text list = text_of(endpoints, sizeof endpoints);
+    for (size_t i = 0; i < demo->count; i++)
+        text_print(&list, "%s%s", i > 0 ? "," : "", demo->members[i].endpoint.text);
+    /* As it was called itself, so that they work where it was. */
+    const char *synod = program_invocation_name;
+    demo_say(demo, "\nThe cluster keeps running. In another terminal, in this folder:\n");
+    demo_say(demo, "  export SYNOD_ENDPOINTS=%s", endpoints);
+    demo_say(demo, "  %s status", synod);
+    demo_say(demo, "  %s put greeting hello", synod);
+    demo_say(demo, "  redis-cli -p %u XADD jobs '*' data hello", demo->members[0].port);
+    demo_say(demo, "  kill -9 %d", (int)demo->members[0].pid);
+    demo_say(demo, "  %s get greeting", synod);
+    demo_say(demo, "  %s watch greeting --rev 1\n", synod);
+    demo_say(demo, "etcdctl and other clients of etcd find it at the same endpoints.");
+    demo_say(demo, "The dashboard: http://127.0.0.1:%u/", demo->members[0].port);
+    demo_say(demo, "Logs and data: %s%s", demo->directory,
+             demo->directory_is_ours ? " (removed at the end)" : "");
+    demo_say(demo, "Ctrl-C stops all members.");
+}
+
+static void show_json(const struct demo *demo)
+{
+    struct json json = json_of(stdout);
+    json_object_begin(&json, NULL);
+    json_bool(&json, "ok", demo->failure[0] == '\0');
+    if (demo->failure[0] != '\0')
+        json_text(&json, "failure", demo->failure);
+    json_text(&json, "engine", demo->engine);
+    json_double(&json, "leader_after_ms", demo->leader_ms);
+    json_double(&json, "writes_stood_still_ms", demo->outage_ms);
+    json_double(&json, "caught_up_after_ms", demo->catch_up_ms);
+    json_double(&json, "writes_per_second", demo->writes_per_second);
+    json_u64(&json, "writes_acknowledged", demo->writes);
+    json_array_begin(&json, "members");
+    for (size_t i = 0; i < demo->count; i++) {
+        const struct demo_member *member = &demo->members[i];
+        json_object_begin(&json, NULL);
+        json_text(&json, "name", member->name);
+        json_id(&json, "id", member->id);
+        json_text(&json, "endpoint", member->endpoint.text);
+        json_i64(&json, "pid", member->pid);
+        json_bool(&json, "leader", member == demo->leader);
+        json_u64(&json, "term", member->term);
+        json_i64(&json, "revision", member->revision);
+        json_u64(&json, "memory", member->memory);
+        json_object_end(&json);
+    }
+    json_array_end(&json);
+    json_object_end(&json);
+    json_line(&json);
+    fflush(stdout);
+}
+
+static bool write_and_read(struct demo *demo)
+{
+    struct demo_member *follower = &demo->members[demo->leader == demo->members ? 1 : 0];
+    Etcdserverpb__DeleteRangeRequest clear = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    clear.key = pb_text("demo/");
+    clear.range_end = pb_text("demo0"); /* what an earlier demo left in --data-dir */
+    put.key = get.key = pb_text(KEY);
+    put.value = pb_text(VALUE);
+    if (demo_call(demo, demo->leader, &rpc_delete_range, &clear.base) == NULL ||
+        demo_call(demo, demo->leader, &rpc_put, &put.base) == NULL)
+        return false;
+    const Etcdserverpb__RangeResponse *found = demo_call(demo, follower, &rpc_range, &get.base);
+    if (found == NULL || found->n_kvs != 1 ||
+        !bytes_equal(bytes_pb(found->kvs[0]->value), bytes_text(VALUE)))
+        return demo_fail(demo, "get through the follower %s did not give what was put",
+                         follower->name);
+    demo_done(demo, "put " KEY " = " VALUE " through the leader %s: revision %" PRId64,
+              demo->leader->name, found->kvs[0]->mod_revision);
+    demo_done(demo, "get " KEY " through the follower %s: " VALUE, follower->name);
+    return true;
+}
+
+static bool push_jobs(struct demo *demo)
+{
+    Synod__V1__DescribeRequest old = SYNOD__V1__DESCRIBE_REQUEST__INIT;
+    Synod__V1__PublishRequest push = SYNOD__V1__PUBLISH_REQUEST__INIT;
+    Synod__V1__Entry job = SYNOD__V1__ENTRY__INIT;
+    Synod__V1__Field body = SYNOD__V1__FIELD__INIT;
+    old.stream = push.stream = pb_text(QUEUE);
+    body.name = pb_text("data");
+    body.value = pb_text("a job");
+    job.fields = (Synod__V1__Field *[]){&body};
+    push.entries = (Synod__V1__Entry *[]){&job};
+    push.n_entries = job.n_fields = 1;
+    /* What an earlier demo left in --data-dir, if anything. */
+    (void)demo_try(demo, demo->leader, &rpc_delete, &old.base, 10000);
+    for (int i = 0; i < JOBS; i++)
+        if (demo_call(demo, demo->leader, &rpc_publish, &push.base) == NULL)
+            return false;
+    demo_done(demo, "pushed %d jobs to %s", JOBS, QUEUE);
+    return true;
+}
+
+static bool count_jobs(struct demo *demo)
+{
+    Synod__V1__DescribeRequest ask = SYNOD__V1__DESCRIBE_REQUEST__INIT;
+    ask.stream = pb_text(QUEUE);
+    const Synod__V1__DescribeResponse *found =
+        demo_call(demo, demo->leader, &rpc_describe, &ask.base);
+    if (found == NULL || found->n_streams != 1 || found->streams[0]->length != JOBS)
+        return demo_fail(demo, "%s does not have the %d jobs", demo->leader->name, JOBS);
+    demo_done(demo, "%s has all %d jobs", demo->leader->name, JOBS);
+    return true;
+}
+
 static bool demonstrate(struct demo *demo)
 {
-    struct demo_member *leader = step_start(demo);
-    if (leader == NULL || !step_write_and_read(demo, leader) || !step_push_jobs(demo, leader))
+    if (!step_start(demo))
         return false;
-    leader = step_kill(demo, leader);
-    return leader != NULL && step_count_jobs(demo, leader) && step_return(demo) && step_check(demo);
+    show_members(demo);
+    if (!write_and_read(demo) || !push_jobs(demo) || !step_kill(demo) || !count_jobs(demo) ||
+        !step_return(demo))
+        return false;
+    show_members(demo);
+    return true;
 }
 
-static void read_options(struct demo *demo, const struct options *options)
+static enum exit_code run(const struct options *options)
 {
-    demo->members_count = (size_t)options_number(options, "members");
-    demo->engine = options_string(options, "engine");
-    demo->json = options_bool(options, "json");
-    demo->quiet = options_bool(options, "quiet") || demo->json;
-    demo_prepare(demo, (unsigned)options_number(options, "port"));
-}
-
-int cmd_demo(int argc, char **argv)
-{
-    static struct demo demo;
-    struct options options;
-    enum options_result result = options_parse(&options, &spec, argc, argv);
-    if (result != OPTIONS_RUN)
-        return options_exit_code(result);
-    read_options(&demo, &options);
-    bool once = options_bool(&options, "once");
-    bool held = (once ? cluster_ports_free(&demo) : cluster_open_links(&demo)) &&
-                cluster_make_directory(&demo, options_string(&options, "data-dir")) &&
+    bool once = options_bool(options, "once");
+    bool json = options_bool(options, "json");
+    struct demo demo = {.count = (size_t)options_number(options, "members"),
+                        .engine = options_string(options, "engine"),
+                        .quiet = options_bool(options, "quiet") || json};
+    bool held = demo_open(&demo, (unsigned)options_number(options, "port"),
+                          options_string(options, "data-dir"), !once) &&
                 demonstrate(&demo);
-    if (demo.json && !once)
+    if (json && !once)
         show_json(&demo);
     if (held && !once) {
         show_connect(&demo);
         demo_play(&demo);
     }
-    demo_finish(&demo, held);
-    if (demo.json && once)
+    held = demo_close(&demo);
+    if (json && once)
         show_json(&demo);
+    return held ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+}
+
+int cmd_demo(int argc, char **argv)
+{
+    struct options options;
+    enum options_result result = options_parse(&options, &spec, argc, argv);
+    if (result != OPTIONS_RUN)
+        return options_exit_code(result);
+    enum exit_code code = run(&options);
     options_release(&options);
-    return demo.failure[0] == '\0' ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+    return code;
 }

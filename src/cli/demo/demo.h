@@ -7,71 +7,58 @@
 #ifndef SYNOD_CLI_DEMO_H
 #define SYNOD_CLI_DEMO_H
 
-#include "cli/demo/far_links.h"
-#include "cli/host.h"
-#include "cli/options.h"
+#include "cli/print.h"
 #include "cli/session.h"
 
-#include <sys/types.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #define DEMO_MEMBERS_MAX 9
 
 struct demo_member {
     char name[16];
-    unsigned client_port;
-    unsigned peer_port;  /* that it listens on, */
-    unsigned reach_port; /* and where the others find it: the same, or a link that leads there */
-    pid_t pid;           /* 0: not running */
-    bool killed;         /* by us: its end is no surprise */
+    unsigned port;      /* for clients; the other members find it at the next, */
+    unsigned peer_port; /* which is this one, or the relay's that leads here */
+    pid_t pid;          /* 0: it does not run, and was waited for */
+    pid_t relay_pid;
+    bool killed; /* by us: its end is no surprise */
     bool frozen;
     struct grpc_endpoint endpoint;
     struct grpc_connection connection;
     struct rpc rpc;
     /* What it said last. */
-    bool answers;
     uint64_t id;
-    uint64_t leader;
     uint64_t term;
     int64_t revision;
     uint64_t memory; /* resident bytes */
-    uint32_t hash;
 };
 
-/* Keeps putting, one key after the other, each until it is acknowledged. */
-struct demo_writer {
-    struct demo *demo;
-    struct grpc_call call;
-    uv_timer_t retry;
-    bool running;
-    size_t member;       /* the one that is asked */
-    uint64_t timeout_ms; /* then the next one is */
-    uint64_t next;       /* number of the write in flight; all before it are acknowledged */
-    uint64_t last_ack_ns;
-    uint64_t gap_ns; /* the longest time without an acknowledgement since writer_mark */
-    uint64_t acks_since_mark;
-    uint64_t refused; /* attempts that failed */
+/* In memory that is shared with its processes. A member speaks only on connections that it made. */
+struct relay {
+    struct relay_link {
+        _Atomic uint32_t round_trip_ms;
+        _Atomic bool cut;                                /* what is said is held back */
+    } links[DEMO_MEMBERS_MAX + 1][DEMO_MEMBERS_MAX + 1]; /* from node, to node */
 };
 
 struct demo {
-    struct cli_host client;
-    struct demo_member members[DEMO_MEMBERS_MAX];
-    size_t members_count;
+    /* The caller's; all else begins as zero. */
+    size_t count;
     const char *engine;
-    const char *flags[4]; /* further ones for every member, up to the first NULL */
+    char flags[160];         /* further ones for every member, each behind a blank */
+    uint64_t write_slack_ms; /* so much longer than nearby a write may take */
+    bool quiet;
+
+    struct cli_host client;
+    uv_signal_t signals[3];
+    struct demo_member members[DEMO_MEMBERS_MAX];
+    struct demo_member *leader; /* on whom they agreed last */
+    struct relay *relay;        /* NULL: they talk directly */
     char directory[512];
     char token[40];
     bool directory_is_ours; /* made by us, removed by us */
-    bool quiet;
-    bool json;
-    bool unicode;
     bool interrupted;
-    bool stopping;
-    bool playing; /* a table shows how the members are */
-    struct far_links links;
-    uv_signal_t interrupt;
-    uv_signal_t terminate;
-    uv_signal_t child;
-    struct demo_writer writer;
+    bool playing;      /* a table shows how the members are */
     char failure[600]; /* the step that did not hold; "" while all did */
 
     /* What was measured. */
@@ -79,87 +66,49 @@ struct demo {
     double outage_ms;
     double catch_up_ms;
     double writes_per_second;
-    uint64_t writes;
-    size_t victim;
+    uint64_t writes; /* that were acknowledged */
 };
 
-/* --- demo_cluster.c: processes and files ----------------------------------------------------- */
-bool cluster_make_directory(struct demo *demo, const char *given);
-bool cluster_ports_free(struct demo *demo);
-/* Before the members start: they will listen on the ports behind all others, and reach each other
- * through `links`. */
-bool cluster_open_links(struct demo *demo);
-/* Its number on the links, once all members have answered. */
-uint16_t member_node(const struct demo *demo, const struct demo_member *member);
-bool cluster_start(struct demo *demo, struct demo_member *member);
-void cluster_kill(struct demo *demo, struct demo_member *member, int number);
-/* Collects the ends of children; prints those that are surprises. */
-void cluster_reap(struct demo *demo);
-/* SIGTERM to all, SIGKILL to those who do not obey; false if there were such. */
-bool cluster_stop(struct demo *demo);
-void cluster_remove_directory(struct demo *demo);
-uint64_t member_memory(const struct demo_member *member);
-/* The last lines of a member's log, to stderr. */
-void member_print_log(const struct demo *demo, const struct demo_member *member);
+/* cluster.c: processes and files. What returns false has called demo_fail, here and below. */
+/* Member i serves clients on port + 2(i-1). An empty `directory` stands for a temporary one. To be
+ * closed in any case. */
+bool demo_open(struct demo *demo, unsigned port, const char *directory, bool relayed);
+/* Stops the members, and forgets what they wrote if all went well; returns whether it did. */
+bool demo_close(struct demo *demo);
+bool demo_start(struct demo *demo, struct demo_member *member);
+/* With SIGKILL; waits for its end. Harmless if it does not run. */
+void demo_kill(struct demo_member *member);
+/* The number of member i, and its link to another one; once all members have answered. */
+unsigned demo_node(const struct demo *demo, size_t i);
+struct relay_link *demo_link(const struct demo *demo, size_t from, size_t to);
+/* A line on standard output, unless it is quiet; the same with a mark. */
+void demo_say(const struct demo *demo, const char *format, ...) PRINTF_LIKE(2);
+void demo_done(const struct demo *demo, const char *format, ...) PRINTF_LIKE(2);
+/* A passing remark that the next line overwrites; on terminals only. */
+void demo_remark(const struct demo *demo, const char *text);
+/* Remembers and prints the first failure; returns false, for steps to return. */
+bool demo_fail(struct demo *demo, const char *format, ...) PRINTF_LIKE(2);
+/* A blocking connection to a port of 127.0.0.1; or -1. */
+int local_connect(unsigned port);
 
-/* --- demo_probe.c: what the members say ------------------------------------------------------ */
-/* Asks all members for their status, at once. */
-void probe_members(struct demo *demo);
-/* The member that all that answer name as leader, NULL if there is none; `answering` is how many
- * must answer. */
-struct demo_member *probe_leader(struct demo *demo, size_t answering);
-/* True if all members answer, stand at one revision, and have the same hash there. */
-bool probe_converged(struct demo *demo);
-/* One call to one member; the answer is at member->rpc.response. */
-bool probe_call(struct demo *demo, struct demo_member *member, const struct rpc_method *method,
-                const ProtobufCMessage *request, uint64_t timeout_ms);
-/* Reads the writer's keys from the member's own copy: how many of the first `count` are right. */
-uint64_t probe_count_writes(struct demo *demo, struct demo_member *member, uint64_t count);
-
-/* --- demo_writer.c --------------------------------------------------------------------------- */
-void writer_init(struct demo *demo);
-void writer_start(struct demo *demo, size_t member);
-/* Begins to measure the longest gap. */
-void writer_mark(struct demo_writer *writer);
-void writer_stop(struct demo_writer *writer);
-#define DEMO_WRITE_TIMEOUT_MS 100
-#define DEMO_WRITE_PREFIX "demo/write/"
-
-/* --- demo_steps.c ---------------------------------------------------------------------------- */
-/* Names and ports of `members_count` members: member i serves clients on port + 2(i-1), members on
- * the port after that. */
-void demo_prepare(struct demo *demo, unsigned port);
-/* Stops the members, and forgets what they wrote if all went well; releases everything. */
-void demo_finish(struct demo *demo, bool held);
-/* Starts all members; returns their leader, or NULL after a message, as the others do. */
-struct demo_member *step_start(struct demo *demo);
-bool step_write_and_read(struct demo *demo, struct demo_member *leader);
-/* Kills the leader under writes; returns the new one. */
-struct demo_member *step_kill(struct demo *demo, struct demo_member *leader);
-/* Starts it again, and waits until it has caught up. */
+/* steps.c */
+/* One call to one member. Returns the answer, until its next call; NULL: there is none. */
+const void *demo_try(struct demo *demo, struct demo_member *member, const struct rpc_method *method,
+                     const ProtobufCMessage *request, uint64_t timeout_ms);
+/* The same, where that is a failure. */
+const void *demo_call(struct demo *demo, struct demo_member *member,
+                      const struct rpc_method *method, const ProtobufCMessage *request);
+/* Starts all members, and waits for their leader. */
+bool step_start(struct demo *demo);
+/* Kills the leader under writes, and waits for the next. */
+bool step_kill(struct demo *demo);
+/* Starts it again, waits until it has caught up, and reads every acknowledged write from it. */
 bool step_return(struct demo *demo);
-/* Every write that was acknowledged is there. */
-bool step_check(struct demo *demo);
 
-/* --- demo_play.c ----------------------------------------------------------------------------- */
-/* Shows the status and obeys commands, until Ctrl-C or quit. The links are open. */
+/* play.c: shows the status and obeys commands, until Ctrl-C or quit. Needs the relay. */
 void demo_play(struct demo *demo);
 
-/* --- demo_jobs.c ----------------------------------------------------------------------------- */
-bool step_push_jobs(struct demo *demo, struct demo_member *leader);
-bool step_count_jobs(struct demo *demo, struct demo_member *member);
-
-/* --- demo_show.c ----------------------------------------------------------------------------- */
-void show_line(const struct demo *demo, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-void show_done(const struct demo *demo, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-/* A passing remark that the next line overwrites; on terminals only. */
-void show_waiting(const struct demo *demo, const char *text);
-void show_members(struct demo *demo);
-void show_connect(const struct demo *demo);
-void show_json(const struct demo *demo);
-/* Remembers and prints the failure; returns false, for steps to return. */
-bool show_failed(struct demo *demo, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* relay.c: leads whoever comes to the listener on to that port. */
+_Noreturn void relay_run(const struct relay *relay, int listener, unsigned port);
 
 #endif

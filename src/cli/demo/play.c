@@ -1,13 +1,11 @@
 /* Demo play: after the demonstration the failures are the user's to choose. The table is that of
  * `synod status`: it shows what the members find out, not what was done to them. */
 #include "cli/demo/demo.h"
-#include "cli/print.h"
 #include "cli/status/survey.h"
 
 #include <poll.h>
 #include <signal.h>
 #include <termios.h>
-#include <unistd.h>
 
 #define REFRESH_MS 500
 #define COMMANDS "kill 1 | freeze 2 | start 1 | cut 1,2 | cut 1>2 | cut 3 | heal | quit"
@@ -29,7 +27,7 @@ static struct demo_member *take_member(struct demo *demo, const char **text)
 {
     const char *at = *text + strspn(*text, " ");
     at += *at == 'm';
-    if (*at < '1' || (size_t)(*at - '0') > demo->members_count)
+    if (*at < '1' || (size_t)(*at - '0') > demo->count)
         return NULL;
     *text = at + 1 + strspn(at + 1, " ");
     return &demo->members[*at - '1'];
@@ -44,9 +42,11 @@ static void freeze(struct demo_member *member, bool frozen)
 
 static void heal(struct demo *demo)
 {
-    far_links_heal(&demo->links);
-    for (size_t i = 0; i < demo->members_count; i++)
-        freeze(&demo->members[i], false);
+    for (size_t from = 0; from < demo->count; from++) {
+        for (size_t to = 0; to < demo->count; to++)
+            demo_link(demo, from, to)->cut = false;
+        freeze(&demo->members[from], false);
+    }
 }
 
 static const char *cut(struct demo *demo, const struct demo_member *from, const char *rest)
@@ -56,13 +56,12 @@ static const char *cut(struct demo *demo, const struct demo_member *from, const 
     const struct demo_member *only = sign == ',' || sign == '>' ? take_member(demo, &rest) : NULL;
     if (sign != '\0' && (only == NULL || only == from || *rest != '\0'))
         return "Name one member, or two different ones: cut 3, cut 1,2, cut 1>2.";
-    for (const struct demo_member *to = demo->members; to < demo->members + demo->members_count;
-         to++) {
-        if (only != NULL && to != only)
+    for (size_t to = 0; to < demo->count; to++) {
+        if (only != NULL && only != &demo->members[to])
             continue;
-        far_links_cut(&demo->links, member_node(demo, from), member_node(demo, to));
+        demo_link(demo, (size_t)(from - demo->members), to)->cut = true;
         if (sign != '>')
-            far_links_cut(&demo->links, member_node(demo, to), member_node(demo, from));
+            demo_link(demo, to, (size_t)(from - demo->members))->cut = true;
     }
     return "Cut. The members notice within five seconds; heal mends it.";
 }
@@ -91,10 +90,10 @@ static const char *obey(struct demo *demo, const char *line)
     if (member->pid == 0 && !starts)
         return "It is not running: start it first.";
     if (kills)
-        cluster_kill(demo, member, SIGKILL);
+        demo_kill(member);
     freeze(member, !starts);
     if (starts)
-        return member->pid != 0 || cluster_start(demo, member) ? "It runs." : demo->failure;
+        return member->pid != 0 || demo_start(demo, member) ? "It runs." : demo->failure;
     return kills ? "Killed with SIGKILL; start brings it back."
                  : "Stopped with SIGSTOP; start or heal lets it go on.";
 }
@@ -112,7 +111,7 @@ static bool read_key(struct play *play)
         play->reply = obey(play->demo, play->line);
         play->line_size = 0;
         if (!terminal_stdout() && play->reply[0] != '\0')
-            show_line(play->demo, "\n> %s\n%s", play->line, play->reply);
+            demo_say(play->demo, "\n> %s\n%s", play->line, play->reply);
     } else if (key == '\b' || key == '\177') {
         play->line_size -= play->line_size > 0;
     } else if (key >= ' ' && play->line_size + 1 < sizeof play->line) {
@@ -128,11 +127,11 @@ static void refresh(struct play *play)
 {
     struct demo *demo = play->demo;
     survey_release(&play->survey);
-    for (size_t i = 0; i < 2 * demo->members_count; i++) {
-        struct demo_member *member = &demo->members[i % demo->members_count];
+    for (size_t i = 0; i < 2 * demo->count; i++) {
+        struct demo_member *member = &demo->members[i % demo->count];
         Synod__HealthRequest request = survey_question(&play->survey);
         if (member->pid != 0 && !member->frozen &&
-            probe_call(demo, member, &rpc_health, &request.base, REFRESH_MS))
+            demo_try(demo, member, &rpc_health, &request.base, REFRESH_MS) != NULL)
             survey_add(&play->survey, member->endpoint.text, &member->rpc);
     }
 }
@@ -151,7 +150,7 @@ void demo_play(struct demo *demo)
         keys.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
         tcsetattr(STDIN_FILENO, TCSANOW, &keys);
     } else if (play.reading) {
-        show_line(demo, "Commands: " COMMANDS);
+        demo_say(demo, "Commands: " COMMANDS);
     }
     demo->playing = shown;
     for (uint64_t due_ms = 0; !demo->interrupted;) {

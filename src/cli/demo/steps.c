@@ -1,259 +1,272 @@
-/* Demo steps: what happens to a cluster on this machine, one after the other.
- *
- * Each step returns whether it held, having printed what it measured or why it failed. */
+/* Demo steps: what happens to the cluster, one after the other. */
 #include "cli/demo/demo.h"
-#include "cli/print.h"
+#include "cli/json.h"
 
-#include <signal.h>
-#include <stdio.h>
+#include <math.h>
 
-#define LEADER_LIMIT_MS 30000
-#define WRITES_LIMIT_MS 30000
-#define CATCH_UP_LIMIT_MS 60000
+#define PROBE_TIMEOUT_MS 500
+#define CALL_TIMEOUT_MS 10000
+#define WRITE_TIMEOUT_MS 100 /* then the next member is asked */
+#define STEP_LIMIT_S 60
 #define WRITE_BEFORE_MS 1000 /* of writing before the leader is killed */
 #define ACKS_AFTER 20        /* writes that must succeed before the failure counts as over */
-#define NS_PER_MS 1e6
-
-static void on_signal(uv_signal_t *handle, int number)
-{
-    struct demo *demo = handle->data;
-    (void)number;
-    demo->interrupted = true;
-}
-
-static void on_child(uv_signal_t *handle, int number)
-{
-    (void)number;
-    cluster_reap(handle->data);
-}
+#define PAGE_KEYS 5000
 
 static double ms_since(uint64_t started_ns)
 {
-    return (double)(uv_hrtime() - started_ns) / NS_PER_MS;
+    return (double)(uv_hrtime() - started_ns) / MILLISECOND;
 }
 
-/* Lets the loop turn for a while; false when Ctrl-C came. */
-static bool linger(struct demo *demo, double ms)
+/* --- What the members say --------------------------------------------------------------------- */
+
+static const void *answer_of(struct demo *demo, const struct demo_member *member)
 {
-    uint64_t started = uv_hrtime();
-    do
+    while (!member->rpc.done)
         uv_run(&demo->client.loop, UV_RUN_ONCE);
-    while (ms_since(started) < ms && !demo->interrupted);
-    return !demo->interrupted || show_failed(demo, "interrupted");
+    return member->rpc.status.code == GRPC_OK ? member->rpc.response : NULL;
 }
 
-static bool some_member_died(struct demo *demo)
+const void *demo_try(struct demo *demo, struct demo_member *member, const struct rpc_method *method,
+                     const ProtobufCMessage *request, uint64_t timeout_ms)
 {
-    cluster_reap(demo);
-    for (size_t i = 0; i < demo->members_count; i++) {
-        struct demo_member *member = &demo->members[i];
-        if (member->pid != 0 || member->killed)
+    grpc_connection_hurry(&member->connection);
+    (void)rpc_start(&member->rpc, &member->connection, method, request, timeout_ms);
+    return answer_of(demo, member);
+}
+
+const void *demo_call(struct demo *demo, struct demo_member *member,
+                      const struct rpc_method *method, const ProtobufCMessage *request)
+{
+    const void *answer = demo_try(demo, member, method, request, CALL_TIMEOUT_MS);
+    if (answer == NULL)
+        demo_fail(demo, "%s through %s: %s", strrchr(method->path, '/') + 1, member->name,
+                  member->rpc.status.message);
+    return answer;
+}
+
+static void print_log(const struct demo *demo, const struct demo_member *member)
+{
+    char path[600];
+    char tail[2001];
+    snprintf(path, sizeof path, "%s/%s.log", demo->directory, member->name);
+    FILE *file = fopen(path, "r");
+    if (file == NULL)
+        return;
+    if (fseek(file, -2000, SEEK_END) != 0)
+        rewind(file);
+    size_t size = fread(tail, 1, sizeof tail - 1, file);
+    tail[size] = '\0';
+    fclose(file);
+    const char *line =
+        size == sizeof tail - 1 && strchr(tail, '\n') ? strchr(tail, '\n') + 1 : tail;
+    fprintf(stderr, "--- the end of %s\n%s", path, line);
+}
+
+static uint64_t memory_of(const struct demo_member *member)
+{
+    char path[64];
+    unsigned long long size = 0;
+    unsigned long long resident = 0;
+    snprintf(path, sizeof path, "/proc/%d/statm", (int)member->pid);
+    FILE *file = fopen(path, "r");
+    if (file == NULL)
+        return 0;
+    if (fscanf(file, "%llu %llu", &size, &resident) != 2)
+        resident = 0;
+    fclose(file);
+    return resident * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+/* A moment's pause between two looks for what is `awaited`; false if it is given up. */
+static bool keep_waiting(struct demo *demo, uint64_t since_ns, const char *awaited)
+{
+    bool late = uv_hrtime() - since_ns > STEP_LIMIT_S * SECOND;
+    uv_sleep(2);
+    uv_run(&demo->client.loop, UV_RUN_NOWAIT);
+    if (late)
+        demo_fail(demo, "no %s within %d s", awaited, STEP_LIMIT_S);
+    for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++) {
+        bool died = m->pid == 0 && !m->killed;
+        if (died)
+            demo_fail(demo, "%s ended by itself", m->name);
+        if (died || late)
+            print_log(demo, m);
+    }
+    return demo->interrupted ? demo_fail(demo, "interrupted") : demo->failure[0] == '\0';
+}
+
+/* Do all that were not killed answer, and name one of themselves as their leader? */
+static bool agree_on_leader(struct demo *demo)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    uint64_t named = 0;
+    demo->leader = NULL;
+    for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++) {
+        if (m->killed)
             continue;
-        show_failed(demo, "%s ended by itself", member->name);
-        member_print_log(demo, member);
-        return true;
+        const Etcdserverpb__StatusResponse *said =
+            demo_try(demo, m, &rpc_status, &request.base, PROBE_TIMEOUT_MS);
+        if (said == NULL || said->header == NULL || said->leader == 0 ||
+            (named != 0 && said->leader != named))
+            return false;
+        named = said->leader;
+        m->id = said->header->member_id;
+        m->revision = said->header->revision;
+        m->term = said->raftterm;
+        m->memory = memory_of(m);
+        if (m->id == named)
+            demo->leader = m;
     }
-    return false;
+    return demo->leader != NULL;
 }
 
-/* Waits until `answering` members answer and agree on a leader. */
-static struct demo_member *wait_for_leader(struct demo *demo, size_t answering)
+static bool wait_for_leader(struct demo *demo)
 {
-    uint64_t started = uv_hrtime();
-    while (ms_since(started) < LEADER_LIMIT_MS) {
-        probe_members(demo);
-        struct demo_member *leader = probe_leader(demo, answering);
-        if (leader != NULL)
-            return leader;
-        if (some_member_died(demo) || !linger(demo, 10))
-            return NULL;
-    }
-    show_failed(demo, "no leader within %d s", LEADER_LIMIT_MS / 1000);
-    for (size_t i = 0; i < demo->members_count; i++)
-        member_print_log(demo, &demo->members[i]);
-    return NULL;
-}
-
-struct demo_member *step_start(struct demo *demo)
-{
-    uint64_t started = uv_hrtime();
-    show_line(demo, "Synod demo: %zu members on this machine, engine %s, data in %s\n",
-              demo->members_count, demo->engine, demo->directory);
-    for (size_t i = 0; i < demo->members_count; i++) {
-        struct demo_member *member = &demo->members[i];
-        if (!cluster_start(demo, member))
-            return NULL;
-        grpc_connection_open(&member->connection, demo->client.grpc);
-        rpc_init(&member->rpc);
-    }
-    show_done(demo, "started %zu members", demo->members_count);
-    show_waiting(demo, "waiting for a leader ...");
-    struct demo_member *leader = wait_for_leader(demo, demo->members_count);
-    if (leader == NULL)
-        return NULL;
-    demo->leader_ms = ms_since(started);
-    show_done(demo, "%s leads, %.0f ms after the start", leader->name, demo->leader_ms);
-    show_members(demo);
-    return leader;
-}
-
-bool step_write_and_read(struct demo *demo, struct demo_member *leader)
-{
-    static const char key[] = "demo/greeting";
-    static const char value[] = "hello";
-    struct demo_member *follower =
-        leader == &demo->members[0] ? &demo->members[1] : &demo->members[0];
-    Etcdserverpb__DeleteRangeRequest clear = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
-    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
-    Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    clear.key = pb_text("demo/");
-    clear.range_end = pb_text("demo0"); /* what an earlier demo left in --data-dir */
-    if (!probe_call(demo, leader, &rpc_delete_range, &clear.base, 5000))
-        return show_failed(demo, "delete through %s: %s", leader->name, leader->rpc.status.message);
-    put.key = pb_text(key);
-    put.value = pb_text(value);
-    if (!probe_call(demo, leader, &rpc_put, &put.base, 5000))
-        return show_failed(demo, "put through %s: %s", leader->name, leader->rpc.status.message);
-    const Etcdserverpb__PutResponse *done = (const void *)leader->rpc.response;
-    show_done(demo, "put %s = %s through the leader %s: revision %lld", key, value, leader->name,
-              done->header != NULL ? (long long)done->header->revision : 0);
-    get.key = pb_text(key);
-    if (!probe_call(demo, follower, &rpc_range, &get.base, 5000))
-        return show_failed(demo, "get through %s: %s", follower->name,
-                           follower->rpc.status.message);
-    const Etcdserverpb__RangeResponse *found = (const void *)follower->rpc.response;
-    if (found->n_kvs != 1 || found->kvs[0]->value.len != strlen(value) ||
-        memcmp(found->kvs[0]->value.data, value, strlen(value)) != 0)
-        return show_failed(demo, "get through the follower %s did not give what was put",
-                           follower->name);
-    show_done(demo, "get %s through the follower %s: %s", key, follower->name, value);
+    for (uint64_t started = uv_hrtime(); !agree_on_leader(demo);)
+        if (!keep_waiting(demo, started, "leader"))
+            return false;
     return true;
 }
 
-struct demo_member *step_kill(struct demo *demo, struct demo_member *leader)
+/* Did all stand at one revision, and have they the same hash there? */
+static bool agree_on_hash(struct demo *demo, uint32_t *ret_hash)
 {
-    struct demo_writer *writer = &demo->writer;
-    pid_t pid = leader->pid;
-    demo->victim = (size_t)(leader - demo->members);
-    show_waiting(demo, "writing one key after the other ...");
-    writer_start(demo, (demo->victim + 1) % demo->members_count);
-    if (!linger(demo, WRITE_BEFORE_MS))
-        return NULL;
-    demo->writes_per_second = (double)writer->next * 1000 / WRITE_BEFORE_MS;
-    if (writer->next == 0) {
-        show_failed(demo, "no write succeeded within %d ms", WRITE_BEFORE_MS);
-        return NULL;
+    Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
+    request.revision = demo->leader->revision;
+    for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++) {
+        if (m->revision != request.revision)
+            return false;
+        const Etcdserverpb__HashKVResponse *said =
+            demo_try(demo, m, &rpc_hash_kv, &request.base, PROBE_TIMEOUT_MS);
+        if (said == NULL || (m > demo->members && said->hash != *ret_hash))
+            return false;
+        *ret_hash = said->hash;
     }
-    show_done(demo, "writing one key after the other: %.0f a second", demo->writes_per_second);
-    writer_mark(writer);
-    cluster_kill(demo, leader, SIGKILL);
-    show_line(demo, "    kill -9 %d: the leader %s is gone", (int)pid, leader->name);
-    show_waiting(demo, "waiting for writes to succeed again ...");
+    return true;
+}
+
+/* --- Writes ----------------------------------------------------------------------------------- */
+
+/* Both the key and the value of the write with this number; until the next call. */
+static ProtobufCBinaryData numbered(uint64_t number)
+{
+    static char text[40];
+    snprintf(text, sizeof text, "demo/write/%010" PRIu64, number);
+    return pb_text(text);
+}
+
+/* It is repeated, at one member after the other, until it is acknowledged: so all numbers below
+ * demo->writes are promises that the cluster must keep. A `victim` dies while it is under way. */
+static bool write_next(struct demo *demo, size_t *via, struct demo_member *victim)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = put.value = numbered(demo->writes);
+    for (uint64_t started = uv_hrtime();; ++*via) {
+        struct demo_member *m = &demo->members[*via % demo->count];
+        (void)rpc_start(&m->rpc, &m->connection, &rpc_put, &put.base,
+                        WRITE_TIMEOUT_MS + demo->write_slack_ms);
+        grpc_client_flush(demo->client.grpc);
+        if (victim != NULL)
+            demo_kill(victim);
+        if (answer_of(demo, m) != NULL)
+            break;
+        if (!keep_waiting(demo, started, "acknowledged write"))
+            return false;
+    }
+    demo->writes++;
+    return !demo->interrupted || demo_fail(demo, "interrupted");
+}
+
+static bool check_writes(struct demo *demo, struct demo_member *member)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    const Etcdserverpb__RangeResponse *page = NULL;
+    char count[32];
+    format_count(demo->writes, count, sizeof count);
+    request.range_end = pb_text("demo/write0"); /* '0' follows '/' */
+    request.limit = PAGE_KEYS;
+    request.serializable = true;
+    for (uint64_t number = 0; number < demo->writes; number++) {
+        size_t i = number % PAGE_KEYS;
+        request.key = numbered(number);
+        if (i == 0)
+            page = demo_call(demo, member, &rpc_range, &request.base);
+        if (page == NULL || i >= page->n_kvs ||
+            !bytes_equal(bytes_pb(page->kvs[i]->key), bytes_pb(request.key)) ||
+            !bytes_equal(bytes_pb(page->kvs[i]->value), bytes_pb(request.key)))
+            return demo_fail(demo, "number %" PRIu64 " of %s acknowledged writes is missing on %s",
+                             number, count, member->name);
+    }
+    demo_done(demo, "all %s acknowledged writes are there, read from the copy of %s", count,
+              member->name);
+    return true;
+}
+
+/* --- The steps -------------------------------------------------------------------------------- */
+
+bool step_start(struct demo *demo)
+{
     uint64_t started = uv_hrtime();
-    while (writer->acks_since_mark < ACKS_AFTER) {
-        if (ms_since(started) > WRITES_LIMIT_MS) {
-            show_failed(demo, "no writes within %d s after the leader was killed",
-                        WRITES_LIMIT_MS / 1000);
-            return NULL;
-        }
-        if (some_member_died(demo) || !linger(demo, 0))
-            return NULL;
+    demo_say(demo, "Synod demo: %zu members on this machine, engine %s, data in %s\n", demo->count,
+             demo->engine, demo->directory);
+    for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++) {
+        if (!demo_start(demo, m))
+            return false;
+        grpc_connection_open(&m->connection, demo->client.grpc);
     }
-    demo->outage_ms = (double)writer->gap_ns / NS_PER_MS;
-    struct demo_member *next = wait_for_leader(demo, demo->members_count - 1);
-    if (next != NULL)
-        show_done(demo, "writes stood still for %.0f ms; %s leads now, in term %llu",
-                  demo->outage_ms, next->name, (unsigned long long)next->term);
-    return next;
+    demo_done(demo, "started %zu members", demo->count);
+    demo_remark(demo, "  waiting for a leader ...");
+    if (!wait_for_leader(demo))
+        return false;
+    demo->leader_ms = ms_since(started);
+    demo_done(demo, "%s leads, %.0f ms after the start", demo->leader->name, demo->leader_ms);
+    return true;
+}
+
+bool step_kill(struct demo *demo)
+{
+    if (!wait_for_leader(demo))
+        return false;
+    struct demo_member *victim = demo->leader;
+    size_t via = (size_t)(victim - demo->members) + 1;
+    uint64_t started = uv_hrtime();
+    demo_remark(demo, "  writing one key after the other ...");
+    while (ms_since(started) < WRITE_BEFORE_MS)
+        if (!write_next(demo, &via, NULL))
+            return false;
+    demo->writes_per_second = (double)demo->writes * 1000 / ms_since(started);
+    demo_done(demo, "writing one key after the other: %.0f a second", demo->writes_per_second);
+    demo_say(demo, "    kill -9 %d: the leader %s is gone", (int)victim->pid, victim->name);
+    demo_remark(demo, "  waiting for writes to succeed again ...");
+    for (int i = 0; i < ACKS_AFTER; i++) {
+        started = uv_hrtime();
+        if (!write_next(demo, &via, victim))
+            return false;
+        demo->outage_ms = fmax(demo->outage_ms, ms_since(started));
+    }
+    if (!wait_for_leader(demo))
+        return false;
+    demo_done(demo, "writes stood still for %.0f ms; %s leads now, in term %" PRIu64,
+              demo->outage_ms, demo->leader->name, demo->leader->term);
+    return true;
 }
 
 bool step_return(struct demo *demo)
 {
-    struct demo_member *member = &demo->members[demo->victim];
-    writer_stop(&demo->writer);
-    demo->writes = demo->writer.next;
+    struct demo_member *member = demo->members;
     uint64_t started = uv_hrtime();
-    if (!cluster_start(demo, member))
+    uint32_t hash = 0;
+    while (!member->killed)
+        member++;
+    if (!demo_start(demo, member))
         return false;
-    show_waiting(demo, "waiting for it to catch up ...");
-    while (!probe_converged(demo) || probe_leader(demo, demo->members_count) == NULL) {
-        if (ms_since(started) > CATCH_UP_LIMIT_MS) {
-            show_failed(demo, "%s did not catch up within %d s", member->name,
-                        CATCH_UP_LIMIT_MS / 1000);
-            member_print_log(demo, member);
+    demo_remark(demo, "  waiting for it to catch up ...");
+    while (!agree_on_leader(demo) || !agree_on_hash(demo, &hash))
+        if (!keep_waiting(demo, started, "common state of all members"))
             return false;
-        }
-        if (some_member_died(demo) || !linger(demo, 5))
-            return false;
-    }
     demo->catch_up_ms = ms_since(started);
-    show_done(demo, "%s is back and has caught up after %.0f ms: revision %lld, hash %08x on all",
-              member->name, demo->catch_up_ms, (long long)member->revision, member->hash);
-    return true;
-}
-
-bool step_check(struct demo *demo)
-{
-    struct demo_member *member = &demo->members[demo->victim];
-    uint64_t found = probe_count_writes(demo, member, demo->writes);
-    char text[32];
-    format_count(demo->writes, text, sizeof text);
-    if (found != demo->writes)
-        return show_failed(demo, "%llu of %s acknowledged writes are missing on %s",
-                           (unsigned long long)(demo->writes - found), text, member->name);
-    show_done(demo, "all %s acknowledged writes are there, read from the copy of %s", text,
-              member->name);
-    probe_members(demo);
-    show_members(demo);
-    return true;
-}
-
-void demo_prepare(struct demo *demo, unsigned port)
-{
-    demo->unicode = terminal_unicode() && !demo->quiet;
-    cli_host_init(&demo->client, NULL);
-    writer_init(demo);
-    uv_signal_t *const signals[] = {&demo->interrupt, &demo->terminate, &demo->child};
-    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++) {
-        uv_signal_init(&demo->client.loop, signals[i]);
-        signals[i]->data = demo;
-    }
-    uv_signal_start(&demo->interrupt, on_signal, SIGINT);
-    uv_signal_start(&demo->terminate, on_signal, SIGTERM);
-    uv_signal_start(&demo->child, on_child, SIGCHLD);
-    for (size_t i = 0; i < demo->members_count; i++) {
-        struct demo_member *member = &demo->members[i];
-        char text[64];
-        char error[128];
-        member->client_port = port + 2 * (unsigned)i;
-        member->peer_port = member->client_port + 1;
-        member->reach_port = member->peer_port;
-        snprintf(member->name, sizeof member->name, "m%u", (unsigned)(i + 1) % 100);
-        snprintf(text, sizeof text, "127.0.0.1:%u", member->client_port);
-        (void)grpc_endpoint_parse(text, false, &member->endpoint, error, sizeof error);
-        member->connection.endpoints = &member->endpoint;
-        member->connection.endpoints_count = 1;
-        member->connection.state = GRPC_CLOSED; /* until it is opened */
-    }
-}
-
-void demo_finish(struct demo *demo, bool held)
-{
-    writer_stop(&demo->writer);
-    show_waiting(demo, "stopping the members ...");
-    if (!cluster_stop(demo) && held)
-        held = show_failed(demo, "a member did not stop on SIGTERM");
-    else if (held)
-        show_done(demo, "all members stopped");
-    if (held || demo->interrupted)
-        cluster_remove_directory(demo);
-    else if (demo->directory[0] != '\0')
-        fprintf(stderr, "Logs and data are kept in %s\n", demo->directory);
-    for (size_t i = 0; i < demo->members_count; i++) {
-        grpc_connection_close(&demo->members[i].connection);
-        rpc_release(&demo->members[i].rpc);
-    }
-    far_links_close(&demo->links);
-    grpc_call_release(&demo->writer.call);
-    cli_host_release(&demo->client);
+    demo_done(demo,
+              "%s is back and has caught up after %.0f ms: revision %" PRId64 ", hash %08x on all",
+              member->name, demo->catch_up_ms, member->revision, hash);
+    return check_writes(demo, member);
 }

@@ -6,7 +6,7 @@
  * The protocol does not show which nodes are containers or have a TTL, nor the timeouts of
  * sessions. So ephemeral nodes stay behind, as if their sessions had ended, and all others are
  * persistent. */
-#include "cli/import/client.h"
+#include "cli/dial.h"
 #include "cli/import/import.h"
 
 #include <signal.h>
@@ -14,13 +14,21 @@
 #define PIPELINE 128u  /* nodes that are asked for at once */
 #define LAST_ROUNDS 5u /* at the switch, until one finds nothing changed */
 #define RECONNECT_MS 60000u
+#define SESSION_MS 40000
 #define PAUSE_MS 100u
 
 /* The sets of paths have the tree's own keys, so parents come before their children. */
 struct live {
     struct import *import;
-    struct source source;
     const char *name;
+    struct grpc_endpoint endpoint;
+    struct net_tls *tls;
+    struct dial dial;
+    size_t taken; /* of its input */
+    struct buffer output;
+    struct arena answers;
+    int32_t xid;
+    uint64_t zxid;           /* the greatest that was told */
     struct keyspace *copied; /* to a hash of what was written */
     struct keyspace *round;
     struct keyspace *changed; /* for the next round */
@@ -36,7 +44,7 @@ static void on_signal(int number)
 
 static bool going(const struct live *l)
 {
-    return l->import->code == EXIT_CODE_OK && l->source.why[0] == '\0';
+    return l->import->code == EXIT_CODE_OK && l->dial.why[0] == '\0';
 }
 
 static void add(struct keyspace *set, struct bytes path)
@@ -53,17 +61,111 @@ static uint64_t copied(const struct live *l, struct bytes path)
     return keyspace_get(l->copied, znode_key_node(&key, path), &hash) ? load_u64(hash.data) : 0;
 }
 
-static void on_event(struct source *source, struct bytes path)
-{
-    add(container_of(source, struct live, source)->changed, path);
-}
-
 static void doubt_all(struct live *l)
 {
     struct row row;
     add(l->changed, l->import->top);
     for (bool more = keyspace_seek(l->copied, BYTES_EMPTY, &row); more; more = keyspace_next(&row))
         add(l->changed, znode_key_path(row.key));
+}
+
+/* --- The source: requests are gathered, and their answers waited for in order ----------------- */
+
+/* Empty after a failure. */
+static struct reader next_packet(struct live *l)
+{
+    struct dial *dial = &l->dial;
+    for (dial->heard_ns = uv_hrtime(); dial->why[0] == '\0';) {
+        struct reader r = reader_of(bytes_from(buffer_bytes(&dial->input), l->taken));
+        struct bytes packet = jute_read_bytes(&r, NULL);
+        dial_send(dial, &l->output);
+        if (!r.failed) {
+            l->taken += sizeof(int32_t) + packet.size;
+            return reader_of(arena_copy(&l->answers, packet));
+        }
+        if (l->taken > 0)
+            buffer_consume(&dial->input, l->taken);
+        l->taken = 0;
+        uv_run(&l->import->session->client.loop, UV_RUN_ONCE);
+        if (uv_hrtime() - dial->heard_ns > l->import->session->timeout_ms * MILLISECOND)
+            dial_give_up(dial, "no answer within --timeout");
+    }
+    return reader_of(BYTES_EMPTY);
+}
+
+/* Returns the next answer's error, and its body. Events before it are noted. */
+static int32_t source_answer(struct live *l, struct reader *ret_body)
+{
+    for (;;) {
+        *ret_body = next_packet(l);
+        int32_t xid = jute_read_int(ret_body);
+        uint64_t zxid = jute_read_long(ret_body);
+        int32_t error = jute_read_int(ret_body);
+        if (ret_body->failed)
+            dial_give_up(&l->dial, "it does not answer as ZooKeeper does");
+        if ((int64_t)zxid > (int64_t)l->zxid)
+            l->zxid = zxid;
+        if (xid != JUTE_XID_EVENT)
+            return error;
+        (void)jute_read_long(ret_body); /* type and state */
+        add(l->changed, jute_read_bytes(ret_body, NULL));
+    }
+}
+
+static void begin_request(struct live *l, enum jute_opcode opcode, size_t body_size)
+{
+    l->xid = l->xid % INT32_MAX + 1;
+    jute_int(&l->output, (int32_t)(2 * sizeof(int32_t) + body_size));
+    jute_int(&l->output, opcode == JUTE_AUTH ? JUTE_XID_AUTH : l->xid);
+    jute_int(&l->output, opcode);
+}
+
+static void source_ask(struct live *l, enum jute_opcode opcode, struct bytes path, bool watch)
+{
+    bool can_watch = opcode != JUTE_GET_ACL && opcode != JUTE_SYNC;
+    begin_request(l, opcode, sizeof(int32_t) + path.size + can_watch);
+    jute_bytes(&l->output, path);
+    if (can_watch)
+        buffer_u8(&l->output, watch);
+}
+
+/* With a new session. To be closed, also if it has failed. */
+static void source_connect(struct live *l)
+{
+    static const uint8_t no_password[ZNODE_PASSWORD_SIZE];
+    struct bytes scheme = bytes_text("digest");
+    struct buffer *out = &l->output;
+    size_t digests_count;
+    const char *const *digests = options_list(l->import->options, "digest", &digests_count);
+    dial_open(&l->dial, &l->import->session->client, &l->endpoint.url, l->tls);
+    l->taken = 0;
+    buffer_init(out, cli_mem(), INT32_MAX);
+    jute_int(out, 3 * sizeof(int32_t) + 2 * sizeof(uint64_t) + sizeof no_password + 1);
+    jute_int(out, 0); /* the protocol's version */
+    jute_long(out, l->zxid);
+    jute_int(out, SESSION_MS);
+    jute_long(out, 0);
+    jute_bytes(out, bytes_of(no_password, sizeof no_password));
+    buffer_u8(out, false); /* read-only */
+    struct reader answer = next_packet(l);
+    for (size_t i = 0; i < digests_count; i++) {
+        struct bytes secret = bytes_text(digests[i]);
+        begin_request(l, JUTE_AUTH, 3 * sizeof(int32_t) + scheme.size + secret.size);
+        jute_int(out, 0);
+        jute_bytes(out, scheme);
+        jute_bytes(out, secret);
+        if (source_answer(l, &answer) != ZNODE_OK)
+            dial_give_up(&l->dial, "it refuses --digest");
+    }
+}
+
+static void source_close(struct live *l)
+{
+    struct reader answer;
+    begin_request(l, JUTE_CLOSE_SESSION, 0);
+    (void)source_answer(l, &answer);
+    dial_close(&l->dial);
+    buffer_release(&l->output);
 }
 
 /* --- One node -------------------------------------------------------------------------------- */
@@ -121,7 +223,7 @@ static void take_answers(struct live *l, struct bytes path)
     int32_t error = ZNODE_OK;
     uint64_t hash = 0;
     for (size_t i = 0; i < QUESTIONS; i++) {
-        int32_t next = source_answer(&l->source, &answers[i]);
+        int32_t next = source_answer(l, &answers[i]);
         error = error != ZNODE_OK ? error : next;
         if (questions[i] != JUTE_GET_CHILDREN)
             hash = hash_bytes(hash, bytes_of(answers[i].at, reader_left(&answers[i]))) | 1;
@@ -129,10 +231,10 @@ static void take_answers(struct live *l, struct bytes path)
     bool top = bytes_equal(path, import->top);
     if (!going(l) || (!top && copied(l, znode_parent(path)) == 0))
         return;
-    import->zxid = l->source.zxid;
+    import->zxid = l->zxid;
     op.data = jute_read_bytes(&answers[1], &op.null);
     jute_read_stat(&answers[1], false, &stat);
-    jute_read_acl(&answers[2], &l->source.answers, &op);
+    jute_read_acl(&answers[2], &l->answers, &op);
     if (!top && (error == ZNODE_NO_NODE || stat.owner != 0)) {
         prune(l, path);
     } else if (error == ZNODE_NO_AUTH || is_masked(&op)) {
@@ -162,21 +264,21 @@ static void visit_some(struct live *l)
     struct row row;
     uint32_t count = 0;
     for (; count < PIPELINE && keyspace_seek(l->round, BYTES_EMPTY, &row); count++) {
-        paths[count] = arena_copy(&l->source.answers, znode_key_path(row.key));
+        paths[count] = arena_copy(&l->answers, znode_key_path(row.key));
         (void)keyspace_delete(l->round, row.key);
         for (size_t i = 0; i < QUESTIONS; i++)
-            source_ask(&l->source, questions[i], paths[count], true);
+            source_ask(l, questions[i], paths[count], true);
     }
     for (uint32_t i = 0; i < count; i++)
         take_answers(l, paths[i]);
-    arena_reset(&l->source.answers);
+    arena_reset(&l->answers);
 }
 
 static void fail_unreachable(struct live *l)
 {
     import_fail(l->import, EXIT_CODE_UNREACHABLE,
                 "%s: %s: is it a directory, or the client port of a ZooKeeper that has a quorum?",
-                l->name, l->source.why);
+                l->name, l->dial.why);
 }
 
 /* True if nothing had changed. The sync brings the events, and keeps the session alive. */
@@ -184,9 +286,9 @@ static bool try_round(struct live *l)
 {
     struct reader answer;
     struct keyspace *spare = l->round;
-    source_ask(&l->source, JUTE_SYNC, bytes_text("/"), false);
-    (void)source_answer(&l->source, &answer);
-    arena_reset(&l->source.answers);
+    source_ask(l, JUTE_SYNC, bytes_text("/"), false);
+    (void)source_answer(l, &answer);
+    arena_reset(&l->answers);
     l->round = l->changed;
     l->changed = spare;
     bool still = keyspace_rows(l->round) == 0;
@@ -205,11 +307,11 @@ static bool round_is_still(struct live *l)
             fail_unreachable(l);
             break;
         }
-        fprintf(stderr, "synod import: %s: %s; connecting again\n", l->name, l->source.why);
-        source_close(&l->source);
+        fprintf(stderr, "synod import: %s: %s; connecting again\n", l->name, l->dial.why);
+        source_close(l);
         uv_sleep(10 * PAUSE_MS);
-        uv_run(&l->source.host->loop, UV_RUN_NOWAIT);
-        source_connect(&l->source);
+        uv_run(&l->import->session->client.loop, UV_RUN_NOWAIT);
+        source_connect(l);
         doubt_all(l);
         still = try_round(l);
     }
@@ -235,8 +337,8 @@ static void copy(struct live *l)
 {
     struct import *import = l->import;
     struct reader answer;
-    source_ask(&l->source, JUTE_EXISTS, import->path, false);
-    if (source_answer(&l->source, &answer) == ZNODE_NO_NODE)
+    source_ask(l, JUTE_EXISTS, import->path, false);
+    if (source_answer(l, &answer) == ZNODE_NO_NODE)
         import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", l->name,
                     (const char *)import->path.data);
     if (!going(l))
@@ -260,31 +362,24 @@ void import_live(struct import *import, const char *address)
     const struct net_tls_config tls = {.trusted = session_file(options, "source-cacert"),
                                        .certificate = session_file(options, "source-cert"),
                                        .key = session_file(options, "source-key")};
-    struct live l = {.import = import,
-                     .name = address,
-                     .source = {.host = &import->session->client,
-                                .timeout_ms = import->session->timeout_ms,
-                                .on_event = on_event}};
+    struct live l = {.import = import, .name = address};
     struct keyspace **sets[] = {&l.copied, &l.round, &l.changed};
-    struct grpc_endpoint endpoint;
     char problem[512];
     struct text error = text_of(problem, sizeof problem);
-    if (!grpc_endpoint_parse(address, tls.trusted != NULL || tls.key != NULL, &endpoint, problem,
+    if (!grpc_endpoint_parse(address, tls.trusted != NULL || tls.key != NULL, &l.endpoint, problem,
                              sizeof problem) ||
-        (endpoint.url.tls && net_tls_open(&tls, &error, &l.source.tls) != STATUS_OK)) {
+        (l.endpoint.url.tls && net_tls_open(&tls, &error, &l.tls) != STATUS_OK)) {
         import->code = usage_error(options, "%s", problem);
         return;
     }
-    l.source.address = endpoint.url;
-    l.source.digests = options_list(options, "digest", &l.source.digests_count);
-    arena_init(&l.source.answers, cli_mem());
+    arena_init(&l.answers, cli_mem());
     for (size_t i = 0; i < sizeof sets / sizeof *sets; i++)
         *sets[i] = keyspace_new(cli_mem());
-    source_connect(&l.source);
+    source_connect(&l);
     copy(&l);
-    source_close(&l.source);
+    source_close(&l);
     for (size_t i = 0; i < sizeof sets / sizeof *sets; i++)
         keyspace_free(*sets[i]);
-    arena_release(&l.source.answers);
-    net_tls_close(l.source.tls);
+    arena_release(&l.answers);
+    net_tls_close(l.tls);
 }

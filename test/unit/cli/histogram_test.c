@@ -12,7 +12,6 @@
 #define VALUES 20000
 
 static struct histogram histogram;
-static struct histogram other;
 static uint64_t values[VALUES];
 
 static int compare(const void *a, const void *b)
@@ -30,7 +29,7 @@ static void quantiles_are_within_one_percent_of_the_truth(void **state)
     struct prng prng = prng_seed(seed);
     printf("seed %llu\n", (unsigned long long)seed);
     for (unsigned bits = 4; bits < 44; bits += 4) {
-        histogram_clear(&histogram);
+        histogram = (struct histogram){0};
         for (size_t i = 0; i < VALUES; i++) {
             values[i] = prng_next(&prng) >> (64 - 1 - prng_below(&prng, bits));
             histogram_record(&histogram, values[i]);
@@ -48,7 +47,7 @@ static void quantiles_are_within_one_percent_of_the_truth(void **state)
 static void the_ends_are_exact(void **state)
 {
     (void)state;
-    histogram_clear(&histogram);
+    histogram = (struct histogram){0};
     assert_int_equal(histogram_quantile(&histogram, 0.5), 0);
     histogram_record(&histogram, 0);
     histogram_record(&histogram, 123456789);
@@ -60,14 +59,12 @@ static void the_ends_are_exact(void **state)
     assert_int_equal(histogram.count, 3);
 }
 
-static void merging_is_recording_both(void **state)
+static void count_and_mean_are_exact(void **state)
 {
     (void)state;
-    histogram_clear(&histogram);
-    histogram_clear(&other);
+    histogram = (struct histogram){0};
     for (uint64_t i = 1; i <= 1000; i++)
-        histogram_record(i % 2 == 0 ? &histogram : &other, i * 1000);
-    histogram_merge(&histogram, &other);
+        histogram_record(&histogram, i * 1000);
     assert_int_equal(histogram.count, 1000);
     assert_int_equal(histogram.least, 1000);
     assert_int_equal(histogram.most, 1000000);
@@ -81,7 +78,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(quantiles_are_within_one_percent_of_the_truth),
         cmocka_unit_test(the_ends_are_exact),
-        cmocka_unit_test(merging_is_recording_both),
+        cmocka_unit_test(count_and_mean_are_exact),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

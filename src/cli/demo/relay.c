@@ -1,0 +1,118 @@
+/* The relay: links between members on this machine that can be cut, or be as slow as those between
+ * continents. Before each member stands a process that takes the connections of the others, with a
+ * thread for each direction.
+ *
+ * Invariant: bytes leave in the order in which they came, half a round trip later. */
+#include "cli/demo/demo.h"
+
+#include "world/peer/frame.h"
+
+#include <poll.h>
+
+#define WAY_BYTES_MAX (64u << 20) /* under way; then its sender waits */
+#define CUT_LOOK_NS (50 * MILLISECOND)
+
+struct chunk {
+    struct list link;
+    uint64_t due_ns;
+    size_t size;
+    uint8_t bytes[];
+};
+
+/* One direction of a connection; owned by its thread. */
+struct way {
+    int from;
+    int to;
+    const struct relay_link *link;
+    struct list chunks;
+    size_t bytes;
+};
+
+/* These return false when the connection has ended. */
+static bool way_read(struct way *way)
+{
+    uint8_t bytes[64 * 1024];
+    ssize_t size = read(way->from, bytes, sizeof bytes);
+    struct chunk *chunk = size > 0 ? malloc(sizeof *chunk + (size_t)size) : NULL;
+    if (chunk == NULL)
+        return false;
+    chunk->due_ns = uv_hrtime() + way->link->round_trip_ms * MILLISECOND / 2;
+    chunk->size = (size_t)size;
+    memcpy(chunk->bytes, bytes, chunk->size);
+    list_push(&way->chunks, &chunk->link);
+    way->bytes += chunk->size;
+    return true;
+}
+
+static bool way_turn(struct way *way)
+{
+    uint64_t wait_ns = SECOND;
+    list_each (at, &way->chunks) {
+        struct chunk *chunk = container_of(at, struct chunk, link);
+        uint64_t now = uv_hrtime();
+        if (chunk->due_ns > now || way->link->cut) {
+            wait_ns = chunk->due_ns > now ? chunk->due_ns - now : CUT_LOOK_NS;
+            break;
+        }
+        if (send(way->to, chunk->bytes, chunk->size, MSG_NOSIGNAL) != (ssize_t)chunk->size)
+            return false;
+        way->bytes -= chunk->size;
+        list_remove(at);
+        free(chunk);
+    }
+    struct pollfd input = {.fd = way->from, .events = way->bytes < WAY_BYTES_MAX ? POLLIN : 0};
+    struct timespec wait = {(time_t)(wait_ns / SECOND), (long)(wait_ns % SECOND)};
+    return ppoll(&input, 1, &wait, NULL) <= 0 || way_read(way);
+}
+
+static void *way_run(void *argument)
+{
+    struct way *way = argument;
+    list_init(&way->chunks);
+    setsockopt(way->to, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    while (way_turn(way))
+        continue;
+    shutdown(way->to, SHUT_RDWR); /* which ends the other direction */
+    list_each (at, &way->chunks)
+        free(container_of(at, struct chunk, link));
+    return NULL;
+}
+
+static struct { /* of this process */
+    const struct relay *relay;
+    unsigned port;
+} door;
+
+/* The first thing that is said tells who speaks to whom. Who has no number yet is near. */
+static void *carry(void *descriptor)
+{
+    struct way there = {.from = (int)(intptr_t)descriptor, .to = local_connect(door.port)};
+    uint8_t first[GREETING_SIZE];
+    struct greeting ends;
+    pthread_t thread;
+    if (there.to >= 0 &&
+        recv(there.from, first, sizeof first, MSG_PEEK | MSG_WAITALL) == sizeof first &&
+        greeting_decode(first, &ends) == STATUS_OK) {
+        bool ours = ends.from <= DEMO_MEMBERS_MAX && ends.to <= DEMO_MEMBERS_MAX;
+        there.link = ours ? &door.relay->links[ends.from][ends.to] : &door.relay->links[0][0];
+        struct way back = {.from = there.to, .to = there.from, .link = there.link};
+        if (pthread_create(&thread, NULL, way_run, &back) == 0) {
+            way_run(&there);
+            pthread_join(thread, NULL);
+        }
+    }
+    close(there.from);
+    close(there.to);
+    return NULL;
+}
+
+void relay_run(const struct relay *relay, int listener, unsigned port)
+{
+    door.relay = relay;
+    door.port = port;
+    for (pthread_t thread;; pthread_detach(thread)) {
+        intptr_t descriptor = accept(listener, NULL, NULL);
+        if (descriptor < 0 || pthread_create(&thread, NULL, carry, (void *)descriptor) != 0)
+            panic("cannot take a connection between members");
+    }
+}

@@ -1,0 +1,82 @@
+#include "cli/dial.h"
+
+#define KEEPALIVE_S 10
+
+static struct dial *dial_of(struct net_stream *stream)
+{
+    return container_of(stream, struct dial, stream);
+}
+
+void dial_give_up(struct dial *dial, const char *why)
+{
+    if (dial->why[0] == '\0')
+        snprintf(dial->why, sizeof dial->why, "%s", why);
+}
+
+static uv_buf_t on_room(struct net_stream *stream)
+{
+    struct cli_host *host = container_of(stream->net, struct cli_host, net);
+    return uv_buf_init((char *)host->grpc->read_buffer, sizeof host->grpc->read_buffer);
+}
+
+static void on_read(struct net_stream *stream, struct bytes bytes)
+{
+    struct dial *dial = dial_of(stream);
+    dial->heard_ns = uv_hrtime();
+    buffer_append(&dial->input, bytes);
+    if (dial->input.failed)
+        dial_give_up(dial, "its answers are too large");
+}
+
+static void on_writable(struct net_stream *stream)
+{
+    dial_of(stream)->connected = true;
+    net_stream_tune(stream, KEEPALIVE_S);
+    (void)net_stream_read(stream, true);
+}
+
+static void on_lost(struct net_stream *stream, int error)
+{
+    dial_give_up(dial_of(stream), net_loop_why(stream->net, error));
+}
+
+static void on_closed(struct net_stream *stream)
+{
+    dial_of(stream)->open = false;
+}
+
+void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
+               struct net_tls *tls)
+{
+    static const struct net_events events = {on_room,     on_read, on_writable,
+                                             on_writable, on_lost, on_closed};
+    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+    uint32_t count;
+    int error = net_address_resolve(address, found, &count);
+    *dial = (struct dial){.open = error == 0};
+    buffer_init(&dial->input, cli_mem(), INT32_MAX);
+    if (error == 0)
+        error = net_stream_connect(&dial->stream, &host->net, address, found, tls, &events);
+    if (error != 0)
+        dial_give_up(dial, uv_strerror(error));
+}
+
+void dial_send(struct dial *dial, struct buffer *output)
+{
+    if (output->size == 0 || !dial->connected || dial->stream.writing)
+        return;
+    uv_buf_t all = uv_buf_init((char *)output->data, (unsigned)output->size);
+    int error = net_stream_write(&dial->stream, &all, 1, true);
+    if (error < 0)
+        on_lost(&dial->stream, error);
+    buffer_clear(output);
+}
+
+void dial_close(struct dial *dial)
+{
+    if (dial->open)
+        net_stream_close(&dial->stream);
+    while (dial->open)
+        uv_run(dial->stream.net->loop, UV_RUN_NOWAIT);
+    buffer_release(&dial->input);
+}

@@ -1,0 +1,26 @@
+/* Dial: a connection in another protocol than gRPC, for a command that turns its loop itself and
+ * looks what has come. A failure is latched. */
+#ifndef SYNOD_CLI_DIAL_H
+#define SYNOD_CLI_DIAL_H
+
+#include "cli/host.h"
+
+struct dial {
+    struct buffer input; /* the owner consumes it */
+    uint64_t heard_ns;   /* when the last of that came */
+    char why[256];       /* it has failed; empty: it has not */
+    struct net_stream stream;
+    bool open;
+    bool connected;
+};
+
+/* Waits for the name service only. To be closed, also if it has failed. */
+void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
+               struct net_tls *tls);
+/* Empties `output` if the connection can take it now; otherwise try again after a turn. */
+void dial_send(struct dial *dial, struct buffer *output);
+void dial_give_up(struct dial *dial, const char *why);
+/* Turns the loop until its memory may go. */
+void dial_close(struct dial *dial);
+
+#endif
