@@ -163,6 +163,8 @@ static enum refusal apply_copy(struct machine *machine, const struct command *co
     struct store *store = machine->store;
     if (copy->after != 0 && copy->after != store_revision(store))
         return REFUSAL_COPY_MISPLACED;
+    /* It hangs keys on leases unasked: what is remembered of their writers holds no more. */
+    memset(machine->lease_writers, 0, sizeof machine->lease_writers);
     for (uint32_t i = 0; i < copy->changes_count;) {
         int64_t revision = copy->changes[i].mod_revision;
         store_leap(store, revision - 1);

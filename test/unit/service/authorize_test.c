@@ -303,6 +303,29 @@ static void a_lease_is_for_those_who_may_write_all_of_its_keys(void **state)
     feed_release(&feed);
 }
 
+/* Else a member that began with a snapshot, and remembers nobody, would judge differently. */
+static void a_key_that_was_copied_onto_a_lease_counts(void **state)
+{
+    (void)state;
+    struct feed feed;
+    make_users(&feed);
+    change_range(&feed, ROLES_GRANT, "a", "b", PERMISSION_WRITE);
+    change_name(&feed, USERS_ENABLE, "", "");
+    struct principal u1 = {bytes_text("u1"), UINT64_MAX};
+    struct principal root = {bytes_text("root"), UINT64_MAX};
+    struct command put = put_by(&u1, "a");
+    put.put.lease = 7;
+    feed_apply(&feed, &(struct command){COMMAND_LEASE_GRANT, &u1, .lease = {7, 60}});
+    assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_NONE);
+    struct kv secret = {bytes_text("b"), .create_revision = 3, .mod_revision = 3, .version = 1,
+                        .lease = 7};
+    struct command copy = {COMMAND_COPY, &root,
+                           .copy = {2, 3, .changes = &secret, .changes_count = 1}};
+    assert_int_equal(feed_apply(&feed, &copy)->refusal, REFUSAL_NONE);
+    assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_DENIED);
+    feed_release(&feed);
+}
+
 static void who_does_not_say_who_he_is_may_do_nothing(void **state)
 {
     (void)state;
@@ -358,6 +381,7 @@ int main(void)
         cmocka_unit_test(permissions_that_touch_are_as_good_as_one),
         cmocka_unit_test(a_permission_that_is_taken_away_holds_at_once),
         cmocka_unit_test(a_lease_is_for_those_who_may_write_all_of_its_keys),
+        cmocka_unit_test(a_key_that_was_copied_onto_a_lease_counts),
         cmocka_unit_test(who_does_not_say_who_he_is_may_do_nothing),
         cmocka_unit_test(users_of_a_backup_are_those_of_a_new_machine),
     };
