@@ -274,6 +274,7 @@ def check_users(check, run, made, authority):
                     list(map(code, Client(port, tls=context).pipeline("XLEN app/s", "XLEN secret"))), [2, "NOPERM"])
     users_test.must(shell("user", "passwd", "app", user="root", stdin=secret["new"] + "\n"))
     check.equal("a new password ends the login", code(app("XLEN app/s")), "NOAUTH")
+    check.equal("and closes who only listens", listener.rest(), [])
     log = member.log_tail(1000)
     check("the audit log has logins, and no password", '"command":"auth","name":"app"' in log and secret["app"] not in log)
     users_test.must(shell("auth", "disable", user="root"))

@@ -128,6 +128,11 @@ def check_users(check, made, tls):
     cluster.wait_until("the audit log has the last login", lambda: '"command":"auth","name":"root"' in member.log_tail(100))
     log = member.log_tail(100)
     check("and the writes, and no password", '"setData","name":"/m2","outcome":"PermissionDenied"' in log and secret["app"] not in log, log)
+    watcher = connect(member)
+    watcher.pipeline(("auth", 0, "synod", f"app:{secret['app']}"), ("getData", "/m1", True))
+    users_test.must(shell("user", "passwd", "app", user="root", stdin=secret["new"] + "\n"))
+    began = time.monotonic()
+    check("a new password closes who would miss its events", watcher.next() is None and time.monotonic() < began + 8)
     users_test.must(shell("auth", "disable", user="root"))
 
 

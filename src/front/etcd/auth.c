@@ -8,7 +8,6 @@
 
 /* What a call that works with a password keeps. */
 struct password_call {
-    struct password_job *job;
     struct users_change change; /* to be made with the hash */
     uint64_t revision;          /* of the users when the password was compared */
     size_t password_size;       /* it, and the name, follow */
@@ -113,22 +112,11 @@ static void call_password_over(struct call *call)
 {
     struct password_call *state = call->state;
     OPENSSL_cleanse(state->texts, state->password_size);
-    if (state->job != NULL)
-        password_cancel(state->job);
-}
-
-static void password_wait(struct call *call, struct password_job *job)
-{
-    struct password_call *state = call->state;
-    state->job = job;
-    if (job == NULL)
-        call_fail(call, failure_too_many_requests);
 }
 
 static void on_hashed(struct call *call, const char *hash)
 {
     struct password_call *state = call->state;
-    state->job = NULL;
     if (hash == NULL) {
         call_fail_text(call, GRPC_INTERNAL, "synod: the password could not be hashed");
         return;
@@ -146,7 +134,8 @@ static void change_password(struct call *call, enum users_verb verb, const char 
         return;
     struct password_call *state = password_keep(call, name, password);
     state->change.verb = verb;
-    password_wait(call, password_hash(call, password, on_hashed));
+    if (!password_hash(call, password, on_hashed))
+        call_fail(call, failure_too_many_requests);
 }
 
 static void call_user_add(struct call *call, const void *message)
@@ -216,7 +205,6 @@ static void on_compared(struct call *call, const char *hash)
 {
     struct password_call *state = call->state;
     const struct user *user = users_find(front_users(call->front), state->change.name);
-    state->job = NULL;
     if (user != NULL && user->since > state->revision)
         authenticate(call);
     else if (hash == NULL || user == NULL)
@@ -238,9 +226,9 @@ static void authenticate(struct call *call)
         secret_make(call);
     } else {
         state->revision = users->revision;
-        password_wait(call,
-                      password_compare(call, state->texts,
-                                       user == NULL ? BYTES_EMPTY : user->password, on_compared));
+        if (!password_compare(call, state->texts, user == NULL ? BYTES_EMPTY : user->password,
+                              on_compared))
+            call_fail(call, failure_too_many_requests);
     }
 }
 

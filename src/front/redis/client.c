@@ -2,8 +2,6 @@
  * only in client_go_on, never inside a callback of the replica. */
 #include "front/redis/internal.h"
 
-#include "front/server/call.h"
-
 #include <openssl/crypto.h>
 
 #define BEGUN_MAX 1024u /* writes of one client that are under way, and their bytes */
@@ -14,12 +12,6 @@
 #define BEHIND_MAX ((size_t)16 * 1024 * 1024)
 
 /* --- Requests ---------------------------------------------------------------------------------*/
-
-bool redis_hold(struct redis_client *client, size_t more, size_t less)
-{
-    client->held += more - less;
-    return front_hold(client->front->carrier, more, less) || client->held <= FRONT_INPUT_SMALL;
-}
 
 static void unblock(struct redis_request *request)
 {
@@ -59,7 +51,7 @@ void redis_request_free(struct redis_request *request)
     if (request->command != NULL && (request->command->flags & REDIS_ANYBODY) != 0)
         OPENSSL_cleanse(request, size); /* it may hold a password */
     mem_free(client->front->mem, request, size);
-    (void)redis_hold(client, 0, size + sources_size);
+    (void)call_hold_input(client->call, 0, size + sources_size);
 }
 
 /* Copies the request that was scanned; NULL if it has no words. */
@@ -72,7 +64,7 @@ static struct redis_request *request_new(struct redis_client *client, const uint
         .client = client, .arrival = client->arrivals, .size = scan->size, .block_size = size};
     list_init(&request->link);
     request_init(&request->request, NULL);
-    (void)redis_hold(client, size, 0);
+    (void)call_hold_input(client->call, size, 0);
     uint8_t *copy = memcpy(request->words + scan->words, bytes, scan->size);
     if (!resp_words(copy, scan, request->words, &request->count))
         client->farewell = "ERR Protocol error: unbalanced quotes in request";
@@ -327,7 +319,7 @@ static bool is_plain_write(const struct redis_request *request)
 static bool has_room_beside(const struct redis_client *client)
 {
     return is_plain_write(redis_oldest(client)) && client->begun_count < BEGUN_MAX &&
-           client->held < BEGUN_BYTES_MAX && !front_input_full(client->front->carrier);
+           client->call->input_held < BEGUN_BYTES_MAX && !front_input_full(client->front->carrier);
 }
 
 static bool is_admitted(struct redis_request *request)
@@ -397,7 +389,7 @@ static void drop_taken_input(struct redis_client *client)
     size_t taken = client->farewell != NULL ? client->input.size : client->input_taken;
     if (taken == 0 || taken < client->input.size / 2)
         return;
-    (void)redis_hold(client, 0, taken);
+    (void)call_hold_input(client->call, 0, taken);
     struct buffer rest;
     buffer_init(&rest, client->input.mem, client->input.limit);
     buffer_append(&rest, bytes_of(client->input.data + taken, client->input.size - taken));
@@ -437,7 +429,6 @@ static struct redis_client *client_of(struct call *call)
     client->call = call;
     client->id = ++front->clients_ever;
     buffer_init(&client->name, front->mem, STREAM_NAME_MAX);
-    buffer_init(&client->user, front->mem, INT32_MAX);
     buffer_init(&client->input, front->mem, SIZE_MAX / 2);
     buffer_init(&client->pushes, front->mem, INT32_MAX);
     list_init(&client->begun);
@@ -452,7 +443,7 @@ static void on_bytes(struct call *call, struct bytes bytes)
     struct redis_client *client = client_of(call);
     client->arrivals++;
     buffer_append(&client->input, bytes);
-    if (!redis_hold(client, bytes.size, 0))
+    if (!call_hold_input(client->call, bytes.size, 0))
         client->farewell = redis_busy;
     call->busy = !client_go_on(client);
 }
@@ -472,20 +463,15 @@ static void on_half_closed(struct call *call)
 static void on_over(struct call *call)
 {
     struct redis_client *client = call->state;
-    if (client->password != NULL)
-        password_cancel(client->password);
     pubsub_leave(client);
     multi_clear(client);
     list_each (at, &client->begun)
         redis_request_free(container_of(at, struct redis_request, link));
     if (client->next != NULL)
         redis_request_free(client->next);
-    (void)redis_hold(client, 0, client->input.size);
-    ensure(client->held == 0);
+    (void)call_hold_input(client->call, 0, client->input.size);
     call_hold(call, 0, client->pushes.size);
-    call->who = (struct principal){BYTES_EMPTY, 0};
     buffer_release(&client->name);
-    buffer_release(&client->user);
     buffer_release(&client->input);
     buffer_release(&client->pushes);
     map_release(&client->subscription_of);

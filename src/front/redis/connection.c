@@ -1,8 +1,6 @@
 /* What clients say when they connect, and ask about the server. */
 #include "front/redis/internal.h"
 
-#include "front/server/call.h"
-
 #define DEFAULT_USER "default" /* of who gives a password alone */
 #define MILLION 1000000u
 
@@ -15,21 +13,10 @@ static void on_compared(struct call *call, const char *hash)
 {
     struct redis_client *client = call->state;
     struct redis_request *request = redis_oldest(client);
-    client->password = NULL;
     if (hash == NULL)
         redis_fail(request, wrong_password);
     audit_raw(call, "auth", request->culprit, hash != NULL ? GRPC_OK : GRPC_UNAUTHENTICATED);
     redis_again(request);
-}
-
-static void compare(struct redis_request *request, const struct user *user, struct bytes password)
-{
-    request->client->password =
-        password_compare_user(request->client->call, user, password, on_compared);
-    if (request->client->password == NULL)
-        redis_fail(request, redis_busy);
-    else
-        (void)redis_begin(request, NULL);
 }
 
 /* True when the client is that user; otherwise the request waits, or has an error. Users may log in
@@ -48,13 +35,12 @@ static bool log_in(struct redis_request *request, struct bytes name, struct byte
     if (request->revision == 0 || user == NULL || user->since > request->revision) {
         request->revision = users->revision;
         request->culprit = name;
-        compare(request, user, password);
+        if (!password_compare_user(client->call, user, password, on_compared))
+            return redis_fail(request, redis_busy);
+        (void)redis_begin(request, NULL);
         return false;
     }
-    buffer_clear(&client->user);
-    buffer_append(&client->user, name);
-    client->call->who = (struct principal){buffer_bytes(&client->user), request->revision};
-    client->call->proved = true;
+    access_log_in(client->call, name, request->revision);
     return true;
 }
 
@@ -198,8 +184,8 @@ void redis_reset(struct redis_request *request, struct resp *out)
     multi_clear(client);
     pubsub_leave(client);
     buffer_release(&client->name);
-    client->version3 = client->silent = client->call->proved = false;
-    client->call->who = (struct principal){BYTES_EMPTY, 0};
+    client->version3 = client->silent = false;
+    access_log_out(client->call);
     resp_status(out, "RESET");
 }
 

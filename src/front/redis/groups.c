@@ -219,7 +219,7 @@ void redis_xautoclaim(struct redis_request *request, struct command *command)
         if (count == 0 || count > AUTOCLAIM_COUNT_MAX)
             redis_fail(request, bad_count);
     }
-    claim->count = (uint32_t)at_most(count, multi_share(request));
+    claim->count = (uint32_t)min_u64(count, multi_share(request));
 }
 
 void redis_tell_claimed(struct redis_request *request, const struct result *result,

@@ -14,13 +14,13 @@ static uint64_t log_time(const struct redis_request *request)
 static uint64_t age_of(const struct redis_request *request, uint64_t then_ms)
 {
     uint64_t now = log_time(request);
-    return now - at_most(then_ms, now);
+    return now - min_u64(then_ms, now);
 }
 
 static int64_t time_of_day(uint64_t age_ms)
 {
     uint64_t now = redis_wall_us() / 1000;
-    return (int64_t)(now - at_most(age_ms, now));
+    return (int64_t)(now - min_u64(age_ms, now));
 }
 
 static void named_id(struct resp *out, const char *name, struct stream_id id)
@@ -314,7 +314,7 @@ bool redis_list_name(struct redis_request *request, struct bytes pattern, struct
                      struct resp *out)
 {
     bool listed =
-        redis_spend(request, 2 + at_most(pattern.size * name.size, GLOB_STEPS_MAX) / 256) &&
+        redis_spend(request, 2 + min_u64(pattern.size * name.size, GLOB_STEPS_MAX) / 256) &&
         glob_matches(pattern, name) && redis_readable(request, name) == REFUSAL_NONE;
     if (listed)
         resp_bulk(out, name);
@@ -371,7 +371,7 @@ void redis_scan(struct redis_request *request, struct resp *out)
         number = 1 + (replica_random(front->carrier->replica) >> 12); /* exact in a double */
         cursor = &front->cursors[number % REDIS_CURSORS];
         cursor->number = number;
-        cursor->size = at_most(last.size, sizeof cursor->name);
+        cursor->size = min_u64(last.size, sizeof cursor->name);
         memcpy(cursor->name, last.data, cursor->size);
     }
     struct bytes names = arena_copy(&front->arena, buffer_bytes(&out->bytes));

@@ -22,11 +22,6 @@
 
 #define REDIS_CURSORS 64u
 
-static inline uint64_t at_most(uint64_t value, uint64_t most)
-{
-    return value < most ? value : most;
-}
-
 /* For limits where 0 means none. */
 static inline uint64_t or_unlimited(uint64_t limit)
 {
@@ -81,13 +76,10 @@ struct redis_client {
     uint8_t skipped;      /* CLIENT REPLY SKIP: answers to leave out */
     const char *farewell; /* an error, behind which the connection ends */
     struct buffer name;
-    struct buffer user; /* call->who borrows it */
-    struct password_job *password;
 
     struct buffer input;
     size_t input_taken;
     struct resp_scan scan;
-    size_t held; /* of the budget for input */
     /* Pieces of input so far; and how many of them came before something began that has shown the
      * local state to be up to date. Reads in those need no round of their own. */
     uint64_t arrivals;
@@ -173,8 +165,6 @@ struct redis_command {
 
 /* --- client.c: the order of requests ---------------------------------------------------------- */
 
-/* So much more, and less, of the budget for input. False: the client has more than it may. */
-bool redis_hold(struct redis_client *client, size_t more, size_t less);
 void redis_request_free(struct redis_request *request);
 /* The oldest request that is under way; there is one. */
 struct redis_request *redis_oldest(const struct redis_client *client);

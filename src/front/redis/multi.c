@@ -44,7 +44,7 @@ void multi_queue(struct redis_request *request)
     if (multi->count >= REPLICA_TOGETHER_MAX || multi->large > config->txn_ops_max ||
         multi->bytes > config->request_bytes_max || multi->words > RESP_WORDS_MAX)
         redis_fail(request, "ERR the transaction is too large: split it, or use a plain pipeline");
-    if (!redis_hold(client, 0, 0))
+    if (!call_hold_input(client->call, 0, 0))
         redis_fail(request, redis_busy);
     if (request->error != NULL) {
         multi->spoiled = true;
@@ -60,7 +60,7 @@ void multi_queue(struct redis_request *request)
 uint32_t multi_share(const struct redis_request *request)
 {
     uint32_t sharing = request->queued ? request->client->multi.large : 1;
-    return (uint32_t)at_most((STREAM_ITEMS_MAX + sharing - 1) / sharing, STREAM_WORK_MAX);
+    return (uint32_t)min_u64((STREAM_ITEMS_MAX + sharing - 1) / sharing, STREAM_WORK_MAX);
 }
 
 /* All answers of a transaction share the budget of one. */

@@ -83,19 +83,12 @@ static struct redis_client *client_at(struct list *of_channel)
     return container_of(of_channel, struct subscriber, of_channel)->client;
 }
 
-/* At a member that is cut off subscribers would hear nothing, and not know it: they are closed. */
 static void on_leader_check(struct timer *timer)
 {
     struct redis_front *front = container_of(timer, struct redis_front, leader_timer);
     struct channel *sentinels = channel_find(front, false, bytes_text(SENTINEL_CHANNEL));
     uint64_t leader = front_status(front->carrier)->leader;
     timer_set(front_timers(front->carrier), timer, FRONT_LEADER_CHECK_MS);
-    if (front_leaderless(front->carrier)) {
-        list_each (channel, &front->channels) {
-            list_each (at, &container_of(channel, struct channel, link)->subscribers)
-                call_fail(client_at(at)->call, failure_no_leader);
-        }
-    }
     if (leader == 0 || leader == front->leader)
         return;
     /* A push may close any client but its own, so the next one is looked up after it. */
@@ -140,9 +133,11 @@ static void subscriber_free(struct subscriber *subscriber)
     client->subscribed -= subscriber->confirmed;
     front->pattern_subscriptions -= channel->pattern;
     (void)map_take(&client->subscription_of, (uintptr_t)channel);
-    (void)redis_hold(client, 0, subscriber_weight(channel->name));
+    (void)call_hold_input(client->call, 0, subscriber_weight(channel->name));
     list_remove(&subscriber->of_client);
     list_remove(&subscriber->of_channel);
+    if (list_empty(&client->subscriptions))
+        list_remove(&client->call->listening);
     mem_free(front->mem, subscriber, sizeof *subscriber);
     if (--channel->count == 0)
         channel_close(front, channel);
@@ -225,9 +220,10 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     list_push(&client->subscriptions, &subscriber->of_client);
     list_push(&channel->subscribers, &subscriber->of_channel);
     map_put(&client->subscription_of, (uintptr_t)channel, subscriber);
+    call_listen(client->call, true);
     channel->count++;
     front->pattern_subscriptions += channel->pattern;
-    if (!redis_hold(client, subscriber_weight(name), 0))
+    if (!call_hold_input(client->call, subscriber_weight(name), 0))
         redis_fail(request, redis_busy);
     if (is_sentinels(channel))
         return;

@@ -58,7 +58,7 @@ uint64_t redis_write_range(struct redis_request *request, const struct stream_in
     size_t begin = out->bytes.size;
     uint64_t count = 0;
     for (bool more = true; more && count < range.count;) {
-        uint32_t wanted = (uint32_t)at_most(range.count - count, ENTRIES_AT_ONCE);
+        uint32_t wanted = (uint32_t)min_u64(range.count - count, ENTRIES_AT_ONCE);
         uint32_t found = streams_range(redis_streams(request), stream, range.least, range.greatest,
                                        range.reverse, entries, wanted);
         for (uint32_t i = 0; i < found && more; i++, count++) {
@@ -117,7 +117,7 @@ static bool word_group_option(struct redis_request *request, struct stream_take 
     } else if (word_option(request, "claim", 1)) {
         option = "CLAIM";
         request->variant = take->claim = true;
-        take->idle_ms = at_most(
+        take->idle_ms = min_u64(
             word_within(request, 0, INT64_MAX, "ERR min-idle-time must be a positive integer"),
             STREAM_MS_MAX);
     } else {
@@ -136,9 +136,9 @@ static void word_read_options(struct redis_request *request, struct stream_take 
 {
     while (request->error == NULL && !word_option(request, "streams", 1)) {
         if (word_option(request, "count", 1)) {
-            taker->count = (uint32_t)at_most(word_count(request, NULL), UINT32_MAX);
+            taker->count = (uint32_t)min_u64(word_count(request, NULL), UINT32_MAX);
         } else if (word_option(request, "maxcount", 1)) {
-            taker->total = (uint32_t)at_most(
+            taker->total = (uint32_t)min_u64(
                 word_within(request, 1, INT64_MAX, "ERR MAXCOUNT must be a positive integer"),
                 UINT32_MAX);
         } else if (word_option(request, "maxsize", 1)) {
@@ -174,7 +174,7 @@ static void word_sources(struct redis_request *request,
     request->sources_count = words_left(request) / 2;
     size_t size = request->sources_count * sizeof *request->sources;
     request->sources = mem_zero(request->client->front->mem, size);
-    (void)redis_hold(request->client, size, 0);
+    (void)call_hold_input(request->client->call, size, 0);
     for (uint32_t i = 0; i < request->sources_count; i++)
         request->sources[i].name = word_next(request);
     for (uint32_t i = 0; i < request->sources_count; i++)
@@ -222,7 +222,7 @@ static void word_reader_place(struct redis_request *request, struct stream_sourc
 static uint32_t write_news(struct redis_request *request, const struct stream_taker *limits,
                            struct resp *out)
 {
-    uint64_t left = at_most(or_unlimited(limits->total), XREAD_ENTRIES_MAX);
+    uint64_t left = min_u64(or_unlimited(limits->total), XREAD_ENTRIES_MAX);
     uint32_t count = 0;
     for (uint32_t i = 0; i < request->sources_count; i++) {
         const struct stream_source *source = &request->sources[i];
@@ -230,9 +230,9 @@ static uint32_t write_news(struct redis_request *request, const struct stream_ta
         size_t begin = out->bytes.size;
         struct redis_range range = {.least = source->after,
                                     .greatest = STREAM_ID_MAX,
-                                    .count = at_most(or_unlimited(limits->count), left),
+                                    .count = min_u64(or_unlimited(limits->count), left),
                                     .bytes =
-                                        at_most(or_unlimited(limits->bytes), STREAM_WORK_BYTES)};
+                                        min_u64(or_unlimited(limits->bytes), STREAM_WORK_BYTES)};
         if (!redis_find(request, source->name, &stream) || !stream_id_next(&range.least) ||
             begin >= range.bytes)
             continue;
@@ -294,7 +294,7 @@ void redis_xreadgroup(struct redis_request *request, struct command *command)
     if (request->group.data == NULL)
         redis_fail(request, "ERR Missing GROUP option for XREADGROUP");
     word_sources(request, word_consumer_place);
-    taker->total = (uint32_t)at_most(or_unlimited(taker->total), multi_share(request));
+    taker->total = (uint32_t)min_u64(or_unlimited(taker->total), multi_share(request));
     command->kind = COMMAND_STREAM_TAKE;
     command->stream.group = request->group;
     take->sources = request->sources;

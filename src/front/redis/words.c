@@ -88,7 +88,7 @@ bool redis_succeeded(struct redis_request *request, enum status status, bool wri
 
 static struct bytes cut(struct bytes word, size_t most)
 {
-    return bytes_of(word.data, at_most(word.size, most));
+    return bytes_of(word.data, min_u64(word.size, most));
 }
 
 static void add_placeholder(const struct redis_request *request, char which, struct text *text)
@@ -186,7 +186,7 @@ uint64_t word_count(struct redis_request *request, const char *error)
 
 uint64_t word_ms(struct redis_request *request, const char *error)
 {
-    return at_most(word_count(request, error), STREAM_MS_MAX);
+    return min_u64(word_count(request, error), STREAM_MS_MAX);
 }
 
 uint64_t word_within(struct redis_request *request, int64_t least, int64_t most, const char *error)

@@ -9,7 +9,7 @@ void call_init(struct call *call, struct front *front)
     memset(call, 0, offsetof(struct call, room));
     call->front = front;
     list_init(&call->woken);
-    list_init(&call->leader);
+    list_init(&call->listening);
     list_init(&call->holding);
     request_init(&call->request, NULL);
 }
@@ -30,14 +30,21 @@ static void call_let_go(struct call *call, void *kept, size_t size)
     mem_free(call->front->mem, kept, size);
 }
 
+bool call_hold_input(struct call *call, size_t more, size_t less)
+{
+    call->input_held += more - less;
+    return front_hold(call->front, more, less) || call->input_held <= FRONT_INPUT_SMALL;
+}
+
 /* Ends what the call has under way, and lets its handler give back what it holds; once. */
 static void call_end(struct call *call)
 {
     replica_cancel(&call->request);
-    list_remove(&call->leader);
+    list_remove(&call->listening);
     if (call->over)
         return;
     call->over = true;
+    password_cancel(call);
     if (call->state != NULL && call_method(call)->over != NULL)
         call_method(call)->over(call);
 }
@@ -48,7 +55,7 @@ static void call_close(struct call *call, enum grpc_code code)
     call->finished = true;
     audit_end(call, code);
     replica_cancel(&call->request);
-    list_remove(&call->leader);
+    list_remove(&call->listening);
     if (call->state != NULL && call_method(call)->over != NULL)
         call_wake(call);
 }
@@ -68,6 +75,8 @@ static void call_gone(struct call *call)
     call_end(call);
     if (call->state != NULL && call_method(call)->gone != NULL)
         call_method(call)->gone(call);
+    access_log_out(call);
+    ensure(call->input_held == 0);
     answer_drop(call);
     list_remove(&call->woken);
     call_let_go(call, call->state, call->state_size);
@@ -96,11 +105,19 @@ static void call_needs_leader(struct call *call)
         call_fail(call, failure_no_leader);
         return;
     }
-    if (!method_lasts(call_method(call)))
+    if (method_lasts(call_method(call)))
+        call_listen(call, true);
+}
+
+void call_listen(struct call *call, bool needs_leader)
+{
+    struct front *front = call->front;
+    if (call->finished)
         return;
-    if (list_empty(&front->leader_calls))
+    call->needs_leader = needs_leader;
+    if (list_empty(&front->listening))
         timer_set(front_timers(front), &front->leader_timer, FRONT_LEADER_CHECK_MS);
-    list_push(&front->leader_calls, &call->leader);
+    list_move(&front->listening, &call->listening);
 }
 
 /* Lets the next message come. Who does not read may not ask. */

@@ -19,27 +19,30 @@ typedef void (*call_applied_fn)(struct call *call, const struct result *result);
 struct call {
     struct stream stream; /* the core reads only its session, its method and its counts */
     struct front *front;
-    struct list woken;       /* or among those who wait for room on their connection, */
-    bool crowded;            /* which this says */
-    bool busy;               /* messages wait until call_resume, */
-    bool unheard;            /* or until the client has read what it was told */
-    bool finished;           /* for the handlers; the I/O thread may still have work with it */
-    bool over;               /* its handler has given back what it held */
-    bool written;            /* it has submitted a write */
-    struct login *login;     /* whose token it shows; NULL: nobody's, or nobody has looked */
-    struct principal who;    /* whom access.c has found */
-    bool proved;             /* to be that user by a password, on a raw connection */
-    char *audit;             /* what the audit log will say; NULL: nothing */
-    struct list leader;      /* in front->leader_calls */
-    struct answer *answer;   /* output that is kept until there is room */
-    struct list holding;     /* in front->holders, */
-    size_t held;             /* with so many bytes */
-    size_t message_size;     /* of the current message, */
-    uint8_t *message;        /* and it, while it waits for a fresh state */
-    struct request request;  /* the one that is under way, if any */
-    call_then_fn then;       /* what follows it; */
-    call_applied_fn applied; /* without that, this */
-    void *state;             /* the handler's; freed with the call */
+    struct list woken;    /* or among those who wait for room on their connection, */
+    bool crowded;         /* which this says */
+    bool busy;            /* messages wait until call_resume, */
+    bool unheard;         /* or until the client has read what it was told */
+    bool finished;        /* for the handlers; the I/O thread may still have work with it */
+    bool over;            /* its handler has given back what it held */
+    bool written;         /* it has submitted a write */
+    struct login *login;  /* whose token it shows; NULL: nobody's, or nobody has looked */
+    struct principal who; /* whom access.c has found */
+    bool proved;          /* to be that user by a password, on a raw connection: it owns the name */
+    struct password_job *password; /* that it waits for */
+    size_t input_held;             /* by its handler, of the budget for input */
+    char *audit;                   /* what the audit log will say; NULL: nothing */
+    struct list listening;         /* in front->listening */
+    bool needs_leader;             /* while it is there */
+    struct answer *answer;         /* output that is kept until there is room */
+    struct list holding;           /* in front->holders, */
+    size_t held;                   /* with so many bytes */
+    size_t message_size;           /* of the current message, */
+    uint8_t *message;              /* and it, while it waits for a fresh state */
+    struct request request;        /* the one that is under way, if any */
+    call_then_fn then;             /* what follows it; */
+    call_applied_fn applied;       /* without that, this */
+    void *state;                   /* the handler's; freed with the call */
     size_t state_size;
     _Alignas(16) uint8_t room[CALL_ROOM];
 };
@@ -96,6 +99,12 @@ void call_wake(struct call *call);
 /* Has method->alive called when the client's library answers a ping. Without HTTP/2 there are none:
  * then the open connection is the answer. */
 void call_ping(struct call *call);
+/* Its client waits for news, and could not tell that none can come. So the call is ended when its
+ * member has no leader, if it needs one; a raw one also when its user has to log in again. */
+void call_listen(struct call *call, bool needs_leader);
+/* The handler holds so much more, and less, of the budget for input. False: there is too much, and
+ * its share is not small. */
+bool call_hold_input(struct call *call, size_t more, size_t less);
 /* How many bytes of its output wait. */
 size_t call_output_waiting(const struct call *call);
 

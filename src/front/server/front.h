@@ -51,11 +51,11 @@ struct front {
     _Atomic uint32_t calls;
     _Atomic uint64_t input_bytes; /* held of requests that still arrive, or wait */
 
-    struct list woken;        /* calls that want to go on before the turn ends */
-    struct list holders;      /* calls that hold memory; whose client took something last is last */
-    uint64_t held_bytes;      /* by all of them */
-    uint64_t calls_cut;       /* that ended because they held it, since the start */
-    struct list leader_calls; /* streams that end when there is no leader */
+    struct list woken;     /* calls that want to go on before the turn ends */
+    struct list holders;   /* calls that hold memory; whose client took something last is last */
+    uint64_t held_bytes;   /* by all of them */
+    uint64_t calls_cut;    /* that ended because they held it, since the start */
+    struct list listening; /* calls, by call_listen */
     struct timer leader_timer;
 
     struct arena arena; /* for handlers: emptied when the outermost one returns */

@@ -89,12 +89,15 @@ void front_turn(struct front *front)
 static void on_leader_check(struct timer *timer)
 {
     struct front *front = container_of(timer, struct front, leader_timer);
-    if (front_leaderless(front)) {
-        list_each (at, &front->leader_calls) {
-            call_fail(container_of(at, struct call, leader), failure_no_leader);
-        }
+    bool leaderless = front_leaderless(front);
+    list_each (at, &front->listening) {
+        struct call *call = container_of(at, struct call, listening);
+        if (leaderless && call->needs_leader)
+            call_fail(call, failure_no_leader);
+        else if (call_method(call)->raw)
+            (void)call_passes(call, access_any_user(call));
     }
-    if (!list_empty(&front->leader_calls))
+    if (!list_empty(&front->listening))
         timer_set(front_timers(front), &front->leader_timer, FRONT_LEADER_CHECK_MS);
 }
 
@@ -214,7 +217,7 @@ enum status front_open(const struct front_config *config, struct text *error,
     front->mem = config->mem;
     list_init(&front->woken);
     list_init(&front->holders);
-    list_init(&front->leader_calls);
+    list_init(&front->listening);
     timer_init(&front->leader_timer, on_leader_check);
     arena_init(&front->arena, front->mem);
     arena_init(&front->slice, front->mem);

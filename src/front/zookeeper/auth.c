@@ -2,8 +2,6 @@
  * nobody. Both belong to the connection, and libraries repeat their `addauth` on each new one. */
 #include "front/zookeeper/internal.h"
 
-#include "front/server/call.h"
-
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
@@ -11,15 +9,9 @@
 #define USER_MAX 256u /* bytes of a digest's user: identities travel with each write */
 #define SHA_BASE64_SIZE 28u
 
-static bool is(struct bytes bytes, const char *text)
-{
-    return bytes_equal(bytes, bytes_text(text));
-}
-
 struct bytes zk_user_of(struct bytes id)
 {
-    const uint8_t *colon = id.size > 0 ? memchr(id.data, ':', id.size) : NULL;
-    return colon != NULL ? bytes_of(id.data, (size_t)(colon - id.data)) : id;
+    return bytes_cut(&id, ':');
 }
 
 /* --- Identities ------------------------------------------------------------------------------ */
@@ -30,7 +22,7 @@ static bool add_id(struct zk_client *client, const char *scheme, struct bytes id
     struct mem *mem = client->front->mem;
     uint32_t count = client->znode.ids.count;
     for (uint32_t i = 0; i < count; i++) {
-        if (is(client->ids[i].scheme, scheme) && bytes_equal(client->ids[i].id, id))
+        if (bytes_is(client->ids[i].scheme, scheme) && bytes_equal(client->ids[i].id, id))
             return true;
     }
     if (count == ZNODE_IDS_MAX)
@@ -42,7 +34,7 @@ static bool add_id(struct zk_client *client, const char *scheme, struct bytes id
     client->ids[count] = (struct znode_id){bytes_text(scheme), writer_bytes(&copy)};
     client->znode.ids = (struct znode_ids){client->ids, count + 1};
     client->ids_bytes += sizeof *client->ids + id.size;
-    (void)zk_hold(client, sizeof *client->ids + id.size, 0);
+    (void)call_hold_input(client->call, sizeof *client->ids + id.size, 0);
     return true;
 }
 
@@ -75,7 +67,6 @@ void zk_auth_init(struct zk_client *client)
     const struct front_session *session = client->call->stream.session;
     const struct bytes mapped = bytes_text("::ffff:"); /* IPv4, at a listener for both */
     struct bytes address = bytes_text(session->remote);
-    buffer_init(&client->user, client->front->mem, INT32_MAX);
     if (bytes_begin(address, mapped) && strchr(session->remote, '.') != NULL)
         address = bytes_from(address, mapped.size);
     if (strpbrk(session->remote, ".:") != NULL) /* a Unix socket has none */
@@ -91,13 +82,9 @@ void zk_auth_init(struct zk_client *client)
 void zk_auth_release(struct zk_client *client)
 {
     struct mem *mem = client->front->mem;
-    if (client->password != NULL)
-        password_cancel(client->password);
     for (uint32_t i = 0; i < client->znode.ids.count; i++)
         mem_free(mem, (void *)(uintptr_t)client->ids[i].id.data, client->ids[i].id.size + 1);
     mem_free(mem, client->ids, client->znode.ids.count * sizeof *client->ids);
-    client->call->who = (struct principal){BYTES_EMPTY, 0};
-    buffer_release(&client->user);
 }
 
 /* --- The cluster's users --------------------------------------------------------------------- */
@@ -105,7 +92,6 @@ void zk_auth_release(struct zk_client *client)
 static void on_compared(struct call *call, const char *hash)
 {
     struct zk_client *client = call->state;
-    client->password = NULL;
     client->progress.error = hash != NULL ? ZNODE_OK : ZNODE_AUTH_FAILED;
     zk_wake(client);
 }
@@ -118,19 +104,16 @@ static bool log_in(struct zk_client *client, struct bytes secret)
     if (client->progress.step++ == 0) {
         client->progress.revision = users->revision;
         client->state = ZK_WAITING;
-        client->password = password_compare_user(client->call, users_find(users, name),
-                                                 bytes_from(secret, name.size + 1), on_compared);
-        if (client->password == NULL) /* too many wait; after AuthFailed it would not try again */
-            call_finish(client->call);
+        if (!password_compare_user(client->call, users_find(users, name),
+                                   bytes_from(secret, name.size + 1), on_compared))
+            call_finish(client->call); /* too many wait; after AuthFailed it would not try again */
         return false;
     }
     bool right = client->progress.error == ZNODE_OK;
     audit_raw(client->call, "auth", name, right ? GRPC_OK : GRPC_UNAUTHENTICATED);
     if (right) {
-        buffer_clear(&client->user);
-        buffer_append(&client->user, name);
-        client->call->who =
-            (struct principal){buffer_bytes(&client->user), client->progress.revision};
+        access_log_in(client->call, name, client->progress.revision);
+        call_listen(client->call, false);
         client->znode.who = &client->call->who;
     }
     return right;
@@ -140,16 +123,16 @@ static bool log_in(struct zk_client *client, struct bytes secret)
 
 static bool authenticate(struct zk_client *client, struct bytes scheme, struct bytes secret)
 {
-    if (is(scheme, "digest"))
+    if (bytes_is(scheme, "digest"))
         return add_digest(client, secret);
-    if (is(scheme, "x509"))
+    if (bytes_is(scheme, "x509"))
         return client->call->stream.session->subject.size > 0;
-    if (!is(scheme, "synod"))
-        return is(scheme, "ip");
+    if (!bytes_is(scheme, "synod"))
+        return bytes_is(scheme, "ip");
     if (zk_user_of(secret).size < secret.size)
         return log_in(client, secret);
-    client->linearizable = is(secret, "linearizable");
-    return client->linearizable || is(secret, "local");
+    client->linearizable = bytes_is(secret, "linearizable");
+    return client->linearizable || bytes_is(secret, "local");
 }
 
 bool zk_take_auth(struct zk_packet *packet)
@@ -177,7 +160,7 @@ bool zk_take_who_am_i(struct zk_packet *packet)
     for (uint32_t i = 0; i < client->znode.ids.count; i++) {
         const struct znode_id *who = &client->ids[i];
         jute_bytes(out, who->scheme);
-        jute_bytes(out, is(who->scheme, "digest") ? zk_user_of(who->id) : who->id);
+        jute_bytes(out, bytes_is(who->scheme, "digest") ? zk_user_of(who->id) : who->id);
     }
     zk_send(client);
     return true;

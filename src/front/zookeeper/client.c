@@ -2,9 +2,6 @@
  * while there is room for them and their answers: a client that asks faster than it reads waits. */
 #include "front/zookeeper/internal.h"
 
-#include "front/server/call.h"
-#include "service/service.h"
-
 #include <openssl/rand.h>
 
 #define CONNECT_MS 5000
@@ -20,12 +17,6 @@
 static struct zk_client *client_at(struct znode_client *znode)
 {
     return container_of(znode, struct zk_client, znode);
-}
-
-bool zk_hold(struct zk_client *client, size_t more, size_t less)
-{
-    client->held += more - less;
-    return front_hold(client->front->carrier, more, less) || client->held <= FRONT_INPUT_SMALL;
 }
 
 /* The protocol has no way to tell the client why, so the log does. */
@@ -175,7 +166,7 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
             expect(client, &request->reads[i]);
         client->znode.linearizable = client->linearizable || !call_recent(client->call);
     }
-    (void)zk_hold(client, held, 0);
+    (void)call_hold_input(client->call, held, 0);
     client->outstanding++;
     if (client->timed_ms == 0 && request->kind != ZNODE_REQUEST_PING) { /* those wait on purpose */
         client->timed_tag = tag.bits;
@@ -211,7 +202,7 @@ static void on_answer(struct znode_client *znode, const struct znode_answer *ans
 {
     struct zk_client *client = client_at(znode);
     const union zk_tag tag = {.bits = answer->tag};
-    (void)zk_hold(client, 0, tag.held);
+    (void)call_hold_input(client->call, 0, tag.held);
     count_answer(client, tag, answer->zxid);
     if (--client->outstanding == 0)
         client->expected = 0;
@@ -340,7 +331,7 @@ static bool go_on(struct zk_client *client, struct bytes arrived)
         buffer_append(&client->input, rest);
         buffer_release(&before);
     }
-    if (rest.size != held && !zk_hold(client, rest.size, held) && rest.size > held)
+    if (rest.size != held && !call_hold_input(client->call, rest.size, held) && rest.size > held)
         turn_away(client, "too many requests wait at this member");
     if (client->ending && starved && client->outstanding == 0 && client->state != ZK_WAITING)
         call_finish(client->call);
@@ -421,7 +412,7 @@ static void on_over(struct call *call)
         audit_oldest(client, GRPC_CANCELED);
     zk_auth_release(client);
     timer_clear(front_timers(client->front->carrier), &client->timer);
-    (void)zk_hold(client, 0, client->held);
+    (void)call_hold_input(client->call, 0, client->call->input_held);
     (void)count_host(client, false);
     buffer_release(&client->audited);
     buffer_release(&client->input);

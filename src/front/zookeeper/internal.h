@@ -81,13 +81,10 @@ struct zk_client {
     struct zk_progress progress;
     uint32_t outstanding;  /* requests that the replica has not answered; */
     uint64_t expected;     /* about the bytes that reads have asked for since there was none */
-    size_t held;           /* of the carrier's budget for input */
     struct buffer audited; /* the paths of outstanding writes, if they go to the audit log */
 
     struct znode_id *ids; /* znode.ids */
     size_t ids_bytes;     /* they travel with each write */
-    struct buffer user;   /* call->who */
-    struct password_job *password;
 
     /* For operators. Times are the loop's. */
     struct zk_traffic traffic;
@@ -139,8 +136,6 @@ static inline enum grpc_code zk_audit_code(enum znode_error error)
 }
 
 /* client.c */
-/* Counts memory that the client causes. False: there is too much, and its share is not small. */
-bool zk_hold(struct zk_client *client, size_t more, size_t less);
 /* Hands a request to the replica, and sees to its answer. */
 void zk_ask(const struct zk_packet *packet, struct znode_request *request);
 /* Is all before this packet answered? If not, it is taken again when that is so. */

@@ -3,8 +3,6 @@
  */
 #include "front/zookeeper/internal.h"
 
-#include "front/server/call.h"
-
 #define REWATCHES_MAX 512u /* at a time */
 #define MODE_INVALID UINT32_MAX
 

@@ -5,9 +5,7 @@
  * carried out in steps: a read round, the first change that is still missing, a read round, ... */
 #include "front/zookeeper/internal.h"
 
-#include "front/server/call.h"
 #include "net/net.h"
-#include "service/service.h"
 
 #define ANNOUNCE_PAUSE_MS 500
 #define STEPS_MAX (8 * MEMBERS_MAX) /* more are needed only if somebody else undoes them */

@@ -36,6 +36,22 @@ static enum refusal identify(struct call *call)
     return REFUSAL_NONE;
 }
 
+void access_log_out(struct call *call)
+{
+    if (call->proved)
+        mem_free(call->front->mem, (void *)(uintptr_t)call->who.name.data, call->who.name.size);
+    call->proved = false;
+    call->who = (struct principal){BYTES_EMPTY, 0};
+}
+
+void access_log_in(struct call *call, struct bytes name, uint64_t revision)
+{
+    access_log_out(call);
+    call->who =
+        (struct principal){bytes_copy(mem_alloc(call->front->mem, name.size), name), revision};
+    call->proved = true;
+}
+
 const struct principal *access_who(const struct call *call)
 {
     return front_users(call->front)->enabled ? &call->who : NULL;

@@ -68,8 +68,10 @@ static void on_worked(uv_work_t *work, int cancelled)
     struct front *front = job->front;
     (void)cancelled; /* nobody does that */
     front->passwords.running--;
-    if (job->call != NULL)
+    if (job->call != NULL) {
+        job->call->password = NULL;
         job->done(job->call, job->good ? job->hash : NULL);
+    }
     job_free(job);
     front_wake(front);
     front_handle_closed(front);
@@ -114,14 +116,15 @@ static bool turn_of(struct passwords *passwords, const struct call *call, uint32
            of_connection < WAITING_OF_CONNECTION_MAX;
 }
 
-struct password_job *password_hash(struct call *call, const char *password, password_done_fn done)
+bool password_hash(struct call *call, const char *password, password_done_fn done)
 {
     struct front *front = call->front;
     struct passwords *passwords = &front->passwords;
     uint32_t turn;
     if (!turn_of(passwords, call, &turn))
-        return NULL;
-    struct password_job *job = mem_zero(front->mem, sizeof *job);
+        return false;
+    ensure(call->password == NULL);
+    struct password_job *job = call->password = mem_zero(front->mem, sizeof *job);
     job->front = front;
     job->call = call;
     job->done = done;
@@ -135,15 +138,15 @@ struct password_job *password_hash(struct call *call, const char *password, pass
     list_push(later, &job->waiting); /* in front of it */
     passwords->waiting_count++;
     front_wake(front); /* it begins when the turn ends */
-    return job;
+    return true;
 }
 
-struct password_job *password_compare(struct call *call, const char *password, struct bytes hash,
-                                      password_done_fn done)
+bool password_compare(struct call *call, const char *password, struct bytes hash,
+                      password_done_fn done)
 {
-    struct password_job *job = password_hash(call, password, done);
-    if (job == NULL)
-        return NULL;
+    if (!password_hash(call, password, done))
+        return false;
+    struct password_job *job = call->password;
     job->compares = true;
     if (hash.size == PASSWORD_HASH_SIZE) {
         memcpy(job->hash, hash.data, hash.size);
@@ -154,25 +157,28 @@ struct password_job *password_compare(struct call *call, const char *password, s
         job->hash[5] = (char)('0' + job->cost % 10);
         job->hash[6] = '$';
     }
-    return job;
+    return true;
 }
 
-struct password_job *password_compare_user(struct call *call, const struct user *user,
-                                           struct bytes password, password_done_fn done)
+bool password_compare_user(struct call *call, const struct user *user, struct bytes password,
+                           password_done_fn done)
 {
     char room[PASSWORD_MAX + 1];
     struct text text = text_of(room, sizeof room);
     text_bytes(&text, password);
     /* Cut at a NUL byte or at the limit, it would be another password. */
     bool possible = user != NULL && strlen(room) == password.size;
-    struct password_job *job =
-        password_compare(call, room, possible ? user->password : BYTES_EMPTY, done);
+    bool begun = password_compare(call, room, possible ? user->password : BYTES_EMPTY, done);
     OPENSSL_cleanse(room, sizeof room);
-    return job;
+    return begun;
 }
 
-void password_cancel(struct password_job *job)
+void password_cancel(struct call *call)
 {
+    struct password_job *job = call->password;
+    if (job == NULL)
+        return;
+    call->password = NULL;
     job->call = NULL;
     if (list_empty(&job->waiting))
         return;

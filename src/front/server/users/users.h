@@ -13,6 +13,9 @@ struct password_job;
 /* Who asks, for requests of the replica; NULL while nobody has to say it. Whoever was found out by
  * the last of the following, which do that anew each time: a token may become too old. */
 const struct principal *access_who(const struct call *call);
+/* A raw connection has proved by a password, at that revision of the users, to be this one. */
+void access_log_in(struct call *call, struct bytes name, uint64_t revision);
+void access_log_out(struct call *call);
 /* NONE, or why not: TOKEN_INVALID, USER_EMPTY, USER_CHANGED, DENIED. All are about the state of
  * now. What the table says that the call's method needs. */
 enum refusal access_method(struct call *call);
@@ -87,16 +90,16 @@ typedef void (*password_done_fn)(struct call *call, const char *hash);
 
 /* At the end of a turn: begins what has waited and can be done now. */
 void passwords_go_on(struct front *front);
-/* Makes a hash. NULL: too many wait. */
-struct password_job *password_hash(struct call *call, const char *password, password_done_fn done);
+/* Makes a hash. A call has one job at a time, which ends with it. False: too many wait. */
+bool password_hash(struct call *call, const char *password, password_done_fn done);
 /* Does the password fit the hash? What is no hash fits none, and takes as long to find out. */
-struct password_job *password_compare(struct call *call, const char *password, struct bytes hash,
-                                      password_done_fn done);
+bool password_compare(struct call *call, const char *password, struct bytes hash,
+                      password_done_fn done);
 /* The same for any bytes, and a user who may be NULL. */
-struct password_job *password_compare_user(struct call *call, const struct user *user,
-                                           struct bytes password, password_done_fn done);
+bool password_compare_user(struct call *call, const struct user *user, struct bytes password,
+                           password_done_fn done);
 /* `done` will not be called. */
-void password_cancel(struct password_job *job);
+void password_cancel(struct call *call);
 
 /* --- Audit -------------------------------------------------------------------------------------*/
 
