@@ -55,6 +55,7 @@ endif()
 # synod_module(name folder [libraries...]): the library synod_<name> from the sources in <folder> and below
 function(synod_module name folder)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
+    list(FILTER sources EXCLUDE REGEX "/main\\.c$")
     if(sources)
         add_library(synod_${name} STATIC ${sources})
         foreach(library ${ARGN})
@@ -121,26 +122,18 @@ synod_module(front_zookeeper src/front/zookeeper synod_front_server)
 synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/
 target_include_directories(synod_client PUBLIC include)
 
-# What every program needs of the command line: flags, tables, JSON.
-set(cli ${PROJECT_SOURCE_DIR}/src/cli)
-set(cli_common ${cli}/options.c ${cli}/options_value.c ${cli}/options_help.c ${cli}/engine_choice.c ${cli}/bench/histogram.c
-    ${cli}/print.c ${cli}/json.c ${cli}/membership.c ${cli}/range.c ${cli}/read_all.c ${cli}/txn_text.c ${cli}/import/image.c)
-add_library(synod_cli STATIC ${cli_common})
-target_link_libraries(synod_cli PUBLIC synod_client synod_plan synod_service synod_consensus synod_net synod_base synod_proto PkgConfig::UV m)
-
-file(GLOB_RECURSE cli_sources CONFIGURE_DEPENDS ${cli}/*.c)
-list(REMOVE_ITEM cli_sources ${cli_common})
-add_executable(synod ${cli_sources})
-target_link_libraries(synod PRIVATE synod_cli synod_front_zookeeper synod_front_redis synod_front_etcd synod_front_http synod_replica synod_world synod_proto
-    PkgConfig::NGHTTP2 PkgConfig::UV m)
-target_link_libraries(synod PRIVATE PkgConfig::YAML resolv) # for --config-file and --discovery-srv
+synod_module(terminal src/terminal synod_base)
+synod_module(cli src/cli synod_terminal synod_client synod_plan synod_front_zookeeper synod_front_redis synod_front_etcd synod_world)
+target_link_libraries(synod_cli PUBLIC PkgConfig::YAML resolv) # for --config-file and --discovery-srv
+add_executable(synod src/cli/main.c)
+target_link_libraries(synod PRIVATE synod_cli)
 
 add_compile_options(-fno-lto) # what follows is not part of the program
 synod_module(transcript lab/transcript synod_consensus synod_base)
 synod_module(check lab/check synod_base)
 synod_module(sim lab/sim synod_check synod_replica synod_base)
 synod_module(explore lab/explore synod_replica synod_base)
-synod_module(learn lab/learn synod_transcript synod_sim synod_cli synod_front_http synod_net)
+synod_module(learn lab/learn synod_transcript synod_sim synod_terminal synod_front_http synod_net)
 
 # The lessons, their page, the glossary, and every source file that a lesson points to.
 file(GLOB taught RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS lab/learn/stories/*.txt lab/learn/page/*)
@@ -155,7 +148,7 @@ synod_embed(synod_learn learn_files NAMED ${taught} doc/glossary.md)
 
 file(GLOB lab_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/lab/*.c)
 add_executable(synod-lab ${lab_sources})
-target_link_libraries(synod-lab PRIVATE synod_learn synod_cli synod_sim synod_explore synod_check synod_replica synod_world m)
+target_link_libraries(synod-lab PRIVATE synod_learn synod_sim synod_explore synod_check synod_replica synod_world m)
 
 enable_testing()
 add_subdirectory(test)

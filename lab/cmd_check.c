@@ -5,31 +5,23 @@
  * which nothing succeeded proves nothing, and a search that ended for want of time neither. */
 #include "check/check.h"
 #include "check/history_file.h"
-#include "cli/json.h"
-#include "cli/options.h"
 #include "lab.h"
+#include "terminal/terminal.h"
 #include "world/real.h"
 
 #include <errno.h>
 #include <time.h>
 
 static const struct option flags[] = {
-    {.group = "Flags",
-     .name = "general",
-     .kind = OPTION_BOOL,
+    {"general", OPTION_BOOL, .group = "Flags",
      .help = "only the checker that believes no revision, and searches for an order"},
-    {.name = "revisions",
-     .kind = OPTION_BOOL,
+    {"revisions", OPTION_BOOL,
      .help = "only the checker that verifies the order which the revisions give"},
-    {.name = "partial",
-     .kind = OPTION_BOOL,
+    {"partial", OPTION_BOOL,
      .help = "others wrote as well, who are not in the history; implies --revisions"},
-    {.name = "steps",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .maximum = INT64_C(1) << 40,
+    {"steps", OPTION_NUMBER, .hint = "N", .maximum = INT64_C(1) << 40,
      .help = "budget of a search; 0: one that takes seconds at most"},
-    {.name = "json", .kind = OPTION_BOOL, .help = "JSON: one object"},
+    {"json", OPTION_BOOL, .help = "JSON: one object"},
     {.name = NULL},
 };
 

@@ -2,13 +2,10 @@
  *
  * Invariant: what it prints about a violation is enough to see it again: the path, step by
  * step, and the command that walks it. */
-#include "cli/engine_choice.h"
-#include "cli/exit_code.h"
-#include "cli/json.h"
-#include "cli/options.h"
-#include "cli/print.h"
+#include "consensus/engine.h"
 #include "explore/explore.h"
 #include "lab.h"
+#include "terminal/terminal.h"
 
 #include <stdlib.h>
 #include <time.h>
@@ -32,61 +29,29 @@ static const char *explore_choice(size_t i)
     }
 
 static const struct option flags[] = {
-    {.group = "The cluster",
-     .name = "engine",
-     .kind = OPTION_STRING,
-     .preset = ENGINE_DEFAULT,
-     .hint = "NAME",
+    {"engine", OPTION_STRING, .group = "The cluster", .preset = ENGINE_DEFAULT, .hint = "NAME",
      .choice = explore_choice,
      .help = "consensus algorithm; paxos decides one slot, and nobody leads"},
-    {.name = "members",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .preset = "3",
-     .minimum = 1,
-     .maximum = EXPLORE_MEMBERS_MAX,
-     .help = "how many"},
-    {.name = "voters",
-     .kind = OPTION_STRING,
-     .hint = "ERAS",
+    {"members", OPTION_NUMBER, .hint = "N", .preset = "3", .minimum = 1,
+     .maximum = EXPLORE_MEMBERS_MAX, .help = "how many"},
+    {"voters", OPTION_STRING, .hint = "ERAS",
      .help = "who votes in each era, as in 12,23: first members 1 and 2, then 2 and 3; the others "
              "learn. Without it all vote"},
-    {.name = "window",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .preset = "2",
-     .minimum = 1,
-     .maximum = 8,
+    {"window", OPTION_NUMBER, .hint = "N", .preset = "2", .minimum = 1, .maximum = 8,
      .help = "slots that may be under way at once; a power of two"},
-    {.name = "tail",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .preset = "1",
-     .minimum = 0,
-     .maximum = 8,
+    {"tail", OPTION_NUMBER, .hint = "N", .preset = "1", .maximum = 8,
      .help = "delivered slots that stay in memory"},
-    {.name = "fresh",
-     .kind = OPTION_BOOL,
-     .help = "begin before anybody leads; otherwise member 1 does"},
-    {.name = "reorder",
-     .kind = OPTION_BOOL,
+    {"fresh", OPTION_BOOL, .help = "begin before anybody leads; otherwise member 1 does"},
+    {"reorder", OPTION_BOOL,
      .help = "messages overtake each other between two members, too; otherwise what is overtaken "
              "is lost"},
-    {.name = "heartbeats",
-     .kind = OPTION_BOOL,
+    {"heartbeats", OPTION_BOOL,
      .help = "heartbeats travel like other messages; otherwise they arrive as they are sent, or "
              "are lost"},
-    {.name = "slow-disks",
-     .kind = OPTION_BOOL,
+    {"slow-disks", OPTION_BOOL,
      .help = "disks may lag also when no crash is left; otherwise they keep up from then on"},
-    {.group = "What may happen on one path, at most so many times",
-     .name = "proposals",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .preset = "1",
-     .minimum = 0,
-     .maximum = 8,
-     .help = "a value is proposed"},
+    {"proposals", OPTION_NUMBER, .group = "What may happen on one path, at most so many times",
+     .hint = "N", .preset = "1", .maximum = 8, .help = "a value is proposed"},
     LIMIT_FLAG("eras", "1", "it is proposed that the next era of --voters begins"),
     LIMIT_FLAG("timeouts", "1", "a clock runs on until the member does something"),
     LIMIT_FLAG("crashes", "1", "a member loses what its disk had not got, and starts again"),
@@ -99,25 +64,12 @@ static const struct option flags[] = {
     LIMIT_FLAG("duplicates", "0", "a message arrives and stays in flight"),
     LIMIT_FLAG("drops", "0",
                "a message is lost; one that never arrives is lost anyway, so this only costs"),
-    {.group = "How far",
-     .name = "depth",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .minimum = 0,
-     .maximum = 1000,
+    {"depth", OPTION_NUMBER, .group = "How far", .hint = "N", .maximum = 1000,
      .help = "steps on one path; 0: any number"},
-    {.name = "states",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .preset = "40000000",
-     .minimum = 0,
-     .maximum = INT64_C(4000000000),
+    {"states", OPTION_NUMBER, .hint = "N", .preset = "40000000", .maximum = INT64_C(4000000000),
      .help = "stop after so many distinct states; 0: never. Each takes 50 bytes or so"},
-    {.name = "replay",
-     .kind = OPTION_STRING,
-     .hint = "PATH",
-     .help = "walk this path and print every step"},
-    {.name = "json", .kind = OPTION_BOOL, .help = "the result as JSON"},
+    {"replay", OPTION_STRING, .hint = "PATH", .help = "walk this path and print every step"},
+    {"json", OPTION_BOOL, .help = "the result as JSON"},
     {.name = NULL},
 };
 

@@ -1,14 +1,14 @@
 /* synod learn: plays the lessons, or any transcript. */
-#include "cli/exit_code.h"
 #include "lab.h"
 #include "learn/learn.h"
 #include "learn/library.h"
+#include "terminal/terminal.h"
 #include "transcript/player.h"
 
 #include <errno.h>
 
 static const struct option flags[] = {
-    {.name = "json", .kind = OPTION_BOOL, .help = "print all of it as JSON"},
+    {"json", OPTION_BOOL, .help = "print all of it as JSON"},
     {.name = NULL},
 };
 

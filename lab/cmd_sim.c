@@ -2,12 +2,11 @@
  *
  * Invariant: what it prints about a failure is enough to see it again: one command, which
  * runs exactly that seed. */
-#include "cli/json.h"
-#include "cli/options.h"
 #include "consensus/engine.h"
 #include "lab.h"
 #include "learn/learn.h"
 #include "sim_jobs.h"
+#include "terminal/terminal.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -28,65 +27,29 @@ static const char *sim_engine_choice(size_t i)
 }
 
 static const struct option flags[] = {
-    {.group = "What is run",
-     .name = "engine",
-     .kind = OPTION_STRING,
-     .preset = "all",
-     .hint = "NAME",
-     .choice = sim_engine_choice,
-     .help = "consensus algorithm; all: each seed over each of them"},
-    {.name = "seeds",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .preset = "100",
-     .minimum = 1,
-     .maximum = INT64_C(1) << 40,
-     .help = "so many seeds"},
-    {.name = "first",
-     .kind = OPTION_NUMBER,
-     .hint = "S",
-     .preset = "1",
-     .minimum = 0,
-     .maximum = INT64_C(1) << 50,
+    {"engine", OPTION_STRING, .group = "What is run", .preset = "all", .hint = "NAME",
+     .choice = sim_engine_choice, .help = "consensus algorithm; all: each seed over each of them"},
+    {"seeds", OPTION_NUMBER, .hint = "N", .preset = "100", .minimum = 1,
+     .maximum = INT64_C(1) << 40, .help = "so many seeds"},
+    {"first", OPTION_NUMBER, .hint = "S", .preset = "1", .maximum = INT64_C(1) << 50,
      .help = "the first of them"},
-    {.name = "minutes",
-     .kind = OPTION_NUMBER,
-     .hint = "M",
-     .minimum = 0,
-     .maximum = 100000,
+    {"minutes", OPTION_NUMBER, .hint = "M", .maximum = 100000,
      .help = "as many seeds as fit into this time, whatever --seeds says"},
-    {.name = "seed", .kind = OPTION_STRING, .hint = "S", .help = "one seed alone"},
-    {.name = "set",
-     .kind = OPTION_LIST,
-     .hint = "NAME=VALUE",
+    {"seed", OPTION_STRING, .hint = "S", .help = "one seed alone"},
+    {"set", OPTION_LIST, .hint = "NAME=VALUE",
      .help = "change what the seed draws; without a known NAME, lists them"},
-    {.name = "without",
-     .kind = OPTION_STRING,
-     .hint = "ORACLE",
+    {"without", OPTION_STRING, .hint = "ORACLE",
      .help = "switch one oracle off, to see what it alone finds"},
-    {.group = "How",
-     .name = "jobs",
-     .kind = OPTION_NUMBER,
-     .hint = "N",
-     .minimum = 0,
-     .maximum = 1024,
+    {"jobs", OPTION_NUMBER, .group = "How", .hint = "N", .maximum = 1024,
      .help = "processes side by side; 0: one for each processor"},
-    {.name = "columns", .kind = OPTION_BOOL, .help = "print the whole trace of --seed"},
-    {.name = "learn",
-     .kind = OPTION_BOOL,
-     .help = "play the end of --seed as a story, as `synod learn` does"},
-    {.name = "until",
-     .kind = OPTION_DURATION,
-     .help = "with --learn: end the story at this simulated time"},
-    {.name = "shrink",
-     .kind = OPTION_BOOL,
-     .help = "if --seed fails, look for smaller options that fail alike"},
-    {.name = "hash", .kind = OPTION_BOOL, .help = "print the hash of each seed's trace"},
-    {.name = "keep-going",
-     .kind = OPTION_BOOL,
-     .preset = "true",
+    {"columns", OPTION_BOOL, .help = "print the whole trace of --seed"},
+    {"learn", OPTION_BOOL, .help = "play the end of --seed as a story, as `synod learn` does"},
+    {"until", OPTION_DURATION, .help = "with --learn: end the story at this simulated time"},
+    {"shrink", OPTION_BOOL, .help = "if --seed fails, look for smaller options that fail alike"},
+    {"hash", OPTION_BOOL, .help = "print the hash of each seed's trace"},
+    {"keep-going", OPTION_BOOL, .preset = "true",
      .help = "go on after a failure; =false: stop at the first"},
-    {.name = "json", .kind = OPTION_BOOL, .help = "the summary as JSON"},
+    {"json", OPTION_BOOL, .help = "the summary as JSON"},
     {.name = NULL},
 };
 

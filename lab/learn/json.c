@@ -1,7 +1,7 @@
 /* A course as JSON: for --json, and all that the page knows. */
-#include "cli/json.h"
 #include "learn/learn.h"
 #include "learn/library.h"
+#include "terminal/terminal.h"
 
 static void put_optional(struct json *json, const char *key, const char *text)
 {

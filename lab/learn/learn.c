@@ -7,16 +7,11 @@
 #include <unistd.h>
 
 const struct option learn_flags[] = {
-    {.group = "How a story is shown",
-     .name = "web",
-     .kind = OPTION_BOOL,
+    {"web", OPTION_BOOL, .group = "How a story is shown",
      .help = "serve it to a browser on this machine"},
-    {.name = "port",
-     .kind = OPTION_NUMBER,
-     .hint = "PORT",
-     .maximum = UINT16_MAX,
+    {"port", OPTION_NUMBER, .hint = "PORT", .maximum = UINT16_MAX,
      .help = "of --web; 0: any free one"},
-    {.name = "plain", .kind = OPTION_BOOL, .help = "print all of it, as when there is no terminal"},
+    {"plain", OPTION_BOOL, .help = "print all of it, as when there is no terminal"},
     {.name = NULL},
 };
 

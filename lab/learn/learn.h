@@ -2,7 +2,7 @@
 #ifndef SYNOD_LEARN_LEARN_H
 #define SYNOD_LEARN_LEARN_H
 
-#include "cli/options.h"
+#include "terminal/terminal.h"
 #include "transcript/story.h"
 
 /* Stories that are shown together; each has at least one step. Borrowed. */

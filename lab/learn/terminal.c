@@ -1,7 +1,7 @@
 /* Stories in a terminal, a step at a time.
  *
  * Invariant: however it ends or is suspended, the terminal is left as it was found. */
-#include "cli/print.h"
+#include "terminal/terminal.h"
 #include "learn/ladder.h"
 #include "learn/learn.h"
 

@@ -3,7 +3,7 @@
 #ifndef SYNOD_CLI_DIAL_H
 #define SYNOD_CLI_DIAL_H
 
-#include "cli/host.h"
+#include "cli/session/host.h"
 
 struct dial {
     struct buffer input; /* the owner consumes it */

@@ -1,7 +1,125 @@
-/* synod: one program. The first argument names a command; each is a file cmd_<name>.c. */
-#include "cli/commands.h"
+/* synod: one program, whose first argument names a command.
+ *
+ * Every command explains itself through --help; `synod help NAME` only asks it to. */
+#include "cli/cli.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <unistd.h>
+
+static enum exit_code version(struct options *options)
+{
+    (void)options;
+    printf("synod %s\n", SYNOD_VERSION);
+    return EXIT_CODE_OK;
+}
+
+static int help(int argc, char **argv);
+
+static const struct options_spec version_spec = {"version", .summary = "print the version"};
+static const struct options_spec help_spec = {"help", .summary = "explain a command"};
+static const struct subcommand cmd_version = {&version_spec, .run = version};
+static const struct subcommand cmd_help = {&help_spec, .main = help};
+
+/* In the order of `synod help`. */
+static const struct subcommand *const commands[] = {
+    &cmd_demo,        &cmd_serve,   &cmd_put,    &cmd_get,     &cmd_del,      &cmd_txn,
+    &cmd_watch,       &cmd_lease,   &cmd_queue,  &cmd_topic,   &cmd_lock,     &cmd_elect,
+    &cmd_barrier,     &cmd_status,  &cmd_member, &cmd_user,    &cmd_role,     &cmd_auth,
+    &cmd_moment,      &cmd_compact, &cmd_defrag, &cmd_alarm,   &cmd_snapshot, &cmd_backup,
+    &cmd_make_mirror, &cmd_import,  &cmd_bench,  &cmd_recover, &cmd_journal,  &cmd_plan,
+    &cmd_quorum,      &cmd_version, &cmd_help,
+};
+
+#define LAB "synod-lab"
+
+static const char *const lab_commands[] = {"learn", "sim", "explore", "check"};
+
+/* These are handed to another program, as git does it: beside this one, or somewhere in PATH. */
+static int run_lab(int argc, char **argv)
+{
+    char path[PATH_MAX];
+    char *arguments[256] = {(char[]){LAB}};
+    ssize_t size = readlink("/proc/self/exe", path, sizeof path - sizeof LAB);
+    if (argc > 254) {
+        fprintf(stderr, "synod %s: too many arguments\n", argv[0]);
+        return EXIT_CODE_USAGE;
+    }
+    for (int i = 0; i < argc; i++)
+        arguments[i + 1] = argv[i];
+    if (size > 0) {
+        path[size] = '\0';
+        memcpy(strrchr(path, '/') + 1, LAB, sizeof LAB);
+        execv(path, arguments);
+    }
+    if (size <= 0 || errno == ENOENT)
+        execvp(LAB, arguments);
+    fprintf(stderr,
+            "synod %s: it is a command of " LAB ", which is neither beside synod nor in PATH (%s); "
+            "install the package, or build it in the directory of synod: ninja " LAB "\n",
+            argv[0], strerror(errno));
+    return EXIT_CODE_FAILED;
+}
+
+static void print_commands(FILE *out)
+{
+    fprintf(out, "synod keeps critical state consistent on several machines; it speaks etcd's v3 "
+                 "API.\n\nUsage:\n  synod COMMAND [flags]\n\nCommands:\n");
+    for (size_t i = 0; i < COUNT_OF(commands); i++)
+        fprintf(out, "  %-12s %s\n", commands[i]->spec->command, commands[i]->spec->summary);
+    fprintf(out,
+            "\nBegin with:\n"
+            "  synod demo                     a cluster of three, with a failure, explained\n"
+            "  synod put greeting hello       then: synod get greeting\n"
+            "  synod learn                    how consensus works, in stories\n"
+            "  synod help COMMAND             flags and examples of a command\n"
+            "\nWhat proves it is another program, synod-lab: synod help sim, explore, check.\n");
+}
+
+static int complain_unknown(const char *typed)
+{
+    const char *names[COUNT_OF(commands)];
+    for (size_t i = 0; i < COUNT_OF(commands); i++)
+        names[i] = commands[i]->spec->command;
+    const char *near = nearest_name(typed, names, COUNT_OF(names));
+    fprintf(stderr, "synod: unknown command \"%.*s\"", (int)strcspn(typed, "="), typed);
+    if (typed[0] == '-')
+        fprintf(stderr, " (flags come after the command: synod COMMAND [flags])");
+    else if (near != NULL)
+        fprintf(stderr, " (did you mean \"%s\"?)", near);
+    fprintf(stderr, "\nRun 'synod help' for the list.\n");
+    return EXIT_CODE_USAGE;
+}
+
+static int run_named(const char *name, int argc, char **argv)
+{
+    for (size_t i = 0; i < COUNT_OF(commands); i++)
+        if (strcmp(commands[i]->spec->command, name) == 0)
+            return command_run(commands[i], argc, argv);
+    for (size_t i = 0; i < COUNT_OF(lab_commands); i++)
+        if (strcmp(lab_commands[i], name) == 0)
+            return run_lab(argc, argv);
+    return complain_unknown(name);
+}
+
+static int help(int argc, char **argv)
+{
+    if (argc > 1 && argv[1][0] != '-')
+        return run_named(argv[1], 2, (char *[]){argv[1], (char[]){"--help"}, NULL});
+    print_commands(stdout);
+    return EXIT_CODE_OK;
+}
 
 int main(int argc, char **argv)
 {
-    return commands_main(argc, argv);
+    if (argc < 2) {
+        print_commands(stderr);
+        return EXIT_CODE_USAGE;
+    }
+    const char *name = argv[1];
+    if (strcmp(name, "-h") == 0 || strcmp(name, "--help") == 0 || strcmp(name, "-help") == 0)
+        name = "help";
+    else if (strcmp(name, "--version") == 0 || strcmp(name, "-version") == 0)
+        name = "version";
+    return run_named(name, argc - 1, argv + 1);
 }

@@ -273,6 +273,9 @@ extern const struct engine_ops engine_paxos;
 
 /* Every engine, NULL at the end. */
 extern const struct engine_ops *const engines_all[];
+#define ENGINE_DEFAULT "multipaxos"
+/* For --engine: the name of the i-th consensus engine, NULL behind the last. */
+const char *engine_choice(size_t i);
 /* By name or by id; NULL if there is none. */
 const struct engine_ops *engine_by_name(const char *name);
 const struct engine_ops *engine_by_id(uint16_t id);

@@ -77,3 +77,8 @@ uint16_t engine_source(const struct engine_status *status, uint16_t after)
     }
     return found;
 }
+
+const char *engine_choice(size_t i)
+{
+    return engines_all[i] == NULL ? NULL : engines_all[i]->name;
+}

@@ -4,10 +4,8 @@
  * memory, from what was written. */
 #include "cli/backup/restore.h"
 #include "cli/backup/snapshot_save.h"
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "cli/file_map.h"
-#include "cli/print.h"
-#include "cli/session.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -21,19 +19,10 @@
 #define NAME_SIZE (sizeof "synod-20261221T202845Z.db")
 
 static const struct option flags[] = {
-    {.group = "Backups",
-     .name = "every",
-     .kind = OPTION_DURATION,
-     .preset = "0",
-     .minimum = 0,
+    {"every", OPTION_DURATION, .group = "Backups", .preset = "0",
      .maximum = 366 * 86400 * SECOND_NS,
      .help = "go on, and make one that often; 0: make one, and end"},
-    {.name = "keep",
-     .kind = OPTION_NUMBER,
-     .preset = "24",
-     .minimum = 1,
-     .maximum = 1000000,
-     .hint = "N",
+    {"keep", OPTION_NUMBER, .preset = "24", .minimum = 1, .maximum = 1000000, .hint = "N",
      .help = "so many of the newest; older ones in DIR are deleted"},
     {.name = NULL},
 };
@@ -144,34 +133,29 @@ static void wait_for(struct timespec *next, int64_t every_ns)
         continue;
 }
 
-int cmd_backup(int argc, char **argv)
+static enum exit_code run_backup(struct options *options)
 {
-    struct options options;
     struct timespec next;
-    enum options_result result = options_parse(&options, &spec, argc, argv);
-    if (result != OPTIONS_RUN)
-        return options_exit_code(result);
-    const char *directory = options.arguments[0];
+    const char *directory = options->arguments[0];
     if ((mkdir(directory, 0700) != 0 && errno != EEXIST) || access(directory, W_OK | X_OK) != 0) {
         fprintf(stderr, "synod backup: %s: %s\n", directory, strerror(errno));
-        options_release(&options);
         return EXIT_CODE_FAILED;
     }
     /* A password that has to be typed is asked for once, not for each backup. */
     struct login login;
     char error[128];
-    if (login_read(&options, &login) != EXIT_CODE_OK ||
-        !options_set(&options, "password", login.password, error, sizeof error)) {
-        options_release(&options);
+    if (login_read(options, &login) != EXIT_CODE_OK ||
+        !options_set(options, "password", login.password, error, sizeof error)) {
         return EXIT_CODE_USAGE;
     }
-    int64_t every_ns = options_duration_ns(&options, "every");
+    int64_t every_ns = options_duration_ns(options, "every");
     clock_gettime(CLOCK_MONOTONIC, &next);
-    enum exit_code code = make(&options);
+    enum exit_code code = make(options);
     while (every_ns > 0 && code != EXIT_CODE_USAGE) {
         wait_for(&next, every_ns);
-        code = make(&options);
+        code = make(options);
     }
-    options_release(&options);
-    return (int)code;
+    return code;
 }
+
+const struct subcommand cmd_backup = {&spec, .run = run_backup};

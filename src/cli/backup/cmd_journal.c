@@ -2,11 +2,8 @@
  *
  * Invariant: nothing is changed, created or locked. So it may also look at a running
  * member's directory; what is being written meanwhile then looks like a torn end. */
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "cli/file_map.h"
-#include "cli/json.h"
-#include "cli/options.h"
-#include "cli/session.h"
 #include "journal/files.h"
 #include "journal/format.h"
 
@@ -15,7 +12,7 @@
 #include <stdlib.h>
 
 static const struct option flags[] = {
-    {.group = "Flags", .name = "json", .kind = OPTION_BOOL, .help = "JSON: one value a line"},
+    {"json", OPTION_BOOL, .group = "Flags", .help = "JSON: one value a line"},
     {.name = NULL},
 };
 
@@ -240,23 +237,20 @@ static int inspect(struct inspection *inspection)
     return inspection->failed ? EXIT_CODE_FAILED : EXIT_CODE_OK;
 }
 
-int cmd_journal(int argc, char **argv)
+static enum exit_code run_journal(struct options *options)
 {
-    struct options options;
-    enum options_result result = options_parse(&options, &spec, argc, argv);
-    if (result != OPTIONS_RUN)
-        return options_exit_code(result);
     struct inspection inspection = {
-        .directory = options.arguments[1],
-        .dump = strcmp(options.arguments[0], "dump") == 0,
-        .json = options_bool(&options, "json"),
+        .directory = options->arguments[1],
+        .dump = strcmp(options->arguments[0], "dump") == 0,
+        .json = options_bool(options, "json"),
     };
     int code;
-    if (inspection.dump || strcmp(options.arguments[0], "verify") == 0)
+    if (inspection.dump || strcmp(options->arguments[0], "verify") == 0)
         code = inspect(&inspection);
     else
         code = options_exit_code(
-            options_complain(&spec, "\"%s\" is neither dump nor verify", options.arguments[0]));
-    options_release(&options);
+            options_complain(&spec, "\"%s\" is neither dump nor verify", options->arguments[0]));
     return code;
 }
+
+const struct subcommand cmd_journal = {&spec, .run = run_journal};

@@ -1,16 +1,11 @@
 /* synod recover: makes a cluster out of what one member has, when the others are lost for good. */
 #include "cli/backup/recover.h"
-#include "cli/commands.h"
-#include "cli/exit_code.h"
-#include "cli/options.h"
+#include "cli/cli.h"
 
 #include <unistd.h>
 
 static const struct option flags[] = {
-    {.group = "Flags",
-     .name = "force",
-     .kind = OPTION_BOOL,
-     .help = "do it without asking; for scripts"},
+    {"force", OPTION_BOOL, .group = "Flags", .help = "do it without asking; for scripts"},
     {.name = NULL},
 };
 
@@ -63,21 +58,18 @@ static int recover(struct recovery *recovery, bool force, struct text *error)
     return EXIT_CODE_OK;
 }
 
-int cmd_recover(int argc, char **argv)
+static enum exit_code run_recover(struct options *options)
 {
-    struct options options;
-    enum options_result result = options_parse(&options, &spec, argc, argv);
-    if (result != OPTIONS_RUN)
-        return options_exit_code(result);
     char line[1024];
     struct text error = text_of(line, sizeof line);
-    struct recovery *recovery = recovery_open(options.arguments[0], &error);
+    struct recovery *recovery = recovery_open(options->arguments[0], &error);
     int code = EXIT_CODE_FAILED;
     if (recovery != NULL)
-        code = recover(recovery, options_bool(&options, "force"), &error);
+        code = recover(recovery, options_bool(options, "force"), &error);
     if (error.size > 0)
         fprintf(stderr, "synod recover: %s\n", line);
     recovery_close(recovery);
-    options_release(&options);
     return code;
 }
+
+const struct subcommand cmd_recover = {&spec, .run = run_recover};

@@ -2,60 +2,31 @@
  * a member's directory of it. */
 #include "cli/backup/restore.h"
 #include "cli/backup/snapshot_save.h"
-#include "cli/commands.h"
-#include "cli/engine_choice.h"
+#include "cli/cli.h"
 #include "cli/file_map.h"
-#include "cli/json.h"
-#include "cli/print.h"
 #include "cli/serve/serve.h"
-#include "cli/session.h"
+#include "consensus/engine.h"
 
 #include <errno.h>
 
 static const struct option flags[] = {
-    {.group = "Restoring",
-     .name = "data-dir",
-     .kind = OPTION_STRING,
-     .hint = "DIR",
+    {"data-dir", OPTION_STRING, .group = "Restoring", .hint = "DIR",
      .help = "the directory to make (default NAME.etcd)"},
-    {.name = "name",
-     .kind = OPTION_STRING,
-     .preset = "default",
-     .hint = "NAME",
+    {"name", OPTION_STRING, .preset = "default", .hint = "NAME",
      .help = "the member's name, as in --initial-cluster"},
-    {.name = "initial-cluster",
-     .kind = OPTION_STRING,
-     .preset = "default=http://localhost:2380",
-     .hint = "NAME=URL,...",
-     .help = "all members of the new cluster"},
-    {.name = "initial-cluster-token",
-     .kind = OPTION_STRING,
-     .preset = "etcd-cluster",
-     .hint = "TOKEN",
+    {"initial-cluster", OPTION_STRING, .preset = "default=http://localhost:2380",
+     .hint = "NAME=URL,...", .help = "all members of the new cluster"},
+    {"initial-cluster-token", OPTION_STRING, .preset = "etcd-cluster", .hint = "TOKEN",
      .help = "tells clusters apart that have the same addresses"},
-    {.name = "initial-advertise-peer-urls",
-     .kind = OPTION_LIST,
-     .preset = "http://localhost:2380",
-     .hint = "URL,...",
-     .help = "the member's addresses, as in --initial-cluster"},
-    {.name = "engine",
-     .kind = OPTION_STRING,
-     .preset = ENGINE_DEFAULT,
-     .choice = engine_choice,
+    {"initial-advertise-peer-urls", OPTION_LIST, .preset = "http://localhost:2380",
+     .hint = "URL,...", .help = "the member's addresses, as in --initial-cluster"},
+    {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .choice = engine_choice,
      .help = "with which the new cluster begins"},
-    {.name = "bump-revision",
-     .kind = OPTION_NUMBER,
-     .preset = "0",
-     .minimum = 0,
-     .maximum = INT64_C(1) << 60,
-     .hint = "N",
+    {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_C(1) << 60, .hint = "N",
      .help = "raise the revision by so much, so that clients do not take old for new"},
-    {.name = "mark-compacted",
-     .kind = OPTION_BOOL,
+    {"mark-compacted", OPTION_BOOL,
      .help = "let all history count as compacted, so that whoever watches reads anew"},
-    {.name = "skip-hash-check",
-     .kind = OPTION_BOOL,
-     .help = "take a file whose checksum is wrong or missing"},
+    {"skip-hash-check", OPTION_BOOL, .help = "take a file whose checksum is wrong or missing"},
     {.name = NULL},
 };
 
@@ -223,7 +194,7 @@ static enum exit_code with_file(const struct options *options)
     return code;
 }
 
-int cmd_snapshot(int argc, char **argv)
+static int snapshot_main(int argc, char **argv)
 {
     struct options options;
     enum options_result result = options_parse(&options, &spec, argc, argv);
@@ -237,5 +208,8 @@ int cmd_snapshot(int argc, char **argv)
     else if (!saves)
         code = usage_error(&options, "there is no \"snapshot %s\"", verb);
     options_release(&options);
-    return saves ? session_command(&spec, argc, argv, save) : (int)code;
+    return saves ? command_run(&(struct subcommand){&spec, .in_session = save}, argc, argv)
+                 : (int)code;
 }
+
+const struct subcommand cmd_snapshot = {&spec, .main = snapshot_main};

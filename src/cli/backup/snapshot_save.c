@@ -1,6 +1,6 @@
 /* The file is written beside, synced and renamed; the bytes are the server's. */
 #include "cli/backup/snapshot_save.h"
-#include "cli/print.h"
+#include "terminal/terminal.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,7 +2,7 @@
 #ifndef SYNOD_CLI_SNAPSHOT_SAVE_H
 #define SYNOD_CLI_SNAPSHOT_SAVE_H
 
-#include "cli/session.h"
+#include "cli/cli.h"
 
 /* From the session's first endpoint that answers. The file has its name only when it is whole and
  * on the disk. Says what went wrong, and shows progress on a terminal. */

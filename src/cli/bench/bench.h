@@ -10,7 +10,7 @@
 
 #include "cli/bench/histogram.h"
 #include "cli/demo/demo.h"
-#include "cli/json.h"
+#include "terminal/terminal.h"
 
 enum bench_kind {
     BENCH_PUT,

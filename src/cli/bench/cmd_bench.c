@@ -2,120 +2,60 @@
  *
  * What passes the checks here can be run: keys fit their size, watchers divide among keys, values
  * have room for what a load keeps in them. */
-#include "cli/ask_status.h"
 #include "cli/bench/bench.h"
-#include "cli/commands.h"
+#include "cli/cli.h"
 
 #define MILLION INT64_C(1000000)
 
 static const struct option load_flags[] = {
-    {.group = "Load",
-     .name = "connections",
-     .kind = OPTION_NUMBER,
-     .preset = "1",
-     .minimum = 1,
-     .maximum = 20000,
+    {"connections", OPTION_NUMBER, .group = "Load", .preset = "1", .minimum = 1, .maximum = 20000,
      .help = "connections, spread over the endpoints"},
-    {.name = "streams",
-     .kind = OPTION_NUMBER,
-     .preset = "1",
-     .minimum = 1,
-     .maximum = 10000,
+    {"streams", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = 10000,
      .help = "requests in flight on each connection"},
-    {.name = "total",
-     .kind = OPTION_NUMBER,
-     .maximum = INT64_MAX,
-     .help = "stop after this many requests"},
-    {.name = "duration",
-     .kind = OPTION_DURATION,
-     .preset = "10s",
-     .minimum = MILLION,
-     .maximum = INT64_MAX,
+    {"total", OPTION_NUMBER, .maximum = INT64_MAX, .help = "stop after this many requests"},
+    {"duration", OPTION_DURATION, .preset = "10s", .minimum = MILLION, .maximum = INT64_MAX,
      .help = "stop after this time, if there is no --total"},
-    {.name = "warmup", .kind = OPTION_DURATION, .help = "run this long before measuring"},
-    {.name = "rate",
-     .kind = OPTION_NUMBER,
-     .maximum = 10 * MILLION,
+    {"warmup", OPTION_DURATION, .help = "run this long before measuring"},
+    {"rate", OPTION_NUMBER, .maximum = 10 * MILLION,
      .help = "requests a second over all connections; without it, as many as are answered"},
-    {.name = "leader-only", .kind = OPTION_BOOL, .help = "use only the endpoint that leads"},
-    {.name = "seed",
-     .kind = OPTION_NUMBER,
-     .preset = "1",
+    {"leader-only", OPTION_BOOL, .help = "use only the endpoint that leads"},
+    {"seed", OPTION_NUMBER, .preset = "1",
      .help = "of the random keys and values; a run can be repeated"},
-    {.name = "histogram", .kind = OPTION_BOOL, .help = "draw the latencies"},
-    {.name = "quiet", .kind = OPTION_BOOL, .help = "no progress line"},
+    {"histogram", OPTION_BOOL, .help = "draw the latencies"},
+    {"quiet", OPTION_BOOL, .help = "no progress line"},
     {.name = NULL},
 };
 
 static const struct option key_flags[] = {
-    {.group = "Keys and values",
-     .name = "keys",
-     .kind = OPTION_NUMBER,
-     .preset = "10000",
-     .minimum = 1,
-     .maximum = INT64_MAX,
-     .help = "how many different keys"},
-    {.name = "key-size",
-     .kind = OPTION_NUMBER,
-     .preset = "16",
-     .minimum = 1,
-     .maximum = BENCH_KEY_MAX,
+    {"keys", OPTION_NUMBER, .group = "Keys and values", .preset = "10000", .minimum = 1,
+     .maximum = INT64_MAX, .help = "how many different keys"},
+    {"key-size", OPTION_NUMBER, .preset = "16", .minimum = 1, .maximum = BENCH_KEY_MAX,
      .help = "bytes in a key"},
-    {.name = "value-size",
-     .kind = OPTION_NUMBER,
-     .preset = "256",
-     .maximum = 1 << 20,
-     .help = "bytes in a value"},
-    {.name = "prefix", .kind = OPTION_STRING, .preset = "bench/", .help = "begins every key"},
-    {.name = "sequential", .kind = OPTION_BOOL, .help = "keys in order instead of at random"},
+    {"value-size", OPTION_NUMBER, .preset = "256", .maximum = 1 << 20, .help = "bytes in a value"},
+    {"prefix", OPTION_STRING, .preset = "bench/", .help = "begins every key"},
+    {"sequential", OPTION_BOOL, .help = "keys in order instead of at random"},
     {.name = NULL},
 };
 
 static const struct option read_flags[] = {
-    {.group = "Reads",
-     .name = "consistency",
-     .kind = OPTION_STRING,
-     .preset = "linearizable",
-     .hint = "l|s",
+    {"consistency", OPTION_STRING, .group = "Reads", .preset = "linearizable", .hint = "l|s",
      .help = "linearizable, or serializable: from the member's own copy"},
-    {.name = "fill", .kind = OPTION_BOOL, .help = "first write every key once"},
-    {.name = "span",
-     .kind = OPTION_NUMBER,
-     .preset = "100",
-     .minimum = 1,
-     .maximum = MILLION,
+    {"fill", OPTION_BOOL, .help = "first write every key once"},
+    {"span", OPTION_NUMBER, .preset = "100", .minimum = 1, .maximum = MILLION,
      .help = "range: keys in one answer"},
-    {.name = "reads",
-     .kind = OPTION_NUMBER,
-     .preset = "90",
-     .maximum = 100,
-     .hint = "PERCENT",
+    {"reads", OPTION_NUMBER, .preset = "90", .maximum = 100, .hint = "PERCENT",
      .help = "mixed: how much of the load reads"},
     {.name = NULL},
 };
 
 static const struct option watch_flags[] = {
-    {.group = "Watchers",
-     .name = "watchers",
-     .kind = OPTION_NUMBER,
-     .preset = "100",
-     .minimum = 1,
+    {"watchers", OPTION_NUMBER, .group = "Watchers", .preset = "100", .minimum = 1,
      .maximum = 10 * MILLION,
      .help = "watch: how many; each watches one key, so a put makes watchers / keys events"},
-    {.name = "watch-streams",
-     .kind = OPTION_NUMBER,
-     .preset = "1",
-     .minimum = 1,
-     .maximum = 10000,
+    {"watch-streams", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = 10000,
      .help = "watch: streams on each connection that share the watchers"},
-    {.group = "Leases",
-     .name = "ttl",
-     .kind = OPTION_NUMBER,
-     .preset = "60",
-     .minimum = 1,
-     .maximum = INT64_C(9000000000),
-     .hint = "SECONDS",
-     .help = "lease: time to live"},
+    {"ttl", OPTION_NUMBER, .group = "Leases", .preset = "60", .minimum = 1,
+     .maximum = INT64_C(9000000000), .hint = "SECONDS", .help = "lease: time to live"},
     {.name = NULL},
 };
 
@@ -256,13 +196,15 @@ static enum exit_code run_session(struct session *session, const struct options 
     return bench.windows_count > 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
-int cmd_bench(int argc, char **argv)
+static int bench_main(int argc, char **argv)
 {
     if (argc > 1 && strcmp(argv[1], "lock") == 0)
-        return cmd_bench_lock(argc - 1, argv + 1);
+        return command_run(&cmd_bench_lock, argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "engines") == 0)
-        return cmd_bench_engines(argc - 1, argv + 1);
+        return command_run(&cmd_bench_engines, argc - 1, argv + 1);
     if (argc > 1 && (strcmp(argv[1], "queue") == 0 || strcmp(argv[1], "topic") == 0))
-        return cmd_bench_stream(argc, argv);
-    return session_command(&spec, argc, argv, run_session);
+        return command_run(&cmd_bench_stream, argc, argv);
+    return command_run(&(struct subcommand){&spec, .in_session = run_session}, argc, argv);
 }
+
+const struct subcommand cmd_bench = {&spec, .main = bench_main};

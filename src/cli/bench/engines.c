@@ -1,9 +1,8 @@
 /* synod bench engines: every consensus algorithm under the same loads, on this machine and over
  * distances. Each gets clusters of its own, one after the other. */
 #include "cli/bench/bench.h"
-#include "cli/commands.h"
-#include "cli/engine_choice.h"
-#include "cli/member_change.h"
+#include "cli/cluster/cluster.h"
+#include "consensus/engine.h"
 
 #include "plan/plan.h"
 #include "quorum/quorum.h"
@@ -21,53 +20,27 @@
 #define STREAMS 10     /* and requests in flight on each */
 
 static const struct option flags[] = {
-    {.group = "Clusters",
-     .name = "engines",
-     .kind = OPTION_LIST,
-     .hint = "NAME,...",
+    {"engines", OPTION_LIST, .group = "Clusters", .hint = "NAME,...",
      .help = "which ones; without it all"},
-    {.name = "read-modes",
-     .kind = OPTION_LIST,
-     .hint = "MODE,...",
-     .preset = "quorum",
+    {"read-modes", OPTION_LIST, .hint = "MODE,...", .preset = "quorum",
      .help = "far apart, a line for each: quorum, lease, local"},
-    {.name = "acks",
-     .kind = OPTION_LIST,
-     .hint = "MODE,...",
-     .preset = "leader",
+    {"acks", OPTION_LIST, .hint = "MODE,...", .preset = "leader",
      .help = "the same for acknowledgements: leader, and direct where that is possible"},
-    {.name = "regions",
-     .kind = OPTION_LIST,
-     .hint = "PLACE,...",
-     .preset = "virginia,dublin,tokyo",
+    {"regions", OPTION_LIST, .hint = "PLACE,...", .preset = "virginia,dublin,tokyo",
      .help = "a member in each: messages between them take as long as between these cloud regions"},
-    {.name = "far-only", .kind = OPTION_BOOL, .help = "leave out the cluster without distances"},
-    {.name = "near-only", .kind = OPTION_BOOL, .help = "leave out the one with distances"},
-    {.name = "port",
-     .kind = OPTION_NUMBER,
-     .preset = "12379",
-     .minimum = 1,
-     .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
-     .help = "the first of three ports for each member"},
-    {.group = "Measuring",
-     .name = "duration",
-     .kind = OPTION_DURATION,
-     .preset = "2s",
-     .minimum = 100 * MILLION,
+    {"far-only", OPTION_BOOL, .help = "leave out the cluster without distances"},
+    {"near-only", OPTION_BOOL, .help = "leave out the one with distances"},
+    {"port", OPTION_NUMBER, .preset = "12379", .minimum = 1,
+     .maximum = 65535 - 3 * DEMO_MEMBERS_MAX, .help = "the first of three ports for each member"},
+    {"duration", OPTION_DURATION, .group = "Measuring", .preset = "2s", .minimum = 100 * MILLION,
      .maximum = 3600 * 1000 * MILLION,
      .help = "of each load; far apart at least ten round trips, and the steady load twice that for "
              "each member"},
-    {.name = "passes",
-     .kind = OPTION_NUMBER,
-     .preset = "1",
-     .minimum = 1,
-     .maximum = 15,
+    {"passes", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = 15,
      .help = "of the steady load; each request counts with its median, so that 3 or 5 outvote the "
              "stalls of a machine"},
-    {.name = "steady-only",
-     .kind = OPTION_BOOL,
-     .help = "far apart, leave out the full loads and the death"},
-    {.name = "json", .kind = OPTION_BOOL, .help = "one JSON object"},
+    {"steady-only", OPTION_BOOL, .help = "far apart, leave out the full loads and the death"},
+    {"json", OPTION_BOOL, .help = "one JSON object"},
     {.name = NULL},
 };
 
@@ -577,18 +550,15 @@ static enum exit_code run(struct race *race, const struct options *options)
     return EXIT_CODE_OK;
 }
 
-int cmd_bench_engines(int argc, char **argv)
+static enum exit_code run_bench_engines(struct options *options)
 {
     static struct race race;
-    struct options options;
-    enum options_result parsed = options_parse(&options, &spec, argc, argv);
-    if (parsed != OPTIONS_RUN)
-        return options_exit_code(parsed);
-    enum exit_code code = read_regions(&options, &race);
+    enum exit_code code = read_regions(options, &race);
     if (code == EXIT_CODE_OK)
-        code = read_engines(&options, &race);
+        code = read_engines(options, &race);
     if (code == EXIT_CODE_OK)
-        code = run(&race, &options);
-    options_release(&options);
-    return (int)code;
+        code = run(&race, options);
+    return code;
 }
+
+const struct subcommand cmd_bench_engines = {&spec, .run = run_bench_engines};

@@ -3,7 +3,7 @@
  * A quantile is told as the top of its bucket, so it is never less than the truth. */
 #include "cli/bench/histogram.h"
 
-#include "cli/print.h"
+#include "terminal/terminal.h"
 
 #define ROWS 16
 #define BAR_WIDTH 50

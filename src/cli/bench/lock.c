@@ -1,7 +1,7 @@
 /* synod bench lock: how long a lock takes from one holder to the next, in puts. The two are timed
  * in turns and through the same member, so a busy machine slows both alike. */
 #include "cli/bench/bench.h"
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "service/service.h"
 
 #include <etcd_lock.pb-c.h>
@@ -10,17 +10,9 @@
 #define AT_ONCE 256u
 
 static const struct option flags[] = {
-    {.name = "waiters",
-     .kind = OPTION_NUMBER,
-     .preset = "2",
-     .minimum = 1,
-     .maximum = LOCK_LINE_MAX - 1,
+    {"waiters", OPTION_NUMBER, .preset = "2", .minimum = 1, .maximum = LOCK_LINE_MAX - 1,
      .help = "so many stand in line behind the holder, spread over the endpoints"},
-    {.name = "total",
-     .kind = OPTION_NUMBER,
-     .preset = "1000",
-     .minimum = 1,
-     .maximum = 1000000,
+    {"total", OPTION_NUMBER, .preset = "1000", .minimum = 1, .maximum = 1000000,
      .help = "handovers"},
     {.name = NULL},
 };
@@ -231,7 +223,4 @@ static enum exit_code run(struct session *session, const struct options *options
     return good ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
-int cmd_bench_lock(int argc, char **argv)
-{
-    return session_command(&spec, argc, argv, run);
-}
+const struct subcommand cmd_bench_lock = {&spec, .in_session = run};

@@ -2,7 +2,7 @@
  * measure Synod and Redis. Each connection has one pipeline under way. Publishers are held back by
  * the consumers (or by a rate), so the stream keeps its length. */
 #include "cli/bench/bench.h"
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "cli/dial.h"
 #include "front/redis/resp.h"
 #include "service/service.h"
@@ -25,15 +25,9 @@ static const struct option flags[] = {
     {NUMBER("backlog", NULL, 0, INT32_MAX), .help = "entries to publish before measuring"},
     {NUMBER("rate", NULL, 0, INT32_MAX),
      .help = "entries published a second; without it, as many as are consumed"},
-    {.name = "duration",
-     .kind = OPTION_DURATION,
-     .preset = "10s",
-     .minimum = 1000000,
-     .maximum = INT64_MAX,
+    {"duration", OPTION_DURATION, .preset = "10s", .minimum = 1000000, .maximum = INT64_MAX,
      .help = "how long each server is measured"},
-    {.name = "redis",
-     .kind = OPTION_STRING,
-     .hint = "URL",
+    {"redis", OPTION_STRING, .hint = "URL",
      .help = "then measure this Redis too: redis[s]://[USER:PASSWORD@]HOST:PORT"},
     {.name = NULL},
 };
@@ -480,7 +474,4 @@ static enum exit_code run(struct session *session, const struct options *options
     return EXIT_CODE_OK;
 }
 
-int cmd_bench_stream(int argc, char **argv)
-{
-    return session_command(&spec, argc, argv, run);
-}
+const struct subcommand cmd_bench_stream = {&spec, .in_session = run};

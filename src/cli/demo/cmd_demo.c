@@ -1,10 +1,9 @@
 /* synod demo: the steps of the demonstration, in order. The first that does not hold ends it;
  * members are stopped in every case. */
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "cli/demo/demo.h"
-#include "cli/engine_choice.h"
-#include "cli/json.h"
 #include "cli/stream/stream.h"
+#include "consensus/engine.h"
 
 #define KEY "demo/greeting"
 #define VALUE "hello"
@@ -12,36 +11,19 @@
 #define JOBS 10
 
 static const struct option flags[] = {
-    {.group = "Cluster",
-     .name = "members",
-     .kind = OPTION_NUMBER,
-     .preset = "3",
-     .minimum = 3,
-     .maximum = DEMO_MEMBERS_MAX,
-     .help = "how many"},
-    {.name = "port",
-     .kind = OPTION_NUMBER,
-     .preset = "2379",
-     .minimum = 1,
-     .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
+    {"members", OPTION_NUMBER, .group = "Cluster", .preset = "3", .minimum = 3,
+     .maximum = DEMO_MEMBERS_MAX, .help = "how many"},
+    {"port", OPTION_NUMBER, .preset = "2379", .minimum = 1, .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
      .help = "the first of three ports for each member; member i serves clients on port + 2(i-1)"},
-    {.name = "engine",
-     .kind = OPTION_STRING,
-     .preset = ENGINE_DEFAULT,
-     .hint = "NAME",
-     .choice = engine_choice,
+    {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .hint = "NAME", .choice = engine_choice,
      .help = "consensus algorithm"},
-    {.name = "data-dir",
-     .kind = OPTION_STRING,
-     .hint = "DIR",
+    {"data-dir", OPTION_STRING, .hint = "DIR",
      .help = "keep data and logs here; without it they are in a new directory under $TMPDIR that "
              "is removed at the end"},
-    {.group = "Output",
-     .name = "once",
-     .kind = OPTION_BOOL,
+    {"once", OPTION_BOOL, .group = "Output",
      .help = "stop after the demonstration; exit 0 only if every step held"},
-    {.name = "quiet", .kind = OPTION_BOOL, .help = "print failures only"},
-    {.name = "json", .kind = OPTION_BOOL, .help = "print one JSON object with what was measured"},
+    {"quiet", OPTION_BOOL, .help = "print failures only"},
+    {"json", OPTION_BOOL, .help = "print one JSON object with what was measured"},
     {.name = NULL},
 };
 
@@ -217,7 +199,7 @@ static bool demonstrate(struct demo *demo)
     return true;
 }
 
-static enum exit_code run(const struct options *options)
+static enum exit_code run(struct options *options)
 {
     bool once = options_bool(options, "once");
     bool json = options_bool(options, "json");
@@ -239,13 +221,4 @@ static enum exit_code run(const struct options *options)
     return held ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
-int cmd_demo(int argc, char **argv)
-{
-    struct options options;
-    enum options_result result = options_parse(&options, &spec, argc, argv);
-    if (result != OPTIONS_RUN)
-        return options_exit_code(result);
-    enum exit_code code = run(&options);
-    options_release(&options);
-    return code;
-}
+const struct subcommand cmd_demo = {&spec, .run = run};

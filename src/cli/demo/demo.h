@@ -7,8 +7,7 @@
 #ifndef SYNOD_CLI_DEMO_H
 #define SYNOD_CLI_DEMO_H
 
-#include "cli/print.h"
-#include "cli/session.h"
+#include "cli/cli.h"
 
 #include <stdlib.h>
 #include <unistd.h>

@@ -2,6 +2,7 @@
  * `synod status`: it shows what the members find out, not what was done to them. */
 #include "cli/demo/demo.h"
 #include "cli/status/survey.h"
+#include "terminal/terminal.h"
 
 #include <poll.h>
 #include <signal.h>

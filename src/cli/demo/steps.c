@@ -1,6 +1,6 @@
 /* Demo steps: what happens to the cluster, one after the other. */
 #include "cli/demo/demo.h"
-#include "cli/json.h"
+#include "terminal/terminal.h"
 
 #include <math.h>
 

@@ -1,46 +1,26 @@
 /* synod import: its command line. See import.h. */
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "cli/import/import.h"
 
 #include <unistd.h>
 
 static const struct option flags[] = {
-    {.group = "From a running etcd or ZooKeeper",
-     .name = "once",
-     .kind = OPTION_BOOL,
+    {"once", OPTION_BOOL, .group = "From a running etcd or ZooKeeper",
      .help = "copy, and do not follow"},
-    {.name = "source-cacert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cacert"},
-    {.name = "source-cert", .kind = OPTION_STRING, .hint = "FILE", .help = "as --cert"},
-    {.name = "source-key", .kind = OPTION_STRING, .hint = "FILE", .help = "as --key"},
-    {.group = "From etcd",
-     .name = "source-user",
-     .kind = OPTION_STRING,
-     .env = "SYNOD_SOURCE_USER",
-     .hint = "NAME[:PASSWORD]",
-     .help = "as --user; must be able to read all keys"},
-    {.name = "source-password",
-     .kind = OPTION_STRING,
-     .env = "SYNOD_SOURCE_PASSWORD",
-     .hint = "TEXT",
+    {"source-cacert", OPTION_STRING, .hint = "FILE", .help = "as --cacert"},
+    {"source-cert", OPTION_STRING, .hint = "FILE", .help = "as --cert"},
+    {"source-key", OPTION_STRING, .hint = "FILE", .help = "as --key"},
+    {"source-user", OPTION_STRING, .group = "From etcd", .env = "SYNOD_SOURCE_USER",
+     .hint = "NAME[:PASSWORD]", .help = "as --user; must be able to read all keys"},
+    {"source-password", OPTION_STRING, .env = "SYNOD_SOURCE_PASSWORD", .hint = "TEXT",
      .help = "as --password"},
-    {.group = "From ZooKeeper",
-     .name = "replace",
-     .kind = OPTION_BOOL,
+    {"replace", OPTION_BOOL, .group = "From ZooKeeper",
      .help = "first delete what the cluster has at PATH"},
-    {.name = "digest",
-     .kind = OPTION_LIST,
-     .env = "SYNOD_DIGEST",
-     .hint = "USER:PASSWORD",
+    {"digest", OPTION_LIST, .env = "SYNOD_DIGEST", .hint = "USER:PASSWORD",
      .help = "who we are at a running one; it takes READ and ADMIN to copy a node"},
-    {.group = "From its files",
-     .name = "log-dir",
-     .kind = OPTION_STRING,
-     .hint = "DIR",
+    {"log-dir", OPTION_STRING, .group = "From its files", .hint = "DIR",
      .help = "its dataLogDir, if it has one; \"none\" takes a snapshot alone"},
-    {.name = "grace",
-     .kind = OPTION_DURATION,
-     .preset = "2m",
-     .maximum = SECOND * 24 * 3600,
+    {"grace", OPTION_DURATION, .preset = "2m", .maximum = SECOND * 24 * 3600,
      .help = "how long sessions wait for their clients; 0 leaves them behind"},
     {.name = NULL},
 };
@@ -135,7 +115,4 @@ static enum exit_code run(struct session *session, const struct options *options
     return import.code;
 }
 
-int cmd_import(int argc, char **argv)
-{
-    return session_command(&spec, argc, argv, run);
-}
+const struct subcommand cmd_import = {&spec, .in_session = run};

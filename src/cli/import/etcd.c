@@ -3,10 +3,8 @@
  *
  * Invariant, from the end of the first copy: the cluster at its revision is the source at that same
  * revision. So nothing else may make revisions here, and leases are held until the switch. */
-#include "cli/copying.h"
 #include "cli/import/import.h"
-#include "cli/json.h"
-#include "cli/watcher.h"
+#include "cli/keys/keys.h"
 #include "service/service.h"
 
 #include <stdlib.h>

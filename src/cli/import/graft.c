@@ -1,8 +1,7 @@
 /* The cluster's side of an import. One request is under way at a time, and one whose outcome is
  * unknown ends the import: sent again, the first might still be applied on top of newer ones. */
-#include "cli/copying.h"
 #include "cli/import/import.h"
-#include "cli/json.h"
+#include "cli/keys/keys.h"
 
 #include <stdarg.h>
 

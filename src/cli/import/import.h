@@ -3,7 +3,7 @@
 #ifndef SYNOD_CLI_IMPORT_IMPORT_H
 #define SYNOD_CLI_IMPORT_IMPORT_H
 
-#include "cli/session.h"
+#include "cli/cli.h"
 #include "service/znode/jute.h"
 #include "service/znode/rows.h"
 

@@ -3,16 +3,10 @@
 #include <signal.h>
 
 const struct option claim_flags[] = {
-    {.group = "Time",
-     .name = "ttl",
-     .kind = OPTION_DURATION,
-     .preset = "10s",
-     .minimum = (int64_t)SECOND,
+    {"ttl", OPTION_DURATION, .group = "Time", .preset = "10s", .minimum = (int64_t)SECOND,
      .maximum = (int64_t)(86400 * SECOND),
      .help = "of our lease: so long after our death the others go on without us"},
-    {.name = "wait",
-     .kind = OPTION_DURATION,
-     .maximum = INT64_MAX,
+    {"wait", OPTION_DURATION, .maximum = INT64_MAX,
      .help = "give up after waiting so long for others (default: never)"},
     {.name = NULL},
 };

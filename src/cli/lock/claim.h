@@ -6,7 +6,7 @@
 #define SYNOD_CLI_LOCK_CLAIM_H
 
 #include "cli/child.h"
-#include "cli/session.h"
+#include "cli/cli.h"
 
 /* --ttl, --wait */
 extern const struct option claim_flags[];

@@ -1,6 +1,5 @@
 /* synod barrier: with phases by synod.v1; a single barrier is a key, as in etcd's recipe. */
-#include "cli/commands.h"
-#include "cli/json.h"
+#include "cli/cli.h"
 #include "cli/lock/claim.h"
 #include "cli/lock/show.h"
 #include "service/service.h"
@@ -8,21 +7,11 @@
 #include <synod_barrier.pb-c.h>
 
 static const struct option flags[] = {
-    {.group = "arrive",
-     .name = "parties",
-     .kind = OPTION_NUMBER,
-     .minimum = 1,
-     .maximum = BARRIER_PARTIES_MAX,
+    {"parties", OPTION_NUMBER, .group = "arrive", .minimum = 1, .maximum = BARRIER_PARTIES_MAX,
      .help = "how many have to arrive"},
-    {.name = "as",
-     .kind = OPTION_STRING,
-     .hint = "PARTY",
+    {"as", OPTION_STRING, .hint = "PARTY",
      .help = "our name: who comes back under it counts once (default: a new one)"},
-    {.name = "phase",
-     .kind = OPTION_NUMBER,
-     .preset = "1",
-     .minimum = 1,
-     .maximum = INT64_MAX,
+    {"phase", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = INT64_MAX,
      .help = "in which we arrive; one that is open lets us pass at once"},
     {.name = NULL},
 };
@@ -168,7 +157,4 @@ static enum exit_code run(struct session *session, const struct options *options
     return usage_error(options, "\"%s\" is none of arrive, close, open, wait, show", verb);
 }
 
-int cmd_barrier(int argc, char **argv)
-{
-    return session_command(&spec, argc, argv, run);
-}
+const struct subcommand cmd_barrier = {&spec, .in_session = run};

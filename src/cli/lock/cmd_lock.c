@@ -1,9 +1,7 @@
 /* synod lock and synod elect. An election is an exclusive lock whose value others read. */
-#include "cli/commands.h"
-#include "cli/json.h"
+#include "cli/cli.h"
 #include "cli/lock/claim.h"
 #include "cli/lock/show.h"
-#include "cli/print.h"
 #include "service/service.h"
 
 #include <unistd.h>
@@ -18,9 +16,8 @@
     "3 nobody to show, 4 cannot connect.\n"
 
 static const struct option line_flags[] = {
-    {.name = "try", .kind = OPTION_BOOL, .help = "do not wait for others"},
-    {.name = "line",
-     .kind = OPTION_BOOL,
+    {"try", OPTION_BOOL, .help = "do not wait for others"},
+    {"line", OPTION_BOOL,
      .help = "show who holds and who waits; without NAME, all that are in use"},
     {.name = NULL},
 };
@@ -103,13 +100,9 @@ static enum exit_code run(struct session *session, const struct options *options
 /* --- lock ------------------------------------------------------------------------------------ */
 
 static const struct option lock_flags[] = {
-    {.name = "shared",
-     .kind = OPTION_BOOL,
+    {"shared", OPTION_BOOL,
      .help = "as a reader: with any number of readers, but never with an exclusive holder"},
-    {.name = "permits",
-     .kind = OPTION_NUMBER,
-     .minimum = 1,
-     .maximum = LOCK_LINE_MAX,
+    {"permits", OPTION_NUMBER, .minimum = 1, .maximum = LOCK_LINE_MAX,
      .help = "as one of at most so many holders"},
     {.name = NULL},
 };
@@ -147,15 +140,12 @@ static enum exit_code run_lock(struct session *session, const struct options *op
     return run(session, options, false, take_lock);
 }
 
-int cmd_lock(int argc, char **argv)
-{
-    return session_command(&lock_spec, argc, argv, run_lock);
-}
+const struct subcommand cmd_lock = {&lock_spec, .in_session = run_lock};
 
 /* --- elect ----------------------------------------------------------------------------------- */
 
 static const struct option elect_flags[] = {
-    {.name = "watch", .kind = OPTION_BOOL, .help = "print the leader's value whenever it changes"},
+    {"watch", OPTION_BOOL, .help = "print the leader's value whenever it changes"},
     {.name = NULL},
 };
 
@@ -189,7 +179,4 @@ static enum exit_code run_elect(struct session *session, const struct options *o
     return run(session, options, true, campaign);
 }
 
-int cmd_elect(int argc, char **argv)
-{
-    return session_command(&elect_spec, argc, argv, run_elect);
-}
+const struct subcommand cmd_elect = {&elect_spec, .in_session = run_elect};

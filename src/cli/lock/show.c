@@ -2,10 +2,8 @@
  */
 #include "cli/lock/show.h"
 
-#include "cli/clock/moment.h"
-#include "cli/json.h"
+#include "cli/keys/keys.h"
 #include "cli/lock/claim.h"
-#include "cli/print.h"
 #include "service/service.h"
 
 #include <synod_clock.pb-c.h>

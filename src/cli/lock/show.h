@@ -2,7 +2,7 @@
 #ifndef SYNOD_CLI_LOCK_SHOW_H
 #define SYNOD_CLI_LOCK_SHOW_H
 
-#include "cli/session.h"
+#include "cli/cli.h"
 
 /* The line of a lock or an election; with `name` NULL, all that are in use. */
 enum exit_code show_lock(struct session *session, const char *name, bool election);

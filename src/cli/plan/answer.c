@@ -1,8 +1,7 @@
 /* The choices side by side; for the first, what stops it and how it is started. */
 #include "cli/plan/question.h"
 
-#include "cli/json.h"
-#include "cli/print.h"
+#include "terminal/terminal.h"
 
 #include "quorum/quorum.h"
 

@@ -1,7 +1,6 @@
 /* synod plan: where members should stand, and what clients will wait. */
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "cli/plan/question.h"
-#include "cli/read_all.h"
 #include "cli/status/survey.h"
 
 #include <stdlib.h>
@@ -154,15 +153,11 @@ static enum exit_code run(struct question *q, struct options *options)
     return EXIT_CODE_FAILED;
 }
 
-int cmd_plan(int argc, char **argv)
+static enum exit_code run_plan(struct options *options)
 {
     struct question question;
-    struct options options;
-    enum options_result parsed = options_parse(&options, &spec, argc, argv);
-    if (parsed != OPTIONS_RUN)
-        return options_exit_code(parsed);
     question_init(&question);
-    enum exit_code code = run(&question, &options);
-    options_release(&options);
-    return (int)code;
+    return run(&question, options);
 }
+
+const struct subcommand cmd_plan = {&spec, .run = run_plan};

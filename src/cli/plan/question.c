@@ -1,9 +1,8 @@
 /* Lines may come in any order: a site exists from the first time that it is named. */
 #include "cli/plan/question.h"
 
-#include "cli/engine_choice.h"
-#include "cli/options.h"
-#include "cli/print.h"
+#include "consensus/engine.h"
+#include "terminal/terminal.h"
 
 #include "quorum/quorum.h"
 

@@ -4,7 +4,7 @@
  * Invariant: nothing listens before recovery has succeeded, and on the way out nothing is
  * freed that something still running could call. */
 #include "cli/backup/recover.h"
-#include "cli/commands.h"
+#include "cli/cli.h"
 #include "cli/serve/serve.h"
 #include "front/etcd/etcd.h"
 #include "front/redis/front.h"
@@ -643,7 +643,7 @@ static int die_by(int signal_number)
     return 128 + signal_number;
 }
 
-int cmd_serve(int argc, char **argv)
+static int serve_main(int argc, char **argv)
 {
     static struct server server;
     struct server *s = &server;
@@ -687,3 +687,5 @@ int cmd_serve(int argc, char **argv)
     options_release(&s->options);
     return s->stopping == 0 ? 0 : die_by(s->stopping);
 }
+
+const struct subcommand cmd_serve = {&serve_spec, .main = serve_main};

@@ -7,9 +7,9 @@
 #ifndef SYNOD_CLI_SERVE_H
 #define SYNOD_CLI_SERVE_H
 
-#include "cli/options.h"
 #include "net/net.h"
 #include "replica/replica.h"
+#include "terminal/terminal.h"
 
 #include <uv.h>
 

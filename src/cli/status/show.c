@@ -1,8 +1,8 @@
 /* A survey for people: never wider than 80 columns, and the verdict comes last, where the eye is.
  */
-#include "cli/print.h"
 #include "cli/status/survey.h"
 #include "quorum/quorum.h"
+#include "terminal/terminal.h"
 
 #include <stdlib.h>
 #include <sys/ioctl.h>

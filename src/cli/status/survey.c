@@ -2,7 +2,7 @@
  */
 #include "cli/status/survey.h"
 
-#include "cli/ask_status.h"
+#include "cli/cli.h"
 #include "quorum/quorum.h"
 
 #include <time.h>

@@ -3,7 +3,7 @@
 #ifndef SYNOD_CLI_STATUS_SURVEY_H
 #define SYNOD_CLI_STATUS_SURVEY_H
 
-#include "cli/session.h"
+#include "cli/cli.h"
 
 #include "synod.pb-c.h"
 

@@ -1,7 +1,6 @@
 /* synod queue, synod topic: their flags, and the verbs that are one call. Both act on streams; they
  * differ in what kind of stream they make when there is none. */
-#include "cli/commands.h"
-#include "cli/read_all.h"
+#include "cli/cli.h"
 #include "cli/stream/stream.h"
 #include "service/service.h"
 
@@ -21,19 +20,11 @@ static const struct option stream_flags[] = {
      .name = "delay",
      DURATION,
      .help = "let them enter only after so long"},
-    {.name = "id",
-     .kind = OPTION_STRING,
-     .hint = "ID",
+    {"id", OPTION_STRING, .hint = "ID",
      .help = "a repeat id: with the same one again, within the window, nothing is added"},
-    {.group = "show",
-     .name = "watch",
-     .kind = OPTION_BOOL,
-     .help = "a live view, with rates, until interrupted"},
-    {.name = "prefix", .kind = OPTION_BOOL, .help = "all streams whose names begin with NAME"},
-    {.group = "set: the stream (0: no limit)",
-     .name = "keep",
-     .kind = OPTION_STRING,
-     .choice = keep_choice,
+    {"watch", OPTION_BOOL, .group = "show", .help = "a live view, with rates, until interrupted"},
+    {"prefix", OPTION_BOOL, .help = "all streams whose names begin with NAME"},
+    {"keep", OPTION_STRING, .group = "set: the stream (0: no limit)", .choice = keep_choice,
      .hint = "WHAT",
      .help = "a queue keeps entries until all groups are done, a topic all within its limits"},
     {.name = "max-length",
@@ -48,10 +39,7 @@ static const struct option stream_flags[] = {
 };
 
 static const struct option queue_flags[] = {
-    {.group = "set and work: the group (0: no limit)",
-     .name = "group",
-     .kind = OPTION_STRING,
-     .hint = "NAME",
+    {"group", OPTION_STRING, .group = "set and work: the group (0: no limit)", .hint = "NAME",
      .help = "each group gets every job (default: the only one, or else \"workers\")"},
     {.name = "hold",
      DURATION,
@@ -60,9 +48,7 @@ static const struct option queue_flags[] = {
     {.name = "max-deliveries",
      NUMBER(UINT32_MAX),
      .help = "after so many attempts a job is a dead letter"},
-    {.name = "dead",
-     .kind = OPTION_STRING,
-     .hint = "NAME",
+    {"dead", OPTION_STRING, .hint = "NAME",
      .help = "the stream for dead letters; without one they stay, marked dead"},
     {.name = "max-pending",
      NUMBER(UINT32_MAX),
@@ -77,17 +63,14 @@ static const struct option queue_flags[] = {
      DURATION,
      .preset = "1s",
      .help = "before the second attempt; doubles with each of the next ten"},
-    {.name = "drain", .kind = OPTION_BOOL, .help = "end when no job is waiting, delayed or held"},
+    {"drain", OPTION_BOOL, .help = "end when no job is waiting, delayed or held"},
     {.name = NULL},
 };
 
 static const struct option topic_flags[] = {
-    {.group = "follow",
-     .name = "from",
-     .kind = OPTION_STRING,
-     .hint = "ID",
+    {"from", OPTION_STRING, .group = "follow", .hint = "ID",
      .help = "begin behind this entry (default: with the next new one)"},
-    {.name = "all", .kind = OPTION_BOOL, .help = "begin with the oldest that is kept"},
+    {"all", OPTION_BOOL, .help = "begin with the oldest that is kept"},
     {.name = "count", NUMBER(UINT32_MAX), .help = "end after so many entries"},
     {.name = NULL},
 };
@@ -331,12 +314,6 @@ static enum exit_code run(struct session *session, const struct options *options
     return usage_error(options, "there is no \"%s %s\"", session->command, options->arguments[0]);
 }
 
-int cmd_queue(int argc, char **argv)
-{
-    return session_command(&queue_spec, argc, argv, run);
-}
+const struct subcommand cmd_queue = {&queue_spec, .in_session = run};
 
-int cmd_topic(int argc, char **argv)
-{
-    return session_command(&topic_spec, argc, argv, run);
-}
+const struct subcommand cmd_topic = {&topic_spec, .in_session = run};

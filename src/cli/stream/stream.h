@@ -2,9 +2,7 @@
 #ifndef SYNOD_CLI_STREAM_STREAM_H
 #define SYNOD_CLI_STREAM_STREAM_H
 
-#include "cli/json.h"
-#include "cli/print.h"
-#include "cli/session.h"
+#include "cli/cli.h"
 
 #include "synod_stream.pb-c.h"
 

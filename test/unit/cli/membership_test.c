@@ -1,7 +1,7 @@
 /* What a list of members tells: who is meant, what may fail, who can go, how a new one is started.
  */
 
-#include "cli/membership.h"
+#include "cli/cluster/cluster.h"
 #include "test.h"
 
 #include <stdlib.h>

@@ -2,8 +2,7 @@
  */
 
 #include "base/hash.h"
-#include "cli/range.h"
-#include "cli/txn_text.h"
+#include "cli/keys/keys.h"
 #include "test.h"
 
 #include <stdio.h>

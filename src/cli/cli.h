@@ -1,0 +1,33 @@
+/* The commands of synod, and what all of them are made of.
+ *
+ * A command prints its own errors, and returns the exit code of the program. */
+#ifndef SYNOD_CLI_CLI_H
+#define SYNOD_CLI_CLI_H
+
+#include "cli/session/session.h"
+
+/* A command is its help and flags, and one of three ways to run. */
+struct subcommand {
+    const struct options_spec *spec;
+    enum exit_code (*run)(struct options *options);
+    /* For one that talks to a cluster; it has session_flags among its tables. */
+    enum exit_code (*in_session)(struct session *session, const struct options *options);
+    int (*main)(int argc, char **argv); /* for one that parses by itself */
+};
+
+extern const struct subcommand cmd_demo, cmd_serve, cmd_put, cmd_get, cmd_del, cmd_txn, cmd_watch,
+    cmd_lease, cmd_queue, cmd_topic, cmd_lock, cmd_elect, cmd_barrier, cmd_status, cmd_member,
+    cmd_user, cmd_role, cmd_auth, cmd_moment, cmd_compact, cmd_defrag, cmd_alarm, cmd_snapshot,
+    cmd_backup, cmd_make_mirror, cmd_import, cmd_bench, cmd_recover, cmd_journal, cmd_plan,
+    cmd_quorum, cmd_bench_lock, cmd_bench_stream, cmd_bench_engines;
+
+/* Parses, opens, runs and releases; argv[0] is the command's name. */
+int command_run(const struct subcommand *command, int argc, char **argv);
+
+/* The contents of a file ("-" is standard input), with a zero byte behind them that ret_size does
+ * not count; free *ret_data. False after a message. */
+bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);
+/* A lease's id: hexadecimal, with or without 0x. */
+bool lease_parse(const char *text, int64_t *ret_id);
+
+#endif

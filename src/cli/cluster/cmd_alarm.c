@@ -1,0 +1,88 @@
+/* synod alarm: shows the alarms of a cluster, or disarms them.
+ *
+ * They are disarmed one by one as they were listed: etcd knows no "all". */
+#include "cli/cli.h"
+
+static const struct options_spec spec = {
+    .command = "alarm",
+    .summary = "show the alarms of the cluster, or disarm them",
+    .arguments = "list | disarm",
+    .description =
+        "NOSPACE: the store has used up its quota, and takes nothing that would make it grow.\n"
+        "CORRUPT: the state of a member differs from that of the others; it does not serve.\n"
+        "An alarm stays until it is disarmed, and comes back if its cause is still "
+        "there.\n" SESSION_EXIT_HELP,
+    .examples = "  synod alarm list\n"
+                "  synod del old/ --prefix && synod compact now && synod alarm disarm\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .tables = {session_flags},
+};
+
+static const char path[] = "/etcdserverpb.Maintenance/Alarm";
+static const struct rpc_method rpc_list = {path, &etcdserverpb__alarm_response__descriptor, NULL};
+static const struct rpc_method rpc_disarm = {path, &etcdserverpb__alarm_response__descriptor,
+                                             "synod alarm list"};
+
+static const char *alarm_name(const Etcdserverpb__AlarmMember *alarm)
+{
+    const ProtobufCEnumValue *known = protobuf_c_enum_descriptor_get_value(
+        &etcdserverpb__alarm_type__descriptor, (int)alarm->alarm);
+    return known != NULL ? known->name : "UNKNOWN";
+}
+
+static const char *alarm_remedy(const Etcdserverpb__AlarmMember *alarm)
+{
+    return alarm->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE
+               ? "delete keys, then: synod compact now && synod alarm disarm"
+               : "start it with an empty data directory, then: synod alarm disarm";
+}
+
+static void print_json(const Etcdserverpb__AlarmResponse *list)
+{
+    struct json json = json_of(stdout);
+    json_object_begin(&json, NULL);
+    json_header(&json, list->header);
+    json_array_begin(&json, "alarms");
+    for (size_t i = 0; i < list->n_alarms; i++) {
+        json_object_begin(&json, NULL);
+        json_id(&json, "member", list->alarms[i]->memberid);
+        json_text(&json, "alarm", alarm_name(list->alarms[i]));
+        json_object_end(&json);
+    }
+    json_array_end(&json);
+    json_object_end(&json);
+    json_line(&json);
+}
+
+static enum exit_code alarms(struct session *session, const struct options *options)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    const char *verb = options->arguments[0];
+    bool disarm = strcmp(verb, "disarm") == 0;
+    if (!disarm && strcmp(verb, "list") != 0)
+        return usage_error(options, "there is no \"alarm %s\": list or disarm", verb);
+    enum exit_code code = session_call(session, &rpc_list, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    Etcdserverpb__AlarmResponse *list = session_take_response(session);
+    request.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    for (size_t i = 0; i < list->n_alarms && code == EXIT_CODE_OK; i++) {
+        const Etcdserverpb__AlarmMember *alarm = list->alarms[i];
+        request.memberid = alarm->memberid;
+        request.alarm = alarm->alarm;
+        if (disarm)
+            code = session_call(session, &rpc_disarm, &request.base);
+        if (code == EXIT_CODE_OK && !session->json)
+            printf("%s at member %" PRIx64 ": %s\n", alarm_name(alarm), alarm->memberid,
+                   disarm ? "disarmed" : alarm_remedy(alarm));
+    }
+    if (code == EXIT_CODE_OK && session->json)
+        print_json(list);
+    else if (list->n_alarms == 0)
+        puts("no alarms");
+    etcdserverpb__alarm_response__free_unpacked(list, NULL);
+    return code;
+}
+
+const struct subcommand cmd_alarm = {&spec, .in_session = alarms};

@@ -1,0 +1,79 @@
+/* synod defrag: asks members to defragment their databases.
+ *
+ * One after the other: a member of etcd serves nobody meanwhile. */
+#include "cli/cluster/cluster.h"
+
+#include <stdlib.h>
+
+static const struct option flags[] = {
+    {"cluster", OPTION_BOOL, .group = "Flags",
+     .help = "ask all members that the cluster lists, not only the endpoints given"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "defrag",
+    .summary = "have members give back the space that a compaction has freed",
+    .description =
+        "Members of Synod do that by themselves as they compact, and answer at once. This is for\n"
+        "scripts that were written for etcd, and for members of etcd, which may need a longer\n"
+        "--timeout. The endpoints are asked one after the other.\n"
+        "Exit codes: 0 all are done, 1 some are not, 2 usage, 4 none answered.\n",
+    .examples = "  synod compact now && synod defrag --cluster\n",
+    .tables = {flags, session_flags},
+};
+
+static const struct rpc_method rpc_defragment = {
+    "/etcdserverpb.Maintenance/Defragment", &etcdserverpb__defragment_response__descriptor, NULL};
+
+static enum exit_code defrag_one(struct session *session, const struct grpc_endpoint *endpoint)
+{
+    struct target *target = targets_ask(session, &rpc_defragment, endpoint, 1);
+    const struct grpc_status *status = &target->rpc.status;
+    enum exit_code code = session_exit_code(status);
+    if (session->json) {
+        struct json json = json_of(stdout);
+        json_object_begin(&json, NULL);
+        json_text(&json, "endpoint", endpoint->text);
+        json_bool(&json, "done", code == EXIT_CODE_OK);
+        json_object_end(&json);
+        json_line(&json);
+    } else {
+        printf("%s is %sdefragmented\n", endpoint->text, code == EXIT_CODE_OK ? "" : "not ");
+    }
+    fflush(stdout);
+    if (code != EXIT_CODE_OK)
+        session_print_error(session, status);
+    targets_free(session, target, 1);
+    return code;
+}
+
+static enum exit_code defrag_all(struct session *session, const struct grpc_endpoint *endpoints,
+                                 size_t count)
+{
+    enum exit_code all = EXIT_CODE_UNREACHABLE;
+    for (size_t i = 0; i < count; i++) {
+        enum exit_code one = defrag_one(session, &endpoints[i]);
+        all = i == 0 || one == all ? one : EXIT_CODE_FAILED;
+    }
+    return all;
+}
+
+static enum exit_code defrag(struct session *session, const struct options *options)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    enum exit_code code = session_call(session, &rpc_member_list, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (!options_bool(options, "cluster"))
+        return defrag_all(session, session->endpoints, session->endpoints_count);
+    const Etcdserverpb__MemberListResponse *response = session_response(session);
+    const struct membership list = {response->members, response->n_members};
+    size_t count;
+    struct grpc_endpoint *endpoints = members_endpoints(&list, &count);
+    code = defrag_all(session, endpoints, count);
+    free(endpoints);
+    return code;
+}
+
+const struct subcommand cmd_defrag = {&spec, .in_session = defrag};

@@ -1,0 +1,228 @@
+/* synod member: who belongs to the cluster, and how its members agree. */
+#include "cli/cluster/cluster.h"
+#include "cli/status/survey.h"
+
+#include "quorum/quorum.h"
+
+#include "synod.pb-c.h"
+
+static const struct option flags[] = {
+    {"era", OPTION_NUMBER, .group = "Engine and quorums", .maximum = UINT32_MAX, .preset = "0",
+     .help = "change only if the cluster is still in this era; 0: whichever it is in"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "member",
+    .summary = "show the members, change them, and how they agree",
+    .arguments = "list | add NAME | promote MEMBER | remove MEMBER | update MEMBER |\n"
+                 "        rank MEMBER N | engine [NAME] | quorum [SYSTEM] | acks [MODE]",
+    .description =
+        "list says who has a vote, who only learns, who has not started yet, and who is down.\n"
+        "A MEMBER is named by its name or its id; before it has started it only has an id.\n"
+        "add tells the cluster of a new member, and prints the command that starts it. To replace "
+        "a\n"
+        "member that is lost, remove it first, then add another.\n"
+        "remove refuses if too few of the others are up to go on without it.\n"
+        "update is for a member that moves: afterwards start it with its new addresses.\n"
+        "rank says who is to lead: of the members that can, one of the highest rank does, when it "
+        "has\n"
+        "kept up for ten seconds. 1 is usual. One of rank 0 is a witness, for a small machine at a "
+        "third\n"
+        "site: it votes, and leads only if nobody else can.\n"
+        "engine says which consensus algorithm the cluster runs; with a NAME (synod help serve) "
+        "it\n"
+        "goes on with that one. quorum says which members must agree, and what that survives; "
+        "with\n"
+        "a SYSTEM (synod help quorum) it changes that. Clients need not stop: writes wait for a "
+        "new\n"
+        "leader, some milliseconds. Every such change begins an era; eras are counted, and the log "
+        "is\n"
+        "one.\n"
+        "acks says whom members tell that they have accepted a write: the leader, or with the "
+        "MODE\n"
+        "direct every voter. Then a write from afar takes one round trip to the leader instead of\n"
+        "two. It needs multipaxos, and no member with --read-mode local; leader turns it off.\n"
+        "Exit codes: 0 done, 1 refused, 2 usage, 3 no such member, 4 cannot connect: nothing was\n"
+        "written, 5 no answer in time: it may have been done, or may still be.\n",
+    .examples = "  synod member list\n"
+                "  synod member add m4 --peer-urls http://10.0.0.4:2380\n"
+                "  synod member add m4 --peer-urls http://10.0.0.4:2380 --learner\n"
+                "  synod member promote m4\n"
+                "  synod member remove 8e9e05c52164694d\n"
+                "  synod member update m4 --peer-urls http://10.0.0.5:2380\n"
+                "  synod member rank m3 0\n"
+                "  synod member engine raft\n"
+                "  synod member acks direct\n"
+                "  synod member quorum q1=4 q2=2\n",
+    .arguments_min = 1,
+    .arguments_max = -1,
+    .tables = {member_change_flags, flags, session_flags},
+};
+
+static const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
+                                                &synod__agreement_response__descriptor, NULL};
+const struct rpc_method rpc_change = {
+    "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member engine"};
+
+static void print_list(const struct membership *list, const char *const *states,
+                       const char *verdict)
+{
+    static const char *const titles[] = {"MEMBER", "ID",      "STATE", ">RANK",
+                                         "PEERS",  "CLIENTS", NULL};
+    char room[256];
+    struct text text = text_of(room, sizeof room);
+    struct table table;
+    bool missing = false;
+    table_init(&table, titles);
+    for (size_t i = 0; i < list->count; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+        table_cell(&table, "%s", member->name[0] != '\0' ? member->name : "-");
+        table_cell(&table, "%" PRIx64, member->id);
+        bool down = states != NULL && strcmp(states[i], "down") == 0;
+        missing |= down && member->name[0] != '\0';
+        table_cell(&table, "%s%s", member->islearner ? "learns" : "votes",
+                   member->name[0] == '\0' ? ", not started"
+                   : down                  ? ", down"
+                                           : "");
+        table_cell(&table, "%" PRId32, member_rank(member));
+        table_cell(&table, "%s", member->n_peerurls > 0 ? member->peerurls[0] : "");
+        table_cell(&table, "%s", member->n_clienturls > 0 ? member->clienturls[0] : "");
+    }
+    table_print(&table, stdout);
+    table_release(&table);
+    membership_describe(list, &text);
+    printf("\n%s\n", missing ? verdict : room);
+}
+
+static void show_list(const struct session *session, const json_t *status)
+{
+    const Etcdserverpb__MemberListResponse *response = session_response(session);
+    struct membership list = {response->members, response->n_members};
+    const char *states[MEMBERS_MAX];
+    bool known = status != NULL && list.count <= MEMBERS_MAX;
+    for (size_t i = 0; known && i < list.count; i++) {
+        char id[20];
+        snprintf(id, sizeof id, "%" PRIx64, list.members[i]->id);
+        states[i] =
+            json_is_true(json_object_get(survey_member(status, id), "alive")) ? "up" : "down";
+    }
+    if (session->json) {
+        struct json json = json_of(stdout);
+        json_members(&json, NULL, &list, known ? states : NULL);
+        json_line(&json);
+    } else {
+        print_list(&list, known ? states : NULL,
+                   survey_text(json_object_get(status, "verdict"), "text"));
+    }
+}
+
+/* Without a quorum the list cannot be confirmed, and who is down matters most. */
+static enum exit_code member_list(struct session *session)
+{
+    struct survey survey = {0};
+    Synod__HealthRequest question = survey_question(&survey);
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    enum exit_code code = session_try(session, &rpc_health, &question.base);
+    if (code == EXIT_CODE_UNREACHABLE) {
+        session_print_error(session, &session->rpc.status);
+        return code;
+    }
+    survey_add(&survey, "", &session->rpc);
+    request.linearizable = strcmp(survey_verdict(&survey, "health"), "unavailable") != 0;
+    code = session_call(session, &rpc_member_list, &request.base);
+    if (code == EXIT_CODE_OK)
+        show_list(session, survey.best);
+    survey_release(&survey);
+    return code;
+}
+
+static const char *acks_of(const Synod__AgreementResponse *response)
+{
+    return response->direct_acks ? "direct" : "leader";
+}
+
+static void print_agreement_json(const Synod__AgreementResponse *response)
+{
+    struct json json = json_of(stdout);
+    json_object_begin(&json, NULL);
+    json_text(&json, "engine", response->engine);
+    json_text(&json, "quorums", response->quorums);
+    json_text(&json, "acks", acks_of(response));
+    json_array_begin(&json, "voters");
+    for (size_t i = 0; i < response->n_voters; i++)
+        json_text(&json, NULL, response->voters[i]);
+    json_array_end(&json);
+    json_u64(&json, "era", response->era);
+    json_u64(&json, "slot", response->slot);
+    json_object_end(&json);
+    json_line(&json);
+}
+
+/* What they survive, if that can be said. */
+static void print_quorums(const Synod__AgreementResponse *response)
+{
+    const char *const *names = (const char *const *)response->voters;
+    uint32_t count = (uint32_t)response->n_voters;
+    struct quorum_system system;
+    char room[1024];
+    struct text error = text_of(room, sizeof room);
+    if (count >= 1 && count <= QUORUM_CHECKED_MEMBERS_MAX &&
+        quorum_text_parse(response->quorums, names, count, &system, &error))
+        quorum_show(&system, names, count, false);
+    else
+        printf("%s\n",
+               response->quorums[0] != '\0' ? response->quorums : "there is no text for them");
+    printf("\nera %" PRIu32 ", since slot %" PRIu64 "\n", response->era, response->slot);
+}
+
+/* Says how the members agree; or changes it, and says what it is then. */
+static enum exit_code member_agree(struct session *session, const struct options *options)
+{
+    bool quorums = strcmp(options->arguments[0], "quorum") == 0;
+    bool acks = strcmp(options->arguments[0], "acks") == 0;
+    char line[1024];
+    struct text text = text_of(line, sizeof line);
+    for (int i = 1; i < options->arguments_count; i++) {
+        text_add(&text, i > 1 ? " " : "");
+        text_add(&text, options->arguments[i]);
+    }
+    if (text.truncated)
+        return usage_error(options, "that is too long");
+    Synod__AgreementRequest ask = SYNOD__AGREEMENT_REQUEST__INIT;
+    Synod__ChangeRequest change = SYNOD__CHANGE_REQUEST__INIT;
+    change.era = (uint32_t)options_number(options, "era");
+    *(quorums ? &change.quorums : acks ? &change.acks : &change.engine) = line;
+    enum exit_code code = text.size > 0 ? session_call(session, &rpc_change, &change.base)
+                                        : session_call(session, &rpc_agreement, &ask.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    const Synod__AgreementResponse *response = session_response(session);
+    if (acks && strcmp(line, "direct") == 0 && !response->direct_acks) {
+        fprintf(stderr,
+                "synod member: the member that was asked is too old for that: upgrade it\n");
+        return EXIT_CODE_FAILED;
+    }
+    if (session->json)
+        print_agreement_json(response);
+    else if (quorums)
+        print_quorums(response);
+    else
+        printf("%s, era %" PRIu32 ", since slot %" PRIu64 "\n",
+               acks ? acks_of(response) : response->engine, response->era, response->slot);
+    return EXIT_CODE_OK;
+}
+
+static enum exit_code member(struct session *session, const struct options *options)
+{
+    const char *verb = options->arguments[0];
+    if (strcmp(verb, "list") == 0 && options->arguments_count > 1)
+        return usage_error(options, "list takes no argument");
+    if (strcmp(verb, "list") == 0)
+        return member_list(session);
+    if (strcmp(verb, "engine") == 0 || strcmp(verb, "quorum") == 0 || strcmp(verb, "acks") == 0)
+        return member_agree(session, options);
+    return member_change(session, options);
+}
+
+const struct subcommand cmd_member = {&spec, .in_session = member};

@@ -1,0 +1,317 @@
+/* Every change begins with the list of members, which says who is meant, and ends with the list
+ * that it leaves, which says what the cluster survives from now on. */
+#include "cli/cluster/cluster.h"
+
+#include "cli/serve/serve.h"
+
+#include "synod.pb-c.h"
+
+#include <stdlib.h>
+
+const struct option member_change_flags[] = {
+    {"peer-urls", OPTION_LIST, .group = "Changes of members", .hint = "URL,...",
+     .help = "add, update: where the other members reach it"},
+    {"client-urls", OPTION_LIST, .hint = "URL,...",
+     .help = "add: where it will take clients, for the command that starts it (default: the host "
+             "of --peer-urls, and the port before)"},
+    {"learner", OPTION_BOOL,
+     .help = "add: it learns everything, but has no vote until it is promoted"},
+    {"force", OPTION_BOOL, .help = "remove: without asking whether enough of the others are up"},
+    {.name = NULL},
+};
+
+struct change {
+    struct session *session;
+    const struct options *options;
+    const char *who; /* as it was given */
+    struct membership before;
+    const Etcdserverpb__Member *member; /* that it is about; NULL: it is to be added */
+    char label[256];
+    char *const *peer_urls;
+    size_t peer_urls_count;
+};
+
+static void print_json(uint64_t id, const struct membership *after,
+                       const struct serve_command *command)
+{
+    struct json json = json_of(stdout);
+    json_object_begin(&json, NULL);
+    json_id(&json, "id", id);
+    json_members(&json, "members", after, NULL);
+    json_u64(&json, "may_fail", membership_spare(after));
+    if (command != NULL) {
+        json_array_begin(&json, "serve");
+        for (size_t i = 0; i < SERVE_FLAGS; i++) {
+            char flag[64];
+            snprintf(flag, sizeof flag, "--%s", command->names[i]);
+            json_text(&json, NULL, flag);
+            json_text(&json, NULL, command->values[i]);
+        }
+        json_array_end(&json);
+    }
+    json_object_end(&json);
+    json_line(&json);
+}
+
+static void print_change(const char *label, const char *done, uint64_t id,
+                         const struct membership *after)
+{
+    char room[256];
+    char hex[20];
+    struct text text = text_of(room, sizeof room);
+    membership_describe(after, &text);
+    snprintf(hex, sizeof hex, "%" PRIx64, id);
+    printf("%s %s", label, done);
+    if (strcmp(label, hex) != 0)
+        printf(", id %s", hex);
+    printf("\n%s\n", room);
+}
+
+/* Makes a change whose answer is the list of members, and says what it did. */
+static enum exit_code carry_out(const struct change *change, const struct rpc_method *method,
+                                const ProtobufCMessage *request, const char *done)
+{
+    enum exit_code code = session_call(change->session, method, request);
+    if (code != EXIT_CODE_OK)
+        return code;
+    const Etcdserverpb__MemberListResponse *response = session_response(change->session);
+    struct membership after = {response->members, response->n_members};
+    if (change->session->json)
+        print_json(change->member->id, &after, NULL);
+    else
+        print_change(change->label, done, change->member->id, &after);
+    return EXIT_CODE_OK;
+}
+
+/* --- add --------------------------------------------------------------------------------------*/
+
+static void print_added(const struct change *change, const Etcdserverpb__Member *added,
+                        const struct membership *after)
+{
+    size_t urls_count;
+    const char *const *urls = options_list(change->options, "client-urls", &urls_count);
+    struct serve_command command;
+    serve_command_make(&command, after, added, change->who, urls, urls_count);
+    if (change->session->json) {
+        print_json(added->id, after, &command);
+    } else {
+        print_change(change->who, "added", added->id, after);
+        printf("\nStart it on its machine, without data:\n\n");
+        serve_command_print(&command, stdout);
+        printf("\nIts data goes to ./%s.etcd unless you add --data-dir.\n", change->who);
+        if (added->n_peerurls > 0 && strncmp(added->peerurls[0], "https://", 8) == 0)
+            printf("It needs certificates, by the flags for TLS that the other members have.\n");
+        if (added->islearner)
+            printf("\nIt has no vote until: synod member promote %s\n", change->who);
+    }
+    serve_command_release(&command);
+}
+
+static enum exit_code add(struct change *change)
+{
+    Etcdserverpb__MemberAddRequest request = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
+    request.peerurls = (char **)(uintptr_t)change->peer_urls;
+    request.n_peerurls = change->peer_urls_count;
+    request.islearner = options_bool(change->options, "learner");
+    enum exit_code code = session_call(change->session, &rpc_member_add, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    const Etcdserverpb__MemberAddResponse *response = session_response(change->session);
+    struct membership after = {response->members, response->n_members};
+    if (response->member == NULL)
+        return EXIT_CODE_FAILED;
+    /* One that is to vote may have to learn first; what counts is what it will be. */
+    for (size_t i = 0; i < after.count; i++) {
+        if (after.members[i]->id == response->member->id)
+            after.members[i]->islearner = response->member->islearner;
+    }
+    print_added(change, response->member, &after);
+    return EXIT_CODE_OK;
+}
+
+/* --- promote, update --------------------------------------------------------------------------*/
+
+static enum exit_code promote(struct change *change)
+{
+    Etcdserverpb__MemberPromoteRequest request = ETCDSERVERPB__MEMBER_PROMOTE_REQUEST__INIT;
+    request.id = change->member->id;
+    return carry_out(change, &rpc_member_promote, &request.base, "promoted");
+}
+
+static enum exit_code update(struct change *change)
+{
+    Etcdserverpb__MemberUpdateRequest request = ETCDSERVERPB__MEMBER_UPDATE_REQUEST__INIT;
+    request.id = change->member->id;
+    request.peerurls = (char **)(uintptr_t)change->peer_urls;
+    request.n_peerurls = change->peer_urls_count;
+    return carry_out(change, &rpc_member_update, &request.base, "updated");
+}
+
+/* --- remove -----------------------------------------------------------------------------------*/
+
+/* Asks each member for its status: would enough of the others be up? */
+static bool others_suffice(struct change *change, struct text *ret_why)
+{
+    size_t count;
+    const struct membership *before = &change->before;
+    struct grpc_endpoint *endpoints = members_endpoints(before, &count);
+    struct target *targets = targets_ask(change->session, &rpc_status, endpoints, count);
+    bool *up = calloc(before->count, sizeof *up);
+    if (up == NULL)
+        panic("out of memory");
+    for (size_t t = 0; t < count; t++) {
+        const Etcdserverpb__StatusResponse *response = target_response(&targets[t]);
+        for (size_t i = 0; response != NULL && response->header != NULL && i < before->count; i++)
+            up[i] |= before->members[i]->id == response->header->member_id && !response->islearner;
+    }
+    bool suffice = membership_can_lose(before, change->member, up, ret_why);
+    free(up);
+    targets_free(change->session, targets, count);
+    free(endpoints);
+    return suffice;
+}
+
+static enum exit_code remove_member(struct change *change)
+{
+    char room[1024];
+    struct text why = text_of(room, sizeof room);
+    if (!change->member->islearner && !options_bool(change->options, "force") &&
+        !others_suffice(change, &why)) {
+        fprintf(stderr,
+                "synod member: %s is not removed: %s.\nWith --force it is, if the cluster "
+                "agrees.\n",
+                change->label, room);
+        return EXIT_CODE_FAILED;
+    }
+    Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    request.id = change->member->id;
+    enum exit_code code = carry_out(change, &rpc_member_remove, &request.base, "removed");
+    if (code == EXIT_CODE_OK && why.size > 0 && !change->session->json)
+        printf("But %s\n", room);
+    return code;
+}
+
+/* --- rank -------------------------------------------------------------------------------------*/
+
+static const struct rpc_method rpc_rank = {
+    "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member rank"};
+
+static enum exit_code rank(struct change *change)
+{
+    const char *text = change->options->arguments_count == 3 ? change->options->arguments[2] : "";
+    int64_t number;
+    if (!number_parse(text, &number) || number < 0 || number > UINT8_MAX)
+        return usage_error(change->options, "rank needs a member and a number from 0 to 255");
+    Synod__ChangeRequest request = SYNOD__CHANGE_REQUEST__INIT;
+    request.member = change->member->id;
+    request.rank = (uint32_t)number;
+    enum exit_code code = session_call(change->session, &rpc_rank, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (change->session->json) {
+        struct json json = json_of(stdout);
+        json_object_begin(&json, NULL);
+        json_id(&json, "id", change->member->id);
+        json_u64(&json, "rank", request.rank);
+        json_object_end(&json);
+        json_line(&json);
+        return EXIT_CODE_OK;
+    }
+    printf("%s has rank %" PRIu32 "%s\n", change->label, request.rank,
+           request.rank == 0 ? ": it is a witness, and leads only if nobody else can" : "");
+    return EXIT_CODE_OK;
+}
+
+/* --- All --------------------------------------------------------------------------------------*/
+
+static const struct verb {
+    const char *name;
+    bool addressed; /* needs --peer-urls */
+    enum exit_code (*run)(struct change *change);
+} verbs[] = {
+    {"add", true, add},       {"promote", false, promote}, {"remove", false, remove_member},
+    {"update", true, update}, {"rank", false, rank},
+};
+
+static bool urls_good(const struct options *options, const char *flag)
+{
+    size_t count;
+    const char *const *urls = options_list(options, flag, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct net_address address;
+        char room[400];
+        struct text error = text_of(room, sizeof room);
+        if (!address_parse(urls[i], &address, &error)) {
+            options_complain(options->spec, "--%s: %s", flag, room);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Who is meant must be there, and who is added must not. */
+static enum exit_code find_member(struct change *change, bool adds)
+{
+    struct text label = text_of(change->label, sizeof change->label);
+    change->member = membership_find(&change->before, change->who);
+    if (adds == (change->member == NULL)) {
+        if (!adds)
+            member_label(change->member, &label);
+        return EXIT_CODE_OK;
+    }
+    if (adds)
+        fprintf(stderr, "synod member: there is a member %s already\n", change->who);
+    else
+        fprintf(stderr,
+                "synod member: there is no member %s; before it has started it only has an "
+                "id: synod member list\n",
+                change->who);
+    return adds ? EXIT_CODE_FAILED : EXIT_CODE_NOTHING;
+}
+
+static enum exit_code run(const struct verb *verb, struct change *change)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    struct session *session = change->session;
+    request.linearizable = true;
+    enum exit_code code = session_call(session, &rpc_member_list, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    /* Kept over the next call, which would free it. */
+    const Etcdserverpb__MemberListResponse *response = session_response(session);
+    ProtobufCMessage *kept = session_take_response(session);
+    change->before = (struct membership){response->members, response->n_members};
+    code = find_member(change, verb->run == add);
+    if (code == EXIT_CODE_OK)
+        code = verb->run(change);
+    protobuf_c_message_free_unpacked(kept, NULL);
+    return code;
+}
+
+enum exit_code member_change(struct session *session, const struct options *options)
+{
+    const struct verb *verb = NULL;
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+        if (strcmp(options->arguments[0], verbs[i].name) == 0)
+            verb = &verbs[i];
+    }
+    if (verb == NULL)
+        return usage_error(options, "there is no \"member %s\"", options->arguments[0]);
+    struct change change = {.session = session, .options = options};
+    change.peer_urls = (char *const *)options_list(options, "peer-urls", &change.peer_urls_count);
+    if (options->arguments_count < 2)
+        return usage_error(options, "%s needs a member's name%s", verb->name,
+                           verb->run == add ? "" : " or id");
+    int most = verb->run == rank ? 3 : 2;
+    if (options->arguments_count > most)
+        return usage_error(options, "%s takes one member, and \"%s\" is too many", verb->name,
+                           options->arguments[most]);
+    change.who = options->arguments[1];
+    if (change.who[0] == '\0' || (verb->run == add && strpbrk(change.who, "=,") != NULL))
+        return usage_error(options, "\"%s\" cannot be a member's name", change.who);
+    if (verb->addressed && change.peer_urls_count == 0)
+        return usage_error(options, "%s needs --peer-urls", verb->name);
+    if (!urls_good(options, "peer-urls") || !urls_good(options, "client-urls"))
+        return EXIT_CODE_USAGE;
+    return run(verb, &change);
+}

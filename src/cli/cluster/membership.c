@@ -1,0 +1,299 @@
+/* Quorums are majorities of those that vote. What others have said, names and addresses, is quoted
+ * before it is offered to a shell. */
+#include "cli/cluster/cluster.h"
+
+#include "quorum/quorum.h"
+
+#include <stdlib.h>
+
+const Etcdserverpb__Member *membership_find(const struct membership *list, const char *text)
+{
+    int64_t id;
+    for (size_t i = 0; i < list->count; i++) {
+        if (text[0] != '\0' && strcmp(list->members[i]->name, text) == 0)
+            return list->members[i];
+    }
+    if (!lease_parse(text, &id)) /* both kinds of id are written alike */
+        return NULL;
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->members[i]->id == (uint64_t)id)
+            return list->members[i];
+    }
+    return NULL;
+}
+
+int32_t member_rank(const Etcdserverpb__Member *member)
+{
+    return member->synod_rank + RANK_USUAL;
+}
+
+void member_label(const Etcdserverpb__Member *member, struct text *out)
+{
+    if (member->name[0] != '\0')
+        text_add(out, member->name);
+    else
+        text_hex(out, member->id);
+}
+
+static void json_urls(struct json *json, const char *name, char *const *urls, size_t count)
+{
+    json_array_begin(json, name);
+    for (size_t i = 0; i < count; i++)
+        json_text(json, NULL, urls[i]);
+    json_array_end(json);
+}
+
+void json_members(struct json *json, const char *key, const struct membership *list,
+                  const char *const *states)
+{
+    json_array_begin(json, key);
+    for (size_t i = 0; i < list->count; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+        json_object_begin(json, NULL);
+        json_text(json, "name", member->name);
+        json_id(json, "id", member->id);
+        json_bool(json, "is_learner", member->islearner);
+        json_i64(json, "rank", member_rank(member));
+        json_bool(json, "started", member->name[0] != '\0');
+        if (states != NULL)
+            json_text(json, "state", states[i]);
+        json_urls(json, "peer_urls", member->peerurls, member->n_peerurls);
+        json_urls(json, "client_urls", member->clienturls, member->n_clienturls);
+        json_object_end(json);
+    }
+    json_array_end(json);
+}
+
+/* --- Quorums ----------------------------------------------------------------------------------*/
+
+static uint32_t count_voters(const struct membership *list)
+{
+    uint32_t voters = 0;
+    for (size_t i = 0; i < list->count; i++)
+        voters += !list->members[i]->islearner;
+    return voters;
+}
+
+uint32_t membership_spare(const struct membership *list)
+{
+    uint32_t voters = count_voters(list);
+    return voters == 0 ? 0 : (voters - 1) / 2;
+}
+
+static void add_count(struct text *out, uint32_t count, const char *noun)
+{
+    text_u64(out, count);
+    text_add(out, " ");
+    text_add(out, noun);
+    text_add(out, count == 1 ? "" : "s");
+}
+
+void membership_describe(const struct membership *list, struct text *out)
+{
+    uint32_t voters = count_voters(list);
+    uint32_t learners = (uint32_t)list->count - voters;
+    uint32_t spare = membership_spare(list);
+    bool waits = false;
+    for (size_t i = 0; i < list->count; i++)
+        waits |= !list->members[i]->islearner && list->members[i]->name[0] == '\0';
+    add_count(out, voters, "member");
+    text_add(out, waits ? ": when all have started, " : ": ");
+    if (spare > 0) {
+        text_add(out, "any ");
+        text_u64(out, spare);
+    } else {
+        text_add(out, "none");
+    }
+    text_add(out, " may fail");
+    if (learners > 0) {
+        text_add(out, "; ");
+        add_count(out, learners, "learner");
+        text_add(out, learners == 1 ? " has no vote" : " have no vote");
+    }
+}
+
+bool membership_can_lose(const struct membership *list, const Etcdserverpb__Member *member,
+                         const bool *up, struct text *ret_why)
+{
+    uint32_t left = count_voters(list) - 1;
+    uint32_t needed = left / 2 + 1;
+    uint32_t there = 0;
+    if (member->islearner)
+        return true;
+    for (size_t i = 0; i < list->count; i++)
+        there += list->members[i] != member && !list->members[i]->islearner && up[i];
+    if (left == 0)
+        text_add(ret_why, "no other member has a vote");
+    if (there == left)
+        return left > 0;
+    text_add(ret_why, "of the ");
+    add_count(ret_why, left, "member");
+    text_add(ret_why, there < needed ? " that would be left, " : " that are left, ");
+    text_u64(ret_why, needed);
+    text_add(ret_why, " must be up, and these are not:");
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->members[i] == member || list->members[i]->islearner || up[i])
+            continue;
+        text_add(ret_why, " ");
+        member_label(list->members[i], ret_why);
+    }
+    text_add(ret_why, there == needed ? "; no other may fail" : "");
+    return there >= needed;
+}
+
+/* --- How a new member is started --------------------------------------------------------------*/
+
+/* The parts of "scheme://host:port". */
+struct url {
+    int scheme_size; /* with "://" */
+    const char *host;
+    int host_size;
+    const char *port;
+};
+
+static struct url split(const char *text)
+{
+    const char *scheme_end = strstr(text, "://");
+    const char *host = scheme_end == NULL ? text : scheme_end + 3;
+    const char *colon = strrchr(host, ':');
+    const char *host_end = colon == NULL ? host + strlen(host) : colon;
+    return (struct url){.scheme_size = (int)(host - text),
+                        .host = host,
+                        .host_size = (int)(host_end - host),
+                        .port = colon == NULL ? "" : colon + 1};
+}
+
+/* Others reach a member by name, but it listens on addresses. */
+static void print_listen_url(FILE *out, const char *text)
+{
+    struct url url = split(text);
+    size_t size = (size_t)url.host_size;
+    bool address = url.host[0] == '[' || strspn(url.host, "0123456789.") == size ||
+                   (size == strlen("localhost") && memcmp(url.host, "localhost", size) == 0);
+    fprintf(out, "%.*s%.*s:%s", url.scheme_size, text, address ? url.host_size : 7,
+            address ? url.host : "0.0.0.0", url.port);
+}
+
+static void print_client_url(FILE *out, const char *peer_url)
+{
+    struct url url = split(peer_url);
+    fprintf(out, "%.*s%.*s:%ld", url.scheme_size, peer_url, url.host_size, url.host,
+            strtol(url.port, NULL, 10) - 1);
+}
+
+static char *join(const char *const *urls, size_t count, void (*print)(FILE *out, const char *url))
+{
+    char *joined = NULL;
+    size_t size;
+    FILE *out = open_memstream(&joined, &size);
+    ensure(out != NULL);
+    for (size_t i = 0; i < count; i++) {
+        fputs(i > 0 ? "," : "", out);
+        print(out, urls[i]);
+    }
+    fclose(out);
+    return joined;
+}
+
+static void print_url(FILE *out, const char *url)
+{
+    fputs(url, out);
+}
+
+/* NAME=URL,... of all members; names are only labels here, so an id does where there is none. */
+static char *initial_cluster(const struct membership *list, const Etcdserverpb__Member *added,
+                             const char *name)
+{
+    char *joined = NULL;
+    size_t size;
+    FILE *out = open_memstream(&joined, &size);
+    ensure(out != NULL);
+    const char *comma = "";
+    for (size_t i = 0; i < list->count; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+        for (size_t u = 0; u < member->n_peerurls; u++) {
+            fputs(comma, out);
+            comma = ",";
+            if (member->id == added->id)
+                fputs(name, out);
+            else if (member->name[0] != '\0')
+                fputs(member->name, out);
+            else
+                fprintf(out, "%" PRIx64, member->id);
+            fprintf(out, "=%s", member->peerurls[u]);
+        }
+    }
+    fclose(out);
+    return joined;
+}
+
+void serve_command_make(struct serve_command *command, const struct membership *list,
+                        const Etcdserverpb__Member *added, const char *name,
+                        const char *const *client_urls, size_t client_urls_count)
+{
+    const char *const *peers = (const char *const *)added->peerurls;
+    size_t peers_count = added->n_peerurls;
+    char *made = client_urls_count > 0 ? NULL : join(peers, peers_count > 0, print_client_url);
+    const char *const *clients = made == NULL ? client_urls : (const char *const *)&made;
+    size_t clients_count = made == NULL ? client_urls_count : 1;
+    *command = (struct serve_command){
+        .names = {"name", "listen-client-urls", "advertise-client-urls", "listen-peer-urls",
+                  "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-state"},
+        .values = {strdup(name), join(clients, clients_count, print_listen_url),
+                   join(clients, clients_count, print_url),
+                   join(peers, peers_count, print_listen_url), join(peers, peers_count, print_url),
+                   initial_cluster(list, added, name), strdup("existing")},
+    };
+    free(made);
+}
+
+void serve_command_release(struct serve_command *command)
+{
+    for (size_t i = 0; i < SERVE_FLAGS; i++)
+        free(command->values[i]);
+}
+
+static void print_word(FILE *out, const char *word)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+                                "-_.,:/=@%+[]";
+    if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
+        fputs(word, out);
+        return;
+    }
+    fputc('\'', out);
+    for (; *word != '\0'; word++) {
+        if (*word == '\'')
+            fputs("'\\''", out);
+        else
+            fputc(*word, out);
+    }
+    fputc('\'', out);
+}
+
+void serve_command_print(const struct serve_command *command, FILE *out)
+{
+    fputs("  synod serve", out);
+    for (size_t i = 0; i < SERVE_FLAGS; i++) {
+        fprintf(out, "%s--%s ", i == 0 ? " " : " \\\n      ", command->names[i]);
+        print_word(out, command->values[i]);
+    }
+    fputc('\n', out);
+}
+
+struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *ret_count)
+{
+    char error[400];
+    size_t count = 0;
+    struct grpc_endpoint *endpoints = calloc(list->count + 1, sizeof *endpoints);
+    if (endpoints == NULL)
+        panic("out of memory");
+    for (size_t i = 0; i < list->count; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+        if (member->n_clienturls > 0 && grpc_endpoint_parse(member->clienturls[0], false,
+                                                            &endpoints[count], error, sizeof error))
+            count++;
+    }
+    *ret_count = count;
+    return endpoints;
+}

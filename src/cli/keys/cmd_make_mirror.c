@@ -1,0 +1,200 @@
+/* synod make-mirror: copies keys to another cluster as they are at one revision, then every later
+ * change.
+ *
+ * Invariant: one transaction is under way at a time, and one whose outcome is unknown ends the
+ * mirror. If it were sent again, the first one might still be applied later, on top of newer
+ * changes. */
+#include "cli/keys/keys.h"
+
+#define TXN_OPS_MAX 128                     /* what members take unless told otherwise, */
+#define TXN_BYTES_MAX ((size_t)1024 * 1024) /* and well within it */
+
+static const struct option flags[] = {
+    {"prefix", OPTION_STRING, .group = "Mirror", .hint = "KEY",
+     .help = "only keys that begin with this"},
+    {"dest-prefix", OPTION_STRING, .hint = "KEY",
+     .help = "at the destination they begin with this instead"},
+    {"no-dest-prefix", OPTION_BOOL, .help = "or with nothing instead"},
+    {"rev", OPTION_NUMBER, .maximum = INT64_MAX, .hint = "REVISION",
+     .help = "copy nothing first: go on with the changes from this revision"},
+    {"dest-cacert", OPTION_STRING, .group = "The destination", .hint = "FILE",
+     .help = "as --cacert"},
+    {"dest-cert", OPTION_STRING, .hint = "FILE", .help = "as --cert"},
+    {"dest-key", OPTION_STRING, .hint = "FILE", .help = "as --key"},
+    {"dest-user", OPTION_STRING, .env = "SYNOD_DEST_USER", .hint = "NAME[:PASSWORD]",
+     .help = "as --user"},
+    {"dest-password", OPTION_STRING, .env = "SYNOD_DEST_PASSWORD", .hint = "TEXT",
+     .help = "as --password"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "make-mirror",
+    .summary = "copy keys to another cluster, and then every change of them",
+    .arguments = "DESTINATION[,...]",
+    .description = "The source is --endpoints; either side may be an etcd. Changes arrive in "
+                   "order, those of one\n"
+                   "revision together (up to 128 keys or 1 MiB). Revisions, leases and users are "
+                   "not copied, and\n"
+                   "keys that only the destination has stay. Runs until Ctrl-C, or until a write "
+                   "fails; then it\n"
+                   "prints the --rev with which to go on.\n" SESSION_EXIT_HELP,
+    .examples = "  synod make-mirror 10.1.0.1:2379,10.1.0.2:2379,10.1.0.3:2379\n"
+                "  synod make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix dublin/config/\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .tables = {flags, session_flags},
+};
+
+struct mirror {
+    struct session *source;
+    struct session destination;
+    struct range range;
+    const char *prefix;     /* of the keys at the source, */
+    const char *prefix_new; /* and what takes its place */
+    enum exit_code code;    /* of the first call that failed; nothing is written after it */
+    uint64_t written;       /* puts and deletions */
+    struct arena arena;     /* holds the transaction that is being gathered: */
+    Etcdserverpb__RequestOp *operations[TXN_OPS_MAX];
+    size_t count;
+    size_t bytes;
+};
+
+/* --- Writing ----------------------------------------------------------------------------------*/
+
+static void mirror_commit(struct mirror *mirror)
+{
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    txn.success = mirror->operations;
+    txn.n_success = mirror->count;
+    if (mirror->code == EXIT_CODE_OK && mirror->count > 0)
+        mirror->code = session_call(&mirror->destination, &rpc_txn, &txn.base);
+    if (mirror->code == EXIT_CODE_OK)
+        mirror->written += mirror->count;
+    mirror->count = 0;
+    mirror->bytes = 0;
+    arena_reset(&mirror->arena);
+}
+
+static void mirror_add(struct mirror *mirror, const Mvccpb__KeyValue *pair, bool deleted)
+{
+    struct arena *arena = &mirror->arena;
+    size_t cut = strlen(mirror->prefix);
+    size_t added = strlen(mirror->prefix_new);
+    if (pair->key.len < cut || pair->key.len - cut + added == 0)
+        return; /* there is no empty key */
+    ProtobufCBinaryData key = {.len = pair->key.len - cut + added};
+    if (mirror->count == TXN_OPS_MAX || mirror->bytes + key.len + pair->value.len > TXN_BYTES_MAX)
+        mirror_commit(mirror);
+    key.data = arena_alloc(arena, key.len);
+    memcpy(key.data, mirror->prefix_new, added);
+    memcpy(key.data + added, pair->key.data + cut, key.len - added);
+    Etcdserverpb__RequestOp *operation = arena_alloc(arena, sizeof *operation);
+    etcdserverpb__request_op__init(operation);
+    if (deleted) {
+        operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        operation->request_delete_range =
+            arena_alloc(arena, sizeof(Etcdserverpb__DeleteRangeRequest));
+        etcdserverpb__delete_range_request__init(operation->request_delete_range);
+        operation->request_delete_range->key = key;
+    } else {
+        operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        operation->request_put = arena_alloc(arena, sizeof(Etcdserverpb__PutRequest));
+        etcdserverpb__put_request__init(operation->request_put);
+        operation->request_put->key = key;
+        operation->request_put->value = copying_keep(arena, bytes_pb(pair->value));
+    }
+    mirror->operations[mirror->count++] = operation;
+    mirror->bytes += key.len + pair->value.len;
+}
+
+/* --- Reading ----------------------------------------------------------------------------------*/
+
+/* Copies all keys, page by page; returns the revision at which they were read. */
+static int64_t mirror_copy(struct mirror *mirror)
+{
+    struct pages pages = pages_of(mirror->source, &mirror->range, 0, &mirror->code);
+    for (const Mvccpb__KeyValue *pair; (pair = pages_next(&pages)) != NULL;)
+        mirror_add(mirror, pair, false);
+    mirror_commit(mirror);
+    pages_release(&pages);
+    return pages.request.revision;
+}
+
+static bool on_events(void *owner, const struct synod_pair *events, size_t count)
+{
+    struct mirror *mirror = owner;
+    for (size_t i = 0; i < count; i++) {
+        Mvccpb__KeyValue kv = kv_of(&events[i]);
+        mirror_add(mirror, &kv, events[i].deleted);
+    }
+    mirror_commit(mirror);
+    return mirror->code == EXIT_CODE_OK;
+}
+
+/* --- The command ------------------------------------------------------------------------------*/
+
+static void mirror_report(const struct mirror *mirror, const char *what_next, int64_t revision)
+{
+    if (mirror->source->json) {
+        struct json json = json_of(stdout);
+        json_object_begin(&json, NULL);
+        json_u64(&json, "written", mirror->written);
+        json_i64(&json, "next_revision", revision);
+        json_object_end(&json);
+        json_line(&json);
+    } else {
+        printf("%" PRIu64 " keys written; %s %" PRId64 "\n", mirror->written, what_next, revision);
+    }
+    fflush(stdout);
+}
+
+/* Within one cluster, a mirror that writes where it reads would copy its own copies for ever. */
+static enum exit_code mirror_check(struct mirror *mirror, const struct options *options)
+{
+    bool same;
+    enum exit_code code = copying_same_cluster(mirror->source, &mirror->destination, &same);
+    size_t shorter = strnlen(mirror->prefix, strlen(mirror->prefix_new));
+    if (same && memcmp(mirror->prefix, mirror->prefix_new, shorter) == 0)
+        return usage_error(options, "source and destination have the same cluster id: --prefix and "
+                                    "--dest-prefix must not overlap");
+    return code;
+}
+
+static enum exit_code mirror_run(struct mirror *mirror, const struct options *options)
+{
+    struct synod_watch_options from = {.revision = options_number(options, "rev")};
+    mirror->code = mirror_check(mirror, options);
+    if (from.revision == 0)
+        from.revision = mirror_copy(mirror) + 1;
+    if (mirror->code != EXIT_CODE_OK)
+        return mirror->code;
+    mirror_report(mirror, "following the changes from revision", from.revision);
+    enum exit_code code = watcher_run(mirror->source, &mirror->range, &from, on_events, mirror);
+    mirror_report(mirror, "to go on: --rev", from.revision);
+    return code != EXIT_CODE_OK ? code : mirror->code;
+}
+
+static enum exit_code make_mirror(struct session *source, const struct options *options)
+{
+    struct mirror mirror = {.source = source, .prefix = options_string(options, "prefix")};
+    bool replaced = options_given(options, "dest-prefix");
+    bool dropped = options_bool(options, "no-dest-prefix");
+    if (replaced && dropped)
+        return usage_error(options, "use --dest-prefix or --no-dest-prefix, not both");
+    mirror.prefix_new =
+        replaced || dropped ? options_string(options, "dest-prefix") : mirror.prefix;
+    enum exit_code code = range_of_prefix(options, mirror.prefix, &mirror.range);
+    if (code == EXIT_CODE_OK)
+        code = copying_open(&mirror.destination, options, "dest", "make-mirror: the destination");
+    if (code != EXIT_CODE_OK)
+        return code;
+    copying_any_size(source);
+    arena_init(&mirror.arena, cli_mem());
+    code = mirror_run(&mirror, options);
+    arena_release(&mirror.arena);
+    session_release(&mirror.destination);
+    return code;
+}
+
+const struct subcommand cmd_make_mirror = {&spec, .in_session = make_mirror};

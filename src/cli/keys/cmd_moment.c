@@ -1,0 +1,165 @@
+/* synod moment, and the flags of other commands that ask the same service. */
+#include "cli/keys/keys.h"
+
+#include <ctype.h>
+#include <synod_clock.pb-c.h>
+#include <time.h>
+
+const struct rpc_method rpc_moment = {"/synod.v1.Clock/Moment",
+                                      &synod__v1__moment_response__descriptor, NULL};
+static const struct rpc_method rpc_as_of = {"/synod.v1.Clock/AsOf",
+                                            &synod__v1__moment_response__descriptor, NULL};
+
+const struct option as_of_flags[] = {
+    {"as-of", OPTION_STRING, .group = "The past", .hint = "TIME",
+     .help = "as it was then: 2026-12-24T18:00:00.5Z (or +01:00; without a zone, local time), "
+             "@SECONDS since 1970, or how long ago: 10m"},
+    {.name = NULL},
+};
+
+const struct option commit_wait_flags[] = {
+    {"commit-wait", OPTION_BOOL, .group = "Order by clocks",
+     .help = "return only when the revision's moment is over on every clock, so that whatever "
+             "follows has a later time"},
+    {.name = NULL},
+};
+
+/* Passes a fraction of a second, if there is one; its milliseconds. */
+static int64_t read_fraction(const char **text)
+{
+    int64_t ms = 0;
+    if (**text != '.' && **text != ',')
+        return 0;
+    for (int64_t unit = 100; isdigit((unsigned char)*++*text); unit /= 10)
+        ms += unit * (**text - '0');
+    return ms;
+}
+
+static bool parse_date(const char *text, int64_t *ret_ms)
+{
+    struct tm parts = {.tm_isdst = -1};
+    const char *format = text[0] == '@' ? "@%s" : strchr(text, 'T') != NULL ? "%FT%T" : "%F %T";
+    const char *rest = strlen(text) < 40 ? strptime(text, format, &parts) : NULL;
+    if (rest == NULL || parts.tm_year > 9999 - 1900)
+        return false;
+    int64_t ms = read_fraction(&rest);
+    int day = parts.tm_mday;
+    struct tm zone = {0};
+    bool local = *rest == '\0' || text[0] == '@';
+    if (!local)
+        rest = strptime(rest, "%z", &zone);
+    *ret_ms = (local ? mktime(&parts) : timegm(&parts) - zone.tm_gmtoff) * 1000 + ms;
+    return rest != NULL && *rest == '\0' && parts.tm_mday == day; /* no 30th of February */
+}
+
+static bool parse_time(const char *text, int64_t *ret_ms)
+{
+    struct timespec now;
+    int64_t ago_ns;
+    if (!duration_parse(text + (text[0] == '-'), &ago_ns))
+        return parse_date(text, ret_ms);
+    clock_gettime(CLOCK_REALTIME, &now);
+    *ret_ms = now.tv_sec * 1000 + now.tv_nsec / 1000000 - ago_ns / 1000000;
+    return true;
+}
+
+enum exit_code revision_as_of(struct session *session, const struct options *options,
+                              int64_t *ret_revision)
+{
+    Synod__V1__AsOfRequest request = SYNOD__V1__AS_OF_REQUEST__INIT;
+    const char *text = options_string(options, "as-of");
+    if (!parse_time(text, &request.time_ms))
+        return usage_error(
+            options,
+            "--as-of takes a time like 2026-12-24T18:00:00Z, @1798135200 or 10m (ago), not \"%s\"",
+            text);
+    enum exit_code code = session_call(session, &rpc_as_of, &request.base);
+    const Synod__V1__MomentResponse *response = session_response(session);
+    if (code == EXIT_CODE_OK)
+        *ret_revision = response->revision;
+    return code;
+}
+
+static enum exit_code ask_moment(struct session *session, int64_t revision, bool wait)
+{
+    Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
+    request.revision = revision;
+    request.wait = wait;
+    return session_call(session, &rpc_moment, &request.base);
+}
+
+enum exit_code write_and_wait(struct session *session, const struct options *options,
+                              const struct rpc_method *method, const ProtobufCMessage *request)
+{
+    enum exit_code code = session_call(session, method, request);
+    if (code != EXIT_CODE_OK || !options_bool(options, "commit-wait"))
+        return code;
+    void *written = session_take_response(session);
+    const Etcdserverpb__ResponseHeader *header =
+        *(void **)((char *)written + method->response->fields[0].offset);
+    code = ask_moment(session, header != NULL ? header->revision : 0, true);
+    if (code != EXIT_CODE_OK)
+        fprintf(stderr,
+                "synod %s: the write is made, only the wait failed; to wait again: synod moment "
+                "--commit-wait\n",
+                session->command);
+    protobuf_c_message_free_unpacked(session_take_response(session), NULL);
+    session->rpc.response = written;
+    return code;
+}
+
+static const struct options_spec spec = {
+    .command = "moment",
+    .summary = "when a revision was made, or which one a time has",
+    .arguments = "[REVISION]",
+    .description =
+        "Prints a revision (without one, the current), its moment in UTC, and how far the true\n"
+        "time may have been from that.\n" SESSION_EXIT_HELP,
+    .examples = "  synod moment 42\n"
+                "  synod moment --as-of 1h                   the revision of an hour ago\n",
+    .arguments_max = 1,
+    .tables = {as_of_flags, commit_wait_flags, session_flags},
+};
+
+static void print_moment(const struct session *session)
+{
+    const Synod__V1__MomentResponse *response = session_response(session);
+    time_t seconds = response->moment_ms / 1000;
+    struct tm parts;
+    char date[64];
+    if (session->json) {
+        struct json json = json_of(stdout);
+        json_object_begin(&json, NULL);
+        json_i64(&json, "revision", response->revision);
+        json_i64(&json, "moment_ms", response->moment_ms);
+        json_i64(&json, "uncertainty_ms", response->uncertainty_ms);
+        json_object_end(&json);
+        json_line(&json);
+        return;
+    }
+    printf("revision %" PRId64, response->revision);
+    if (seconds > 0 && gmtime_r(&seconds, &parts) != NULL &&
+        strftime(date, sizeof date, "%FT%T", &parts) > 0)
+        printf(" at %s.%03dZ", date, (int)(response->moment_ms % 1000));
+    if (response->uncertainty_ms > 0)
+        printf(" +/- %" PRId64 " ms", response->uncertainty_ms);
+    putchar('\n');
+}
+
+static enum exit_code moment(struct session *session, const struct options *options)
+{
+    bool as_of = options_given(options, "as-of");
+    bool wait = options_bool(options, "commit-wait");
+    int64_t revision = 0;
+    if (options->arguments_count == 1 &&
+        (as_of || !number_parse(options->arguments[0], &revision) || revision < 1))
+        return usage_error(options, "give either a revision, from 1 on, or --as-of TIME");
+    enum exit_code code = as_of ? revision_as_of(session, options, &revision) : EXIT_CODE_OK;
+    if (code == EXIT_CODE_OK && (wait || !as_of))
+        code = ask_moment(session, revision, wait);
+    if (code == EXIT_CODE_OK)
+        print_moment(session);
+    return code;
+}
+
+const struct subcommand cmd_moment = {&spec, .in_session = moment};

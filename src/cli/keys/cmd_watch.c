@@ -1,0 +1,145 @@
+/* synod watch: prints changes as they happen, until Ctrl-C. */
+#include "cli/keys/keys.h"
+
+static const struct option flags[] = {
+    {"rev", OPTION_NUMBER, .group = "Watching", .maximum = INT64_MAX, .hint = "REVISION",
+     .help = "begin with this revision, out of the history; without it, with what comes next"},
+    {"prev", OPTION_BOOL, .help = "also print what was there before"},
+    {"no-put", OPTION_BOOL, .help = "only deletions"},
+    {"no-delete", OPTION_BOOL, .help = "only puts"},
+    {"count", OPTION_NUMBER, .maximum = INT64_MAX, .help = "end after this many events"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "watch",
+    .summary = "print changes as they happen",
+    .arguments = "KEY [RANGE_END]",
+    .description =
+        "One line for each event: revision, put or delete, key, value. --json prints one object a\n"
+        "line. Goes on over failures of members. Ends with Ctrl-C, exit code 0.\n"
+        "Exit codes: 0 ended, 1 refused or cancelled by the server, 2 usage, 4 no member "
+        "reachable.\n",
+    .examples = "  synod watch config\n"
+                "  synod watch service/ --prefix --prev\n"
+                "  synod watch '' --prefix --rev 1            the whole history, then what comes\n"
+                "  synod watch job --count 1 && ./run-job\n",
+    .arguments_min = 1,
+    .arguments_max = 2,
+    .tables = {range_flags, flags, session_flags},
+};
+
+Mvccpb__KeyValue kv_of(const struct synod_pair *pair)
+{
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    kv.key = to_wire(pair->key);
+    kv.value = to_wire(pair->value);
+    kv.create_revision = pair->create_revision;
+    kv.mod_revision = pair->mod_revision;
+    kv.version = pair->version;
+    kv.lease = pair->lease;
+    return kv;
+}
+
+struct watcher {
+    int64_t *next;
+    watcher_events_fn on_events;
+    void *owner;
+};
+
+static bool hand_on(void *owner, const struct synod_reply *reply)
+{
+    struct watcher *watcher = owner;
+    if (reply->status == SYNOD_PENDING)
+        return watcher->on_events(watcher->owner, NULL, 0);
+    for (size_t first = 0, end = 1; first < reply->count; first = end++) {
+        int64_t revision = reply->pairs[first].mod_revision;
+        while (end < reply->count && reply->pairs[end].mod_revision == revision)
+            end++;
+        if (!watcher->on_events(watcher->owner, reply->pairs + first, end - first))
+            return false;
+        *watcher->next = revision + 1;
+    }
+    *watcher->next = reply->revision + 1;
+    return true;
+}
+
+enum exit_code watcher_run(struct session *session, const struct range *range,
+                           struct synod_watch_options *options, watcher_events_fn on_events,
+                           void *owner)
+{
+    struct watcher watcher = {&options->revision, on_events, owner};
+    struct synod_keys keys = {.key = from_wire(range->key), .end = from_wire(range->end)};
+    return session_follow(session, synod_watch(session->synod, keys, options), false, hand_on,
+                          &watcher);
+}
+
+struct printer {
+    bool json;
+    int64_t count; /* events still to print; 0: no end */
+};
+
+static void print_event_json(const struct synod_pair *event)
+{
+    struct json json = json_of(stdout);
+    json_object_begin(&json, NULL);
+    json_text(&json, "type", event->deleted ? "delete" : "put");
+    Mvccpb__KeyValue kv = kv_of(event);
+    json_key_value(&json, "kv", &kv, !event->deleted);
+    if (event->before != NULL) {
+        kv = kv_of(event->before);
+        json_key_value(&json, "prev_kv", &kv, true);
+    }
+    json_object_end(&json);
+    json_line(&json);
+}
+
+static void print_event(const struct synod_pair *event)
+{
+    bool deleted = event->deleted;
+    bool terminal = terminal_stdout();
+    const char *tab = terminal ? "  " : "\t";
+    printf(terminal ? "%8" PRId64 "%s%-6s%s" : "%" PRId64 "%s%s%s", event->mod_revision, tab,
+           deleted ? "delete" : "put", tab);
+    print_escaped(stdout, bytes_synod(event->key));
+    if (!deleted) {
+        fputs(tab, stdout);
+        print_escaped(stdout, bytes_synod(event->value));
+    }
+    if (event->before != NULL) {
+        printf("%s(was ", tab);
+        print_escaped(stdout, bytes_synod(event->before->value));
+        putchar(')');
+    }
+    putchar('\n');
+}
+
+static bool print_events(void *owner, const struct synod_pair *events, size_t count)
+{
+    struct printer *printer = owner;
+    for (size_t i = 0; i < count; i++) {
+        if (printer->json)
+            print_event_json(&events[i]);
+        else
+            print_event(&events[i]);
+        if (printer->count > 0 && --printer->count == 0)
+            return false;
+    }
+    return fflush(stdout) == 0; /* or whoever read our output is gone */
+}
+
+static enum exit_code watch(struct session *session, const struct options *options)
+{
+    struct printer printer = {session->json, options_number(options, "count")};
+    struct range range;
+    enum exit_code code = range_read(options, &range);
+    if (code != EXIT_CODE_OK)
+        return code;
+    struct synod_watch_options wanted = {.revision = options_number(options, "rev"),
+                                         .before = options_bool(options, "prev"),
+                                         .no_puts = options_bool(options, "no-put"),
+                                         .no_deletions = options_bool(options, "no-delete")};
+    return watcher_run(session, &range, &wanted, print_events, &printer);
+}
+
+const struct subcommand cmd_watch = {&spec, .in_session = watch};

@@ -1,0 +1,116 @@
+/* See copying.h. */
+#include "cli/keys/keys.h"
+
+#include "client/task.h"
+
+/* etcd counts all that remains for each page, so they should be few; but an answer has a limit.
+ * Pages begin small, also after a failure, and grow while they are below PAGE_BYTES. */
+#define PAGE_KEYS_MIN 16
+#define PAGE_KEYS_MAX 16384
+#define PAGE_BYTES ((size_t)4 * 1024 * 1024)
+
+enum exit_code copying_open(struct session *session, const struct options *options,
+                            const char *side, const char *name)
+{
+    static const char *const flags[] = {"cacert", "cert", "key", "user", "password"};
+    const struct options_spec plain = {.command = options->spec->command,
+                                       .tables = {session_flags}};
+    struct options theirs;
+    char error[256];
+    options_init(&theirs, &plain);
+    bool good =
+        options_set(&theirs, "endpoints", options->arguments[0], error, sizeof error) &&
+        options_set(&theirs, "timeout", options_text(options, "timeout"), error, sizeof error);
+    for (size_t i = 0; good && i < sizeof flags / sizeof flags[0]; i++) {
+        char flag[32];
+        snprintf(flag, sizeof flag, "%s-%s", side, flags[i]);
+        good = options_set(&theirs, flags[i], options_string(options, flag), error, sizeof error);
+    }
+    enum exit_code code = good ? session_open(session, &theirs) : usage_error(options, "%s", error);
+    session->command = name;
+    options_release(&theirs);
+    return code;
+}
+
+enum exit_code copying_same_cluster(struct session *a, struct session *b, bool *ret_same)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    struct session *sides[] = {a, b};
+    uint64_t ids[2];
+    *ret_same = false;
+    for (size_t i = 0; i < 2; i++) {
+        enum exit_code code = session_call(sides[i], &rpc_member_list, &request.base);
+        if (code != EXIT_CODE_OK)
+            return code;
+        const Etcdserverpb__MemberListResponse *list = session_response(sides[i]);
+        ids[i] = list->header != NULL ? list->header->cluster_id : i;
+    }
+    *ret_same = ids[0] == ids[1];
+    return EXIT_CODE_OK;
+}
+
+void copying_any_size(struct session *session)
+{
+    session->synod->grpc.any_size = true;
+}
+
+ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes)
+{
+    return pb_bytes(arena_copy(arena, bytes));
+}
+
+struct pages pages_of(struct session *session, const struct range *range, int64_t revision,
+                      enum exit_code *code)
+{
+    struct pages pages = {.session = session, .request = ETCDSERVERPB__RANGE_REQUEST__INIT};
+    pages.code = code;
+    pages.request.key = range->key;
+    pages.request.range_end = range->end;
+    pages.request.revision = revision;
+    pages.request.limit = PAGE_KEYS_MIN;
+    return pages;
+}
+
+void pages_release(struct pages *pages)
+{
+    if (pages->page != NULL)
+        etcdserverpb__range_response__free_unpacked(pages->page, NULL);
+    pages->page = NULL;
+    pages->taken = 0;
+}
+
+static void pages_turn(struct pages *pages)
+{
+    Etcdserverpb__RangeRequest *request = &pages->request;
+    struct buffer next;
+    buffer_init(&next, cli_mem(), INT32_MAX);
+    if (pages->page != NULL) {
+        buffer_append(&next, bytes_pb(pages->page->kvs[pages->taken - 1]->key));
+        buffer_u8(&next, 0);
+        request->key = (ProtobufCBinaryData){next.size, next.data};
+        bool small = etcdserverpb__range_response__get_packed_size(pages->page) < PAGE_BYTES;
+        if (request->limit != (small ? PAGE_KEYS_MAX : PAGE_KEYS_MIN))
+            request->limit = small ? request->limit * 2 : request->limit / 2;
+    }
+    pages_release(pages);
+    if (session_try(pages->session, &rpc_range, &request->base) != EXIT_CODE_OK) {
+        request->limit = PAGE_KEYS_MIN;
+        *pages->code = session_call(pages->session, &rpc_range, &request->base);
+    }
+    buffer_release(&next);
+    pages->page = session_take_response(pages->session);
+    if (request->revision == 0 && *pages->code == EXIT_CODE_OK && pages->page->header != NULL)
+        request->revision = pages->page->header->revision;
+}
+
+const Mvccpb__KeyValue *pages_next(struct pages *pages)
+{
+    const Etcdserverpb__RangeResponse *page = pages->page;
+    if (*pages->code != EXIT_CODE_OK)
+        return NULL;
+    if (page == NULL || (page->more && page->n_kvs > 0 && pages->taken == page->n_kvs))
+        pages_turn(pages);
+    if (*pages->code != EXIT_CODE_OK || pages->taken == pages->page->n_kvs)
+        return NULL;
+    return pages->page->kvs[pages->taken++];
+}

@@ -1,0 +1,97 @@
+/* Keys: what the commands for keys share, with each other and with import and bench. */
+#ifndef SYNOD_CLI_KEYS_KEYS_H
+#define SYNOD_CLI_KEYS_KEYS_H
+
+#include "cli/cli.h"
+
+/* Which keys the arguments name: KEY alone, KEY RANGE_END, or KEY with --prefix or --from-key. */
+struct range {
+    ProtobufCBinaryData key;
+    ProtobufCBinaryData end;
+    uint8_t space[4096]; /* where a prefix's end is kept */
+};
+
+/* The flags --prefix and --from-key, for the tables of a command. */
+extern const struct option range_flags[];
+/* All keys that begin with `prefix`, which is borrowed. */
+enum exit_code range_of_prefix(const struct options *options, const char *prefix,
+                               struct range *ret_range);
+/* Fills the range from the first two arguments. */
+enum exit_code range_read(const struct options *options, struct range *ret_range);
+
+/* --- Watching, revision by revision ------------------------------------------------------------*/
+
+/* All events of one revision, borrowed. None: all that has come is handed on.
+ * Returning false ends the watch. */
+typedef bool (*watcher_events_fn)(void *owner, const struct synod_pair *events, size_t count);
+
+/* Watches until `on_events` has had enough or SIGINT or SIGTERM comes, then EXIT_CODE_OK; any other
+ * code after a message. Leaves in options->revision the first revision that `on_events` has
+ * not accepted. */
+enum exit_code watcher_run(struct session *session, const struct range *range,
+                           struct synod_watch_options *options, watcher_events_fn on_events,
+                           void *owner);
+/* As a message, which borrows from it. */
+Mvccpb__KeyValue kv_of(const struct synod_pair *pair);
+
+/* --- Revisions and the time of day: --as-of and --commit-wait ----------------------------------*/
+
+extern const struct rpc_method rpc_moment;
+extern const struct option as_of_flags[];
+extern const struct option commit_wait_flags[];
+
+/* Asks for the revision that --as-of means. Failures are printed, here and below. */
+enum exit_code revision_as_of(struct session *session, const struct options *options,
+                              int64_t *ret_revision);
+/* session_call for a write, whose response begins with a header; then waits, with --commit-wait. */
+enum exit_code write_and_wait(struct session *session, const struct options *options,
+                              const struct rpc_method *method, const ProtobufCMessage *request);
+
+/* --- Transactions as text, in the language of `synod help txn` ---------------------------------*/
+
+struct txn_text {
+    Etcdserverpb__TxnRequest request; /* valid after txn_text_parse */
+    size_t line;                      /* of the error, from 1 */
+    char error[200];
+    void **owned;
+    size_t owned_count;
+};
+
+/* Parses text of `size` bytes, which is changed and must stay until the release. False with line
+ * and error set. Release in either case. */
+bool txn_text_parse(struct txn_text *txn, char *text, size_t size);
+void txn_text_release(struct txn_text *txn);
+
+/* --- Copying from one cluster to another -------------------------------------------------------*/
+
+/* As session_open, for the cluster that the first argument names, by the flags SIDE-cacert, -cert,
+ * -key, -user and -password. What proves who we are at --endpoints is never shown to it. `name` is
+ * for messages, and borrowed. */
+enum exit_code copying_open(struct session *session, const struct options *options,
+                            const char *side, const char *name);
+/* Asks both for their cluster's id. A failure is printed, and leaves false. */
+enum exit_code copying_same_cluster(struct session *a, struct session *b, bool *ret_same);
+/* Its answers may take 1 GiB, not 64 MiB. A copy cannot ask for less: to a watch that is behind,
+ * etcd sends a thousand revisions at once, whatever their size. */
+void copying_any_size(struct session *session);
+/* A copy in the arena, as a field of a message. */
+ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes);
+
+/* The keys of a range at one revision, in order, read a page at a time. */
+struct pages {
+    struct session *session;
+    enum exit_code *code;
+    Etcdserverpb__RangeRequest request; /* its revision is known after the first pages_next */
+    Etcdserverpb__RangeResponse *page;
+    size_t taken;
+};
+
+/* Revision 0: the current one. Borrows the range. Reads only while `*code` is EXIT_CODE_OK, and
+ * sets it after the message of a failure. */
+struct pages pages_of(struct session *session, const struct range *range, int64_t revision,
+                      enum exit_code *code);
+/* Borrowed until the next call; NULL at the end, or after a failure. */
+const Mvccpb__KeyValue *pages_next(struct pages *pages);
+void pages_release(struct pages *pages);
+
+#endif

@@ -1,0 +1,69 @@
+/* Login: names and passwords from flags, the environment, or whoever sits there. */
+#include "cli/cli.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <termios.h>
+#include <unistd.h>
+
+bool login_split(const char *text, struct login *login)
+{
+    const char *colon = strchr(text, ':');
+    size_t size = colon == NULL ? strlen(text) : (size_t)(colon - text);
+    if (size >= sizeof login->name ||
+        (colon != NULL && strlen(colon + 1) >= sizeof login->password))
+        return false;
+    memcpy(login->name, text, size);
+    login->name[size] = '\0';
+    if (colon != NULL)
+        snprintf(login->password, sizeof login->password, "%s", colon + 1);
+    return true;
+}
+
+/* The line, without its end. */
+static bool read_line(char line[PASSWORD_MAX])
+{
+    if (fgets(line, PASSWORD_MAX, stdin) == NULL)
+        return false;
+    size_t size = strcspn(line, "\r\n");
+    bool whole = line[size] != '\0' || feof(stdin);
+    line[size] = '\0';
+    return whole;
+}
+
+bool password_read(const char *question, char ret_password[PASSWORD_MAX])
+{
+    struct termios seen;
+    if (tcgetattr(STDIN_FILENO, &seen) != 0)
+        return read_line(ret_password);
+    struct termios unseen = seen;
+    unseen.c_lflag &= ~(tcflag_t)ECHO;
+    fprintf(stderr, "%s: ", question);
+    (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &unseen);
+    bool done = read_line(ret_password);
+    (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &seen);
+    fputc('\n', stderr);
+    return done;
+}
+
+enum exit_code login_read(const struct options *options, struct login *ret_login)
+{
+    const char *user = options_string(options, "user");
+    const char *password = options_string(options, "password");
+    char question[300];
+    memset(ret_login, 0, sizeof *ret_login);
+    if (user[0] == '\0')
+        return EXIT_CODE_OK;
+    bool fits = login_split(user, ret_login) && strlen(password) < sizeof ret_login->password;
+    if (!fits || ret_login->name[0] == '\0') {
+        (void)options_complain(options->spec, "--user takes NAME or NAME:PASSWORD");
+        return EXIT_CODE_USAGE;
+    }
+    if (ret_login->password[0] == '\0')
+        snprintf(ret_login->password, sizeof ret_login->password, "%s", password);
+    snprintf(question, sizeof question, "Password of %s", ret_login->name);
+    if (ret_login->password[0] != '\0' || password_read(question, ret_login->password))
+        return EXIT_CODE_OK;
+    (void)options_complain(options->spec, "no password for %s: use --password", ret_login->name);
+    return EXIT_CODE_USAGE;
+}

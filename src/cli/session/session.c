@@ -1,0 +1,373 @@
+/* Session: makes a client, waits for its tasks, and says what went wrong.
+ *
+ * Waiting is turning the loop: everything else on it, a demo's writer for instance, goes on. */
+#include "cli/cli.h"
+
+#include "client/task.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+const struct option session_flags[] = {
+    {"endpoints", OPTION_LIST, .group = "Connection", .preset = "127.0.0.1:2379",
+     .env = "SYNOD_ENDPOINTS", .env_other = "ETCDCTL_ENDPOINTS", .hint = "HOST:PORT,...",
+     .help = "members to talk to, as host:port or URLs; the next is tried when one fails"},
+    {"cacert", OPTION_STRING, .env = "SYNOD_CACERT", .env_other = "ETCDCTL_CACERT", .hint = "FILE",
+     .help = "TLS: believe members whose certificates these authorities signed (default: the "
+             "system's)"},
+    {"cert", OPTION_STRING, .env = "SYNOD_CERT", .env_other = "ETCDCTL_CERT", .hint = "FILE",
+     .help = "TLS: our own certificate, where members ask for one"},
+    {"key", OPTION_STRING, .env = "SYNOD_KEY", .env_other = "ETCDCTL_KEY", .hint = "FILE",
+     .help = "TLS: the key of that certificate"},
+    {"insecure-skip-tls-verify", OPTION_BOOL, .env = "SYNOD_INSECURE_SKIP_TLS_VERIFY",
+     .env_other = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", .help = "TLS: believe whoever answers"},
+    {"timeout", OPTION_DURATION, .preset = "5s", .env = "SYNOD_TIMEOUT",
+     .env_other = "ETCDCTL_COMMAND_TIMEOUT", .minimum = 1000000, .maximum = INT64_C(3600000000000),
+     .help = "how long to wait for an answer"},
+    {"json", OPTION_BOOL, .help = "print JSON, for programs"},
+    {"user", OPTION_STRING, .group = "Who you are, for a cluster that asks", .env = "SYNOD_USER",
+     .env_other = "ETCDCTL_USER", .hint = "NAME[:PASSWORD]", .help = "a user (synod help user)"},
+    {"password", OPTION_STRING, .env = "SYNOD_PASSWORD", .env_other = "ETCDCTL_PASSWORD",
+     .hint = "TEXT",
+     .help = "his password, if it is not behind his name; without any you are asked for it"},
+    {.name = NULL},
+};
+
+#define METHOD(name, service_path, type, find_out)                                                 \
+    const struct rpc_method rpc_##name = {"/etcdserverpb." service_path,                           \
+                                          &etcdserverpb__##type##__descriptor, find_out}
+
+METHOD(range, "KV/Range", range_response, NULL);
+METHOD(put, "KV/Put", put_response, "read the key");
+METHOD(delete_range, "KV/DeleteRange", delete_range_response, "read the keys");
+METHOD(txn, "KV/Txn", txn_response, "read its keys");
+METHOD(compact, "KV/Compact", compaction_response, "compact again");
+METHOD(lease_grant, "Lease/LeaseGrant", lease_grant_response, "synod lease list");
+METHOD(lease_revoke, "Lease/LeaseRevoke", lease_revoke_response, "synod lease list");
+METHOD(lease_time_to_live, "Lease/LeaseTimeToLive", lease_time_to_live_response, NULL);
+METHOD(lease_leases, "Lease/LeaseLeases", lease_leases_response, NULL);
+METHOD(member_list, "Cluster/MemberList", member_list_response, NULL);
+METHOD(member_add, "Cluster/MemberAdd", member_add_response, "synod member list");
+/* All of these answer as a list does. */
+METHOD(member_remove, "Cluster/MemberRemove", member_list_response, "synod member list");
+METHOD(member_update, "Cluster/MemberUpdate", member_list_response, "synod member list");
+METHOD(member_promote, "Cluster/MemberPromote", member_list_response, "synod member list");
+METHOD(status, "Maintenance/Status", status_response, NULL);
+METHOD(hash_kv, "Maintenance/HashKV", hash_kvresponse, NULL);
+METHOD(move_leader, "Maintenance/MoveLeader", move_leader_response, "synod status");
+
+const char rpc_watch_path[] = "/etcdserverpb.Watch/Watch";
+const char rpc_lease_keep_alive_path[] = "/etcdserverpb.Lease/LeaseKeepAlive";
+const char rpc_snapshot_path[] = "/etcdserverpb.Maintenance/Snapshot";
+
+static void rpc_forget(struct rpc *rpc)
+{
+    if (rpc->response != NULL)
+        protobuf_c_message_free_unpacked(rpc->response, NULL);
+    rpc->response = NULL;
+}
+
+static void on_rpc_message(struct grpc_call *call, struct bytes message)
+{
+    struct rpc *rpc = call->owner;
+    rpc_forget(rpc);
+    if (parcel_is_shallow(rpc->method->response, message))
+        rpc->response =
+            protobuf_c_message_unpack(rpc->method->response, NULL, message.size, message.data);
+    if (rpc->response != NULL && rpc->on_response != NULL)
+        rpc->on_response(rpc->owner, rpc->response);
+}
+
+static void on_rpc_end(struct grpc_call *call, const struct grpc_status *status)
+{
+    struct rpc *rpc = call->owner;
+    rpc->status = *status;
+    rpc->ended_ns = uv_hrtime();
+    rpc->done = true;
+    if (status->code == GRPC_OK && rpc->response == NULL) {
+        rpc->status.code = GRPC_INTERNAL;
+        snprintf(rpc->status.message, sizeof rpc->status.message, "malformed answer");
+    }
+}
+
+void rpc_init(struct rpc *rpc)
+{
+    memset(rpc, 0, sizeof *rpc);
+    grpc_call_init(&rpc->call);
+    rpc->call.on_message = on_rpc_message;
+    rpc->call.on_end = on_rpc_end;
+    rpc->call.owner = rpc;
+}
+
+void rpc_release(struct rpc *rpc)
+{
+    grpc_call_release(&rpc->call);
+    rpc_forget(rpc);
+}
+
+bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
+               const ProtobufCMessage *request, uint64_t timeout_ms)
+{
+    rpc_forget(rpc);
+    rpc->method = method;
+    rpc->done = false;
+    rpc->started_ns = uv_hrtime();
+    if (connection->state != GRPC_CLOSED) /* the loop may not have turned for a while */
+        grpc_client_clock(connection->client);
+    grpc_call_begin(&rpc->call);
+    if (grpc_call_pack(&rpc->call, request) &&
+        grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false))
+        return true;
+    rpc->done = true;
+    rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
+    memcpy(rpc->status.message, connection->error, sizeof connection->error);
+    return false;
+}
+
+const char *session_file(const struct options *options, const char *flag)
+{
+    const char *file = options_string(options, flag);
+    return file[0] != '\0' ? file : NULL;
+}
+
+/* NULL after a message. */
+static struct synod *client_of(const struct session *session, const struct options *options)
+{
+    size_t count;
+    const char *const *texts = options_list(options, "endpoints", &count);
+    struct buffer list;
+    struct synod_error error;
+    buffer_init(&list, cli_mem(), SIZE_MAX / 2);
+    for (size_t i = 0; i < count; i++) {
+        buffer_append(&list, bytes_text(texts[i]));
+        buffer_u8(&list, ',');
+    }
+    buffer_u8(&list, '\0');
+    struct synod_config config = {
+        .endpoints = (const char *)list.data,
+        .cacert = session_file(options, "cacert"),
+        .cert = session_file(options, "cert"),
+        .key = session_file(options, "key"),
+        .insecure = options_bool(options, "insecure-skip-tls-verify"),
+        .user = session->login.name,
+        .password = session->login.password,
+        .timeout_ms = (uint32_t)session->timeout_ms,
+        .fail_fast = true,
+    };
+    struct synod *client = synod_open(&config, &error);
+    if (client == NULL)
+        fprintf(stderr, "synod %s: %s\n", session->command, error.message);
+    buffer_release(&list);
+    return client;
+}
+
+enum exit_code session_open(struct session *session, const struct options *options)
+{
+    memset(session, 0, sizeof *session);
+    session->command = options->spec->command;
+    session->json = options_bool(options, "json");
+    session->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / 1000000;
+    if ((session_file(options, "cert") == NULL) != (session_file(options, "key") == NULL))
+        return usage_error(options, "--cert and --key belong together");
+    enum exit_code code = login_read(options, &session->login);
+    if (code != EXIT_CODE_OK)
+        return code;
+    session->synod = client_of(session, options);
+    if (session->synod == NULL)
+        return EXIT_CODE_USAGE;
+    session->endpoints = session->synod->endpoints;
+    session->endpoints_count = session->synod->endpoints_count;
+    cli_host_init(&session->client, session->synod);
+    rpc_init(&session->rpc);
+    return EXIT_CODE_OK;
+}
+
+void session_release(struct session *session)
+{
+    rpc_release(&session->rpc);
+    cli_host_release(&session->client);
+}
+
+enum exit_code session_exit_code(const struct grpc_status *status)
+{
+    switch (status->code) {
+    case GRPC_OK:
+        return EXIT_CODE_OK;
+    case GRPC_UNAVAILABLE:
+    case GRPC_DEADLINE_EXCEEDED:
+        return EXIT_CODE_UNREACHABLE;
+    default:
+        return EXIT_CODE_FAILED;
+    }
+}
+
+void session_print_error(const struct session *session, const struct grpc_status *status)
+{
+    if (status->code == GRPC_OK)
+        fprintf(stderr, "synod %s: %s\n", session->command, status->message);
+    else
+        fprintf(stderr, "synod %s: %s (%s)\n", session->command,
+                status->message[0] != '\0' ? status->message : "failed",
+                grpc_code_name((unsigned)status->code));
+}
+
+const struct synod_reply *session_wait(struct session *session, struct synod_task *task)
+{
+    const struct synod_reply *reply;
+    while ((reply = synod_wait(task, 0))->status == SYNOD_PENDING)
+        uv_run(&session->client.loop, UV_RUN_ONCE);
+    return reply;
+}
+
+enum exit_code session_note(struct session *session, const struct synod_reply *reply)
+{
+    struct grpc_status *status = &session->rpc.status;
+    *status = (struct grpc_status){.code = reply->grpc_code};
+    snprintf(status->message, sizeof status->message, "%s", reply->message);
+    switch (reply->status) {
+    case SYNOD_OK:
+    case SYNOD_PENDING:
+    case SYNOD_DONE:
+        return EXIT_CODE_OK;
+    case SYNOD_UNKNOWN:
+        return EXIT_CODE_IN_DOUBT;
+    case SYNOD_UNAVAILABLE:
+        return EXIT_CODE_UNREACHABLE;
+    case SYNOD_BUSY:
+        return EXIT_CODE_BUSY;
+    case SYNOD_LOST:
+        return EXIT_CODE_LOST;
+    default:
+        return EXIT_CODE_FAILED;
+    }
+}
+
+enum exit_code session_report(struct session *session, const struct synod_reply *reply)
+{
+    enum exit_code code = session_note(session, reply);
+    if (code != EXIT_CODE_OK)
+        session_print_error(session, &session->rpc.status);
+    return code;
+}
+
+static void on_signal(uv_signal_t *handle, int number)
+{
+    (void)number;
+    *(bool *)handle->data = true;
+}
+
+enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
+                              bool (*on_reply)(void *owner, const struct synod_reply *reply),
+                              void *owner)
+{
+    uv_signal_t signals[2];
+    struct synod_error outage;
+    enum exit_code code = EXIT_CODE_OK;
+    bool interrupted = false;
+    for (size_t i = 0; i < 2; i++) {
+        uv_signal_init(&session->client.loop, &signals[i]);
+        signals[i].data = &interrupted;
+        uv_signal_start(&signals[i], on_signal, i == 0 ? SIGINT : SIGTERM);
+    }
+    for (unsigned turn = 1; !interrupted && code == EXIT_CODE_OK; turn++) {
+        const struct synod_reply *reply = synod_wait(task, 0);
+        code = session_report(session, reply);
+        if (code != EXIT_CODE_OK || reply->status == SYNOD_DONE || !on_reply(owner, reply))
+            break;
+        if (reply->status == SYNOD_OK) {
+            if (turn % 16 == 0) /* for the signals */
+                uv_run(&session->client.loop, UV_RUN_NOWAIT);
+        } else if (patient ||
+                   synod_outage_ms(session->synod, &outage) <= (int64_t)session->timeout_ms) {
+            uv_run(&session->client.loop, UV_RUN_ONCE);
+        } else {
+            fprintf(stderr, "synod %s: %s\n", session->command, outage.message);
+            code = EXIT_CODE_UNREACHABLE;
+        }
+    }
+    synod_end(task);
+    cli_host_close_handles(&session->client);
+    return code;
+}
+
+enum exit_code session_login(struct session *session)
+{
+    if (session->login.name[0] == '\0' || session->synod->logged_in)
+        return EXIT_CODE_OK;
+    struct synod_task *task = synod_connect(session->synod);
+    enum exit_code code = session_note(session, session_wait(session, task));
+    synod_end(task);
+    return code;
+}
+
+struct synod_task *session_start(struct session *session, const struct rpc_method *method,
+                                 const ProtobufCMessage *request, unsigned flags)
+{
+    uint8_t *packed = malloc(protobuf_c_message_get_packed_size(request) + 1);
+    if (packed == NULL)
+        return NULL;
+    struct synod_bytes bytes = {(const char *)packed, protobuf_c_message_pack(request, packed)};
+    flags |= method->find_out == NULL ? SYNOD_CALL_READS : 0;
+    struct synod_task *task = synod_call(session->synod, method->path, bytes, flags);
+    free(packed);
+    return task;
+}
+
+enum exit_code session_finish(struct session *session, const struct rpc_method *method,
+                              struct synod_task *task)
+{
+    struct rpc *rpc = &session->rpc;
+    rpc_forget(rpc);
+    rpc->method = method;
+    rpc->started_ns = uv_hrtime();
+    const struct synod_reply *reply = session_wait(session, task);
+    enum exit_code code = session_note(session, reply);
+    if (code == EXIT_CODE_OK) {
+        on_rpc_message(&rpc->call, bytes_synod(reply->bytes));
+        on_rpc_end(&rpc->call, &rpc->status);
+        if (rpc->response == NULL)
+            code = method->find_out != NULL ? EXIT_CODE_IN_DOUBT : EXIT_CODE_FAILED;
+    }
+    synod_end(task);
+    return code;
+}
+
+enum exit_code session_try(struct session *session, const struct rpc_method *method,
+                           const ProtobufCMessage *request)
+{
+    return session_finish(session, method, session_start(session, method, request, 0));
+}
+
+const void *session_response(const struct session *session)
+{
+    return session->rpc.response;
+}
+
+void *session_take_response(struct session *session)
+{
+    void *response = session->rpc.response;
+    session->rpc.response = NULL;
+    return response;
+}
+
+enum exit_code session_call(struct session *session, const struct rpc_method *method,
+                            const ProtobufCMessage *request)
+{
+    enum exit_code code = session_try(session, method, request);
+    session_explain(session, method, code);
+    return code;
+}
+
+void session_explain(const struct session *session, const struct rpc_method *method,
+                     enum exit_code code)
+{
+    if (code != EXIT_CODE_OK)
+        session_print_error(session, &session->rpc.status);
+    if (code == EXIT_CODE_IN_DOUBT)
+        fprintf(
+            stderr,
+            "The outcome is unknown: it may have been done, or may still be. To find out: %s.\n",
+            method->find_out);
+    else if (code == EXIT_CODE_UNREACHABLE)
+        fprintf(stderr, "So nothing was %s.\n", method->find_out == NULL ? "read" : "written");
+}

@@ -1,0 +1,171 @@
+/* Session: what a command holds while it talks to a cluster: a client of libsynod, made of the
+ * flags that all such commands share; and what its failures mean to people. */
+#ifndef SYNOD_CLI_SESSION_SESSION_H
+#define SYNOD_CLI_SESSION_SESSION_H
+
+#include "cli/session/host.h"
+#include "client/parcel.h"
+#include "terminal/terminal.h"
+
+#include "etcd_rpc.pb-c.h"
+
+/* --endpoints, --timeout, --json, --user, --password, and what TLS takes */
+extern const struct option session_flags[];
+#define SESSION_EXIT_HELP                                                                          \
+    "Exit codes: 0 done, 1 refused by the server, 2 usage, 4 cannot connect: nothing was\n"        \
+    "written, 5 no answer in time: it may have been done, or may still be.\n"
+
+struct rpc_method {
+    const char *path;
+    const ProtobufCMessageDescriptor *response;
+    const char
+        *find_out; /* how to, when no answer tells whether it was done; NULL: it only reads */
+};
+
+extern const struct rpc_method rpc_range, rpc_put, rpc_delete_range, rpc_txn, rpc_compact,
+    rpc_lease_grant, rpc_lease_revoke, rpc_lease_time_to_live, rpc_lease_leases, rpc_member_list,
+    rpc_member_add, rpc_member_remove, rpc_member_update, rpc_member_promote, rpc_status,
+    rpc_hash_kv, rpc_move_leader;
+extern const char rpc_watch_path[], rpc_lease_keep_alive_path[], rpc_snapshot_path[];
+
+/* One call with its decoded answer. */
+struct rpc {
+    struct grpc_call call;
+    const struct rpc_method *method;
+    ProtobufCMessage *response; /* owned; NULL unless the call succeeded */
+    struct grpc_status status;
+    bool done;
+    uint64_t started_ns;
+    uint64_t ended_ns;
+    /* Told of each message as it comes; may be NULL. */
+    void (*on_response)(void *owner, const void *response);
+    void *owner;
+};
+
+void rpc_init(struct rpc *rpc);
+void rpc_release(struct rpc *rpc);
+/* `done` tells when it has ended: at once, and false is returned, if the connection is down. */
+bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
+               const ProtobufCMessage *request, uint64_t timeout_ms);
+
+#define PASSWORD_MAX 256
+
+struct login {
+    char name[256];              /* empty: nobody */
+    char password[PASSWORD_MAX]; /* only together with a name */
+};
+
+/* From --user and --password; asks for the password if neither has it. After a message: another
+ * code than OK. */
+enum exit_code login_read(const struct options *options, struct login *ret_login);
+/* Splits "NAME:PASSWORD"; without a colon the password stays as it is. False: it is too long. */
+bool login_split(const char *text, struct login *login);
+/* Reads a password: a line of standard input, and from a terminal after a question and unseen.
+ * False: there is none, or it is too long. */
+bool password_read(const char *question, char ret_password[PASSWORD_MAX]);
+
+struct session {
+    const char *command; /* for messages */
+    struct cli_host client;
+    struct synod *synod; /* the host's */
+    struct grpc_endpoint *endpoints;
+    size_t endpoints_count;
+    uint64_t timeout_ms;
+    bool json;
+    struct login login;
+    struct rpc rpc;
+};
+
+/* Makes the client. Returns EXIT_CODE_OK, or another after a message, with
+ * nothing to release. */
+enum exit_code session_open(struct session *session, const struct options *options);
+void session_release(struct session *session);
+/* Gets a token for connections of the command's own, if we say who we are. On failure the status is
+ * in session->rpc.status. */
+enum exit_code session_login(struct session *session);
+/* The task's next reply; the loop turns meanwhile. */
+const struct synod_reply *session_wait(struct session *session, struct synod_task *task);
+/* Puts a reply's status into session->rpc.status, and returns its exit code. */
+enum exit_code session_note(struct session *session, const struct synod_reply *reply);
+/* The same, and prints a failure. */
+enum exit_code session_report(struct session *session, const struct synod_reply *reply);
+/* Hands on the task's replies, and SYNOD_PENDING whenever none is left, until `on_reply` returns
+ * false or SIGINT or SIGTERM comes: then EXIT_CODE_OK. Any other code after a message; unless it is
+ * patient, also when no member was reached for the timeout. Ends the task. */
+enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
+                              bool (*on_reply)(void *owner, const struct synod_reply *reply),
+                              void *owner);
+/* synod_call of a method, with these flags besides. */
+struct synod_task *session_start(struct session *session, const struct rpc_method *method,
+                                 const ProtobufCMessage *request, unsigned flags);
+/* Waits for its reply, and ends it: as session_try. */
+enum exit_code session_finish(struct session *session, const struct rpc_method *method,
+                              struct synod_task *task);
+/* Makes one call and waits; the answer is session_response until the next call. On failure the
+ * message is printed and the exit code returned. */
+enum exit_code session_call(struct session *session, const struct rpc_method *method,
+                            const ProtobufCMessage *request);
+/* The same without the message; the status is in session->rpc.status. */
+enum exit_code session_try(struct session *session, const struct rpc_method *method,
+                           const ProtobufCMessage *request);
+/* That message, unless `code` is EXIT_CODE_OK. */
+void session_explain(const struct session *session, const struct rpc_method *method,
+                     enum exit_code code);
+/* The method's response message, NULL after a failure. */
+const void *session_response(const struct session *session);
+/* The same to keep over further calls; the caller frees it. */
+void *session_take_response(struct session *session);
+enum exit_code session_exit_code(const struct grpc_status *status);
+void session_print_error(const struct session *session, const struct grpc_status *status);
+
+/* The file that a flag names, or NULL. */
+const char *session_file(const struct options *options, const char *flag);
+
+static inline struct bytes bytes_synod(struct synod_bytes bytes)
+{
+    return bytes_of(bytes.data, bytes.size);
+}
+
+/* As a field of a message, which borrows it. */
+static inline ProtobufCBinaryData pb_bytes(struct bytes bytes)
+{
+    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
+}
+
+static inline ProtobufCBinaryData pb_text(const char *text)
+{
+    return pb_bytes(bytes_text(text));
+}
+
+/* The parts that many answers share. NULL messages are left out. */
+void json_header(struct json *json, const Etcdserverpb__ResponseHeader *header);
+void json_key_value(struct json *json, const char *key, const Mvccpb__KeyValue *pair,
+                    bool with_value);
+
+static inline struct bytes bytes_pb(ProtobufCBinaryData data)
+{
+    return bytes_of(data.data, data.len);
+}
+
+/* --- Several members at once -------------------------------------------------------------------*/
+
+/* One that does not answer costs the timeout, never the answers of the others. */
+struct target {
+    const struct grpc_endpoint *endpoint; /* borrowed */
+    struct grpc_connection connection;
+    struct rpc rpc;
+};
+
+/* Calls a method that takes an empty request at all endpoints, and waits until each has answered or
+ * will not. One target for each. */
+struct target *targets_ask(struct session *session, const struct rpc_method *method,
+                           const struct grpc_endpoint *endpoints, size_t count);
+/* The same with any request and timeout, and without logging in. */
+struct target *targets_call(struct session *session, const struct rpc_method *method,
+                            const ProtobufCMessage *request, uint64_t timeout_ms,
+                            const struct grpc_endpoint *endpoints, size_t count);
+/* To rpc_status. NULL: it did not answer; rpc.status says why. */
+const Etcdserverpb__StatusResponse *target_response(const struct target *target);
+void targets_free(struct session *session, struct target *targets, size_t count);
+
+#endif
