@@ -95,9 +95,10 @@ spec:
             httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5
             failureThreshold: 6
-          # Ready is whoever has a vote, and has caught up with a quorum.
+          # Ready is whoever has a vote, and has caught up with a quorum. The check that is left out fails at
+          # all members when one has diverged; that one fails the other checks too.
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
+            httpGet: {path: "/readyz?exclude=data_corruption", port: metrics}
             periodSeconds: 2
             timeoutSeconds: 2
           # The store's quota is a quarter of the limit.
