@@ -12,6 +12,8 @@
 #define CLOCK_OFF_MS 1000
 #define QUOTA_PERCENT 90
 #define HALF_A_DAY_MS UINT64_C(43200000)
+/* On the flags of its first start, a member that began alone would make a second cluster. */
+#define TO_JOIN "all members in --initial-cluster and --initial-cluster-state existing"
 
 /* Takes a member out of the set. Places follow ids; people look for names in their order. */
 static uint32_t take_first(const struct view *view, member_set *set)
@@ -110,8 +112,8 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
     else if (member->trouble == LINK_CLOSED)
         add(verdict, "down", PLACE(place),
             "%s is silent%s: its machine is up, but the process is not running\n"
-            "Start %s as always, even if its data directory is lost; the end of its log says why "
-            "it stopped.",
+            "Start %s as always; the end of its log says why it stopped. If its data directory is "
+            "lost, it needs " TO_JOIN ".",
             name, since, name);
     else if (member->trouble == LINK_MUTE ||
              (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))
@@ -175,7 +177,7 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
             "%s has lost its data directory: it still runs, but what it writes will not be found "
             "again\n"
             "If the others have no quorum without it, first `synod snapshot save FILE`. "
-            "Restart %s with the flags of its first start: it learns everything from the others.",
+            "Restart %s with " TO_JOIN ": it learns everything from the others.",
             name, name);
     else if (report->disk_full)
         add(verdict, "full disk", PLACE(place),
@@ -192,6 +194,12 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
             stuck ? report->disk_wait_ms : report->sync_median_us / 1000, name);
 }
 
+static bool has_diverged(const struct view *view, uint32_t place)
+{
+    const struct view_member *member = &view->members[place];
+    return member->reported && (member->report.diverged || (view->corrupt & PLACE(place)));
+}
+
 static void find_state(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
 {
     const struct view_member *member = &view->members[place];
@@ -199,13 +207,9 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
     const char *name = member->name;
     bool voter = (configuration_voters(view->configuration) & PLACE(place)) ||
                  view->configuration->members[place].awaits;
-    if (report->diverged || (view->corrupt & PLACE(place)))
-        add(verdict, "corrupt", PLACE(place),
-            "%s has diverged: its state was found to differ from the others'\n"
-            "Stop %s, set its data directory aside, and start it with an empty one; then `synod "
-            "alarm disarm`.",
-            name, name);
-    else if (voter && !report->votes)
+    if (has_diverged(view, place))
+        return;
+    if (voter && !report->votes)
         add(verdict, "no vote", PLACE(place),
             "%s has no vote yet: its data directory is new, or was lost or damaged\n"
             "Keep all other members running: it learns from them, and then votes. Its log says "
@@ -245,7 +249,8 @@ static void find_clock(const struct view *view, uint32_t place, struct cluster_v
 static void find_quota(const struct view *view, struct cluster_verdict *verdict)
 {
     static const char more[] =
-        "If it stays full, delete keys first, or raise --quota-backend-bytes.";
+        "Watches that are behind end; to keep the history, first `synod snapshot save FILE`. "
+        "If it stays full, delete keys and compact again, or raise --quota-backend-bytes.";
     uint64_t used = 0;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct report *report = &view->members[i].report;
@@ -267,11 +272,19 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
             used, more);
 }
 
-/* Causes come before what follows from them: a cut link or a slow disk before the lag. */
+/* The worst comes first, and causes before what follows: a cut link before the lag. */
 void verdict_find(const struct view *view, struct cluster_verdict *verdict)
 {
     static void (*const checks[])(const struct view *, uint32_t,
                                   struct cluster_verdict *) = {find_disk, find_state, find_clock};
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        if (has_diverged(view, i))
+            add(verdict, "corrupt", PLACE(i),
+                "%s has diverged: its state was found to differ from the others'\n"
+                "Stop it, set its data directory aside, and start it with an empty one, " TO_JOIN
+                "; then `synod alarm disarm`.",
+                view->members[i].name);
+    }
     if (view->no_space)
         find_quota(view, verdict);
     for (member_set left = configuration_all(view->configuration); left != 0;) {

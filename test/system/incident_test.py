@@ -121,7 +121,7 @@ class Site:
 # verb: (the advice that asks for it, what it is for a person)
 REMEDIES = {
     "start": (r"Start (m\d) as always", "M: start its process"),
-    "restart": (r"Restart (m\d) with", "M: kill its process, and start it with the flags of its first start"),
+    "restart": (r"Restart (m\d) with", "M: kill its process, and start it again"),
     "resume": (r"Resume (m\d)", "M: kill -CONT"),
     "reconnect": (r"Repair the network from (m\d) to (m\d)", "M N: open firewalls and routes from M to N"),
     "relieve": (r"keeps the disk of (m\d) busy", "M: stop all else that uses its disk"),

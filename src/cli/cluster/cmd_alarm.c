@@ -31,13 +31,6 @@ static const char *alarm_name(const Etcdserverpb__AlarmMember *alarm)
     return known != NULL ? known->name : "UNKNOWN";
 }
 
-static const char *alarm_remedy(const Etcdserverpb__AlarmMember *alarm)
-{
-    return alarm->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE
-               ? "delete keys, then: synod compact now && synod alarm disarm"
-               : "start it with an empty data directory, then: synod alarm disarm";
-}
-
 static void print_json(const Etcdserverpb__AlarmResponse *list)
 {
     struct json json = json_of(stdout);
@@ -75,7 +68,7 @@ static enum exit_code alarms(struct session *session, const struct options *opti
             code = session_call(session, &rpc_disarm, &request.base);
         if (code == EXIT_CODE_OK && !session->json)
             printf("%s at member %" PRIx64 ": %s\n", alarm_name(alarm), alarm->memberid,
-                   disarm ? "disarmed" : alarm_remedy(alarm));
+                   disarm ? "disarmed" : "`synod status` says what to do");
     }
     if (code == EXIT_CODE_OK && session->json)
         print_json(list);

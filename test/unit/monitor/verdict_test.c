@@ -160,6 +160,38 @@ static void a_member_that_runs_may_still_be_of_no_use(void **state)
     assert_non_null(strstr(headline(), "Not a member:"));
 }
 
+static void divergence_is_said_before_silence(void **state)
+{
+    (void)state;
+    begin(5, "majority");
+    stop(2);
+    view.members[2].report.diverged = 1;
+    assert_string_equal(headline(), "Degraded: m3 has diverged, no further failure is safe");
+}
+
+/* On its first flags, a member that began alone would make a second cluster. */
+static void a_member_without_data_is_told_to_join(void **state)
+{
+    (void)state;
+    begin(7, "majority");
+    stop(2);
+    view.members[2].report.diverged = 1;
+    view.members[3].report.directory_lost = 1;
+    verdict_reach(&view, &verdict);
+    assert_int_equal(verdict.findings_count, 3);
+    for (uint32_t i = 0; i < verdict.findings_count; i++)
+        assert_non_null(strstr(verdict.findings[i].advice, "--initial-cluster-state existing"));
+}
+
+static void advice_to_compact_says_what_is_lost(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.no_space = true;
+    verdict_reach(&view, &verdict);
+    assert_non_null(strstr(verdict.findings[0].advice, "snapshot save"));
+}
+
 static void the_judge_finds_its_own_clock_off(void **state)
 {
     (void)state;
@@ -209,6 +241,9 @@ int main(void)
         cmocka_unit_test(links_count_as_members_do),
         cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
+        cmocka_unit_test(divergence_is_said_before_silence),
+        cmocka_unit_test(a_member_without_data_is_told_to_join),
+        cmocka_unit_test(advice_to_compact_says_what_is_lost),
         cmocka_unit_test(the_judge_finds_its_own_clock_off),
         cmocka_unit_test(members_of_an_older_version_count_without_reports),
         cmocka_unit_test(the_largest_report_fits_and_no_part_of_it_is_taken),
