@@ -29,10 +29,18 @@ static bool report(struct synod_error *error, enum synod_status status, int code
 
 /* --- Working --------------------------------------------------------------------------------- */
 
+static bool has_work(const struct synod *client)
+{
+    return !list_empty(&client->runnable) || !list_empty(&client->grpc.dirty);
+}
+
 int client_sleep_ms(struct synod *client, uint64_t until_ms)
 {
-    grpc_client_clock(&client->grpc);
-    return list_empty(&client->runnable) ? grpc_client_timeout(&client->grpc, until_ms) : 0;
+    uint64_t now = grpc_client_clock(&client->grpc);
+    uint64_t at = min_u64(client->grpc.due_ms, until_ms);
+    if (has_work(client) || at <= now)
+        return 0;
+    return at == GRPC_NEVER ? -1 : (int)min_u64(at - now, INT32_MAX);
 }
 
 /* Reading comes first: a write must not go to a member that is known to have hung up. */
@@ -47,15 +55,6 @@ void client_turn(struct synod *client, uint64_t until_ms)
     } while (!list_empty(&client->runnable));
 }
 
-static void ring(struct synod *client)
-{
-    if (client->asleep &&
-        (client->closing || !list_empty(&client->runnable) || !list_empty(&client->grpc.dirty))) {
-        client->asleep = false;
-        (void)eventfd_write(client->bell, 1);
-    }
-}
-
 void client_enter(struct synod *client)
 {
     pthread_mutex_lock(&client->mutex);
@@ -63,7 +62,10 @@ void client_enter(struct synod *client)
 
 void client_leave(struct synod *client)
 {
-    ring(client);
+    if (client->asleep && (client->closing || has_work(client))) {
+        client->asleep = false;
+        (void)eventfd_write(client->bell, 1);
+    }
     pthread_mutex_unlock(&client->mutex);
 }
 
@@ -93,10 +95,10 @@ static void await_thread(struct synod *client, uint64_t ms)
 {
     struct timespec at;
     clock_gettime(CLOCK_MONOTONIC, &at);
-    uint64_t ns = (uint64_t)at.tv_nsec + (ms < INT32_MAX ? ms : INT32_MAX) * 1000000;
-    at.tv_sec += (time_t)(ns / 1000000000);
-    at.tv_nsec = (long)(ns % 1000000000);
-    pthread_cond_timedwait(&client->replied, &client->mutex, &at);
+    uint64_t ns = (uint64_t)at.tv_nsec + min_u64(ms, INT32_MAX) * MILLISECOND;
+    at.tv_sec += (time_t)(ns / SECOND);
+    at.tv_nsec = (long)(ns % SECOND);
+    pthread_cond_clockwait(&client->replied, &client->mutex, CLOCK_MONOTONIC, &at);
 }
 
 static bool has_reply(const struct synod *client, const struct synod_task *task)
@@ -145,9 +147,7 @@ struct synod_task *synod_any(struct synod *client, int timeout_ms)
         return NULL;
     client_enter(client);
     await(client, NULL, timeout_ms);
-    struct synod_task *task = list_empty(&client->ready)
-                                  ? NULL
-                                  : container_of(client->ready.next, struct synod_task, ready);
+    struct synod_task *task = list_first(&client->ready, struct synod_task, ready);
     client_leave(client);
     return task;
 }
@@ -205,15 +205,6 @@ int64_t synod_held_ms(struct synod_task *task)
     return left > 0 ? left : 0;
 }
 
-static struct synod_task *nothing_to_give_back(struct synod *client)
-{
-    struct synod_task *task = task_new(client, sizeof *task);
-    if (task == NULL)
-        return NULL;
-    task_succeed(task);
-    return task_start(task);
-}
-
 struct synod_task *synod_release(struct synod_task *task)
 {
     if (task == NULL)
@@ -221,7 +212,7 @@ struct synod_task *synod_release(struct synod_task *task)
     struct synod *client = task->client;
     client_enter(client);
     struct synod_task *release =
-        task->give_back != NULL ? task->give_back(task) : nothing_to_give_back(client);
+        task->give_back != NULL ? task->give_back(task) : task_once(client, NULL, NULL);
     task_free(task);
     client_leave(client);
     return release;
@@ -334,8 +325,7 @@ static bool configure(struct synod *client, const struct synod_config *config,
         return false;
     if ((tls->certificate == NULL) != (tls->key == NULL))
         return report(error, SYNOD_INVALID, 0, "cert and key belong together");
-    uint64_t probe_ms =
-        client->timeout_ms / 5 > PROBE_MS_MIN ? client->timeout_ms / 5 : PROBE_MS_MIN;
+    uint64_t probe_ms = max_u64(client->timeout_ms / 5, PROBE_MS_MIN);
     client->connection = (struct grpc_connection){
         .endpoints = client->endpoints,
         .endpoints_count = client->endpoints_count,
@@ -362,16 +352,12 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
 {
     struct synod_config chosen = config != NULL ? *config : synod_environment();
     struct synod *client = calloc(1, sizeof *client);
-    pthread_condattr_t steady;
     report(ret_error, SYNOD_NO_MEMORY, 0, "out of memory, descriptors or threads");
     if (client == NULL)
         return NULL;
     client->bell = -1;
     client->mutex = (pthread_mutex_t)PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
-    pthread_condattr_init(&steady);
-    pthread_condattr_setclock(&steady, CLOCK_MONOTONIC);
-    pthread_cond_init(&client->replied, &steady);
-    pthread_condattr_destroy(&steady);
+    pthread_cond_init(&client->replied, NULL);
     list_init(&client->tasks);
     list_init(&client->orphans);
     list_init(&client->runnable);

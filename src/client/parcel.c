@@ -1,4 +1,5 @@
-#include "client/parcel.h"
+/* Piles, and the answers that are decoded into them. */
+#include "client/task.h"
 
 #include <stdalign.h>
 #include <stdlib.h>

@@ -32,8 +32,8 @@ static void break_off(struct synod_task *task, int code, const char *why)
 {
     struct grpc_status *status = &task->call.status;
     grpc_call_cancel(&task->call);
-    *status = (struct grpc_status){.code = code,
-                                   .sent = task->state != REQUEST_UNSENT && task->call.sent};
+    *status =
+        (struct grpc_status){.code = code, .sent = task->state != REQUEST_UNSENT && status->sent};
     snprintf(status->message, sizeof status->message, "%s", why);
     on_end(&task->call, status);
 }
@@ -199,8 +199,7 @@ static bool half_read(const struct synod_task *task)
 /* How many there are to try, at least: one name may stand for several. */
 static size_t members(const struct synod *client)
 {
-    size_t addresses = client->connection.addresses;
-    return addresses > client->endpoints_count ? addresses : client->endpoints_count;
+    return max_u64(client->connection.addresses, client->endpoints_count);
 }
 
 static bool impatient(const struct synod_task *task)
@@ -219,7 +218,7 @@ static void judge_unanswered(struct synod_task *task, const struct grpc_status *
                       !says(status, "etcdserver: unhealthy cluster");
     /* A connection that has failed has moved on already; a member that is of no use has not. */
     if (status->sent && task->epoch == client->connection.epoch && members(client) > 1)
-        grpc_connection_rotate(&client->connection, status->message);
+        grpc_connection_fail(&client->connection, status->message);
     bool round = ++task->tries % members(client) == 0;
     if (!harmless || half_read(task) || task_now(task) >= task->deadline_ms ||
         (round && impatient(task))) {
@@ -264,8 +263,7 @@ static void hear_first(struct synod_task *task)
     struct parcel *parcel = container_of(task->heard.next, struct parcel, link);
     struct list unclaimed;
     list_init(&unclaimed);
-    list_remove(&parcel->link);
-    list_push(&unclaimed, &parcel->link);
+    list_move(&unclaimed, &parcel->link);
     task->answered = true;
     task->leaderless = 0;
     (task->method->hear != NULL ? task->method->hear : task_conclude)(task, parcel);
@@ -349,7 +347,7 @@ void task_send(struct synod_task *task)
         grpc_connection_open(connection, &client->grpc);
     if (hopeless(task)) {
         if (connection->failures == 0)
-            grpc_connection_rotate(connection, "it does not answer");
+            grpc_connection_fail(connection, "it does not answer");
         task->deadline_ms = task_now(task);
         break_off(task, GRPC_UNAVAILABLE, connection->error);
     } else if (task_now(task) >= task->deadline_ms) {
@@ -401,7 +399,6 @@ struct synod_task *synod_call(struct synod *client, const char *path, struct syn
     if (raw == NULL)
         return NULL;
     raw->method.path = (const char *)pile_join(&raw->task.pile, synod_text(path), "").data;
-    raw->task.call.copies_path = true;
     raw->method.flags = flags | METHOD_UNKNOWN_REFUSES;
     raw->method.hear = (flags & SYNOD_CALL_STREAMS) != 0 ? hear_piece : NULL;
     uint8_t *room = ask(&raw->task, &raw->method, request.size);

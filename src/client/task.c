@@ -4,15 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void move(struct list *item, struct list *to)
-{
-    list_remove(item);
-    list_push(to, item);
-}
-
 void task_schedule(struct synod_task *task)
 {
-    move(&task->run, &task->client->runnable);
+    list_move(&task->client->runnable, &task->run);
 }
 
 static void on_timer(struct grpc_timer *timer)
@@ -51,7 +45,10 @@ struct synod_task *task_once(struct synod *client, const struct task_method *met
     struct synod_task *task = task_new(client, sizeof *task);
     if (task == NULL)
         return NULL;
-    task_ask(task, method, request);
+    if (method != NULL)
+        task_ask(task, method, request);
+    else
+        task_succeed(task);
     return task_start(task);
 }
 
@@ -83,7 +80,7 @@ struct synod_task *task_adopt(struct synod_task *parent, struct synod_task *chil
         return NULL;
     }
     child->parent = parent;
-    move(&child->sibling, &parent->children);
+    list_move(&parent->children, &child->sibling);
     announce(child);
     return child;
 }
@@ -93,7 +90,7 @@ void task_orphan(struct synod_task *task)
     if (task == NULL)
         return;
     task->orphan = true;
-    move(&task->sibling, &task->client->orphans);
+    list_move(&task->client->orphans, &task->sibling);
     announce(task);
 }
 
@@ -171,7 +168,7 @@ void task_reply(struct synod_task *task, struct parcel *parcel)
         task->kept = NULL;
     task->in_doubt = false;
     task->unread += parcel->pile.size;
-    move(&parcel->link, &task->replies);
+    list_move(&task->replies, &parcel->link);
     if (list_empty(&task->ready))
         announce(task);
 }

@@ -8,44 +8,30 @@
 #ifndef SYNOD_CLIENT_TASK_H
 #define SYNOD_CLIENT_TASK_H
 
-#include "client/grpc_client.h"
-#include "client/parcel.h"
-
-#include <pthread.h>
+#include "client/client.h"
 
 #define TASK_UNREAD_MAX ((size_t)4 << 20)
 #define TASK_HOLD_MS_MAX (INT64_C(1) << 44) /* more than any lease has; sums do not overflow */
 
-struct synod {
-    struct grpc_client grpc;
-    struct grpc_connection connection; /* CLOSED until the first task */
-    struct grpc_endpoint *endpoints;
-    size_t endpoints_count;
-    uint64_t timeout_ms;
-    bool fail_fast;
-    bool only_etcd;   /* it does not know synod.v1.Lock */
-    struct pile pile; /* copies of the config */
+/* Zeroed, and with one more zero byte behind it; or NULL. */
+void *pile_array(struct pile *pile, size_t count, size_t size);
+/* `bytes`, and `tail` behind them; empty if it fails. */
+ProtobufCBinaryData pile_join(struct pile *pile, struct synod_bytes bytes, const char *tail);
+void pile_release(struct pile *pile);
 
-    char *user; /* NULL: nobody */
-    char *password;
-    bool logged_in;
-    uint64_t logins;
-    struct synod_task *login; /* under way */
-
-    struct list tasks;    /* the user's */
-    struct list orphans;  /* nobody's: they go when they are over */
-    struct list runnable; /* to be stepped */
-    struct list blocked;  /* to be stepped when the connection or the login has news */
-    struct list ready;    /* the user's that have a reply */
-    uint64_t turned_ms;
-
-    pthread_mutex_t mutex; /* of all this; recursive, for tasks start their children as users do */
-    pthread_cond_t replied;
-    pthread_t thread;
-    int bell; /* wakes the thread; -1: there is none */
-    bool asleep;
-    bool closing;
+/* One reply with all that it points to, in a pile that is freed at once. */
+struct parcel {
+    struct synod_reply reply;
+    const void *response; /* the message, decoded */
+    struct pile pile;
+    struct list link;
 };
+
+/* Decodes a message, and fills in what its header says; without a type it becomes reply.bytes.
+ * NULL: it is malformed, or there is no memory. */
+struct parcel *parcel_decode(const ProtobufCMessageDescriptor *type, struct bytes message);
+/* Harmless with NULL. */
+void parcel_free(struct parcel *parcel);
 
 /* Besides enum synod_call_flags. */
 enum {
@@ -124,16 +110,12 @@ struct synod_task {
 /* Around all that touches a client. */
 void client_enter(struct synod *client);
 void client_leave(struct synod *client);
-/* As grpc_client_timeout. */
-int client_sleep_ms(struct synod *client, uint64_t until_ms);
-/* Does what there is to do; if there is nothing, it waits for something until then. */
-void client_turn(struct synod *client, uint64_t until_ms);
 
 /* --- task.c ---------------------------------------------------------------------------------- */
 /* A zeroed task of this size. Unless that is NULL, the client is entered until task_start. */
 void *task_new(struct synod *client, size_t size);
 struct synod_task *task_start(struct synod_task *task);
-/* Both, for a task that is one request; or that has failed already. */
+/* Both, for a task that is one request (without a method: none); or that has failed already. */
 struct synod_task *task_once(struct synod *client, const struct task_method *method,
                              const ProtobufCMessage *request);
 struct synod_task *task_invalid(struct synod *client, const char *why);

@@ -1,8 +1,6 @@
 /* See copying.h. */
 #include "cli/keys/keys.h"
 
-#include "client/task.h"
-
 /* etcd counts all that remains for each page, so they should be few; but an answer has a limit.
  * Pages begin small, also after a failure, and grow while they are below PAGE_BYTES. */
 #define PAGE_KEYS_MIN 16

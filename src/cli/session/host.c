@@ -1,7 +1,5 @@
 #include "cli/session/host.h"
 
-#include "client/task.h"
-
 #include <signal.h>
 #include <stdlib.h>
 

@@ -6,7 +6,7 @@
 #ifndef SYNOD_CLI_SESSION_HOST_H
 #define SYNOD_CLI_SESSION_HOST_H
 
-#include "client/grpc_client.h"
+#include "client/client.h"
 #include "net/net.h"
 
 #include <synod.h>

@@ -3,8 +3,6 @@
  * Waiting is turning the loop: everything else on it, a demo's writer for instance, goes on. */
 #include "cli/cli.h"
 
-#include "client/task.h"
-
 #include <signal.h>
 #include <stdlib.h>
 

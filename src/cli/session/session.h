@@ -4,7 +4,6 @@
 #define SYNOD_CLI_SESSION_SESSION_H
 
 #include "cli/session/host.h"
-#include "client/parcel.h"
 #include "terminal/terminal.h"
 
 #include "etcd_rpc.pb-c.h"

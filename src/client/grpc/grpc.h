@@ -6,8 +6,8 @@
  * allocation: begin it, add a message, start it; its callbacks come from grpc_client_turn.
  * Invariant: a started call ends exactly once, by on_end or by grpc_call_cancel; after that
  * it may be begun again, also from within on_end. */
-#ifndef SYNOD_CLIENT_GRPC_CLIENT_H
-#define SYNOD_CLIENT_GRPC_CLIENT_H
+#ifndef SYNOD_CLIENT_GRPC_GRPC_H
+#define SYNOD_CLIENT_GRPC_GRPC_H
 
 #include "net/grpc_code.h"
 #include "net/net.h"
@@ -25,8 +25,7 @@ struct grpc_status {
 };
 
 struct grpc_endpoint {
-    char text[280];      /* host:port, as the user gave it, without its scheme */
-    char authority[280]; /* for the :authority header */
+    char text[280]; /* host:port, as the user gave it, without its scheme */
     struct net_address url;
 };
 
@@ -67,8 +66,6 @@ bool grpc_client_init(struct grpc_client *client);
 void grpc_client_release(struct grpc_client *client);
 /* Sets now_ms, and returns it. This clock goes on while the machine sleeps, as leases do. */
 uint64_t grpc_client_clock(struct grpc_client *client);
-/* How long one may sleep who wants to be awake at `until_ms`; -1: for ever. */
-int grpc_client_timeout(const struct grpc_client *client, uint64_t until_ms);
 /* Waits so long for something to read, reads it, and fires the timers that are due. */
 void grpc_client_turn(struct grpc_client *client, int timeout_ms);
 /* Writes what calls have produced, at once for each connection. */
@@ -89,9 +86,6 @@ enum grpc_connection_state {
     GRPC_WAITING, /* to dial the next endpoint */
     GRPC_CLOSED,  /* by grpc_connection_close */
 };
-
-struct nghttp2_session;
-struct ssl_st;
 
 struct grpc_connection {
     /* Set before grpc_connection_open; all borrowed. */
@@ -142,7 +136,7 @@ struct grpc_connection {
 /* Begins to connect. Calls may be started at once; they wait for the connection. */
 void grpc_connection_open(struct grpc_connection *connection, struct grpc_client *client);
 /* Drops the connection, ending its calls with UNAVAILABLE, and dials the next endpoint. */
-void grpc_connection_rotate(struct grpc_connection *connection, const char *why);
+void grpc_connection_fail(struct grpc_connection *connection, const char *why);
 /* If it waits before it dials again: dials now, and begins with short waits again. */
 void grpc_connection_hurry(struct grpc_connection *connection);
 /* Ends calls without callbacks. Not from a callback. */
@@ -161,15 +155,13 @@ struct grpc_call {
     void (*on_message)(struct grpc_call *call, struct bytes message);
     void (*on_end)(struct grpc_call *call, const struct grpc_status *status);
     void *owner;
-    bool copies_path;  /* otherwise that must outlive the connection */
     bool needs_leader; /* a member that has none is to end the call */
 
     /* Private. */
     struct grpc_connection *connection; /* NULL unless active */
     int32_t stream;
     bool half_closed; /* the request's last message is in `out` */
-    bool sent;
-    bool trailers; /* a grpc-status was received */
+    bool trailers;    /* a grpc-status was received */
     uint16_t http_status;
     struct list link;
     struct grpc_timer deadline;

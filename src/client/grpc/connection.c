@@ -8,7 +8,7 @@
  *
  * The invariant: a session exists exactly in CONNECTING and READY, and it is never deleted while
  * nghttp2 is on the stack (in_session): a failure noticed there is carried out afterwards. */
-#include "client/grpc_internal.h"
+#include "client/grpc/internal.h"
 
 #include <stdlib.h>
 
@@ -21,29 +21,6 @@
 #define BACKOFF_MIN_MS 50
 #define BACKOFF_MAX_MS 1000
 
-static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user)
-{
-    struct grpc_connection *connection = user;
-    if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
-        (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
-        call_on_last_frame(session, frame->hd.stream_id);
-    if (frame->hd.type == NGHTTP2_SETTINGS)
-        connection->greeted = true;
-    if (frame->hd.type == NGHTTP2_GOAWAY)
-        connection_fail(connection, "the server closed the connection");
-    return 0;
-}
-
-static int on_error(nghttp2_session *session, int error, const char *text, size_t size, void *user)
-{
-    (void)session;
-    (void)text;
-    (void)size;
-    if (error == NGHTTP2_ERR_SETTINGS_EXPECTED)
-        connection_fail(user, "the server does not speak HTTP/2");
-    return 0;
-}
-
 /* False: there is no memory. */
 static bool session_open(struct grpc_connection *connection)
 {
@@ -51,22 +28,10 @@ static bool session_open(struct grpc_connection *connection)
         {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_STREAM},
     };
-    nghttp2_session_callbacks *callbacks;
-    nghttp2_session *session;
-    if (nghttp2_session_callbacks_new(&callbacks) != 0)
-        return false;
-    nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame_recv);
-    nghttp2_session_callbacks_set_error_callback2(callbacks, on_error);
-    call_set_callbacks(callbacks);
-    int error = nghttp2_session_client_new(&session, callbacks, connection);
-    nghttp2_session_callbacks_del(callbacks);
-    if (error != 0)
-        return false;
-    connection->session = session;
+    nghttp2_session *session = connection->session = call_session_new(connection);
     connection->out = malloc(GRPC_OUT_CAPACITY);
-    return connection->out != NULL &&
-           nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings,
-                                   sizeof settings / sizeof settings[0]) == 0 &&
+    return session != NULL && connection->out != NULL &&
+           nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings, COUNT_OF(settings)) == 0 &&
            nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
                                                  WINDOW_CONNECTION) == 0;
 }
@@ -83,9 +48,9 @@ static bool session_leave(struct grpc_connection *connection, ssize_t result)
     connection->in_session = false;
     if (result >= 0 && !connection->failing && nghttp2_session_want_read(connection->session))
         return true;
-    connection_fail(connection, result == NGHTTP2_ERR_NOMEM
-                                    ? GRPC_NO_MEMORY
-                                    : "the server breaks the rules of HTTP/2");
+    grpc_connection_fail(connection, result == NGHTTP2_ERR_NOMEM
+                                         ? GRPC_NO_MEMORY
+                                         : "the server breaks the rules of HTTP/2");
     return false;
 }
 
@@ -131,11 +96,9 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
 
 void connection_dialled(struct grpc_connection *connection)
 {
-    uint64_t timeout =
-        connection->dial_timeout_ms != 0 ? connection->dial_timeout_ms : DIAL_TIMEOUT_MS;
     uint64_t rounds = connection->failures / connection->endpoints_count;
     connection->dialled_ms = connection->client->now_ms;
-    wake_in(connection, timeout << (rounds < DIAL_DOUBLINGS_MAX ? rounds : DIAL_DOUBLINGS_MAX));
+    wake_in(connection, connection->dial_timeout_ms << min_u64(rounds, DIAL_DOUBLINGS_MAX));
 }
 
 static void connection_dial(struct grpc_connection *connection)
@@ -145,7 +108,7 @@ static void connection_dial(struct grpc_connection *connection)
     connection->greeted = false;
     connection->out_size = connection->out_done = 0;
     if (!session_open(connection))
-        connection_fail(connection, GRPC_NO_MEMORY);
+        grpc_connection_fail(connection, GRPC_NO_MEMORY);
     else if (connection_fill(connection)) /* the preface, before there is any call */
         connection_socket_open(connection);
 }
@@ -167,9 +130,7 @@ void connection_fail_later(struct grpc_connection *connection, const char *why)
     if (connection->failing)
         return;
     struct text error = text_of(connection->error, sizeof connection->error);
-    text_add(&error, connection->endpoints[connection->endpoint].text);
-    text_add(&error, ": ");
-    text_add(&error, why);
+    text_print(&error, "%s: %s", connection->endpoints[connection->endpoint].text, why);
     connection->failing = true;
     connection_touch(connection);
 }
@@ -185,7 +146,7 @@ static uint64_t backoff_ms(const struct grpc_connection *connection, bool was_re
     return was_ready && brief ? BACKOFF_MIN_MS : 0;
 }
 
-void connection_fail(struct grpc_connection *connection, const char *why)
+void grpc_connection_fail(struct grpc_connection *connection, const char *why)
 {
     if (connection->state != GRPC_CONNECTING && connection->state != GRPC_READY)
         return;
@@ -220,11 +181,11 @@ static void on_timer(struct grpc_timer *timer)
                !list_empty(&connection->dirty)) {
         connection_dialled(connection); /* it is our turn to speak: we were away */
     } else if (connection->state == GRPC_CONNECTING) {
-        connection_fail(connection,
-                        connection->accepted ? "it does not answer" : "connecting timed out");
+        grpc_connection_fail(connection,
+                             connection->accepted ? "it does not answer" : "connecting timed out");
         connection->refusals = 0;
     } else if (connection->probed) {
-        connection_fail(connection, "the server does not answer");
+        grpc_connection_fail(connection, "the server does not answer");
     } else if (silence < connection->probe_ms || list_empty(&connection->calls)) {
         wake_in(connection, connection->probe_ms - silence % connection->probe_ms);
     } else {
@@ -242,19 +203,15 @@ void grpc_connection_open(struct grpc_connection *connection, struct grpc_client
     ensure(connection->endpoints_count > 0);
     connection->client = client;
     connection->socket = -1;
+    if (connection->dial_timeout_ms == 0)
+        connection->dial_timeout_ms = DIAL_TIMEOUT_MS;
     if (connection->probe_ms == 0 || connection->probe_ms > PROBE_MS)
         connection->probe_ms = PROBE_MS;
     grpc_timer_init(&connection->timer, on_timer);
     list_init(&connection->calls);
     list_init(&connection->dirty);
-    list_init(&connection->link);
     list_push(&client->connections, &connection->link);
     connection_dial(connection);
-}
-
-void grpc_connection_rotate(struct grpc_connection *connection, const char *why)
-{
-    connection_fail(connection, why);
 }
 
 void grpc_connection_hurry(struct grpc_connection *connection)

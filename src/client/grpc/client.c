@@ -2,9 +2,8 @@
  *
  * Timers are a list in no order, so that setting one costs nothing and cannot fail. Few ever fire,
  * and since they fire on ticks, the list is seldom searched. */
-#include "client/grpc_internal.h"
+#include "client/grpc/internal.h"
 
-#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -47,8 +46,6 @@ bool grpc_endpoint_parse(const char *text, bool tls, struct grpc_endpoint *ret_e
     *ret_endpoint = (struct grpc_endpoint){.url = address};
     struct text plain = text_of(ret_endpoint->text, sizeof ret_endpoint->text);
     net_address_text(&address, &plain);
-    snprintf(ret_endpoint->authority, sizeof ret_endpoint->authority, "%s",
-             address.local ? "localhost" : ret_endpoint->text);
     return true;
 }
 
@@ -67,8 +64,7 @@ void grpc_timer_set(struct grpc_timer *timer, struct grpc_client *client, uint64
         at_ms = (at_ms + GRPC_TICK_MS - 1) / GRPC_TICK_MS * GRPC_TICK_MS;
     timer->at_ms = at_ms;
     list_push(&client->timers, &timer->link);
-    if (at_ms < client->due_ms)
-        client->due_ms = at_ms;
+    client->due_ms = min_u64(client->due_ms, at_ms);
 }
 
 static void fire_timers(struct grpc_client *client)
@@ -92,16 +88,6 @@ uint64_t grpc_client_clock(struct grpc_client *client)
     clock_gettime(CLOCK_BOOTTIME, &now);
     client->now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
     return client->now_ms;
-}
-
-int grpc_client_timeout(const struct grpc_client *client, uint64_t until_ms)
-{
-    uint64_t at = client->due_ms < until_ms ? client->due_ms : until_ms;
-    if (!list_empty(&client->dirty) || at <= client->now_ms)
-        return 0;
-    if (at == GRPC_NEVER)
-        return -1;
-    return at - client->now_ms < INT_MAX ? (int)(at - client->now_ms) : INT_MAX;
 }
 
 void grpc_client_turn(struct grpc_client *client, int timeout_ms)

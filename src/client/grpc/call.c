@@ -1,9 +1,8 @@
 /* gRPC call: framing of messages, headers and trailers of one stream.
  *
- * The fixed header fields are handed to nghttp2 without copies, and a call's buffers stay with it,
- * so a load generator allocates nothing of its own for a request. A message that came in one piece
- * is passed on from where nghttp2 holds it. */
-#include "client/grpc_internal.h"
+ * A call's buffers stay with it, so a load generator allocates nothing of its own for a request. A
+ * message that came in one piece is passed on from where nghttp2 holds it. */
+#include "client/grpc/internal.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -67,10 +66,7 @@ uint8_t *grpc_call_message(struct grpc_call *call, size_t size)
     if (at == NULL)
         return NULL;
     at[0] = 0;
-    at[1] = (uint8_t)(size >> 24);
-    at[2] = (uint8_t)(size >> 16);
-    at[3] = (uint8_t)(size >> 8);
-    at[4] = (uint8_t)size;
+    store_u32(at + 1, __builtin_bswap32((uint32_t)size));
     return at + GRPC_PREFIX_SIZE;
 }
 
@@ -92,32 +88,23 @@ static ssize_t on_source_read(nghttp2_session *session, int32_t stream, uint8_t 
     if (call == NULL)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     size_t left = call->out.size - call->out_done;
-    size_t size = left < capacity ? left : capacity;
+    size_t size = min_u64(left, capacity);
     if (size == 0 && !call->half_closed)
         return NGHTTP2_ERR_DEFERRED;
     if (size > 0)
         memcpy(target, call->out.data + call->out_done, size);
     call->out_done += size;
-    call->sent = true;
+    call->status.sent = true;
     if (call->half_closed && size == left)
         *flags |= NGHTTP2_DATA_FLAG_EOF;
     return (ssize_t)size;
 }
 
-#define FIELD_FLAGS (NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE)
-
+/* The value is copied: a path or a token may be gone before the frame leaves. */
 static nghttp2_nv field_of(const char *name, const char *value)
 {
     return (nghttp2_nv){(uint8_t *)name, (uint8_t *)value, strlen(name), strlen(value),
-                        FIELD_FLAGS};
-}
-
-/* For a value that may be gone before the frame leaves. */
-static nghttp2_nv field_copy(const char *name, const char *value)
-{
-    nghttp2_nv field = field_of(name, value);
-    field.flags = NGHTTP2_NV_FLAG_NO_COPY_NAME;
-    return field;
+                        NGHTTP2_NV_FLAG_NO_COPY_NAME};
 }
 
 bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection, const char *path,
@@ -131,31 +118,28 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
     nghttp2_nv fields[9] = {
         field_of(":method", "POST"),
         field_of(":scheme", endpoint->url.tls ? "https" : "http"),
-        call->copies_path ? field_copy(":path", path) : field_of(":path", path),
-        field_of(":authority", endpoint->authority),
+        field_of(":path", path),
+        field_of(":authority", endpoint->url.local ? "localhost" : endpoint->text),
         field_of("content-type", "application/grpc"),
         field_of("user-agent", "synod/" SYNOD_VERSION),
         field_of("te", "trailers"),
     };
     size_t fields_count = 7;
     if (token != NULL)
-        fields[fields_count++] = field_copy("token", token);
+        fields[fields_count++] = field_of("token", token);
     if (call->needs_leader)
         fields[fields_count++] = field_of("hasleader", "true");
     nghttp2_data_provider provider = {.read_callback = on_source_read};
     call->half_closed = !stream;
-    call->sent = false;
     call->trailers = false;
     call->http_status = 0;
-    call->status.code = GRPC_UNKNOWN;
-    call->status.message[0] = '\0';
-    call->status.oversized = false;
+    call->status = (struct grpc_status){.code = GRPC_UNKNOWN};
     call->out_done = call->in.size = 0;
     call->stream =
         nghttp2_submit_request(connection->session, NULL, fields, fields_count, &provider, call);
     if (call->stream < 0) {
         /* Stream numbers are used up after 2^30 calls; a fresh connection has new ones. */
-        connection_fail(connection, nghttp2_strerror(call->stream));
+        grpc_connection_fail(connection, nghttp2_strerror(call->stream));
         return false;
     }
     call->connection = connection;
@@ -202,26 +186,12 @@ void grpc_call_cancel(struct grpc_call *call)
     call_detach(call);
 }
 
-void call_end(struct grpc_call *call)
-{
-    call_detach(call);
-    call->status.sent = call->sent;
-    call->on_end(call, &call->status);
-}
-
 void call_end_with(struct grpc_call *call, int code, const char *message)
 {
     call->status.code = code;
     snprintf(call->status.message, sizeof call->status.message, "%s", message);
-    call_end(call);
-}
-
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+    call_detach(call);
+    call->on_end(call, &call->status);
 }
 
 /* grpc-message is percent-encoded; what is not well encoded stays as it is. */
@@ -229,8 +199,8 @@ static void decode_message(struct grpc_status *status, const uint8_t *value, siz
 {
     size_t out = 0;
     for (size_t i = 0; i < size && out + 1 < sizeof status->message; i++) {
-        int high = value[i] == '%' && i + 2 < size ? hex_digit(value[i + 1]) : -1;
-        int low = high >= 0 ? hex_digit(value[i + 2]) : -1;
+        int high = value[i] == '%' && i + 2 < size ? hex_value(value[i + 1]) : -1;
+        int low = high >= 0 ? hex_value(value[i + 2]) : -1;
         if (low >= 0) {
             status->message[out++] = (char)(high * 16 + low);
             i += 2;
@@ -250,14 +220,14 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
     if (call == NULL)
         return 0;
-    if (name_size == 7 && memcmp(name, ":status", 7) == 0) {
+    if (bytes_is(bytes_of(name, name_size), ":status")) {
         call->http_status = (uint16_t)strtoul((const char *)value, NULL, 10);
-    } else if (name_size == 11 && memcmp(name, "grpc-status", 11) == 0) {
+    } else if (bytes_is(bytes_of(name, name_size), "grpc-status")) {
         struct reader digits = reader_of(bytes_of(value, value_size));
         int code = (int)read_digits(&digits, 10, GRPC_CODES - 1);
         call->status.code = reader_done(&digits) ? code : GRPC_INTERNAL;
         call->trailers = true;
-    } else if (name_size == 12 && memcmp(name, "grpc-message", 12) == 0) {
+    } else if (bytes_is(bytes_of(name, name_size), "grpc-message")) {
         decode_message(&call->status, value, value_size);
     }
     return 0;
@@ -266,10 +236,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 /* The size of the message at the start of `bytes`, prefix excluded; SIZE_MAX if it is not known. */
 static size_t message_size(struct bytes bytes)
 {
-    if (bytes.size < GRPC_PREFIX_SIZE)
-        return SIZE_MAX;
-    return (size_t)bytes.data[1] << 24 | (size_t)bytes.data[2] << 16 | (size_t)bytes.data[3] << 8 |
-           bytes.data[4];
+    return bytes.size < GRPC_PREFIX_SIZE ? SIZE_MAX : __builtin_bswap32(load_u32(bytes.data + 1));
 }
 
 /* Hands on the whole messages at the start of `bytes`; returns how much that was. */
@@ -330,7 +297,8 @@ static int on_stream_close(nghttp2_session *session, int32_t stream, uint32_t er
     if (call == NULL)
         return 0;
     if (call->trailers) {
-        call_end(call);
+        call_detach(call);
+        call->on_end(call, &call->status);
     } else if (call->http_status != 0 && call->http_status != 200) {
         char message[64];
         snprintf(message, sizeof message, "HTTP status %u instead of a gRPC answer",
@@ -343,17 +311,45 @@ static int on_stream_close(nghttp2_session *session, int32_t stream, uint32_t er
     return 0;
 }
 
-/* A server may answer before our side of a stream is finished; nobody listens to the rest of it. */
-void call_on_last_frame(nghttp2_session *session, int32_t stream)
+static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
-    struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
+    struct grpc_connection *connection = user;
+    bool last = (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
+                (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+    struct grpc_call *call =
+        last ? nghttp2_session_get_stream_user_data(session, frame->hd.stream_id) : NULL;
+    /* A server may answer before our side of a stream is finished; nobody listens to the rest. */
     if (call != NULL && (!call->half_closed || call->out_done < call->out.size))
         reset_stream(call);
+    if (frame->hd.type == NGHTTP2_SETTINGS)
+        connection->greeted = true;
+    if (frame->hd.type == NGHTTP2_GOAWAY)
+        grpc_connection_fail(connection, "the server closed the connection");
+    return 0;
 }
 
-void call_set_callbacks(nghttp2_session_callbacks *callbacks)
+static int on_error(nghttp2_session *session, int error, const char *text, size_t size, void *user)
 {
+    (void)session;
+    (void)text;
+    (void)size;
+    if (error == NGHTTP2_ERR_SETTINGS_EXPECTED)
+        grpc_connection_fail(user, "the server does not speak HTTP/2");
+    return 0;
+}
+
+nghttp2_session *call_session_new(struct grpc_connection *connection)
+{
+    nghttp2_session_callbacks *callbacks;
+    nghttp2_session *session;
+    if (nghttp2_session_callbacks_new(&callbacks) != 0)
+        return NULL;
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
+    nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame_recv);
+    nghttp2_session_callbacks_set_error_callback2(callbacks, on_error);
+    int error = nghttp2_session_client_new(&session, callbacks, connection);
+    nghttp2_session_callbacks_del(callbacks);
+    return error == 0 ? session : NULL;
 }

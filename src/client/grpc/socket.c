@@ -3,7 +3,7 @@
  * OpenSSL reads from memory and writes to memory: on a socket of its own it would raise SIGPIPE.
  * Frames gather in `out`. In TLS they stay there until the handshake is over, and what is sent is
  * what OpenSSL has made of them. */
-#include "client/grpc_internal.h"
+#include "client/grpc/internal.h"
 
 #include "net/secure.h"
 
@@ -25,7 +25,7 @@ static void fail_by_errno(struct grpc_connection *connection)
     char room[128];
     struct text why = text_of(room, sizeof room);
     net_errno_text(errno, &why);
-    connection_fail(connection, room);
+    grpc_connection_fail(connection, room);
 }
 
 /* A call of OpenSSL has not succeeded: that is the end, unless it only needs more input. */
@@ -41,7 +41,7 @@ static void judge_tls(struct grpc_connection *connection, int result)
     long size = BIO_get_mem_data(SSL_get_wbio(connection->ssl), &alert);
     if (size > 0 && connection->out_done == 0)
         (void)send(connection->socket, alert, (size_t)size, MSG_NOSIGNAL);
-    connection_fail(connection, error == SSL_ERROR_ZERO_RETURN ? HUNG_UP : room);
+    grpc_connection_fail(connection, error == SSL_ERROR_ZERO_RETURN ? HUNG_UP : room);
 }
 
 static void await(struct grpc_connection *connection, int operation, bool blocked)
@@ -58,14 +58,15 @@ static void begin_tls(struct grpc_connection *connection, const struct net_addre
     struct net_tls *tls = grpc_client_tls(connection->client);
     SSL *ssl = connection->ssl = tls != NULL ? SSL_new(tls_context(tls)) : NULL;
     if (ssl == NULL) {
-        connection_fail(connection, tls != NULL ? GRPC_NO_MEMORY : connection->client->tls_problem);
+        grpc_connection_fail(connection,
+                             tls != NULL ? GRPC_NO_MEMORY : connection->client->tls_problem);
         return;
     }
     SSL_set0_rbio(ssl, BIO_new(BIO_s_mem()));
     SSL_set0_wbio(ssl, BIO_new(BIO_s_mem()));
     SSL_set_connect_state(ssl);
     if (SSL_get_rbio(ssl) == NULL || SSL_get_wbio(ssl) == NULL || !verify_expect(ssl, to))
-        connection_fail(connection, GRPC_NO_MEMORY);
+        grpc_connection_fail(connection, GRPC_NO_MEMORY);
 }
 
 struct lookup {
@@ -82,7 +83,7 @@ static void connect_to(struct grpc_connection *connection, const struct lookup *
         begin_tls(connection, url);
     grpc_client_clock(connection->client); /* names and certificates take their time */
     if (lookup->count == 0) {
-        connection_fail(connection, "its name is not known");
+        grpc_connection_fail(connection, "its name is not known");
         return;
     }
     if (connection->state != GRPC_CONNECTING)
@@ -138,7 +139,7 @@ static void look_up_aside(struct grpc_connection *connection, const struct net_a
     } else {
         free(lookup);
         close(ends[1]);
-        connection_fail(connection, GRPC_NO_MEMORY);
+        grpc_connection_fail(connection, GRPC_NO_MEMORY);
     }
 }
 
@@ -218,7 +219,7 @@ static bool send_out(struct grpc_connection *connection)
 void connection_flush(struct grpc_connection *connection)
 {
     if (connection->failing)
-        connection_fail(connection, connection->error);
+        grpc_connection_fail(connection, connection->error);
     bool more = connection->accepted && !connection->blocked;
     while (more)
         more =
@@ -232,7 +233,7 @@ static void decipher(struct grpc_connection *connection, int size)
     ERR_clear_error();
     if (BIO_pending(SSL_get_wbio(ssl)) > CIPHER_MAX ||
         BIO_write(SSL_get_rbio(ssl), room, size) != size) {
-        connection_fail(connection, GRPC_NO_MEMORY);
+        grpc_connection_fail(connection, GRPC_NO_MEMORY);
         return;
     }
     while ((size = SSL_read(ssl, room, sizeof connection->client->read_buffer)) > 0) {
@@ -266,7 +267,7 @@ void connection_socket_events(struct grpc_connection *connection, uint32_t event
     else if (size > 0)
         (void)connection_feed(connection, bytes_of(room, (size_t)size));
     else if (size == 0)
-        connection_fail(connection, HUNG_UP);
+        grpc_connection_fail(connection, HUNG_UP);
     else if (errno != EAGAIN && errno != EINTR)
         fail_by_errno(connection);
 }
