@@ -2,7 +2,6 @@
  * sentence of advice that an operator reads is in this file. */
 #include "monitor/verdict.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -47,17 +46,15 @@ add(struct cluster_verdict *verdict, const char *kind, member_set members, const
     if (verdict->findings_count == FINDINGS_MAX)
         return;
     struct finding *finding = &verdict->findings[verdict->findings_count++];
-    struct text text = text_of(finding->text, sizeof finding->text);
-    struct text advice = text_of(finding->advice, sizeof finding->advice);
     va_list arguments;
     va_start(arguments, format);
     (void)vsnprintf(both, sizeof both, format, arguments);
     va_end(arguments);
-    size_t size = strcspn(both, "\n");
+    struct bytes rest = bytes_text(both);
     finding->kind = kind;
     finding->members = members;
-    text_bytes(&text, bytes_of(both, size));
-    text_add(&advice, both + size + (both[size] != '\0'));
+    (void)bytes_to_string(bytes_cut(&rest, '\n'), finding->text, sizeof finding->text);
+    (void)bytes_to_string(rest, finding->advice, sizeof finding->advice);
 }
 
 /* --- Members that are not heard ---------------------------------------------------------------*/
@@ -302,7 +299,7 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
     }
     find_cuts(view, true, verdict);
     find_cuts(view, false, verdict);
-    for (size_t check = 0; check < sizeof checks / sizeof *checks; check++) {
+    for (size_t check = 0; check < COUNT_OF(checks); check++) {
         for (uint32_t i = 0; i < view->configuration->count; i++) {
             if (view->members[i].reported)
                 checks[check](view, i, verdict);

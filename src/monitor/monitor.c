@@ -1,31 +1,57 @@
-/* From the replica's counters to this member's report, and from all reports to a view. */
-#include "monitor/internal.h"
+/* From the replica's counters to this member's report, from all reports to a view, and from its
+ * verdict to a document. */
+#include "monitor/monitor.h"
+
+#include "monitor/verdict.h"
 
 #include <errno.h>
+#include <jansson.h>
+#include <limits.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #define TICK_MS 100
 #define BUCKET_FIRST_US UINT64_C(100)
 #define MEDIAN_S 10
+#define HISTORY_S 600
+#define SYNCS_S 60
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
+/* One second of the cluster, as far as its members were heard. */
+struct sample {
+    uint64_t at_ns;
+    uint64_t slot; /* the furthest */
+    uint64_t writes;
+    uint64_t write_p99_us; /* the worst */
+    uint64_t leader;       /* node */
+};
+
+struct monitor {
+    struct monitor_config config;
+    char identity_path[PATH_MAX];
+    uv_timer_t timer;
+    uint64_t opened_ns;
+    uint64_t progress_ns; /* when a slot was last applied, or no write waited */
+    struct replica_status status;
+    struct report own;
+    uint64_t gist; /* of the report that was sent last */
+
+    uint64_t samples_count; /* ever; the two rings are indexed by it */
+    struct sample samples[HISTORY_S];
+    uint64_t syncs[SYNCS_S][HISTOGRAM_BUCKETS]; /* the replica's counters at each, */
+    uint64_t commits[HISTOGRAM_BUCKETS];        /* and at the last */
+    uint64_t commands;
+
+    struct view view;
+    struct cluster_verdict verdict;
+};
 
 static uint64_t ms_since(const struct monitor *m, uint64_t then_ns)
 {
     return (replica_now(m->config.replica) - then_ns) / MILLISECOND;
 }
 
-static void copy(char *to, size_t capacity, struct bytes from)
-{
-    struct text text = text_of(to, capacity);
-    text_bytes(&text, from);
-}
-
-const struct sample *monitor_sample(const struct monitor *m, uint64_t back)
+/* The sample before so many others; NULL if it is not kept. */
+static const struct sample *monitor_sample(const struct monitor *m, uint64_t back)
 {
     return back < m->samples_count && back < HISTORY_S
                ? &m->samples[(m->samples_count - 1 - back) % HISTORY_S]
@@ -135,7 +161,7 @@ static void view_peer(const struct monitor *m, const struct replica_peer *peer,
     member->report_age_ms = ms_since(m, contact->report_ns);
     member->round_trip_us = contact->round_trip_ns / 1000;
     member->clock_ahead_ms = contact->clock_ahead_ms;
-    member->lag_slots = larger(contact->applied_here, member->report.slot) - member->report.slot;
+    member->lag_slots = max_u64(contact->applied_here, member->report.slot) - member->report.slot;
 }
 
 /* A report is compared with how far the cluster was when it came, not with how far it is now. */
@@ -148,7 +174,7 @@ static void view_lag(const struct monitor *m, struct view_member *member)
         if (age_ms < member->report_age_ms)
             continue;
         member->lag_s = (age_ms - member->report_age_ms) / 1000;
-        member->lag_slots = larger(member->lag_slots, sample->slot - member->report.slot);
+        member->lag_slots = max_u64(member->lag_slots, sample->slot - member->report.slot);
     }
 }
 
@@ -165,9 +191,10 @@ static void view_addresses(struct monitor *m)
         if (name.size == 0)
             text_hex(&name, known->id);
         if (known->client_urls_count > 0)
-            copy(member->client_url, sizeof member->client_url, known->client_urls[0]);
+            (void)bytes_to_string(known->client_urls[0], member->client_url,
+                                  sizeof member->client_url);
         if (known->peer_urls_count > 0)
-            copy(member->peer_url, sizeof member->peer_url, known->peer_urls[0]);
+            (void)bytes_to_string(known->peer_urls[0], member->peer_url, sizeof member->peer_url);
     }
     arena_release(&arena);
 }
@@ -195,7 +222,8 @@ static void view_reports(struct monitor *m)
     }
 }
 
-void monitor_judge(struct monitor *m, const struct monitor_question *question)
+/* Brings status, view and verdict up to date. */
+static void monitor_judge(struct monitor *m, const struct monitor_question *question)
 {
     struct machine *machine = replica_machine(m->config.replica);
     struct view *view = &m->view;
@@ -230,6 +258,166 @@ unsigned monitor_health(struct monitor *m, uint32_t *ret_failures_tolerated)
     return m->verdict.health;
 }
 
+/* --- /status.json ------------------------------------------------------------------------------*/
+
+/* Anybody may read it, as the metrics: it holds nothing of what clients have stored. README.md
+ * describes its fields. */
+
+/* Names come from flags and peers: they may be no UTF-8, and must not drive a terminal. */
+static json_t *string(const char *given)
+{
+    char room[1024];
+    struct text text = text_of(room, sizeof room);
+    json_t *valid = json_string(given);
+    text_add(&text, given);
+    for (size_t i = 0; i < text.size; i++) {
+        if ((uint8_t)room[i] < ' ' || (valid == NULL && (uint8_t)room[i] > '~'))
+            room[i] = '?';
+    }
+    json_decref(valid);
+    return json_string(room);
+}
+
+static json_t *number(uint64_t value)
+{
+    return json_integer((json_int_t)value);
+}
+
+static json_t *id(uint64_t value)
+{
+    return json_sprintf("%" PRIx64, value);
+}
+
+static json_t *ids(const struct view *view, member_set set)
+{
+    json_t *array = json_array();
+    for (; set != 0; set &= set - 1)
+        json_array_append_new(array, id(view->configuration->members[__builtin_ctzll(set)].id));
+    return array;
+}
+
+static json_t *report_of(const struct view *view, uint32_t place)
+{
+    const struct report *report = &view->members[place].report;
+    const struct member *member = &view->configuration->members[place];
+    const char *role = !report->votes                   ? "learner"
+                       : report->leader == member->node ? "leader"
+                       : member->rank == 0              ? "witness"
+                                                        : "follower";
+    json_t *object = json_pack("{ss so}", "role", role, "version", string(report->version));
+    const char *name;
+    uint64_t value;
+    for (size_t i = 0; (name = report_figure(report, i, &value)) != NULL; i++)
+        json_object_set_new(object, name, number(value));
+    return object;
+}
+
+/* In a word or two: the first finding about it. */
+static const char *state_of(const struct cluster_verdict *verdict, uint32_t place)
+{
+    for (uint32_t i = 0; i < verdict->findings_count; i++) {
+        if (verdict->findings[i].members & PLACE(place))
+            return verdict->findings[i].kind;
+    }
+    return verdict->alive & PLACE(place) ? "up" : "silent";
+}
+
+static json_t *member_of(const struct monitor *m, uint32_t place)
+{
+    const struct view *view = &m->view;
+    const struct view_member *member = &view->members[place];
+    const struct member *listed = &view->configuration->members[place];
+    json_t *object = json_pack("{so si}", "id", id(listed->id), "node", listed->node);
+    json_object_set_new(object, "name", string(member->name));
+    json_object_set_new(object, "client_url", string(member->client_url));
+    json_object_set_new(object, "metrics_url", string(member->report.metrics_url));
+    json_object_set_new(object, "alive", json_boolean(m->verdict.alive & PLACE(place)));
+    json_object_set_new(object, "state", string(state_of(&m->verdict, place)));
+    if (m->verdict.silent_ms[place] < SILENT_EVER)
+        json_object_set_new(object, "silent_ms", number(m->verdict.silent_ms[place]));
+    if (member->reported) {
+        json_object_set_new(object, "hears", ids(view, m->verdict.hears[place]));
+        json_object_set_new(object, "round_trip_us", number(member->round_trip_us));
+        json_object_set_new(object, "lag_slots", number(member->lag_slots));
+        json_object_set_new(object, "report", report_of(view, place));
+    }
+    return object;
+}
+
+/* Of several members' verdicts, the one of the greatest weight is shown: that of a member that sees
+ * the cluster serve, then of the latest era, then with the most reports, then the leader's. */
+static uint64_t weight(const struct monitor *m, uint32_t era)
+{
+    uint64_t reports = 0;
+    for (uint32_t i = 0; i < m->view.configuration->count; i++)
+        reports += m->view.members[i].reported;
+    return (uint64_t)(m->verdict.leader >= 0) << 40 | (uint64_t)era << 8 | reports << 1 |
+           (m->verdict.leader == (int)m->view.self);
+}
+
+static json_t *verdict_of(const struct monitor *m, uint32_t era)
+{
+    static const char *const healths[] = {"healthy", "degraded", "unavailable"};
+    const struct cluster_verdict *verdict = &m->verdict;
+    json_t *findings = json_array();
+    for (uint32_t i = 0; i < verdict->findings_count; i++) {
+        const struct finding *finding = &verdict->findings[i];
+        json_array_append_new(findings,
+                              json_pack("{ss so so so}", "kind", finding->kind, "members",
+                                        ids(&m->view, finding->members), "text",
+                                        string(finding->text), "advice", string(finding->advice)));
+    }
+    return json_pack("{ss so so so so}", "health", healths[verdict->health], "text",
+                     string(verdict->headline), "failures_tolerated", number(verdict->tolerated),
+                     "findings", findings, "weight", number(weight(m, era)));
+}
+
+static json_t *history_of(const struct monitor *m)
+{
+    json_t *history = json_array();
+    uint64_t now = replica_now(m->config.replica);
+    const struct sample *sample;
+    for (uint64_t back = 0; (sample = monitor_sample(m, back)) != NULL; back++)
+        json_array_append_new(history,
+                              json_pack("[oooo]", number((now - sample->at_ns) / MILLISECOND),
+                                        number(sample->writes), number(sample->write_p99_us),
+                                        number(sample->leader)));
+    return history;
+}
+
+static int append(const char *data, size_t size, void *out)
+{
+    buffer_append(out, bytes_of(data, size));
+    return 0;
+}
+
+void monitor_document(struct monitor *m, const struct monitor_question *question,
+                      struct buffer *out)
+{
+    struct replica_agreement agreement;
+    uint32_t alarms;
+    json_t *document = json_object();
+    json_t *members = json_array();
+    monitor_judge(m, question);
+    replica_agreement(m->config.replica, &agreement);
+    (void)machine_alarms(replica_machine(m->config.replica), &alarms);
+    for (uint32_t i = 0; i < m->view.configuration->count; i++)
+        json_array_append_new(members, member_of(m, i));
+    json_object_set_new(document, "verdict", verdict_of(m, agreement.era));
+    json_object_set_new(document, "cluster", id(m->status.cluster));
+    json_object_set_new(document, "member", id(m->status.member));
+    json_object_set_new(document, "version", string(SYNOD_VERSION));
+    json_object_set_new(document, "era", number(agreement.era));
+    json_object_set_new(document, "engine", string(agreement.engine));
+    json_object_set_new(document, "quorums", string(agreement.quorums));
+    json_object_set_new(document, "alarms", number(alarms));
+    json_object_set_new(document, "members", members);
+    if (question->history)
+        json_object_set_new(document, "history", history_of(m));
+    (void)json_dump_callback(document, append, out, JSON_COMPACT);
+    json_decref(document);
+}
+
 /* --- Time -------------------------------------------------------------------------------------*/
 
 static void take_sample(struct monitor *m)
@@ -240,9 +428,9 @@ static void take_sample(struct monitor *m)
         const struct report *report = &m->view.members[i].report;
         if (!m->view.members[i].reported)
             continue;
-        sample.slot = larger(sample.slot, report->slot);
+        sample.slot = max_u64(sample.slot, report->slot);
         sample.writes += report->writes;
-        sample.write_p99_us = larger(sample.write_p99_us, report->write_p99_us);
+        sample.write_p99_us = max_u64(sample.write_p99_us, report->write_p99_us);
     }
     m->samples[m->samples_count++ % HISTORY_S] = sample;
 }
@@ -272,10 +460,10 @@ static void on_tick(uv_timer_t *timer)
         return;
     }
     uint8_t raw[REPORT_SIZE_MAX];
-    struct writer w = writer_of(raw, sizeof raw);
+    struct buffer w = buffer_over(raw, sizeof raw);
     report_encode(&w, &m->own);
     ensure(!w.failed);
-    replica_report(m->config.replica, writer_bytes(&w));
+    replica_report(m->config.replica, buffer_bytes(&w));
     m->gist = gist(m);
 }
 
@@ -285,8 +473,9 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->config = *config;
     m->opened_ns = m->progress_ns = replica_now(config->replica);
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);
-    copy(m->own.version, sizeof m->own.version, bytes_text(SYNOD_VERSION));
-    copy(m->own.metrics_url, sizeof m->own.metrics_url, bytes_text(config->metrics_url));
+    (void)bytes_to_string(bytes_text(SYNOD_VERSION), m->own.version, sizeof m->own.version);
+    (void)bytes_to_string(bytes_text(config->metrics_url), m->own.metrics_url,
+                          sizeof m->own.metrics_url);
     (void)uv_timer_init(config->loop, &m->timer);
     (void)uv_timer_start(&m->timer, on_tick, TICK_MS, TICK_MS);
     return m;

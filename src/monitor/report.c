@@ -3,7 +3,6 @@
 
 #define FIGURE_MAX (UINT64_C(1) << 53) /* JSON's readers count no further */
 #define FIGURE(name) #name, offsetof(struct report, name)
-#define FIGURES (sizeof figures / sizeof *figures)
 
 static const struct {
     const char *name;
@@ -19,7 +18,7 @@ static const struct {
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)
 {
-    if (index >= FIGURES)
+    if (index >= COUNT_OF(figures))
         return NULL;
     uint64_t value = *(const uint64_t *)((const char *)report + figures[index].at);
     *ret_value = value < FIGURE_MAX ? value : FIGURE_MAX;
@@ -35,19 +34,19 @@ struct report_peer report_peer(const struct report *report, uint16_t node)
     return (struct report_peer){.node = node, .silent_ms = SILENT_EVER};
 }
 
-void report_encode(struct writer *w, const struct report *report)
+void report_encode(struct buffer *out, const struct report *report)
 {
     uint64_t value;
-    write_u8(w, FIGURES);
+    buffer_u8(out, COUNT_OF(figures));
     for (size_t i = 0; report_figure(report, i, &value) != NULL; i++)
-        write_varint(w, value);
-    write_sized(w, bytes_text(report->version));
-    write_sized(w, bytes_text(report->metrics_url));
-    write_u8(w, (uint8_t)report->peers_count);
+        buffer_varint(out, value);
+    buffer_sized(out, bytes_text(report->version));
+    buffer_sized(out, bytes_text(report->metrics_url));
+    buffer_u8(out, (uint8_t)report->peers_count);
     for (uint32_t i = 0; i < report->peers_count; i++) {
-        write_u16(w, report->peers[i].node);
-        write_u8(w, report->peers[i].connected);
-        write_varint(w, report->peers[i].silent_ms);
+        buffer_u16(out, report->peers[i].node);
+        buffer_u8(out, report->peers[i].connected);
+        buffer_varint(out, report->peers[i].silent_ms);
     }
 }
 
@@ -62,15 +61,13 @@ bool report_decode(struct bytes bytes, struct report *ret_report)
 {
     struct reader r = reader_of(bytes);
     *ret_report = (struct report){0};
-    struct text version = text_of(ret_report->version, sizeof ret_report->version);
-    struct text url = text_of(ret_report->metrics_url, sizeof ret_report->metrics_url);
     for (size_t i = 0, count = read_u8(&r); i < count; i++) {
         uint64_t value = read_up_to(&r, FIGURE_MAX);
-        if (i < FIGURES)
+        if (i < COUNT_OF(figures))
             *(uint64_t *)((char *)ret_report + figures[i].at) = value;
     }
-    text_bytes(&version, read_sized(&r));
-    text_bytes(&url, read_sized(&r));
+    (void)bytes_to_string(read_sized(&r), ret_report->version, sizeof ret_report->version);
+    (void)bytes_to_string(read_sized(&r), ret_report->metrics_url, sizeof ret_report->metrics_url);
     ret_report->peers_count = (uint32_t)read_up_to(&r, MEMBERS_MAX);
     for (uint32_t i = 0; i < ret_report->peers_count; i++) {
         ret_report->peers[i].node = read_u16(&r);

@@ -37,7 +37,7 @@ struct report {
     } peers[MEMBERS_MAX];
 };
 
-void report_encode(struct writer *w, const struct report *report);
+void report_encode(struct buffer *out, const struct report *report);
 /* False: it is malformed. What a later version adds is passed over. */
 bool report_decode(struct bytes bytes, struct report *ret_report);
 /* The figures one by one, from 0: returns the name, or NULL behind the last. */

@@ -158,7 +158,7 @@ static bool is_stalled(const struct judge *judge, int leader)
 static void say_count(struct text *text, uint32_t count)
 {
     static const char *const words[] = {"no", "one", "two", "three", "four", "five", "six"};
-    if (count < sizeof words / sizeof *words)
+    if (count < COUNT_OF(words))
         text_add(text, words[count]);
     else
         text_u64(text, count);
@@ -181,8 +181,7 @@ static void say_margin(struct judge *judge, struct cluster_verdict *verdict, str
         text_add(text,
                  verdict->tolerated == 1 ? " more failure is safe" : " more failures are safe");
     } else if (needed != sound) {
-        text_add(text, view_names(judge->view, needed, " and ").text);
-        text_add(text, " must not fail");
+        text_print(text, "%s must not fail", view_names(judge->view, needed, " and ").text);
     } else {
         text_add(text, verdict->health == HEALTH_GOOD ? "no failure is safe"
                                                       : "no further failure is safe");
@@ -225,8 +224,7 @@ static void say_remedy(struct judge *judge, const struct cluster_verdict *verdic
         answering |= trouble == LINK_CLOSED || trouble == LINK_UNREACHABLE ? 0 : PLACE(i);
     }
     if (is_quorum(judge, present)) { /* only through the judge, which cannot lead */
-        text_add(text, "reconnect ");
-        text_add(text, view_names(view, present, " and ").text);
+        text_print(text, "reconnect %s", view_names(view, present, " and ").text);
         return;
     }
     text_add(text, apart == 0                        ? "repair "

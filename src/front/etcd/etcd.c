@@ -58,14 +58,14 @@ static void write_single_methods(const struct front *front, struct buffer *out)
         metric_seconds(out, timed[i][1], timed[i][2], &took, SHORT_FIRST_NS);
     }
     metric_counter(out, "etcd_mvcc_txn_total", "Transactions that this member was asked for.",
-                   (double)front_counted(front, named(front, "Txn"), METHOD_STARTED));
+                   front_counted(front, named(front, "Txn"), METHOD_STARTED));
     metric_counter(out, "etcd_server_learner_promote_successes",
                    "Learners promoted through this member.",
-                   (double)front_counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
-    metric_gauge(out, "etcd_disk_defrag_inflight", "Calls of Defragment under way.",
-                 under_way(front, named(front, "Defragment")));
-    metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
-                 under_way(front, named(front, "Watch")));
+                   front_counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
+    metric_real(out, METRIC_GAUGE, "etcd_disk_defrag_inflight", "Calls of Defragment under way.",
+                under_way(front, named(front, "Defragment")));
+    metric_real(out, METRIC_GAUGE, "etcd_debugging_mvcc_watch_stream_total",
+                "Open streams of watches.", under_way(front, named(front, "Watch")));
 }
 
 static void etcd_metrics(struct front *front, struct buffer *out)
@@ -79,13 +79,12 @@ static void etcd_metrics(struct front *front, struct buffer *out)
         metric_labelled(out, name, (double)etcd_of(front)->reads[i], "kind=\"%s\"", kinds[i]);
         all += etcd_of(front)->reads[i];
     }
-    metric_counter(out, "etcd_mvcc_range_total", "Reads of keys.", (double)all);
+    metric_counter(out, "etcd_mvcc_range_total", "Reads of keys.", all);
     metric_counter(out, "etcd_debugging_mvcc_events_total", "Events sent to watches.",
-                   (double)etcd_of(front)->events);
+                   etcd_of(front)->events);
     metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watches for which events wait.",
-                 (double)etcd_of(front)->watches_behind);
-    metric_gauge(out, "synod_front_watches", "Watches of clients.",
-                 (double)etcd_of(front)->watches);
+                 etcd_of(front)->watches_behind);
+    metric_gauge(out, "synod_front_watches", "Watches of clients.", etcd_of(front)->watches);
     lock_metrics_write(front, out);
 }
 

@@ -112,14 +112,14 @@ void lock_metrics_write(struct front *front, struct buffer *out)
     const struct locks_counts *counts = locks_counts(etcd_of(front)->locks);
     write_lines(front, out);
     metric_gauge(out, "synod_lock_waits", "Open calls for locks, elections and barriers.",
-                 (double)counts->waits);
+                 counts->waits);
     metric_counter(out, "synod_lock_grants_total", "Calls that got their lock, or an open phase.",
-                   (double)counts->granted);
+                   counts->granted);
     metric_counter(out, "synod_lock_grants_delayed_total",
                    "Times that a grant waited because this member's state might be old.",
-                   (double)counts->delayed);
+                   counts->delayed);
     metric_counter(out, "synod_lock_losses_total", "Calls that ended because their key was lost.",
-                   (double)counts->lost);
+                   counts->lost);
 }
 
 const struct method lock_list_methods[] = {

@@ -17,15 +17,11 @@ void buffer_print(struct buffer *out, const char *format, ...)
 
 void metric_label(struct text *labels, const char *name, struct bytes value)
 {
-    text_add(labels, labels->size > 0 ? "," : "");
-    text_add(labels, name);
-    text_add(labels, "=\"");
+    text_print(labels, "%s%s=\"", labels->size > 0 ? "," : "", name);
     for (size_t i = 0; i < value.size; i++) {
-        char one[4];
         uint8_t c = value.data[i];
         bool plain = c >= ' ' && c <= '~' && c != '"' && c != '\\' && c != '%';
-        (void)snprintf(one, sizeof one, plain ? "%c" : "%%%02X", c);
-        text_add(labels, one);
+        text_print(labels, plain ? "%c" : "%%%02X", c);
     }
     text_add(labels, "\"");
 }
@@ -44,16 +40,21 @@ void metric_sample(struct buffer *out, const char *name, const char *labels, dou
         buffer_print(out, "%s{%s} %.15g\n", name, labels, value);
 }
 
-void metric_counter(struct buffer *out, const char *name, const char *help, double value)
+void metric_real(struct buffer *out, enum metric_type type, const char *name, const char *help,
+                 double value)
 {
-    metric_head(out, METRIC_COUNTER, name, help);
+    metric_head(out, type, name, help);
     metric_sample(out, name, NULL, value);
 }
 
-void metric_gauge(struct buffer *out, const char *name, const char *help, double value)
+void metric_counter(struct buffer *out, const char *name, const char *help, uint64_t value)
 {
-    metric_head(out, METRIC_GAUGE, name, help);
-    metric_sample(out, name, NULL, value);
+    metric_real(out, METRIC_COUNTER, name, help, (double)value);
+}
+
+void metric_gauge(struct buffer *out, const char *name, const char *help, uint64_t value)
+{
+    metric_real(out, METRIC_GAUGE, name, help, (double)value);
 }
 
 void metric_labelled(struct buffer *out, const char *name, double value, const char *format, ...)

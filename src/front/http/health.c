@@ -1,56 +1,25 @@
 /* /health, as load balancers and old probes ask it, and /livez and /readyz with their named checks,
  * as Kubernetes does. */
-#include "front/http/exposition.h"
 #include "front/http/internal.h"
-
-#define BODY_MAX 1024
-
-enum check {
-    CHECK_DATA_CORRUPTION,
-    CHECK_SERIALIZABLE_READ,
-    CHECK_LINEARIZABLE_READ,
-    CHECK_NON_LEARNER,
-    CHECKS,
-};
-_Static_assert(CHECKS == HEALTH_CHECKS, "each is counted");
 
 static const char *const check_names[CHECKS] = {"data_corruption", "serializable_read",
                                                 "linearizable_read", "non_learner"};
 
-struct probe {
-    const char *path;
-    unsigned checks; /* bits */
-};
-
-#define BIT(check) (1U << (check))
-
-static const struct probe probes[] = {
-    {"/livez", BIT(CHECK_SERIALIZABLE_READ)},
-    {"/livez/serializable_read", BIT(CHECK_SERIALIZABLE_READ)},
-    {"/readyz", BIT(CHECKS) - 1},
-    {"/readyz/data_corruption", BIT(CHECK_DATA_CORRUPTION)},
-    {"/readyz/serializable_read", BIT(CHECK_SERIALIZABLE_READ)},
-    {"/readyz/linearizable_read", BIT(CHECK_LINEARIZABLE_READ)},
-    {"/readyz/non_learner", BIT(CHECK_NON_LEARNER)},
-};
-
-static const struct probe *probe_find(struct bytes path)
+/* The checks that a path names, a bit for each; 0: it is no such page. */
+static unsigned checks_of(struct bytes path)
 {
-    for (size_t i = 0; i < sizeof probes / sizeof probes[0]; i++) {
-        if (bytes_equal(path, bytes_text(probes[i].path)))
-            return &probes[i];
+    struct reader r = reader_of(path);
+    unsigned all = read_if(&r, "/readyz")  ? (1U << CHECKS) - 1
+                   : read_if(&r, "/livez") ? 1U << CHECK_SERIALIZABLE_READ
+                                           : 0;
+    if (!read_if(&r, "/"))
+        return reader_done(&r) ? all : 0;
+    struct bytes name = read_rest(&r);
+    for (unsigned check = 0; check < CHECKS; check++) {
+        if (bytes_is(name, check_names[check]))
+            return all & 1U << check;
     }
-    return NULL;
-}
-
-static bool is_health(struct bytes path)
-{
-    return bytes_equal(path, bytes_text("/health"));
-}
-
-bool http_health_is(struct bytes path)
-{
-    return is_health(path) || probe_find(path) != NULL;
+    return 0;
 }
 
 /* --- What is wrong ----------------------------------------------------------------------------*/
@@ -102,26 +71,20 @@ static const char *check_problem(struct http_front *front, const struct replica_
 
 /* --- Answers ----------------------------------------------------------------------------------*/
 
-static bool check_wanted(const struct probe *probe, struct bytes query, unsigned check)
+static bool check_wanted(const struct http_request *request, unsigned check)
 {
-    return (probe->checks & BIT(check)) != 0 &&
-           !http_query_has(query, "exclude", check_names[check]);
-}
-
-static bool query_serializable(struct bytes query)
-{
-    return http_query_has(query, "serializable", "true");
+    return (checks_of(request->path) & 1U << check) != 0 &&
+           !http_query_has(request->query, "exclude", check_names[check]);
 }
 
 bool http_health_needs_read(struct http_front *front, const struct http_request *request)
 {
-    const struct probe *probe = probe_find(request->path);
-    if (probe != NULL)
-        return check_wanted(probe, request->query, CHECK_LINEARIZABLE_READ);
+    if (!bytes_is(request->path, "/health"))
+        return check_wanted(request, CHECK_LINEARIZABLE_READ);
     struct replica_status status;
     replica_status(front->config.replica, &status);
     /* Without a leader the answer is known; a probe should not wait for the timeout to get it. */
-    return !query_serializable(request->query) && status.leader != 0;
+    return !http_query_has(request->query, "serializable", "true") && status.leader != 0;
 }
 
 static void count_check(struct health_count *count, bool holds)
@@ -131,81 +94,55 @@ static void count_check(struct health_count *count, bool holds)
     count->holds = holds;
 }
 
-static void answer_probe(struct http_session *session, const struct probe *probe,
-                         const struct http_request *request, enum status read)
+unsigned http_probe_write(struct http_front *front, const struct http_request *request,
+                          enum status read, struct buffer *out)
 {
     struct replica_status status;
-    char room[BODY_MAX];
-    struct text body = text_of(room, sizeof room);
     bool failed = false;
-    bool readiness = probe->path[1] == 'r';
-    replica_status(session->front->config.replica, &status);
-    for (unsigned check = 0; check < CHECKS; check++) {
-        if (!check_wanted(probe, request->query, check))
-            continue;
-        const char *problem = check_problem(session->front, &status, (enum check)check, read);
-        failed = failed || problem != NULL;
-        count_check(&session->front->checks[readiness][check], problem == NULL);
-        text_add(&body, problem == NULL ? "[+]" : "[-]");
-        text_add(&body, check_names[check]);
-        text_add(&body, problem == NULL ? " ok" : " failed: ");
-        text_add(&body, problem == NULL ? "" : problem);
-        text_add(&body, "\n");
+    bool readiness = bytes_begin(request->path, bytes_text("/readyz"));
+    if (checks_of(request->path) == 0) {
+        buffer_text(out, "404 page not found\n");
+        return 404;
     }
-    if (!failed && !http_query_has(request->query, "verbose", NULL))
-        body = text_of(room, sizeof room);
-    if (!failed)
-        text_add(&body, "ok\n");
-    http_answer(session, &(struct http_answer){failed ? 503 : 200, "text/plain; charset=utf-8",
-                                               bytes_of(room, body.size)});
+    replica_status(front->config.replica, &status);
+    for (unsigned check = 0; check < CHECKS; check++) {
+        if (!check_wanted(request, check))
+            continue;
+        const char *problem = check_problem(front, &status, (enum check)check, read);
+        failed |= problem != NULL;
+        count_check(&front->checks[readiness][check], problem == NULL);
+        if (problem == NULL)
+            buffer_print(out, "[+]%s ok\n", check_names[check]);
+        else
+            buffer_print(out, "[-]%s failed: %s\n", check_names[check], problem);
+    }
+    if (failed)
+        return 503;
+    if (!http_query_has(request->query, "verbose", NULL))
+        buffer_clear(out);
+    buffer_text(out, "ok\n");
+    return 200;
 }
 
-static void health_problem(struct http_session *session, const struct http_request *request,
-                           enum status read, struct text *problem)
+unsigned http_health_write(struct http_front *front, struct bytes query, enum status read,
+                           struct buffer *out)
 {
     struct replica_status status;
-    replica_status(session->front->config.replica, &status);
-    const char *alarm = alarm_problem(session->front, request->query);
-    if (alarm != NULL) {
-        text_add(problem, alarm);
-    } else if (status.leader == 0 && !query_serializable(request->query)) {
-        text_add(problem, "RAFT NO LEADER");
-    } else {
-        if (read == STATUS_OK && (status.diverged || !status.serving))
-            read = status.diverged ? STATUS_CORRUPT : STATUS_STOPPED;
-        if (read != STATUS_OK) {
-            text_add(problem, "RANGE ERROR:");
-            text_add(problem, read_problem(read));
-        }
-    }
-}
-
-static void answer_health(struct http_session *session, const struct http_request *request,
-                          enum status read)
-{
-    char reason[128];
-    char room[256];
-    struct text problem = text_of(reason, sizeof reason);
-    struct text body = text_of(room, sizeof room);
-    health_problem(session, request, read, &problem);
-    bool healthy = problem.size == 0;
-    count_check(&session->front->health, healthy);
-    text_add(&body, healthy ? "{\"health\":\"true\",\"reason\":\""
-                            : "{\"health\":\"false\",\"reason\":\"");
-    text_add(&body, reason);
-    text_add(&body, healthy ? "\"}" : "\"}\n");
-    http_answer(session, &(struct http_answer){healthy ? 200 : 503, "application/json",
-                                               bytes_of(room, body.size)});
-}
-
-void http_health_answer(struct http_session *session, const struct http_request *request,
-                        enum status read)
-{
-    const struct probe *probe = probe_find(request->path);
-    if (probe != NULL)
-        answer_probe(session, probe, request, read);
+    replica_status(front->config.replica, &status);
+    const char *problem = alarm_problem(front, query);
+    if (problem == NULL && status.leader == 0 && !http_query_has(query, "serializable", "true"))
+        problem = "RAFT NO LEADER";
+    if (read == STATUS_OK && (status.diverged || !status.serving))
+        read = status.diverged ? STATUS_CORRUPT : STATUS_STOPPED;
+    count_check(&front->health, problem == NULL && read == STATUS_OK);
+    if (problem != NULL)
+        buffer_print(out, "{\"health\":\"false\",\"reason\":\"%s\"}\n", problem);
+    else if (read != STATUS_OK)
+        buffer_print(out, "{\"health\":\"false\",\"reason\":\"RANGE ERROR:%s\"}\n",
+                     read_problem(read));
     else
-        answer_health(session, request, read);
+        buffer_text(out, "{\"health\":\"true\",\"reason\":\"\"}");
+    return front->health.holds ? 200 : 503;
 }
 
 /* --- Metrics ----------------------------------------------------------------------------------*/
@@ -237,9 +174,9 @@ static void write_checks(const struct http_front *front, struct buffer *out, enu
 void http_health_metrics(const struct http_front *front, struct buffer *out)
 {
     metric_counter(out, "etcd_server_health_success", "Times that /health said yes.",
-                   (double)front->health.good);
+                   front->health.good);
     metric_counter(out, "etcd_server_health_failures", "Times that /health said no.",
-                   (double)front->health.bad);
+                   front->health.bad);
     write_checks(front, out, METRIC_GAUGE, "etcd_server_healthcheck",
                  "Whether a check held the last time.");
     write_checks(front, out, METRIC_COUNTER, "etcd_server_healthchecks_total",

@@ -6,6 +6,7 @@
 #ifndef SYNOD_FRONT_HTTP_HTTP_H
 #define SYNOD_FRONT_HTTP_HTTP_H
 
+#include "front/http/exposition.h"
 #include "front/http/parser.h"
 #include "monitor/monitor.h"
 #include "replica/request.h"
@@ -42,8 +43,18 @@ struct descriptors {
 /* Of this process. */
 struct descriptors process_descriptors(void);
 
-/* What /status.json answers to this query, in a buffer that the caller releases. */
-void http_status_write(struct http_front *front, struct bytes query, struct buffer *ret_document);
+/* Appends what /status.json answers to this query. */
+void http_status_write(struct http_front *front, struct bytes query, struct buffer *out);
+
+struct http_answer {
+    unsigned status;
+    const char *type;
+    const char *fields; /* further ones of the header, each ended by CR LF */
+    struct bytes body;
+};
+
+/* Appends it; behind the `last` one the connection ends. */
+void http_write_answer(struct buffer *out, const struct http_answer *answer, bool last);
 
 /* `on_output` is called when an answer is ready that had to wait. */
 struct http_session *http_session_new(struct http_front *front, void *owner,

@@ -1,39 +1,35 @@
 /* /metrics: etcd's names for what etcd has too, so that its dashboards and alerts work, and synod_
  * names for consensus, the log and the process. doc/operations/metrics.md says how to read each,
  * and a test keeps that page complete. */
-#include "front/http/exposition.h"
 #include "front/http/internal.h"
-#include "store/store.h"
 
 #include <math.h>
+#include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 
 #define NS 1e9
-
-static double flag(bool value)
-{
-    return value ? 1 : 0;
-}
 
 static void write_server(const struct replica_status *status, struct buffer *out)
 {
     metric_gauge(out, "etcd_server_has_leader", "Whether a leader is known. 1 if there is one.",
-                 flag(status->leader != 0));
-    metric_gauge(out, "etcd_server_is_leader", "Whether this member leads.", flag(status->leading));
-    metric_gauge(out, "etcd_server_is_learner", "Whether this member has no vote.",
-                 flag(!status->votes));
+                 status->leader != 0);
+    metric_gauge(out, "etcd_server_is_leader", "Whether this member leads.", status->leading);
+    metric_gauge(out, "etcd_server_is_learner", "Whether this member has no vote.", !status->votes);
     metric_counter(out, "etcd_server_leader_changes_seen_total", "Changes of leader seen.",
-                   (double)status->leader_changes);
+                   status->leader_changes);
     metric_gauge(out, "etcd_server_proposals_committed_total", "The last slot known as chosen.",
-                 (double)status->slot_chosen);
+                 status->slot_chosen);
     metric_gauge(out, "etcd_server_proposals_applied_total", "The last slot applied.",
-                 (double)status->slot_applied);
+                 status->slot_applied);
     metric_gauge(out, "etcd_server_proposals_pending", "Writes waiting to be applied.",
-                 (double)status->proposals_pending);
+                 status->proposals_pending);
     metric_counter(out, "etcd_server_proposals_failed_total", "Writes that came to nothing.",
-                   (double)status->counts.proposals_failed);
+                   status->counts.proposals_failed);
     metric_gauge(out, "etcd_server_quota_backend_bytes", "The memory quota of the store.",
-                 (double)status->quota_bytes);
+                 status->quota_bytes);
 }
 
 static void write_versions(const char *api, struct buffer *out)
@@ -89,56 +85,55 @@ static void write_alarms(struct machine *machine, struct buffer *out)
         corrupt |= alarms[i].kind == ALARM_CORRUPT;
     }
     metric_head(out, METRIC_GAUGE, "synod_alarm", "Whether an alarm is raised in the cluster.");
-    metric_sample(out, "synod_alarm", "alarm=\"NOSPACE\"", flag(full));
-    metric_sample(out, "synod_alarm", "alarm=\"CORRUPT\"", flag(corrupt));
+    metric_sample(out, "synod_alarm", "alarm=\"NOSPACE\"", full);
+    metric_sample(out, "synod_alarm", "alarm=\"CORRUPT\"", corrupt);
 }
 
 static void write_proposals(const struct replica_counts *counts, struct buffer *out)
 {
     metric_counter(out, "synod_proposals_seen_total", "Entries proposed here, or sent here.",
-                   (double)counts->entries_seen);
+                   counts->entries_seen);
     metric_counter(out, "synod_proposals_accepted_total", "Entries written to this member's log.",
-                   (double)counts->entries_accepted);
+                   counts->entries_accepted);
     metric_counter(out, "synod_proposals_agreed_total", "Entries chosen, and applied here.",
-                   (double)counts->entries_agreed);
+                   counts->entries_agreed);
     metric_seconds(out, "etcd_server_apply_duration_seconds", "Applying an entry to the state.",
                    &counts->apply_ns, SHORT_FIRST_NS);
     metric_seconds(out, "etcd_disk_backend_commit_duration_seconds",
                    "The same: the state is in memory, and needs no other commit.",
                    &counts->apply_ns, SHORT_FIRST_NS);
     metric_counter(out, "etcd_server_slow_apply_total", "Entries that took over 100 ms to apply.",
-                   (double)counts->applies_slow);
+                   counts->applies_slow);
     metric_counter(out, "etcd_server_heartbeat_send_failures_total",
-                   "Times that the leader was a heartbeat interval late.",
-                   (double)counts->heartbeats_late);
+                   "Times that the leader was a heartbeat interval late.", counts->heartbeats_late);
     metric_seconds(out, "synod_read_round_duration_seconds",
                    "From asking for a round of reads to serving it.", &counts->read_round_ns,
                    SHORT_FIRST_NS);
     metric_counter(out, "etcd_server_slow_read_indexes_total", "Rounds that took over 500 ms.",
-                   (double)counts->read_rounds_slow);
+                   counts->read_rounds_slow);
     metric_counter(out, "etcd_server_read_indexes_failed_total",
-                   "Reads that waited for a round in vain.", (double)counts->reads_failed);
+                   "Reads that waited for a round in vain.", counts->reads_failed);
 }
 
 static void write_leases(const struct replica_counts *counts, struct buffer *out)
 {
     metric_counter(out, "etcd_debugging_lease_granted_total", "Leases granted.",
-                   (double)counts->lease_ttl_s.count);
+                   counts->lease_ttl_s.count);
     metric_histogram(out, "etcd_debugging_lease_ttl_total", "Their times to live, in seconds.",
                      &counts->lease_ttl_s, 1, 1);
     metric_counter(out, "etcd_debugging_lease_revoked_total", "Leases that ended.",
-                   (double)counts->leases_revoked);
+                   counts->leases_revoked);
     metric_counter(out, "etcd_debugging_lease_renewed_total", "Renewals, counted by the leader.",
-                   (double)counts->leases_renewed);
+                   counts->leases_renewed);
     metric_counter(out, "etcd_debugging_server_lease_expired_total",
-                   "Leases that ran out, counted by the leader.", (double)counts->leases_expired);
+                   "Leases that ran out, counted by the leader.", counts->leases_expired);
 }
 
 static void write_upkeep(const struct replica_status *status, struct buffer *out)
 {
     const struct replica_counts *counts = &status->counts;
-    metric_gauge(out, "etcd_debugging_mvcc_db_compaction_last",
-                 "When the last compaction ended, since 1970.", (double)counts->compacted_ms / 1e3);
+    metric_real(out, METRIC_GAUGE, "etcd_debugging_mvcc_db_compaction_last",
+                "When the last compaction ended, since 1970.", (double)counts->compacted_ms / 1e3);
     metric_histogram(out, "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
                      "Slices of compactions.", &counts->compact_slice_ns, SHORT_FIRST_NS / 1e6,
                      1e6);
@@ -150,13 +145,13 @@ static void write_upkeep(const struct replica_status *status, struct buffer *out
                    "Receiving and loading another member's snapshot.", &counts->snapshot_fetch_ns,
                    LONG_FIRST_NS);
     metric_gauge(out, "etcd_server_snapshot_apply_in_progress_total",
-                 "Whether one is being received.", flag(status->receives_snapshot));
+                 "Whether one is being received.", status->receives_snapshot);
 }
 
 static void write_state(struct machine *machine, struct buffer *out)
 {
     const struct store *store = machine_store(machine);
-    double size = (double)(store_size(store) + machine_keyspaces_size(machine));
+    uint64_t size = store_size(store) + machine_keyspaces_size(machine);
     struct store_counts counts = store_counts(store);
     metric_gauge(out, "etcd_mvcc_db_total_size_in_bytes", "Memory that the store takes.", size);
     metric_gauge(out, "etcd_mvcc_db_total_size_in_use_in_bytes",
@@ -164,23 +159,22 @@ static void write_state(struct machine *machine, struct buffer *out)
     metric_gauge(out, "etcd_debugging_mvcc_db_total_size_in_bytes",
                  "The same, as older boards call it.", size);
     metric_gauge(out, "synod_store_history_bytes", "What a compaction would free of it.",
-                 (double)(store_size(store) - store_size_in_use(store)));
-    metric_counter(out, "etcd_mvcc_put_total", "Keys set.", (double)counts.puts);
-    metric_counter(out, "etcd_mvcc_delete_total", "Keys deleted.", (double)counts.deletes);
+                 store_size(store) - store_size_in_use(store));
+    metric_counter(out, "etcd_mvcc_put_total", "Keys set.", counts.puts);
+    metric_counter(out, "etcd_mvcc_delete_total", "Keys deleted.", counts.deletes);
     metric_gauge(out, "etcd_debugging_mvcc_total_put_size_in_bytes",
-                 "Bytes of keys and values set.", (double)counts.put_bytes);
+                 "Bytes of keys and values set.", counts.put_bytes);
     metric_counter(out, "etcd_debugging_mvcc_db_compaction_keys_total",
-                   "Versions that compactions freed.", (double)counts.compacted);
-    metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Living keys.", (double)store_keys(store));
-    metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Open watches.",
-                 (double)watch_count(store));
+                   "Versions that compactions freed.", counts.compacted);
+    metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Living keys.", store_keys(store));
+    metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Open watches.", watch_count(store));
     metric_gauge(out, "etcd_debugging_mvcc_current_revision", "The store's revision.",
-                 (double)store_revision(store));
+                 (uint64_t)store_revision(store));
     metric_gauge(out, "etcd_debugging_auth_revision", "The revision of users and roles.",
-                 (double)machine_users(machine)->revision);
+                 machine_users(machine)->revision);
     metric_gauge(out, "etcd_debugging_mvcc_compact_revision", "The last compaction.",
-                 (double)store_compacted(store));
-    metric_gauge(out, "synod_store_leases", "Leases.", (double)store_leases(store));
+                 (uint64_t)store_compacted(store));
+    metric_gauge(out, "synod_store_leases", "Leases.", store_leases(store));
 }
 
 /* The journal counts its syncs in plain arrays of the same shape. */
@@ -188,136 +182,129 @@ static void write_journal(const struct journal_stats *stats, struct buffer *out)
 {
     struct histogram sync = {.count = stats->syncs, .sum = stats->sync_ns_total};
     _Static_assert(sizeof sync.buckets == sizeof stats->sync_buckets, "one shape of histogram");
-    for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++)
-        sync.buckets[i] = stats->sync_buckets[i];
-    metric_histogram(out, "etcd_disk_wal_fsync_duration_seconds", "Syncs of the log.", &sync, 1e-4,
-                     NS);
-    metric_counter(out, "synod_journal_records_total", "Records written.", (double)stats->records);
-    metric_counter(out, "synod_journal_bytes_total", "Bytes written.", (double)stats->bytes);
-    metric_gauge(out, "etcd_disk_wal_write_bytes_total", "The same.", (double)stats->bytes);
+    memcpy(sync.buckets, stats->sync_buckets, sizeof sync.buckets);
+    metric_seconds(out, "etcd_disk_wal_fsync_duration_seconds", "Syncs of the log.", &sync,
+                   MILLISECOND / 10);
+    metric_counter(out, "synod_journal_records_total", "Records written.", stats->records);
+    metric_counter(out, "synod_journal_bytes_total", "Bytes written.", stats->bytes);
+    metric_gauge(out, "etcd_disk_wal_write_bytes_total", "The same.", stats->bytes);
     metric_gauge(out, "synod_journal_batch_records_max", "Most records in one sync.",
-                 (double)stats->batch_records_max);
-    metric_gauge(out, "synod_journal_segments", "Files of the log.", (double)stats->segments);
-    metric_gauge(out, "synod_journal_disk_bytes", "Disk that the log takes.",
-                 (double)stats->disk_bytes);
+                 stats->batch_records_max);
+    metric_gauge(out, "synod_journal_segments", "Files of the log.", stats->segments);
+    metric_gauge(out, "synod_journal_disk_bytes", "Disk that the log takes.", stats->disk_bytes);
     metric_gauge(out, "synod_journal_full", "Whether the disk has no room for the next file.",
-                 flag(stats->full));
+                 stats->full);
 }
 
 static void write_consensus(const struct replica_status *status, struct buffer *out)
 {
     metric_info(out, "synod_engine", "The algorithm that decides.", "engine",
                 status->engine == NULL ? "" : status->engine);
-    metric_gauge(out, "synod_ballot_round", "Round of the ballot.", (double)status->term);
-    metric_gauge(out, "synod_leaderless_seconds", "For how long no leader has been known.",
-                 (double)status->leaderless_ns / NS);
-    metric_gauge(out, "synod_journal_wait_seconds", "For how long the log has waited for the disk.",
-                 (double)status->disk_wait_ns / NS);
-    metric_gauge(out, "synod_slot_proposed", "The last slot proposed.",
-                 (double)status->slot_proposed);
-    metric_gauge(out, "synod_slot_chosen", "The last slot known as chosen.",
-                 (double)status->slot_chosen);
-    metric_gauge(out, "synod_slot_applied", "The last slot applied.", (double)status->slot_applied);
+    metric_gauge(out, "synod_ballot_round", "Round of the ballot.", status->term);
+    metric_real(out, METRIC_GAUGE, "synod_leaderless_seconds",
+                "For how long no leader has been known.", (double)status->leaderless_ns / NS);
+    metric_real(out, METRIC_GAUGE, "synod_journal_wait_seconds",
+                "For how long the log has waited for the disk.", (double)status->disk_wait_ns / NS);
+    metric_gauge(out, "synod_slot_proposed", "The last slot proposed.", status->slot_proposed);
+    metric_gauge(out, "synod_slot_chosen", "The last slot known as chosen.", status->slot_chosen);
+    metric_gauge(out, "synod_slot_applied", "The last slot applied.", status->slot_applied);
     metric_gauge(out, "synod_snapshot_slot", "The slot of the last snapshot.",
-                 (double)status->snapshot_slot);
-    metric_counter(out, "synod_elections_total", "Elections begun.", (double)status->elections);
+                 status->snapshot_slot);
+    metric_counter(out, "synod_elections_total", "Elections begun.", status->elections);
     metric_counter(out, "synod_ballots_burned_total", "Ballots that came to nothing.",
-                   (double)status->ballots_burned);
-    metric_counter(out, "synod_batches_total", "Batches proposed.", (double)status->counts.batches);
-    metric_counter(out, "synod_commands_total", "Commands proposed.",
-                   (double)status->counts.commands);
-    metric_counter(out, "synod_reads_total", "Linearizable reads.", (double)status->counts.reads);
+                   status->ballots_burned);
+    metric_counter(out, "synod_batches_total", "Batches proposed.", status->counts.batches);
+    metric_counter(out, "synod_commands_total", "Commands proposed.", status->counts.commands);
+    metric_counter(out, "synod_reads_total", "Linearizable reads.", status->counts.reads);
     metric_counter(out, "synod_read_rounds_total", "Rounds that confirmed them.",
-                   (double)status->counts.read_rounds);
+                   status->counts.read_rounds);
     metric_gauge(out, "synod_diverged", "Whether this member's state differs from the others'.",
-                 flag(status->diverged));
+                 status->diverged);
     metric_histogram(out, "synod_batch_commands", "Commands in a batch.",
                      &status->counts.batch_commands, 1, 1);
-    metric_histogram(out, "synod_commit_duration_seconds",
-                     "From submitting a write to applying it.", &status->counts.commit_ns, 1e-4,
-                     NS);
+    metric_seconds(out, "synod_commit_duration_seconds", "From submitting a write to applying it.",
+                   &status->counts.commit_ns, MILLISECOND / 10);
 }
 
 static void write_stages(const struct replica_stages *stages, struct buffer *out)
 {
-    metric_histogram(out, "synod_batch_queue_duration_seconds",
-                     "From a batch's first command to sending it to the leader.", &stages->queue_ns,
-                     1e-5, NS);
-    metric_histogram(out, "synod_batch_agree_duration_seconds",
-                     "From there until it was chosen and its turn had come.", &stages->agree_ns,
-                     1e-5, NS);
-    metric_histogram(out, "synod_batch_apply_duration_seconds",
-                     "From there until it was applied and its requests were answered.",
-                     &stages->apply_ns, 1e-5, NS);
+    metric_seconds(out, "synod_batch_queue_duration_seconds",
+                   "From a batch's first command to sending it to the leader.", &stages->queue_ns,
+                   MILLISECOND / 100);
+    metric_seconds(out, "synod_batch_agree_duration_seconds",
+                   "From there until it was chosen and its turn had come.", &stages->agree_ns,
+                   MILLISECOND / 100);
+    metric_seconds(out, "synod_batch_apply_duration_seconds",
+                   "From there until it was applied and its requests were answered.",
+                   &stages->apply_ns, MILLISECOND / 100);
 }
 
-#define PEER_METRICS 12
+/* --- The other members -------------------------------------------------------------------------*/
+
 #define PEER_SILENT_S 3 /* members report to each other every second */
 
-static const struct {
+struct peer_metric {
     enum metric_type type;
     const char *name;
     const char *label;
     const char *help;
-} peer_metrics[PEER_METRICS] = {
-    {METRIC_GAUGE, "synod_peer_up", "To", "Whether a member was heard lately."},
-    {METRIC_GAUGE, "synod_peer_silent_seconds", "To", "Since a member was last heard."},
-    {METRIC_GAUGE, "synod_peer_lag_slots", "To",
-     "Chosen slots that a member has not reported to this leader."},
-    {METRIC_GAUGE, "synod_peer_clock_ahead_seconds", "To",
-     "A member's wall clock less this one's."},
-    {METRIC_GAUGE, "etcd_network_active_peers", "Remote",
-     "Whether the connection to a member is open."},
-    {METRIC_COUNTER, "etcd_network_disconnected_peers_total", "Remote", "Times that it broke."},
-    {METRIC_COUNTER, "etcd_network_peer_sent_bytes_total", "To", "Bytes sent to a member."},
-    {METRIC_COUNTER, "etcd_network_peer_received_bytes_total", "From",
-     "Bytes that came from a member."},
-    {METRIC_COUNTER, "synod_peer_messages_sent_total", "To", "Messages sent to a member."},
-    {METRIC_COUNTER, "etcd_network_peer_sent_failures_total", "To",
-     "Messages that a member did not get: it was not connected, or read too slowly."},
-    {METRIC_COUNTER, "etcd_network_peer_received_failures_total", "From",
-     "Messages that came damaged."},
-    {METRIC_GAUGE, "synod_peer_queued_bytes", "To", "Bytes that wait to be sent to a member."},
+    double value; /* NAN: this member does not know */
 };
 
-/* NAN: this member does not know. */
-static double peer_value(const struct replica_status *status, const struct replica_peer *peer,
-                         uint64_t now, unsigned metric)
+/* The metrics of a peer one by one, from 0; false behind the last. */
+static bool peer_metric(const struct replica_status *status, const struct replica_peer *peer,
+                        uint64_t now, size_t index, struct peer_metric *ret_metric)
 {
     const struct world_link *link = &peer->link;
     double silent = link->heard_ns == 0 ? NAN : (double)(now - link->heard_ns) / NS;
     double lag = status->slot_chosen > peer->slot ? (double)(status->slot_chosen - peer->slot) : 0;
-    const double values[PEER_METRICS] = {
-        flag(silent < PEER_SILENT_S),
-        silent,
-        status->leading ? lag : NAN,
-        peer->contact == NULL ? NAN : (double)peer->contact->clock_ahead_ms / 1e3,
-        flag(link->up),
-        (double)link->connects - flag(link->up),
-        (double)link->bytes_sent,
-        (double)link->bytes_received,
-        (double)link->messages_sent,
-        (double)link->messages_dropped,
-        (double)link->messages_damaged,
-        (double)link->bytes_queued,
+    const struct peer_metric all[] = {
+        {METRIC_GAUGE, "synod_peer_up", "To", "Whether a member was heard lately.",
+         silent < PEER_SILENT_S},
+        {METRIC_GAUGE, "synod_peer_silent_seconds", "To", "Since a member was last heard.", silent},
+        {METRIC_GAUGE, "synod_peer_lag_slots", "To",
+         "Chosen slots that a member has not reported to this leader.",
+         status->leading ? lag : NAN},
+        {METRIC_GAUGE, "synod_peer_clock_ahead_seconds", "To",
+         "A member's wall clock less this one's.",
+         peer->contact == NULL ? NAN : (double)peer->contact->clock_ahead_ms / 1e3},
+        {METRIC_GAUGE, "etcd_network_active_peers", "Remote",
+         "Whether the connection to a member is open.", link->up},
+        {METRIC_COUNTER, "etcd_network_disconnected_peers_total", "Remote", "Times that it broke.",
+         (double)link->connects - link->up},
+        {METRIC_COUNTER, "etcd_network_peer_sent_bytes_total", "To", "Bytes sent to a member.",
+         (double)link->bytes_sent},
+        {METRIC_COUNTER, "etcd_network_peer_received_bytes_total", "From",
+         "Bytes that came from a member.", (double)link->bytes_received},
+        {METRIC_COUNTER, "synod_peer_messages_sent_total", "To", "Messages sent to a member.",
+         (double)link->messages_sent},
+        {METRIC_COUNTER, "etcd_network_peer_sent_failures_total", "To",
+         "Messages that a member did not get: it was not connected, or read too slowly.",
+         (double)link->messages_dropped},
+        {METRIC_COUNTER, "etcd_network_peer_received_failures_total", "From",
+         "Messages that came damaged.", (double)link->messages_damaged},
+        {METRIC_GAUGE, "synod_peer_queued_bytes", "To", "Bytes that wait to be sent to a member.",
+         (double)link->bytes_queued},
     };
-    return values[metric];
+    if (index < COUNT_OF(all))
+        *ret_metric = all[index];
+    return index < COUNT_OF(all);
 }
 
 static void write_peers(const struct replica_status *status, uint64_t now, struct buffer *out)
 {
-    for (unsigned metric = 0; metric < PEER_METRICS; metric++) {
-        const char *name = peer_metrics[metric].name;
-        const char *label = peer_metrics[metric].label;
+    struct peer_metric m;
+    for (size_t index = 0; peer_metric(status, &(struct replica_peer){0}, now, index, &m);
+         index++) {
         char local[32] = "";
-        if (strcmp(label, "Remote") == 0)
+        if (strcmp(m.label, "Remote") == 0)
             (void)snprintf(local, sizeof local, "Local=\"%" PRIx64 "\",", status->member);
-        metric_head(out, peer_metrics[metric].type, name, peer_metrics[metric].help);
+        metric_head(out, m.type, m.name, m.help);
         for (uint32_t i = 0; i < status->peers_count; i++) {
-            double value = peer_value(status, &status->peers[i], now, metric);
-            if (!isnan(value))
-                metric_labelled(out, name, value, "%s%s=\"%" PRIx64 "\"", local, label,
-                                status->peers[i].id);
+            const struct replica_peer *peer = &status->peers[i];
+            if (peer_metric(status, peer, now, index, &m) && !isnan(m.value))
+                metric_labelled(out, m.name, m.value, "%s%s=\"%" PRIx64 "\"", local, m.label,
+                                peer->id);
         }
     }
 }
@@ -349,6 +336,172 @@ static void write_verdict(struct monitor *monitor, struct buffer *out)
                  "How many more members may fail, whichever they are.", tolerated);
 }
 
+/* --- The groups of streams ---------------------------------------------------------------------*/
+
+/* Anybody may read metrics, and a stream's name is judged as a key is: while users are enabled
+ * there is one sample for all groups together, without labels. */
+
+#define GROUPS_MAX 100u
+#define STREAMS_MAX 2000u /* that are searched for groups */
+
+enum {
+    WAITING,
+    HELD,
+    DEAD,
+    OLDEST,
+    REDELIVERIES,
+    GROUP_METRICS
+};
+
+static const struct {
+    const char *name;
+    const char *help;
+} group_metrics[GROUP_METRICS] = {
+    {"synod_group_waiting", "Entries of a stream that its group could take now."},
+    {"synod_group_held", "Entries that consumers hold, or that wait for their retry."},
+    {"synod_group_dead", "Dead letters: marked, or in the group's stream for them."},
+    {"synod_group_oldest_seconds", "The age of the oldest entry that is neither settled nor dead."},
+    {"synod_group_redeliveries_total", "Deliveries of entries that had been delivered before."},
+};
+
+struct sample {
+    char labels[320];
+    double values[GROUP_METRICS];
+};
+
+/* False: its names are too long for labels. */
+static bool sample_group(struct replica *replica, const struct stream_info *stream,
+                         const struct group_info *group, struct sample *into)
+{
+    const struct keyspace *keys = machine_keyspace(replica_machine(replica), KEYSPACE_STREAMS);
+    struct group_backlog backlog = streams_backlog(keys, stream, group, replica_log_time(replica));
+    *into = (struct sample){.values = {(double)backlog.waiting, (double)backlog.held,
+                                       (double)backlog.dead, (double)backlog.oldest_ms / 1000,
+                                       (double)group->redeliveries}};
+    struct text labels = text_of(into->labels, sizeof into->labels);
+    metric_label(&labels, "stream", stream->name);
+    metric_label(&labels, "group", group->name);
+    return !labels.truncated;
+}
+
+static void write_groups(struct replica *replica, struct buffer *out)
+{
+    const struct keyspace *keys = machine_keyspace(replica_machine(replica), KEYSPACE_STREAMS);
+    bool named = !machine_users(replica_machine(replica))->enabled;
+    struct sample samples[GROUPS_MAX];
+    struct stream_info stream;
+    struct group_info group;
+    uint32_t count = 0;
+    uint32_t looks = 0;
+    uint64_t groups = 0;
+    for (uint32_t i = 0;
+         i < STREAMS_MAX && streams_next(keys, i > 0 ? &stream.name : NULL, &stream); i++) {
+        /* A queue to which no worker has ever come has no group yet, and its jobs age as well. */
+        bool unworked = stream.settings.queue && stream.groups == 0;
+        group = (struct group_info){.stream = stream.number, .number = UINT64_MAX};
+        if (unworked && looks++ < GROUPS_MAX)
+            count += sample_group(replica, &stream, &group, &samples[count]);
+        groups += stream.groups + unworked;
+        for (uint32_t j = 0; looks < GROUPS_MAX &&
+                             streams_group_next(keys, &stream, j > 0 ? &group.name : NULL, &group);
+             j++, looks++)
+            count += sample_group(replica, &stream, &group, &samples[count]);
+    }
+    metric_gauge(out, "synod_groups_omitted", "Groups that the metrics synod_group_* leave out.",
+                 groups - count);
+    for (int m = 0; m < GROUP_METRICS; m++) {
+        double all = 0;
+        metric_head(out, m == REDELIVERIES ? METRIC_COUNTER : METRIC_GAUGE, group_metrics[m].name,
+                    group_metrics[m].help);
+        for (const struct sample *sample = samples; sample < samples + count; sample++) {
+            if (named)
+                metric_sample(out, group_metrics[m].name, sample->labels, sample->values[m]);
+            else if (m != OLDEST)
+                all += sample->values[m];
+            else if (sample->values[m] > all)
+                all = sample->values[m];
+        }
+        if (!named)
+            metric_sample(out, group_metrics[m].name, NULL, all);
+    }
+}
+
+/* --- The process, under the names that Prometheus' own libraries use ---------------------------*/
+
+#define POLLED_AT_ONCE 64
+
+/* The figure behind `name` in /proc/self/status; 0 if there is none. */
+static uint64_t figure(const char *name)
+{
+    char status[4096] = "";
+    FILE *file = fopen("/proc/self/status", "re");
+    if (file != NULL) {
+        status[fread(status, 1, sizeof status - 1, file)] = '\0';
+        (void)fclose(file);
+    }
+    const char *found = strstr(status, name);
+    return found == NULL ? 0 : strtoull(found + strlen(name), NULL, 10);
+}
+
+/* Linux says it since 6.2. Before, asking about each of the table's slots is much cheaper than
+ * listing the directory, which matters with ten thousands of clients. */
+static uint64_t open_descriptors(void)
+{
+    struct stat directory;
+    if (stat("/proc/self/fd", &directory) == 0 && directory.st_size > 0)
+        return (uint64_t)directory.st_size;
+    int slots = (int)figure("FDSize:");
+    unsigned count = 0;
+    for (int first = 0; first < slots; first += POLLED_AT_ONCE) {
+        struct pollfd some[POLLED_AT_ONCE];
+        for (int i = 0; i < POLLED_AT_ONCE; i++)
+            some[i] = (struct pollfd){.fd = first + i};
+        if (poll(some, POLLED_AT_ONCE, 0) < 0)
+            break;
+        for (int i = 0; i < POLLED_AT_ONCE; i++)
+            count += (some[i].revents & POLLNVAL) == 0;
+    }
+    return count;
+}
+
+struct descriptors process_descriptors(void)
+{
+    struct rlimit limit = {0};
+    (void)getrlimit(RLIMIT_NOFILE, &limit);
+    return (struct descriptors){open_descriptors(), limit.rlim_cur};
+}
+
+static double seconds(struct timeval time)
+{
+    return (double)time.tv_sec + (double)time.tv_usec / 1e6;
+}
+
+static void write_process(const struct http_front *front, struct buffer *out)
+{
+    const struct descriptors descriptors = process_descriptors();
+    struct rusage usage = {0};
+    struct rlimit addresses = {0};
+    (void)getrusage(RUSAGE_SELF, &usage);
+    (void)getrlimit(RLIMIT_AS, &addresses);
+    metric_gauge(out, "process_start_time_seconds", "When the member began to listen, since 1970.",
+                 front->started_s);
+    metric_real(out, METRIC_COUNTER, "process_cpu_seconds_total", "Processor time.",
+                seconds(usage.ru_utime) + seconds(usage.ru_stime));
+    metric_gauge(out, "process_resident_memory_bytes", "Resident memory.", 1024 * figure("VmRSS:"));
+    metric_gauge(out, "process_virtual_memory_bytes", "Address space in use.",
+                 1024 * figure("VmSize:"));
+    metric_gauge(out, "process_virtual_memory_max_bytes", "The limit of address space.",
+                 addresses.rlim_cur);
+    metric_gauge(out, "synod_memory_used_bytes", "Memory asked for by the modules.",
+                 front->config.mem->used);
+    metric_gauge(out, "process_open_fds", "Open descriptors.", descriptors.open);
+    metric_gauge(out, "os_fd_used", "Open descriptors.", descriptors.open);
+    metric_gauge(out, "process_max_fds", "The limit of descriptors.", descriptors.most);
+    metric_gauge(out, "os_fd_limit", "The limit of descriptors.", descriptors.most);
+}
+
+/* --- The page ----------------------------------------------------------------------------------*/
+
 void http_metrics_write(struct http_front *front, struct buffer *out)
 {
     struct replica_status status;
@@ -362,14 +515,14 @@ void http_metrics_write(struct http_front *front, struct buffer *out)
     write_leases(&status.counts, out);
     write_upkeep(&status, out);
     write_state(replica_machine(replica), out);
-    http_stream_metrics(replica, out);
+    write_groups(replica, out);
     write_journal(&status.journal, out);
     write_consensus(&status, out);
     write_stages(&status.counts.stages, out);
     write_peers(&status, replica_now(replica), out);
     write_round_trips(&status, out);
     http_health_metrics(front, out);
-    http_process_metrics(front, out);
+    write_process(front, out);
     write_verdict(front->config.monitor, out);
     if (front->config.metrics != NULL)
         front->config.metrics(front->config.owner, out);

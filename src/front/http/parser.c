@@ -2,6 +2,8 @@
  * only noticed. See doc/decisions/0003-http1-parser.md for why it is written here. */
 #include "front/http/parser.h"
 
+#include <strings.h>
+
 static bool is_token(uint8_t c)
 {
     if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
@@ -28,32 +30,18 @@ static bool all(struct bytes bytes, bool (*is)(uint8_t c))
     return true;
 }
 
-static uint8_t lower(uint8_t c)
-{
-    return c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c;
-}
-
 static bool equal_ignoring_case(struct bytes bytes, const char *text)
 {
-    if (bytes.size != strlen(text))
-        return false;
-    for (size_t i = 0; i < bytes.size; i++) {
-        if (lower(bytes.data[i]) != (uint8_t)text[i])
-            return false;
-    }
-    return true;
+    return bytes.size == strlen(text) &&
+           strncasecmp((const char *)bytes.data, text, bytes.size) == 0;
 }
 
-/* Takes up to the first `c`, which is dropped; false if there is none. */
-static bool take_until(struct bytes *input, uint8_t c, struct bytes *ret)
+/* Takes up to the first `c`, which is dropped; false if there is none, and all was taken. */
+static bool take_until(struct bytes *input, char c, struct bytes *ret)
 {
-    const uint8_t *at = input->size > 0 ? memchr(input->data, c, input->size) : NULL;
-    if (at == NULL)
-        return false;
-    size_t size = (size_t)(at - input->data);
-    *ret = bytes_of(input->data, size);
-    *input = bytes_of(at + 1, input->size - size - 1);
-    return true;
+    size_t before = input->size;
+    *ret = bytes_cut(input, c);
+    return ret->size < before;
 }
 
 static bool take_line(struct bytes *input, struct bytes *ret)
@@ -64,17 +52,6 @@ static bool take_line(struct bytes *input, struct bytes *ret)
     return true;
 }
 
-static enum http_parsed parse_version(struct bytes version, struct http_request *request)
-{
-    if (bytes_equal(version, bytes_text("HTTP/1.1")))
-        request->keep_alive = true;
-    else if (bytes_equal(version, bytes_text("HTTP/1.0")))
-        request->keep_alive = false;
-    else
-        return HTTP_PARSED_VERSION;
-    return HTTP_PARSED_REQUEST;
-}
-
 static enum http_parsed parse_request_line(struct bytes line, struct http_request *request)
 {
     struct bytes target;
@@ -82,13 +59,11 @@ static enum http_parsed parse_request_line(struct bytes line, struct http_reques
         request->method.size == 0 || !all(request->method, is_token) || target.size == 0 ||
         target.data[0] != '/' || !all(target, is_visible))
         return HTTP_PARSED_BAD;
-    request->query = BYTES_EMPTY;
-    struct bytes rest = target;
-    if (take_until(&rest, '?', &request->path))
-        request->query = rest;
-    else
-        request->path = target;
-    return parse_version(line, request);
+    request->path = bytes_cut(&target, '?');
+    request->query = target;
+    request->keep_alive = bytes_is(line, "HTTP/1.1");
+    return request->keep_alive || bytes_is(line, "HTTP/1.0") ? HTTP_PARSED_REQUEST
+                                                             : HTTP_PARSED_VERSION;
 }
 
 static struct bytes trim(struct bytes bytes)
@@ -104,26 +79,12 @@ static struct bytes trim(struct bytes bytes)
 /* A decimal number, or a hexadecimal one; false if it is none, or has no end. */
 static bool parse_size(struct bytes text, unsigned base, uint64_t *ret_size)
 {
-    static const char digits[] = "0123456789abcdef";
-    uint64_t size = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        const char *digit = strchr(digits, lower(text.data[i]));
-        if (digit == NULL || *digit == '\0' || digit - digits >= (int)base || size >> 56 != 0)
-            return false;
-        size = size * base + (uint64_t)(digit - digits);
-    }
-    *ret_size = size;
-    return text.size > 0;
+    struct reader r = reader_of(text);
+    *ret_size = read_digits(&r, base, INT64_MAX);
+    return reader_done(&r);
 }
 
 /* Of two lengths, or a length and chunks, a proxy may have believed the other. */
-static bool parse_length(struct bytes value, struct http_request *request, unsigned *lengths)
-{
-    bool number = parse_size(value, 10, &request->body_size);
-    request->has_body |= request->body_size > 0;
-    return number && ++*lengths == 1;
-}
-
 static bool parse_field(struct bytes line, struct http_request *request, unsigned *hosts,
                         unsigned *lengths)
 {
@@ -136,10 +97,10 @@ static bool parse_field(struct bytes line, struct http_request *request, unsigne
         ++*hosts;
         request->host = value;
     } else if (equal_ignoring_case(name, "transfer-encoding")) {
-        request->has_body = request->chunked = true;
+        request->chunked = true;
         return ++*lengths == 1 && equal_ignoring_case(value, "chunked");
     } else if (equal_ignoring_case(name, "content-length"))
-        return parse_length(value, request, lengths);
+        return ++*lengths == 1 && parse_size(value, 10, &request->body_size);
     else if (equal_ignoring_case(name, "authorization"))
         request->authorization = value;
     else if (equal_ignoring_case(name, "expect"))
@@ -171,6 +132,7 @@ static enum http_parsed parse_head(struct bytes head, struct http_request *reque
     }
     if (line.size > 0 || head.size > 0)
         return HTTP_PARSED_BAD; /* a line that ends in a bare LF */
+    request->has_body = request->chunked || request->body_size > 0;
     return hosts == 1 || (hosts == 0 && !modern) ? HTTP_PARSED_REQUEST : HTTP_PARSED_BAD;
 }
 
@@ -189,7 +151,6 @@ enum http_parsed http_parse(struct bytes input, struct http_request *ret_request
 static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk)
 {
     struct bytes line;
-    struct bytes size_text;
     uint64_t size;
     struct bytes rest = *input;
     if (!take_until(&rest, '\n', &line))
@@ -197,20 +158,17 @@ static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk
     if (line.size == 0 || line.data[line.size - 1] != '\r')
         return HTTP_PARSED_BAD;
     line.size--;
-    if (!take_until(&line, ';', &size_text))
-        size_text = line;
-    if (!parse_size(trim(size_text), 16, &size))
+    if (!parse_size(trim(bytes_cut(&line, ';')), 16, &size))
         return HTTP_PARSED_BAD;
     if (size > 0 && rest.size < size + 2)
         return HTTP_PARSED_MORE;
-    *ret_chunk = bytes_of(rest.data, (size_t)size);
-    rest = bytes_of(rest.data + size, rest.size - (size_t)size);
+    *ret_chunk = bytes_take(&rest, (size_t)size);
     do { /* behind a chunk there is an empty line; behind the last one it ends the fields */
         if (!take_until(&rest, '\n', &line))
             return input->size - size > HTTP_HEAD_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
-    } while (size == 0 && !bytes_equal(line, bytes_text("\r")));
+    } while (size == 0 && !bytes_is(line, "\r"));
     *input = rest;
-    return bytes_equal(line, bytes_text("\r")) ? HTTP_PARSED_REQUEST : HTTP_PARSED_BAD;
+    return bytes_is(line, "\r") ? HTTP_PARSED_REQUEST : HTTP_PARSED_BAD;
 }
 
 enum http_parsed http_parse_body(struct bytes input, const struct http_request *request,
@@ -240,16 +198,8 @@ enum http_parsed http_parse_body(struct bytes input, const struct http_request *
 static bool query_next(struct bytes *query, const char *name, struct bytes *ret_value)
 {
     while (query->size > 0) {
-        if (!take_until(query, '&', ret_value)) {
-            *ret_value = *query;
-            query->size = 0;
-        }
-        struct bytes key;
-        if (!take_until(ret_value, '=', &key)) {
-            key = *ret_value;
-            *ret_value = BYTES_EMPTY;
-        }
-        if (bytes_equal(key, bytes_text(name)))
+        *ret_value = bytes_cut(query, '&');
+        if (bytes_is(bytes_cut(ret_value, '='), name))
             return true;
     }
     return false;
@@ -259,7 +209,7 @@ bool http_query_has(struct bytes query, const char *name, const char *value)
 {
     struct bytes found;
     while (query_next(&query, name, &found)) {
-        if (value == NULL || bytes_equal(found, bytes_text(value)))
+        if (value == NULL || bytes_is(found, value))
             return true;
     }
     return false;

@@ -1,7 +1,6 @@
 /* One client's requests: heads in, answers out, one at a time. */
 #include "front/http/internal.h"
 
-#include <stdio.h>
 #include <time.h>
 
 #define OUTPUT_MAX ((size_t)4 * 1024 * 1024)
@@ -9,15 +8,35 @@
  * answer that is under way, and HTTP has the client send the others again. */
 #define AHEAD_INPUT_MAX ((size_t)HTTP_HEAD_MAX)
 #define AHEAD_OUTPUT_MAX ((size_t)256 * 1024)
+#define DAY_MINUTES 1440
 #define TYPE_TEXT "text/plain; charset=utf-8"
 #define TYPE_JSON "application/json"
 #define TYPE_METRICS "text/plain; version=0.0.4; charset=utf-8"
+
+struct http_session {
+    struct http_front *front;
+    void *owner;
+    void (*on_output)(void *owner);
+    struct buffer input;
+    struct buffer output;
+    struct request request;   /* the linearizable read that a page waits for */
+    struct http_request head; /* of the request that waits; borrows from `input` */
+    size_t head_size;
+    struct buffer body; /* what has come of it, if it comes in chunks, */
+    size_t body_used;   /* out of so much of the input */
+    bool waiting;
+    bool ended;
+    bool told;    /* to go on, and send its body */
+    bool looping; /* what is answered now goes on by itself */
+    bool piecewise;
+    size_t held; /* of the input, and counted */
+};
 
 struct http_front *http_front_new(const struct http_front_config *config)
 {
     struct http_front *front = mem_zero(config->mem, sizeof *front);
     front->config = *config;
-    front->started_s = (double)time(NULL);
+    front->started_s = (uint64_t)time(NULL);
     return front;
 }
 
@@ -89,58 +108,88 @@ static const char *status_phrase(unsigned status)
         {504, "Gateway Timeout"},
         {505, "HTTP Version Not Supported"},
     };
-    for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++) {
+    for (size_t i = 0; i < COUNT_OF(phrases); i++) {
         if (phrases[i].status == status)
             return phrases[i].phrase;
     }
     return "Error";
 }
 
-void http_answer(struct http_session *session, const struct http_answer *answer)
+void http_write_answer(struct buffer *out, const struct http_answer *answer, bool last)
 {
-    http_answer_with(session, answer, answer->status == 405 ? "Allow: GET\r\n" : "");
-}
-
-void http_answer_with(struct http_session *session, const struct http_answer *answer,
-                      const char *fields)
-{
-    char head[768];
-    int size = snprintf(head, sizeof head,
-                        "HTTP/1.1 %u %s\r\n"
-                        "Content-Type: %s\r\n"
-                        "Content-Length: %zu\r\n"
-                        "X-Content-Type-Options: nosniff\r\n"
-                        "%s%s\r\n",
-                        answer->status, status_phrase(answer->status), answer->type,
-                        answer->body.size, fields, session->ended ? "Connection: close\r\n" : "");
-    if (size > 0)
-        buffer_append(&session->output, bytes_of(head, (size_t)size));
-    buffer_append(&session->output, answer->body);
+    buffer_print(out,
+                 "HTTP/1.1 %u %s\r\nContent-Type: %s\r\nContent-Length: %zu\r\n"
+                 "X-Content-Type-Options: nosniff\r\n",
+                 answer->status, status_phrase(answer->status), answer->type, answer->body.size);
+    buffer_text(out, answer->fields);
+    buffer_text(out, last ? "Connection: close\r\n\r\n" : "\r\n");
+    buffer_append(out, answer->body);
 }
 
 static void answer_text(struct http_session *session, unsigned status, const char *text)
 {
-    http_answer(session, &(struct http_answer){status, TYPE_TEXT, bytes_text(text)});
+    const struct http_answer answer = {status, TYPE_TEXT, status == 405 ? "Allow: GET\r\n" : "",
+                                       bytes_text(text)};
+    http_write_answer(&session->output, &answer, session->ended);
 }
 
-static void answer_version(struct http_session *session)
+/* --- Pages -------------------------------------------------------------------------------------*/
+
+extern const struct bytes dashboard_page; /* dashboard.html */
+
+/* It loads nothing, cannot turn a text into markup, and is shown in nobody's frame. */
+static const char dashboard_fields[] =
+    "Content-Security-Policy: default-src 'none'; script-src 'unsafe-inline'; style-src "
+    "'unsafe-inline'; img-src data:; connect-src *; require-trusted-types-for 'script'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\n"
+    "Cache-Control: no-cache\r\n";
+
+void http_status_write(struct http_front *front, struct bytes query, struct buffer *out)
 {
-    const char *api = session->front->config.api_version;
-    char body[256];
-    int size = snprintf(body, sizeof body,
-                        "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",\"storage\":\"%s\","
-                        "\"synod\":\"%s\"}",
-                        api, api, api, SYNOD_VERSION);
-    struct bytes text = bytes_of(body, size > 0 ? (size_t)size : 0);
-    http_answer(session, &(struct http_answer){200, TYPE_JSON, text});
+    struct monitor_question question = {.history = http_query_has(query, "history", NULL)};
+    int64_t number;
+    if (http_query_number(query, "era", &number))
+        question.era = (uint32_t)number;
+    if (http_query_number(query, "running", &number))
+        question.running = (member_set)number;
+    question.zoned =
+        http_query_number(query, "zone", &number) && number > -DAY_MINUTES && number < DAY_MINUTES;
+    question.zone_minutes = question.zoned ? (int)number : 0;
+    if (front->config.monitor != NULL)
+        monitor_document(front->config.monitor, &question, out);
 }
 
-static void answer_metrics(struct http_session *session)
+/* `read` is how the linearizable read went, if the page needs one. */
+static void answer_page(struct http_session *session, enum status read)
 {
+    struct http_front *front = session->front;
+    const struct http_request *request = &session->head;
+    struct http_answer answer = {200, TYPE_JSON, "", BYTES_EMPTY};
     struct buffer body;
-    buffer_init(&body, session->front->config.mem, OUTPUT_MAX / 2);
-    http_metrics_write(session->front, &body);
-    http_answer(session, &(struct http_answer){200, TYPE_METRICS, buffer_bytes(&body)});
+    buffer_init(&body, front->config.mem, OUTPUT_MAX / 2);
+    if (bytes_is(request->path, "/")) {
+        answer.type = "text/html; charset=utf-8";
+        answer.fields = dashboard_fields;
+        buffer_append(&body, dashboard_page);
+    } else if (bytes_is(request->path, "/status.json")) {
+        /* The only answer that a page of another origin may read: each dashboard asks all. */
+        answer.fields = "Access-Control-Allow-Origin: *\r\nCache-Control: no-store\r\n";
+        http_status_write(front, request->query, &body);
+    } else if (bytes_is(request->path, "/version")) {
+        const char *api = front->config.api_version;
+        buffer_print(&body, "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",", api, api);
+        buffer_print(&body, "\"storage\":\"%s\",\"synod\":\"%s\"}", api, SYNOD_VERSION);
+    } else if (bytes_is(request->path, "/metrics")) {
+        answer.type = TYPE_METRICS;
+        http_metrics_write(front, &body);
+    } else if (bytes_is(request->path, "/health")) {
+        answer.status = http_health_write(front, request->query, read, &body);
+    } else {
+        answer.type = TYPE_TEXT;
+        answer.status = http_probe_write(front, request, read, &body);
+    }
+    answer.body = buffer_bytes(&body);
+    http_write_answer(&session->output, &answer, session->ended);
     buffer_release(&body);
 }
 
@@ -148,7 +197,7 @@ static void answer_metrics(struct http_session *session)
 
 static void session_continue(struct http_session *session);
 
-static void session_done(struct http_session *session)
+static void session_answered(struct http_session *session)
 {
     session->waiting = false;
     session->told = false;
@@ -157,6 +206,10 @@ static void session_done(struct http_session *session)
     if (session->input.size == 0)
         buffer_release(&session->input);
     (void)session_hold(session); /* less than before */
+    if (session->looping)
+        return;
+    session_continue(session);
+    session->on_output(session->owner);
 }
 
 static void on_read(struct request *request, enum status status, const struct result *result)
@@ -165,71 +218,48 @@ static void on_read(struct request *request, enum status status, const struct re
     (void)result;
     /* The input has moved if more was appended to it. */
     (void)http_parse(buffer_bytes(&session->input), &session->head, &session->head_size);
-    http_health_answer(session, &session->head, status);
-    session_done(session);
-    session_continue(session);
-    session->on_output(session->owner);
+    answer_page(session, status);
+    session_answered(session);
 }
 
-static void answer_health(struct http_session *session)
+static void session_get(struct http_session *session)
 {
-    if (!http_health_needs_read(session->front, &session->head)) {
-        http_health_answer(session, &session->head, STATUS_OK);
-        session_done(session);
-        return;
+    if (!bytes_is(session->head.method, "GET")) {
+        answer_text(session, 405, "Method Not Allowed\n");
+        session_answered(session);
+    } else if (http_health_needs_read(session->front, &session->head)) {
+        session->waiting = true;
+        request_init(&session->request, on_read);
+        replica_read(session->front->config.replica, &session->request);
+    } else {
+        answer_page(session, STATUS_OK);
+        session_answered(session);
     }
-    session->waiting = true;
-    request_init(&session->request, on_read);
-    replica_read(session->front->config.replica, &session->request);
 }
 
 /* --- What is posted ---------------------------------------------------------------------------*/
 
-/* Not from within the loop over the requests that are there: it goes on itself. */
-static void session_answered(struct http_session *session)
-{
-    session_done(session);
-    if (session->looping)
-        return;
-    session_continue(session);
-    session->on_output(session->owner);
-}
-
 void http_session_reply(struct http_session *session, unsigned status, struct bytes json)
 {
-    http_answer(session, &(struct http_answer){status, TYPE_JSON, json});
+    http_write_answer(&session->output, &(struct http_answer){status, TYPE_JSON, "", json},
+                      session->ended);
     session_answered(session);
 }
 
 void http_session_piece(struct http_session *session, struct bytes json)
 {
-    char head[192];
-    int size = 0;
     if (!session->piecewise)
-        size = snprintf(head, sizeof head,
-                        "HTTP/1.1 200 OK\r\nContent-Type: " TYPE_JSON
-                        "\r\nTransfer-Encoding: chunked\r\n%s\r\n",
-                        session->ended ? "Connection: close\r\n" : "");
-    size += snprintf(head + size, sizeof head - (size_t)size, "%zx\r\n", json.size);
-    buffer_append(&session->output, bytes_of(head, (size_t)size));
+        buffer_print(&session->output,
+                     "HTTP/1.1 200 OK\r\nContent-Type: %s\r\nTransfer-Encoding: chunked\r\n%s\r\n",
+                     TYPE_JSON, session->ended ? "Connection: close\r\n" : "");
+    buffer_print(&session->output, "%zx\r\n", json.size);
     buffer_append(&session->output, json);
-    buffer_append(&session->output, bytes_text("\r\n"));
+    buffer_text(&session->output, "\r\n");
     session->piecewise = json.size > 0;
     if (json.size == 0)
         session_answered(session);
     else if (!session->looping)
         session->on_output(session->owner);
-}
-
-static void session_post(struct http_session *session, struct bytes body)
-{
-    const struct http_front_config *config = &session->front->config;
-    session->waiting = true;
-    if (!config->post(session->owner, &session->head, body)) {
-        http_session_reply(
-            session, 404,
-            bytes_text("{\"error\":\"Not Found\",\"code\":5,\"message\":\"Not Found\"}"));
-    }
 }
 
 /* The answer may take hours: the memory of the request is given back now. */
@@ -249,23 +279,25 @@ static void session_keep_ahead(struct http_session *session)
 /* False: the body is not all there. */
 static bool session_take_body(struct http_session *session)
 {
+    static const char unknown[] = "{\"error\":\"Not Found\",\"code\":5,\"message\":\"Not Found\"}";
     struct bytes body = BYTES_EMPTY;
-    struct bytes input = buffer_bytes(&session->input);
-    input = bytes_of(input.data + session->head_size, input.size - session->head_size);
+    struct bytes input = bytes_from(buffer_bytes(&session->input), session->head_size);
     enum http_parsed parsed =
         session->head.body_size > session->front->config.body_bytes_max
             ? HTTP_PARSED_TOO_LARGE
             : http_parse_body(input, &session->head, &session->body, &body, &session->body_used);
     if (parsed == HTTP_PARSED_MORE && session->head.waits && !session->told) {
         session->told = true;
-        buffer_append(&session->output, bytes_text("HTTP/1.1 100 Continue\r\n\r\n"));
+        buffer_text(&session->output, "HTTP/1.1 100 Continue\r\n\r\n");
     }
     if (parsed == HTTP_PARSED_MORE)
         return false;
     session->head_size += session->body_used;
     session->body_used = 0;
     if (parsed == HTTP_PARSED_REQUEST) {
-        session_post(session, body);
+        session->waiting = true;
+        if (!session->front->config.post(session->owner, &session->head, body))
+            http_session_reply(session, 404, bytes_text(unknown));
         buffer_release(&session->body);
         if (session->waiting)
             session_keep_ahead(session);
@@ -275,28 +307,6 @@ static bool session_take_body(struct http_session *session)
         answer_text(session, parsed == HTTP_PARSED_BAD ? 400 : 413, "the body is refused\n");
     }
     return true;
-}
-
-static void session_answer(struct http_session *session)
-{
-    struct bytes path = session->head.path;
-    if (http_health_is(path) && bytes_equal(session->head.method, bytes_text("GET"))) {
-        answer_health(session);
-        return;
-    }
-    if (!bytes_equal(session->head.method, bytes_text("GET")))
-        answer_text(session, 405, "Method Not Allowed\n");
-    else if (bytes_equal(path, bytes_text("/")))
-        http_dashboard_answer(session);
-    else if (bytes_equal(path, bytes_text("/status.json")))
-        http_status_answer(session);
-    else if (bytes_equal(path, bytes_text("/version")))
-        answer_version(session);
-    else if (bytes_equal(path, bytes_text("/metrics")))
-        answer_metrics(session);
-    else
-        answer_text(session, 404, "404 page not found\n");
-    session_done(session);
 }
 
 static void session_reject(struct http_session *session, enum http_parsed parsed)
@@ -324,7 +334,7 @@ static bool session_next(struct http_session *session)
     struct bytes path = session->head.path;
     bool posts = session->front->config.post != NULL && path.size > 7 &&
                  (memcmp(path.data, "/v3", 3) == 0 || memcmp(path.data, "/synod/", 7) == 0) &&
-                 bytes_equal(session->head.method, bytes_text("POST"));
+                 bytes_is(session->head.method, "POST");
     /* Other bodies are not read, so what follows a request with one cannot be understood. */
     session->ended = !session->head.keep_alive || (session->head.has_body && !posts) ||
                      session->output.size > AHEAD_OUTPUT_MAX;
@@ -333,7 +343,7 @@ static bool session_next(struct http_session *session)
         return false;
     }
     if (!posts)
-        session_answer(session);
+        session_get(session);
     return true;
 }
 

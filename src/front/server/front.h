@@ -8,7 +8,6 @@
 #ifndef SYNOD_FRONT_SERVER_FRONT_H
 #define SYNOD_FRONT_SERVER_FRONT_H
 
-#include "front/http/exposition.h"
 #include "front/http/http.h"
 #include "front/server/io_thread.h"
 #include "front/server/users/users.h"

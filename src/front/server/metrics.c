@@ -133,24 +133,21 @@ void front_metrics_write(void *owner, struct buffer *out)
     write_certificates(front, out);
     write_protocols(front, out);
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
-                   "Bytes received from clients.",
-                   (double)front_counted(front, NULL, BYTES_RECEIVED));
+                   "Bytes received from clients.", front_counted(front, NULL, BYTES_RECEIVED));
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients.",
-                   (double)front_counted(front, NULL, BYTES_SENT));
-    metric_gauge(out, "synod_front_connections", "Connections of clients.",
-                 (double)front->connections);
+                   front_counted(front, NULL, BYTES_SENT));
+    metric_gauge(out, "synod_front_connections", "Connections of clients.", front->connections);
     metric_counter(out, "synod_front_connections_accepted_total", "Connections since the start.",
-                   (double)front_counted(front, NULL, CONNECTIONS_ACCEPTED));
+                   front_counted(front, NULL, CONNECTIONS_ACCEPTED));
     metric_counter(out, "synod_front_connections_refused_total", "There were too many.",
-                   (double)front_counted(front, NULL, CONNECTIONS_REFUSED));
+                   front_counted(front, NULL, CONNECTIONS_REFUSED));
     metric_counter(out, "synod_front_connections_abused_total", "Closed for flooding.",
-                   (double)front_counted(front, NULL, CONNECTIONS_ABUSED));
-    metric_gauge(out, "synod_front_calls", "Calls under way.", (double)front->calls);
+                   front_counted(front, NULL, CONNECTIONS_ABUSED));
+    metric_gauge(out, "synod_front_calls", "Calls under way.", front->calls);
     metric_gauge(out, "synod_front_input_bytes", "Held of requests that still arrive, or wait.",
-                 (double)front->input_bytes);
+                 front->input_bytes);
     metric_gauge(out, "synod_front_held_bytes", "Held of answers that wait for their clients.",
-                 (double)front->held_bytes);
+                 front->held_bytes);
     metric_counter(out, "synod_front_calls_cut_total",
-                   "Calls that ended because their clients did not read.",
-                   (double)front->calls_cut);
+                   "Calls that ended because their clients did not read.", front->calls_cut);
 }

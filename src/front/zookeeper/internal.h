@@ -6,7 +6,7 @@
  *     answers.c   from what they gave to a packet
  *     auth.c      who the client is
  *     servers.c   /zookeeper/config, and reconfig
- *     admin/      four-letter words, the admin server, metrics
+ *     admin.c     four-letter words, the admin server, metrics
  *
  * The front keeps no requests (doc/decisions/0032). What an answer needs is in its tag; a packet
  * that has to wait stays at the head of the input, and is read again. */
@@ -175,7 +175,7 @@ bool zk_take_reconfig(struct zk_packet *packet);
 /* Where the others reach a member. False: not by TCP, or it is no member. Uses front->arena. */
 bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address);
 
-/* admin/commands.c */
+/* admin.c */
 /* Does a connection's input begin with a four-letter word? Then it is answered, and closed. */
 bool zk_take_word(struct zk_client *client, struct bytes input);
 void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, struct buffer *out);

@@ -216,7 +216,7 @@ static void members_of_an_older_version_count_without_reports(void **state)
 static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
 {
     uint8_t raw[REPORT_SIZE_MAX];
-    struct writer w = writer_of(raw, sizeof raw);
+    struct buffer w = buffer_over(raw, sizeof raw);
     struct report report;
     (void)state;
     memset(&report, 'x', sizeof report);
@@ -227,9 +227,9 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
         report.peers[i] = (struct report_peer){i, true, SILENT_EVER};
     report_encode(&w, &report);
     assert_false(w.failed);
-    for (size_t size = 0; size < writer_size(&w); size++)
+    for (size_t size = 0; size < w.size; size++)
         assert_false(report_decode(bytes_of(raw, size), &report));
-    assert_true(report_decode(writer_bytes(&w), &report));
+    assert_true(report_decode(buffer_bytes(&w), &report));
     assert_true(report_peer(&report, 31).connected);
 }
 

@@ -6,6 +6,7 @@ static void call_cluster_health(struct call *call, const void *message)
     const Synod__HealthRequest *request = message;
     Synod__HealthResponse reply = SYNOD__HEALTH_RESPONSE__INIT;
     struct buffer document;
+    buffer_init(&document, call->front->mem, ANSWER_BYTES_MAX);
     http_status_write(call->front->http,
                       bytes_of(request->query, strnlen(request->query, HTTP_HEAD_MAX)), &document);
     reply.json = (ProtobufCBinaryData){document.size, document.data};

@@ -1,5 +1,5 @@
 /* No message is ever unfolded: JSON becomes the encoded form at once, and back. */
-#include "front/http/exposition.h"
+#include "front/http/http.h"
 #include "front/server/grpc/encoding.h"
 
 #include "front/server/users/token.h"

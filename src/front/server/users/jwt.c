@@ -5,7 +5,7 @@
  * Invariant: a token is only taken if it names our method. So none can choose a weaker one. */
 #include "front/server/users/token.h"
 
-#include "front/http/exposition.h"
+#include "front/http/http.h"
 #include "front/server/grpc/encoding.h"
 
 #include <inttypes.h>
