@@ -79,7 +79,9 @@ void buffer_zeros(struct buffer *buffer, size_t size)
 
 void buffer_u8(struct buffer *buffer, uint8_t value)
 {
-    buffer_append(buffer, bytes_of(&value, 1));
+    uint8_t *at = buffer_extend(buffer, 1);
+    if (at != NULL)
+        *at = value;
 }
 
 void buffer_u16(struct buffer *buffer, uint16_t value)

@@ -65,40 +65,40 @@ uint16_t command_level(const struct command *command)
     return command->who != NULL && type->level < USERS_LEVEL ? USERS_LEVEL : type->level;
 }
 
-static const struct command *command_operation(const struct command *command, struct command *room)
-{
-    const struct command_type *type = command_type(command->kind);
-    return type != NULL && type->operation != NULL ? type->operation(command, room) : NULL;
-}
-
-enum refusal command_check_fields(const struct command *command, uint32_t txn_ops_max)
+static enum refusal check(const struct command *command, uint32_t txn_ops_max, bool admit)
 {
     const struct command_type *type = command_type(command->kind);
     if (type == NULL)
         return REFUSAL_UNKNOWN_COMMAND;
     struct command room;
-    const struct command *operation = command_operation(command, &room);
-    enum refusal refusal =
-        operation != NULL ? operation_check(operation, txn_ops_max, 0) : REFUSAL_NONE;
-    return refusal == REFUSAL_NONE && type->check != NULL ? type->check(command) : refusal;
+    const struct command *op = type->operation != NULL ? type->operation(command, &room) : NULL;
+    enum refusal refusal = op != NULL ? operation_check(op, txn_ops_max, 0) : REFUSAL_NONE;
+    if (refusal == REFUSAL_NONE && type->check != NULL)
+        refusal = type->check(command);
+    if (refusal == REFUSAL_NONE && admit && op != NULL && op->kind == COMMAND_TXN)
+        refusal = operation_admit(op);
+    return refusal;
+}
+
+enum refusal command_check_fields(const struct command *command, uint32_t txn_ops_max)
+{
+    return check(command, txn_ops_max, false);
 }
 
 enum refusal command_check(const struct command *command, uint32_t txn_ops_max)
 {
-    struct command room;
-    const struct command *operation = command_operation(command, &room);
-    enum refusal refusal = command_check_fields(command, txn_ops_max);
-    bool txn = operation != NULL && operation->kind == COMMAND_TXN;
-    return refusal == REFUSAL_NONE && txn ? operation_admit(operation) : refusal;
+    return check(command, txn_ops_max, true);
 }
 
 uint64_t command_cost(const struct command *command)
 {
     const struct command_type *type = command_type(command->kind);
+    if (type == NULL)
+        return 0;
     struct command room;
-    const struct command *operation = command_operation(command, &room);
-    return (operation != NULL ? operation_cost(operation, 1) : 0) +
-           (type != NULL && type->cost != NULL ? type->cost(command) : 0);
+    const struct command *op = type->operation != NULL ? type->operation(command, &room) : NULL;
+    return (op != NULL ? operation_cost(op, 1) : 0) +
+           (type->cost != NULL ? type->cost(command) : 0);
 }
 
 /* --- For the audit log ------------------------------------------------------------------------ */

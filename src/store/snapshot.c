@@ -134,7 +134,8 @@ static bool saver_next(struct store_saver *saver, struct history_place *place,
     return true;
 }
 
-static void save_record(struct buffer *slice, struct record *record)
+/* Flattened: of the codec only writing is left, which counts with millions of versions. */
+__attribute__((flatten)) static void save_record(struct buffer *slice, struct record *record)
 {
     size_t at = slice->size;
     buffer_u32(slice, 0);

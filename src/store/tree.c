@@ -220,8 +220,8 @@ static uint64_t bits_below(uint32_t index)
 
 /* Copies the slots from `index` on, with all that belongs to them, to the place `at` of the same or
  * another node, which then ends with them. */
-static void node_copy_tail(struct tree_node *to, uint32_t at, struct tree_node *from,
-                           uint32_t index)
+static inline void node_copy_tail(struct tree_node *to, uint32_t at, struct tree_node *from,
+                                  uint32_t index)
 {
     size_t count = from->count - index;
     ensure(index <= from->count && at + count <= to->capacity);

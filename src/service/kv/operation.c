@@ -15,11 +15,25 @@
 
 /* --- Bytes ------------------------------------------------------------------------------------ */
 
-static void code_put(struct codec *c, struct put *put)
+/* Most commands are puts: hence flattened, and with its flags by hand. */
+__attribute__((flatten)) static void code_put(struct codec *c, struct put *put)
 {
-    bool leased = put->lease != 0;
-    code_flags(c, (bool *[]){&put->ignore_value, &put->ignore_lease, &put->want_previous, &leased},
-               4);
+    enum {
+        IGNORE_VALUE = 1,
+        IGNORE_LEASE = 2,
+        WANT_PREVIOUS = 4,
+        LEASED = 8
+    };
+    unsigned flags = (put->ignore_value ? IGNORE_VALUE : 0u) |
+                     (put->ignore_lease ? IGNORE_LEASE : 0u) |
+                     (put->want_previous ? WANT_PREVIOUS : 0u) | (put->lease != 0 ? LEASED : 0u);
+    code_byte(c, &flags, 2 * LEASED - 1);
+    if (codec_reads(c)) {
+        put->ignore_value = flags & IGNORE_VALUE;
+        put->ignore_lease = flags & IGNORE_LEASE;
+        put->want_previous = flags & WANT_PREVIOUS;
+    }
+    bool leased = flags & LEASED;
     if (leased)
         code_u64(c, (uint64_t *)&put->lease);
     code_sized(c, &put->key);
@@ -64,6 +78,8 @@ static void code_compare(struct codec *c, struct compare *compare)
 static void code_branch(struct codec *c, const struct command **branch, uint32_t count,
                         uint32_t depth)
 {
+    if (count == 0)
+        return;
     if (!codec_reads(c)) {
         for (uint32_t i = 0; i < count; i++)
             command_encode(c->out, &(*branch)[i]);

@@ -197,8 +197,8 @@ static void txn_execute(struct txn_run *run, const struct command *command, stru
     result->revision = store_revision(run->store);
 }
 
-static enum refusal run_whole(struct txn_run *run, const struct command *command,
-                              struct result *result)
+static inline enum refusal run_whole(struct txn_run *run, const struct command *command,
+                                     struct result *result)
 {
     enum refusal refusal = REFUSAL_NONE;
     if (command->kind == COMMAND_TXN) {
