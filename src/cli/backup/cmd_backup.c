@@ -2,25 +2,15 @@
  *
  * Invariant: nothing older is deleted before a new backup is on the disk and has been restored, in
  * memory, from what was written. */
-#include "cli/backup/restore.h"
-#include "cli/backup/snapshot_save.h"
-#include "cli/cli.h"
-#include "cli/file_map.h"
+#include "cli/backup/backup.h"
 
-#include <dirent.h>
-#include <errno.h>
-#include <stdlib.h>
-#include <sys/stat.h>
-#include <time.h>
-#include <unistd.h>
+#include <fnmatch.h>
 
-#define SECOND_NS INT64_C(1000000000)
 #define NAME_FORMAT "synod-%Y%m%dT%H%M%SZ.db"
 #define NAME_SIZE (sizeof "synod-20261221T202845Z.db")
 
 static const struct option flags[] = {
-    {"every", OPTION_DURATION, .group = "Backups", .preset = "0",
-     .maximum = 366 * 86400 * SECOND_NS,
+    {"every", OPTION_DURATION, .group = "Backups", .preset = "0", .maximum = SECOND * 86400 * 366,
      .help = "go on, and make one that often; 0: make one, and end"},
     {"keep", OPTION_NUMBER, .preset = "24", .minimum = 1, .maximum = 1000000, .hint = "N",
      .help = "so many of the newest; older ones in DIR are deleted"},
@@ -47,9 +37,7 @@ static const struct options_spec spec = {
 /* Only what this command has made. */
 static int is_backup(const struct dirent *entry)
 {
-    const char *name = entry->d_name;
-    return strlen(name) == NAME_SIZE - 1 && strncmp(name, "synod-", 6) == 0 && name[14] == 'T' &&
-           strcmp(name + 21, "Z.db") == 0;
+    return fnmatch("synod-????????T??????Z.db", entry->d_name, 0) == 0;
 }
 
 /* Names are times: the first are the oldest. */
@@ -94,7 +82,6 @@ static enum exit_code make(const struct options *options)
     char path[4096];
     char text[32];
     struct tm parts;
-    struct session session;
     struct restored found;
     uint64_t size = 0;
     time_t now = time(NULL);
@@ -102,11 +89,7 @@ static enum exit_code make(const struct options *options)
     strftime(name, sizeof name, NAME_FORMAT, &parts);
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
         return usage_error(options, "DIR is too long a name");
-    enum exit_code code = session_open(&session, options);
-    if (code != EXIT_CODE_OK)
-        return code;
-    code = snapshot_save(&session, path, &size);
-    session_release(&session);
+    enum exit_code code = snapshot_save(options, path, &size);
     if (code != EXIT_CODE_OK)
         return code;
     if (!restorable(path, &found))
@@ -120,22 +103,16 @@ static enum exit_code make(const struct options *options)
 }
 
 /* Times are counted from the first one, so that they do not wander by what a backup takes. */
-static void wait_for(struct timespec *next, int64_t every_ns)
+static void wait_for_next(uint64_t first_ns, uint64_t every_ns)
 {
-    struct timespec now;
-    do {
-        int64_t ns = next->tv_nsec + every_ns % SECOND_NS;
-        next->tv_sec += (time_t)(every_ns / SECOND_NS + ns / SECOND_NS);
-        next->tv_nsec = (long)(ns % SECOND_NS);
-        clock_gettime(CLOCK_MONOTONIC, &now);
-    } while (next->tv_sec < now.tv_sec);
-    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, next, NULL) == EINTR)
+    uint64_t ns = every_ns - (uv_hrtime() - first_ns) % every_ns;
+    struct timespec left = {(time_t)(ns / SECOND), (long)(ns % SECOND)};
+    while (nanosleep(&left, &left) != 0)
         continue;
 }
 
 static enum exit_code run_backup(struct options *options)
 {
-    struct timespec next;
     const char *directory = options->arguments[0];
     if ((mkdir(directory, 0700) != 0 && errno != EEXIST) || access(directory, W_OK | X_OK) != 0) {
         fprintf(stderr, "synod backup: %s: %s\n", directory, strerror(errno));
@@ -149,10 +126,10 @@ static enum exit_code run_backup(struct options *options)
         return EXIT_CODE_USAGE;
     }
     int64_t every_ns = options_duration_ns(options, "every");
-    clock_gettime(CLOCK_MONOTONIC, &next);
+    uint64_t first_ns = uv_hrtime();
     enum exit_code code = make(options);
     while (every_ns > 0 && code != EXIT_CODE_USAGE) {
-        wait_for(&next, every_ns);
+        wait_for_next(first_ns, (uint64_t)every_ns);
         code = make(options);
     }
     return code;

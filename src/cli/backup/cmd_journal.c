@@ -2,14 +2,9 @@
  *
  * Invariant: nothing is changed, created or locked. So it may also look at a running
  * member's directory; what is being written meanwhile then looks like a torn end. */
-#include "cli/cli.h"
-#include "cli/file_map.h"
+#include "cli/backup/backup.h"
 #include "journal/files.h"
 #include "journal/format.h"
-
-#include <dirent.h>
-#include <errno.h>
-#include <stdlib.h>
 
 static const struct option flags[] = {
     {"json", OPTION_BOOL, .group = "Flags", .help = "JSON: one value a line"},
@@ -36,53 +31,46 @@ static const struct options_spec spec = {
 
 struct inspection {
     const char *directory;
+    struct scan scan;
     bool dump;
     bool json;
     bool failed;
     char error[1024];
     uint64_t segments;
     uint64_t snapshots;
-    uint64_t snapshot_slot; /* of the newest whole one */
+    uint64_t snapshot_slot; /* of the newest one */
     uint64_t floor;         /* the log was trimmed up to this slot */
 };
-
-/* Calls `found` for each file of directory/sub with this suffix, in order of their numbers. */
-static void each_file(struct inspection *inspection, const char *sub, const char *suffix,
-                      void *context,
-                      bool (*found)(struct inspection *inspection, void *context, uint64_t number,
-                                    const char *path))
-{
-    char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", inspection->directory, sub);
-    struct dirent **entries = NULL;
-    int count = scandir(path, &entries, NULL, alphasort);
-    bool more = true;
-    for (int i = 0; i < count; i++) {
-        uint64_t number;
-        if (more && name_number(entries[i]->d_name, suffix, &number)) {
-            int length = snprintf(path, sizeof path, "%s/%s/%s", inspection->directory, sub,
-                                  entries[i]->d_name);
-            more = length > 0 && (size_t)length < sizeof path &&
-                   found(inspection, context, number, path);
-        }
-        free(entries[i]);
-    }
-    free(entries);
-}
 
 static void complain(struct inspection *inspection, const char *path, const char *why)
 {
     inspection->failed = true;
-    snprintf(inspection->error, sizeof inspection->error, "%s: %s", path, why);
+    snprintf(inspection->error, sizeof inspection->error, "%.900s: %s", path, why);
 }
 
-/* False after a complaint. */
-static bool inspection_map(struct inspection *inspection, const char *path, struct bytes *ret_bytes)
+/* Shows each file of directory/sub with this suffix, in order of their numbers, until something has
+ * failed. `look` returns NULL, or what is wrong with it. */
+static void each_file(struct inspection *inspection, const char *sub, const char *suffix,
+                      const char *(*look)(struct inspection *, uint64_t number, struct bytes))
 {
-    bool read = file_map(path, ret_bytes);
-    if (!read)
-        complain(inspection, path, strerror(errno));
-    return read;
+    char path[2 * PATH_MAX];
+    snprintf(path, sizeof path, "%s/%s", inspection->directory, sub);
+    struct dirent **entries = NULL;
+    int count = scandir(path, &entries, NULL, alphasort);
+    for (int i = 0; i < count; i++) {
+        uint64_t number;
+        struct bytes file;
+        if (!inspection->failed && name_number(entries[i]->d_name, suffix, &number)) {
+            snprintf(path, sizeof path, "%s/%s/%s", inspection->directory, sub, entries[i]->d_name);
+            const char *flaw =
+                file_map(path, &file) ? look(inspection, number, file) : strerror(errno);
+            if (flaw != NULL)
+                complain(inspection, path, flaw);
+            file_unmap(file);
+        }
+        free(entries[i]);
+    }
+    free(entries);
 }
 
 static void print_record(void *owner, const struct scan_record *record)
@@ -116,26 +104,25 @@ static void print_record(void *owner, const struct scan_record *record)
     json_line(&json);
 }
 
-static bool inspect_segment(struct inspection *inspection, void *context, uint64_t number,
-                            const char *path)
+/* The scan says by itself what is wrong. */
+static const char *inspect_segment(struct inspection *inspection, uint64_t number,
+                                   struct bytes file)
 {
-    struct scan *scan = context;
-    struct bytes image;
-    if (!inspection_map(inspection, path, &image))
-        return false;
     struct segment_header header;
-    inspection->failed = scan_segment(scan, number, image, &header) != STATUS_OK;
+    inspection->failed = scan_segment(&inspection->scan, number, file, &header) != STATUS_OK;
     inspection->segments++;
-    file_unmap(image);
-    return !inspection->failed;
+    return NULL;
 }
 
-/* Why a snapshot is not whole; NULL if it is. */
-static const char *snapshot_flaw(struct bytes bytes, uint64_t slot)
+static const char *inspect_snapshot(struct inspection *inspection, uint64_t slot,
+                                    struct bytes bytes)
 {
     struct snapshot_check check = {0};
-    size_t used = 1;
-    while (used > 0) {
+    inspection->snapshots++;
+    inspection->snapshot_slot = slot;
+    if (bytes.size == 0)
+        return "empty";
+    for (size_t used = 1; used > 0;) {
         struct bytes content;
         enum status status = snapshot_check_take(&check, bytes, &used, &content);
         if (status != STATUS_OK)
@@ -147,36 +134,17 @@ static const char *snapshot_flaw(struct bytes bytes, uint64_t slot)
     return check.header.slot == slot ? NULL : "was renamed: its header disagrees";
 }
 
-static bool inspect_snapshot(struct inspection *inspection, void *context, uint64_t slot,
-                             const char *path)
+static const char *inspect_floor(struct inspection *inspection, uint64_t slot, struct bytes file)
 {
-    (void)context;
-    struct bytes bytes;
-    if (!inspection_map(inspection, path, &bytes))
-        return false;
-    const char *flaw = bytes.size == 0 ? "empty" : snapshot_flaw(bytes, slot);
-    file_unmap(bytes);
-    inspection->snapshots++;
-    if (flaw != NULL)
-        complain(inspection, path, flaw);
-    else
-        inspection->snapshot_slot = slot;
-    return flaw == NULL;
-}
-
-static bool inspect_floor(struct inspection *inspection, void *context, uint64_t slot,
-                          const char *path)
-{
-    (void)context;
-    (void)path;
+    (void)file;
     inspection->floor = slot;
-    return true;
+    return NULL;
 }
 
 static void inspect_snapshots(struct inspection *inspection)
 {
-    each_file(inspection, "log", ".floor", NULL, inspect_floor);
-    each_file(inspection, "snap", ".snap", NULL, inspect_snapshot);
+    each_file(inspection, "log", ".floor", inspect_floor);
+    each_file(inspection, "snap", ".snap", inspect_snapshot);
     if (!inspection->failed && inspection->floor > inspection->snapshot_slot)
         complain(inspection, inspection->directory,
                  "the log was trimmed, and the snapshot of what went is gone");
@@ -218,20 +186,20 @@ static void print_verdict(const struct inspection *inspection, const struct scan
 static int inspect(struct inspection *inspection)
 {
     struct text error = text_of(inspection->error, sizeof inspection->error);
-    struct scan scan;
-    scan_init(&scan, inspection, print_record, &error);
-    scan.any_identity = true;
-    each_file(inspection, "log", ".log", &scan, inspect_segment);
+    struct scan *scan = &inspection->scan;
+    scan_init(scan, inspection, print_record, &error);
+    scan->any_identity = true;
+    each_file(inspection, "log", ".log", inspect_segment);
     if (inspection->segments == 0 && !inspection->failed) {
         fprintf(stderr, "synod journal: there is no log in %s\n", inspection->directory);
         return EXIT_CODE_NOTHING;
     }
     if (!inspection->failed)
-        inspection->failed = scan_finish(&scan) != STATUS_OK;
+        inspection->failed = scan_finish(scan) != STATUS_OK;
     if (!inspection->failed && !inspection->dump)
         inspect_snapshots(inspection);
     if (!inspection->dump)
-        print_verdict(inspection, &scan);
+        print_verdict(inspection, scan);
     if (inspection->failed)
         fprintf(stderr, "synod journal: %s\n", inspection->error);
     return inspection->failed ? EXIT_CODE_FAILED : EXIT_CODE_OK;

@@ -1,13 +1,8 @@
 /* synod snapshot: saves the whole database of one member to a file, looks at such a file, and makes
  * a member's directory of it. */
-#include "cli/backup/restore.h"
-#include "cli/backup/snapshot_save.h"
-#include "cli/cli.h"
-#include "cli/file_map.h"
+#include "cli/backup/backup.h"
 #include "cli/serve/serve.h"
 #include "consensus/engine.h"
-
-#include <errno.h>
 
 static const struct option flags[] = {
     {"data-dir", OPTION_STRING, .group = "Restoring", .hint = "DIR",
@@ -57,11 +52,105 @@ static const struct options_spec spec = {
     .tables = {flags, session_flags},
 };
 
-static void print_answer(const struct session *session, const char *path, uint64_t size)
+/* --- Saving ----------------------------------------------------------------------------------- */
+
+struct saver {
+    FILE *file;
+    int error; /* of writing */
+    uint64_t size;
+    uint64_t left;
+    uint64_t show_ns; /* when progress is shown next; UINT64_MAX: never */
+};
+
+static bool save_piece(struct saver *saver, struct bytes message)
 {
+    Etcdserverpb__SnapshotResponse *piece =
+        etcdserverpb__snapshot_response__unpack(NULL, message.size, message.data);
+    if (piece == NULL)
+        return false;
+    if (piece->blob.len > 0 && fwrite(piece->blob.data, piece->blob.len, 1, saver->file) != 1)
+        saver->error = errno;
+    saver->size += piece->blob.len;
+    saver->left = piece->remaining_bytes;
+    etcdserverpb__snapshot_response__free_unpacked(piece, NULL);
+    if (uv_hrtime() > saver->show_ns) {
+        char size[32];
+        char left[32];
+        saver->show_ns = uv_hrtime() + 100 * MILLISECOND;
+        format_size(saver->size, size, sizeof size);
+        format_size(saver->left, left, sizeof left);
+        fprintf(stderr, "\r%s saved, %s to go \033[K", size, left);
+    }
+    return saver->error == 0;
+}
+
+static enum exit_code receive(struct session *session, struct saver *saver)
+{
+    struct synod_task *task = synod_call(session->synod, rpc_snapshot_path, synod_text(""),
+                                         SYNOD_CALL_READS | SYNOD_CALL_STREAMS);
+    const struct synod_reply *reply = session_wait(session, task);
+    while (reply->status == SYNOD_OK && save_piece(saver, bytes_synod(reply->bytes)))
+        reply = session_wait(session, task);
+    if (saver->show_ns != UINT64_MAX)
+        fprintf(stderr, "\r\033[K");
+    enum exit_code code = saver->error != 0 ? EXIT_CODE_FAILED : session_report(session, reply);
+    if (code == EXIT_CODE_OK && (reply->status != SYNOD_DONE || saver->left != 0)) {
+        fprintf(stderr, "synod %s: the snapshot ends too early\n", session->command);
+        code = EXIT_CODE_FAILED;
+    }
+    synod_end(task);
+    return code;
+}
+
+static enum exit_code save_file(struct session *session, const char *path, uint64_t *ret_size)
+{
+    char beside[4096];
+    if ((size_t)snprintf(beside, sizeof beside, "%s.part", path) >= sizeof beside) {
+        fprintf(stderr, "synod %s: %s is too long a name\n", session->command, path);
+        return EXIT_CODE_USAGE;
+    }
+    struct saver saver = {.show_ns = isatty(STDERR_FILENO) && !session->json ? 0 : UINT64_MAX};
+    enum exit_code code = EXIT_CODE_FAILED;
+    int fd = open(beside, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    saver.file = fd >= 0 ? fdopen(fd, "w") : NULL;
+    if (saver.file == NULL) {
+        saver.error = errno;
+    } else {
+        code = receive(session, &saver);
+        if (code == EXIT_CODE_OK &&
+            (fflush(saver.file) != 0 || fsync(fd) != 0 || rename(beside, path) != 0))
+            saver.error = errno;
+        fclose(saver.file);
+        if (code != EXIT_CODE_OK || saver.error != 0)
+            unlink(beside);
+    }
+    if (saver.error != 0)
+        fprintf(stderr, "synod %s: %s: %s\n", session->command, path, strerror(saver.error));
+    *ret_size = saver.size;
+    return saver.error != 0 ? EXIT_CODE_FAILED : code;
+}
+
+enum exit_code snapshot_save(const struct options *options, const char *path, uint64_t *ret_size)
+{
+    struct session session;
+    enum exit_code code = session_open(&session, options);
+    if (code == EXIT_CODE_OK) {
+        code = save_file(&session, path, ret_size);
+        session_release(&session);
+    }
+    return code;
+}
+
+static enum exit_code save(const struct options *options)
+{
+    const char *path = options->arguments[1];
     char text[32];
+    uint64_t size = 0;
+    enum exit_code code = snapshot_save(options, path, &size);
+    if (code != EXIT_CODE_OK)
+        return code;
     format_size(size, text, sizeof text);
-    if (session->json) {
+    if (options_bool(options, "json")) {
         struct json json = json_of(stdout);
         json_object_begin(&json, NULL);
         json_text(&json, "file", path);
@@ -71,15 +160,7 @@ static void print_answer(const struct session *session, const char *path, uint64
     } else {
         printf("%s saved to %s\n", text, path);
     }
-}
-
-static enum exit_code save(struct session *session, const struct options *options)
-{
-    uint64_t size;
-    enum exit_code code = snapshot_save(session, options->arguments[1], &size);
-    if (code == EXIT_CODE_OK)
-        print_answer(session, options->arguments[1], size);
-    return code;
+    return EXIT_CODE_OK;
 }
 
 /* --- Files ------------------------------------------------------------------------------------*/
@@ -117,12 +198,54 @@ static enum exit_code show_status(const char *path, const struct database *datab
     return EXIT_CODE_OK;
 }
 
-static enum exit_code verify(const char *path, const struct database *database)
+static enum exit_code restore(const struct database *database, const struct options *options)
 {
+    char why[1024];
+    char named[IDENTITY_NAME_MAX + 8];
+    struct text error = text_of(why, sizeof why);
+    struct restored restored;
+    struct identity identity;
+    const char *directory = options_string(options, "data-dir");
+    struct database_change change = {.bump = options_number(options, "bump-revision"),
+                                     .mark_compacted = options_bool(options, "mark-compacted")};
+    snprintf(named, sizeof named, "%s.etcd", options_string(options, "name"));
+    if (directory[0] == '\0')
+        directory = named;
+    if (!bootstrap_identity(options, 1, &identity, &error))
+        return usage_error(options, "%s", why);
+    if (!restore_directory(database, &change, directory, &identity, &error, &restored)) {
+        fprintf(stderr, "synod snapshot: %s\n", why);
+        return EXIT_CODE_FAILED;
+    }
+    if (change.bump > 0 && !change.mark_compacted)
+        fputs("Without --mark-compacted, clients that watch are not told to read anew.\n", stderr);
+    printf("%s has %" PRIu64 " keys and %" PRIu64 " leases of revision %" PRId64
+           ". Start its member:\n"
+           "synod serve --name %s --data-dir %s ...\n",
+           directory, restored.keys, restored.leases, restored.revision,
+           options_string(options, "name"), directory);
+    return EXIT_CODE_OK;
+}
+
+static enum exit_code with_bytes(const struct options *options, struct bytes bytes)
+{
+    const char *verb = options->arguments[0];
+    const char *path = options->arguments[1];
+    bool unchecked = options_bool(options, "skip-hash-check");
     char why[256];
     struct text error = text_of(why, sizeof why);
+    struct database database;
     struct restored found;
-    if (!restore_try(database, &error, &found))
+    if (database_open(bytes, unchecked, &error, &database) != STATUS_OK)
+        return complain(path, why);
+    if (strcmp(verb, "status") == 0)
+        return show_status(path, &database, options_bool(options, "json"));
+    if (!database.summed && !unchecked)
+        return complain(path, "has no checksum: it was cut short, or is an etcd's own file, which "
+                              "needs --skip-hash-check");
+    if (strcmp(verb, "restore") == 0)
+        return restore(&database, options);
+    if (!restore_try(&database, &error, &found))
         return complain(path, why);
     printf("%s can be restored: revision %" PRId64 ", %" PRIu64 " keys, %" PRIu64
            " leases, %" PRIu32 " users\n",
@@ -130,86 +253,27 @@ static enum exit_code verify(const char *path, const struct database *database)
     return EXIT_CODE_OK;
 }
 
-static enum exit_code restore(const struct database *database, const struct options *options)
-{
-    char why[1024];
-    char named[IDENTITY_NAME_MAX + 8];
-    struct text error = text_of(why, sizeof why);
-    struct restored restored;
-    static struct restore request;
-    request =
-        (struct restore){.database = database,
-                         .change = {.bump = options_number(options, "bump-revision"),
-                                    .mark_compacted = options_bool(options, "mark-compacted")},
-                         .directory = options_string(options, "data-dir")};
-    snprintf(named, sizeof named, "%s.etcd", options_string(options, "name"));
-    if (request.directory[0] == '\0')
-        request.directory = named;
-    if (!bootstrap_identity(options, 1, &request.identity, &error))
-        return usage_error(options, "%s", why);
-    if (!restore_directory(&request, &error, &restored)) {
-        fprintf(stderr, "synod snapshot: %s\n", why);
-        return EXIT_CODE_FAILED;
-    }
-    if (request.change.bump > 0 && !request.change.mark_compacted)
-        fputs("Without --mark-compacted, clients that watch are not told to read anew.\n", stderr);
-    printf("%s has %" PRIu64 " keys and %" PRIu64 " leases of revision %" PRId64
-           ". Start its member:\n"
-           "synod serve --name %s --data-dir %s ...\n",
-           request.directory, restored.keys, restored.leases, restored.revision,
-           options_string(options, "name"), request.directory);
-    return EXIT_CODE_OK;
-}
-
-static enum exit_code with_database(const struct options *options, const struct database *database)
-{
-    const char *verb = options->arguments[0];
-    if (!database->summed && strcmp(verb, "status") != 0 &&
-        !options_bool(options, "skip-hash-check"))
-        return complain(options->arguments[1], "has no checksum: it was cut short, or is an etcd's "
-                                               "own file, which needs --skip-hash-check");
-    if (strcmp(verb, "restore") == 0)
-        return restore(database, options);
-    if (strcmp(verb, "verify") == 0)
-        return verify(options->arguments[1], database);
-    return show_status(options->arguments[1], database, options_bool(options, "json"));
-}
-
 static enum exit_code with_file(const struct options *options)
 {
     const char *path = options->arguments[1];
-    char why[256];
-    struct text error = text_of(why, sizeof why);
-    struct database database;
     struct bytes bytes;
     if (!file_map(path, &bytes)) {
         fprintf(stderr, "synod snapshot: %s: %s\n", path, strerror(errno));
         return EXIT_CODE_FAILED;
     }
-    bool unchecked = options_bool(options, "skip-hash-check");
-    enum exit_code code = database_open(bytes, unchecked, &error, &database) == STATUS_OK
-                              ? with_database(options, &database)
-                              : complain(path, why);
+    enum exit_code code = with_bytes(options, bytes);
     file_unmap(bytes);
     return code;
 }
 
-static int snapshot_main(int argc, char **argv)
+/* Only saving needs a cluster. */
+static enum exit_code run(struct options *options)
 {
-    struct options options;
-    enum options_result result = options_parse(&options, &spec, argc, argv);
-    if (result != OPTIONS_RUN)
-        return options_exit_code(result);
-    const char *verb = options.arguments[0];
-    bool saves = strcmp(verb, "save") == 0;
-    enum exit_code code = EXIT_CODE_OK;
+    const char *verb = options->arguments[0];
     if (strcmp(verb, "status") == 0 || strcmp(verb, "verify") == 0 || strcmp(verb, "restore") == 0)
-        code = with_file(&options);
-    else if (!saves)
-        code = usage_error(&options, "there is no \"snapshot %s\"", verb);
-    options_release(&options);
-    return saves ? command_run(&(struct subcommand){&spec, .in_session = save}, argc, argv)
-                 : (int)code;
+        return with_file(options);
+    return strcmp(verb, "save") == 0 ? save(options)
+                                     : usage_error(options, "there is no \"snapshot %s\"", verb);
 }
 
-const struct subcommand cmd_snapshot = {&spec, .main = snapshot_main};
+const struct subcommand cmd_snapshot = {&spec, .run = run};

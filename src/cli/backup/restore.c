@@ -3,36 +3,51 @@
  * state all the same; founding the cluster goes as always.
  *
  * Invariant: the directory gets its name when all of it is on the disk. */
-#include "cli/backup/restore.h"
+#include "cli/backup/backup.h"
 
-#include "front/etcd/database.h"
 #include "journal/journal.h"
-#include "service/service.h"
-#include "world/real.h"
 
-#include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <libgen.h>
-#include <stdio.h>
-#include <unistd.h>
 
 #define FIRST_SLOT 1u
 
+bool offline_open(struct offline *offline, const char *directory, struct text *error)
+{
+    struct real_world_config config = {.loop = &offline->loop,
+                                       .mem = mem_system(),
+                                       .root = directory,
+                                       .events = &offline->events,
+                                       .log_level = LOG_ERROR,
+                                       .log_format = LOG_CONSOLE};
+    uv_loop_init(&offline->loop);
+    return real_world_open(&config, error, &offline->real) == STATUS_OK;
+}
+
+static void on_drained(void *replica)
+{
+    replica_close(replica);
+}
+
+void offline_close(struct offline *offline)
+{
+    if (offline->replica != NULL)
+        replica_halt(offline->replica);
+    if (offline->real != NULL)
+        real_world_close(offline->real, on_drained, NULL, offline->replica);
+    while (uv_run(&offline->loop, UV_RUN_DEFAULT) != 0)
+        continue;
+    uv_loop_close(&offline->loop);
+}
+
 struct writing {
-    uv_loop_t loop;
-    struct mem *mem;
+    struct offline offline;
     struct machine_saver *saver;
-    struct world_events events;
     enum status status;
 };
 
 static bool fail(struct text *error, const char *what, const char *why)
 {
-    text_add(error, what);
-    text_add(error, ": ");
-    text_add(error, why);
-    return false;
+    return text_fail(error, "%s: %s", what, why);
 }
 
 /* What is there is never written over. */
@@ -52,7 +67,7 @@ static bool is_free(const char *directory, struct text *error)
 /* Of the slot behind which the era begins. */
 static struct machine *machine_of(const struct database *database,
                                   const struct database_change *change, const struct era *era,
-                                  struct text *error)
+                                  struct text *error, struct restored *ret_found)
 {
     struct machine *machine = machine_new(mem_system(), era);
     struct users users;
@@ -65,6 +80,9 @@ static struct machine *machine_of(const struct database *database,
     users_release(&users);
     if (good) {
         machine_apply(machine, FIRST_SLOT, BYTES_EMPTY);
+        const struct store *store = machine_store(machine);
+        *ret_found = (struct restored){store_revision(store), store_keys(store),
+                                       store_leases(store), machine_users(machine)->users_count};
         return machine;
     }
     machine_free(machine);
@@ -82,48 +100,25 @@ static void on_written(void *owner, enum status status, uint64_t size)
     struct writing *writing = owner;
     (void)size;
     writing->status = status;
-    uv_stop(&writing->loop);
+    uv_stop(&writing->offline.loop);
 }
 
-static bool write_snapshot(struct writing *writing, struct world *world, struct machine *machine,
-                           const struct identity *identity, struct text *error)
+static bool write_member(struct writing *writing, struct machine *machine,
+                         struct identity *identity, struct text *error)
 {
+    struct world *world = real_world_world(writing->offline.real);
+    struct identity made;
     struct snapshot_config config = {
-        .world = world, .mem = writing->mem, .cluster = identity->cluster};
+        .world = world, .mem = mem_system(), .cluster = identity->cluster};
     struct snapshot_header header = {.slot = FIRST_SLOT, .era = identity->era};
     writing->saver = machine_save(machine);
     if (snapshot_write(&config, &header, writing, produce, on_written) != NULL)
-        uv_run(&writing->loop, UV_RUN_DEFAULT);
+        uv_run(&writing->offline.loop, UV_RUN_DEFAULT);
     machine_save_end(writing->saver);
-    return writing->status == STATUS_OK ||
-           fail(error, "the state cannot be written", status_text(writing->status));
-}
-
-static bool write_member(const char *directory, struct machine *machine, struct identity *identity,
-                         struct text *error)
-{
-    struct writing writing = {.mem = mem_system(), .status = STATUS_IO};
-    struct real_world *real = NULL;
-    struct identity made;
-    uv_loop_init(&writing.loop);
-    struct real_world_config config = {.loop = &writing.loop,
-                                       .mem = writing.mem,
-                                       .root = directory,
-                                       .events = &writing.events,
-                                       .log_level = LOG_ERROR,
-                                       .log_format = LOG_CONSOLE};
-    bool good = real_world_open(&config, error, &real) == STATUS_OK;
-    if (good) {
-        struct world *world = real_world_world(real);
-        identity->disk = world->ops->random(world) | 1;
-        good = write_snapshot(&writing, world, machine, identity, error) &&
-               identity_open(world, writing.mem, identity, 0, error, &made) == STATUS_OK;
-        real_world_close(real, NULL, NULL, NULL);
-    }
-    while (uv_run(&writing.loop, UV_RUN_DEFAULT) != 0)
-        continue;
-    uv_loop_close(&writing.loop);
-    return good;
+    if (writing->status != STATUS_OK)
+        return fail(error, "the state cannot be written", status_text(writing->status));
+    identity->disk = world->ops->random(world) | 1;
+    return identity_open(world, mem_system(), identity, 0, error, &made) == STATUS_OK;
 }
 
 /* Gives the directory its name, and makes that durable. */
@@ -142,48 +137,42 @@ static bool publish(const char *beside, const char *directory, struct text *erro
     return durable;
 }
 
-static struct restored describe(struct machine *machine)
-{
-    const struct store *store = machine_store(machine);
-    return (struct restored){store_revision(store), store_keys(store), store_leases(store),
-                             machine_users(machine)->users_count};
-}
-
 bool restore_try(const struct database *database, struct text *error, struct restored *ret_found)
 {
     static const struct database_change none = {.bump = 0};
     static const struct era any = {.number = 1, .level = 1};
-    struct machine *machine = machine_of(database, &none, &any, error);
+    struct machine *machine = machine_of(database, &none, &any, error, ret_found);
     if (machine == NULL)
         return false;
-    *ret_found = describe(machine);
     machine_free(machine);
     return true;
 }
 
-bool restore_directory(struct restore *restore, struct text *error, struct restored *ret_restored)
+bool restore_directory(const struct database *database, const struct database_change *change,
+                       const char *directory, struct identity *identity, struct text *error,
+                       struct restored *ret_restored)
 {
     char beside[4096];
-    size_t size = strlen(restore->directory);
-    while (size > 1 && restore->directory[size - 1] == '/')
+    size_t size = strlen(directory);
+    while (size > 1 && directory[size - 1] == '/')
         size--;
-    if ((size_t)snprintf(beside, sizeof beside, "%.*s.part", (int)size, restore->directory) >=
-        sizeof beside)
-        return fail(error, restore->directory, "is too long a name");
-    if (!is_free(restore->directory, error) || !is_free(beside, error))
+    if ((size_t)snprintf(beside, sizeof beside, "%.*s.part", (int)size, directory) >= sizeof beside)
+        return fail(error, directory, "is too long a name");
+    if (!is_free(directory, error) || !is_free(beside, error))
         return false;
-    uint64_t generation = hash_bytes((uint64_t)restore->change.bump,
-                                     bytes_of(restore->database->sum, DATABASE_SUM_SIZE));
-    restore->identity.generation = hash_fold(generation, restore->change.mark_compacted) | 1;
-    struct era era = identity_era(&restore->identity);
+    uint64_t generation =
+        hash_bytes((uint64_t)change->bump, bytes_of(database->sum, DATABASE_SUM_SIZE));
+    identity->generation = hash_fold(generation, change->mark_compacted) | 1;
+    struct era era = identity_era(identity);
     era.slot = FIRST_SLOT;
     era.round = 1; /* of that slot: in Raft each slot has a term */
-    struct machine *machine = machine_of(restore->database, &restore->change, &era, error);
+    struct machine *machine = machine_of(database, change, &era, error, ret_restored);
     if (machine == NULL)
         return false;
-    *ret_restored = describe(machine);
-    bool good = write_member(beside, machine, &restore->identity, error) &&
-                publish(beside, restore->directory, error);
+    struct writing writing = {.status = STATUS_IO};
+    bool good = offline_open(&writing.offline, beside, error) &&
+                write_member(&writing, machine, identity, error);
+    offline_close(&writing.offline);
     machine_free(machine);
-    return good;
+    return good && publish(beside, directory, error);
 }

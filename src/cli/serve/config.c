@@ -5,7 +5,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <strings.h>
 #include <yaml.h>
 
@@ -44,17 +43,12 @@ static const struct option *flag_of(const struct options *options, const char *k
 
 static bool complain(struct reading *r, yaml_mark_t mark, const char *what, const char *problem)
 {
-    char line[1024];
-    snprintf(line, sizeof line, "%s:%zu: %s %s", r->path, mark.line + 1, what, problem);
-    text_add(r->error, line);
-    return false;
+    return text_fail(r->error, "%s:%zu: %s %s", r->path, mark.line + 1, what, problem);
 }
 
 static void ignore(struct reading *r, const char *before, const char *name)
 {
-    text_add(r->ignored, r->ignored->size > 0 ? " " : "");
-    text_add(r->ignored, before);
-    text_add(r->ignored, name);
+    text_print(r->ignored, "%s%s%s", r->ignored->size > 0 ? " " : "", before, name);
 }
 
 /* NULL: it is none. YAML's null is empty. */
@@ -193,23 +187,16 @@ static bool has_another_document(yaml_parser_t *parser)
     return found;
 }
 
-bool serve_config_read(struct options *options, struct text *ignored, struct text *error)
+bool serve_config_read(struct server *s)
 {
-    struct reading r = {.options = options,
-                        .path = options_string(options, "config-file"),
-                        .ignored = ignored,
-                        .error = error};
+    struct reading r = {.options = s->options, .ignored = &s->ignored, .error = &s->error};
+    r.path = options_string(s->options, "config-file");
     yaml_parser_t parser;
     if (r.path[0] == '\0')
         return true;
     FILE *file = fopen(r.path, "re");
-    if (file == NULL) {
-        text_add(error, "cannot read --config-file ");
-        text_add(error, r.path);
-        text_add(error, ": ");
-        text_add(error, strerror(errno));
-        return false;
-    }
+    if (file == NULL)
+        return text_fail(r.error, "cannot read --config-file %s: %s", r.path, strerror(errno));
     if (!yaml_parser_initialize(&parser))
         panic("out of memory");
     yaml_parser_set_input_file(&parser, file);

@@ -23,10 +23,7 @@ struct discovery {
 
 static bool complain(struct text *error, const char *what, const char *problem)
 {
-    text_add(error, "--discovery-srv: ");
-    text_add(error, what);
-    text_add(error, problem);
-    return false;
+    return text_fail(error, "--discovery-srv: %s%s", what, problem);
 }
 
 /* A record has a name, where a member may advertise a number. */
@@ -85,16 +82,11 @@ static bool add_record(struct discovery *d, bool tls, const char *host, unsigned
         return complain(d->error, host,
                         " is outside the domain: that needs --peer-trusted-ca-file");
     if (is_own(d->options, &address)) {
-        text_add(&d->cluster, options_string(d->options, "name"));
-        text_add(&d->own, url);
-        text_add(&d->own, ",");
+        text_print(&d->cluster, "%s=%s,", options_string(d->options, "name"), url);
+        text_print(&d->own, "%s,", url);
     } else {
-        text_add(&d->cluster, "unnamed-");
-        text_u64(&d->cluster, ++d->others);
+        text_print(&d->cluster, "unnamed-%u=%s,", ++d->others, url);
     }
-    text_add(&d->cluster, "=");
-    text_add(&d->cluster, url);
-    text_add(&d->cluster, ",");
     return true;
 }
 
@@ -140,11 +132,10 @@ bool serve_discover(struct options *options, struct text *error)
                           .error = error};
     if (options_text(options, "discovery")[0] != '\0' ||
         options_text(options, "discovery-endpoints")[0] != '\0' ||
-        options_text(options, "discovery-token")[0] != '\0') {
-        text_add(error, "members cannot find each other through a discovery service: name them "
-                        "with --initial-cluster, or in DNS with --discovery-srv");
-        return false;
-    }
+        options_text(options, "discovery-token")[0] != '\0')
+        return text_fail(error,
+                         "members cannot find each other through a discovery service: name them "
+                         "with --initial-cluster, or in DNS with --discovery-srv");
     if (d.domain[0] == '\0')
         return true;
     if (options_string(options, "initial-cluster")[0] != '\0')

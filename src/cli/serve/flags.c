@@ -1,11 +1,25 @@
 /* The flags of `synod serve`: etcd's names, so that scripts and units that start etcd start a
  * member. Those that tune something that a member of another make does not have are taken, and
  * reported as without effect. */
-#include "cli/cli.h"
 #include "cli/serve/serve.h"
 #include "consensus/engine.h"
 
-#include "plan/plan.h"
+#include "front/zookeeper/front.h"
+
+#define TIMEOUT_NS_MIN (100 * MILLISECOND)
+#define TIMEOUT_NS_MAX (INT32_MAX * MILLISECOND)
+
+static const char *read_mode_choice(size_t i)
+{
+    static const char *const modes[] = {"quorum", "lease", "local"};
+    return i < COUNT_OF(modes) ? modes[i] : NULL;
+}
+
+static const char *reads_choice(size_t i)
+{
+    static const char *const modes[] = {"local", "linearizable"};
+    return i < sizeof modes / sizeof modes[0] ? modes[i] : NULL;
+}
 
 static const char *audit_choice(size_t i)
 {
@@ -128,7 +142,7 @@ const struct option serve_flags[] = {
     {"election-timeout", OPTION_NUMBER, .preset = "1000", .minimum = 5, .maximum = INT32_MAX,
      .hint = "MS",
      .help = "milliseconds of silence after which a leader is replaced; at least 5 heartbeats"},
-    {"read-mode", OPTION_STRING, .preset = "quorum", .hint = "MODE", .choice = plan_read_mode,
+    {"read-mode", OPTION_STRING, .preset = "quorum", .hint = "MODE", .choice = read_mode_choice,
      .help = "how this member makes sure that reads are not stale: quorum, the leader asks one for "
              "all reads of a moment; lease, it asks for --read-lease in advance, during which "
              "nobody else can lead; or local, the same, and as a follower this member reads by a "
@@ -187,6 +201,43 @@ const struct option serve_flags[] = {
     {"log-level", OPTION_STRING, .group = "Log", .preset = "info", .hint = "LEVEL",
      .help = "debug, info, warn or error"},
     {"log-format", OPTION_STRING, .preset = "json", .hint = "FORMAT", .help = "json or console"},
+
+    {"listen-zookeeper-urls", OPTION_LIST, .group = "ZooKeeper's clients", .hint = "URL,...",
+     .help = "addresses to take them on, as zk://127.0.0.1:2181 (zks:// for TLS)"},
+    {"zoo-cfg", OPTION_STRING, .hint = "FILE",
+     .help = "ZooKeeper's zoo.cfg: it and myid stand for the flags that are not given"},
+    {"listen-zookeeper-admin-urls", OPTION_LIST, .hint = "URL,...",
+     .help =
+         "addresses for the admin server's /commands, which show sessions and paths to anybody"},
+    {"zookeeper-words", OPTION_LIST, .hint = "WORD,...",
+     .help = "four-letter words to answer beside srvr, as ruok,mntr; * for all"},
+    {"advertise-zookeeper-address", OPTION_STRING, .hint = "HOST:PORT",
+     .help = "this member's address in /zookeeper/config, which Curator follows; give it to all "
+             "members or to none"},
+    {"zookeeper-id", OPTION_NUMBER, .preset = "-1", .minimum = -1, .maximum = INT64_MAX,
+     .hint = "N", .help = "its number there, as in ZooKeeper's myid (-1: the cluster chooses)"},
+    {"zookeeper-reads", OPTION_STRING, .preset = "local", .choice = reads_choice, .hint = "MODE",
+     .help = "whether reads may lag behind other clients' writes, as in ZooKeeper, or never do"},
+    {"zookeeper-min-session-timeout", OPTION_DURATION, .preset = "4s", .minimum = TIMEOUT_NS_MIN,
+     .maximum = TIMEOUT_NS_MAX, .help = "a session that asks for less gets this"},
+    {"zookeeper-max-session-timeout", OPTION_DURATION, .preset = "40s", .minimum = TIMEOUT_NS_MIN,
+     .maximum = TIMEOUT_NS_MAX, .help = "a session that asks for more gets this"},
+    {"zookeeper-max-packet-bytes", OPTION_NUMBER, .preset = "1048575", .minimum = 1024,
+     .maximum = ZOOKEEPER_PACKET_BYTES_MAX, .hint = "BYTES",
+     .help = "size of a request, as jute.maxbuffer"},
+    {"zookeeper-max-client-connections", OPTION_NUMBER, .preset = "0", .maximum = INT32_MAX,
+     .hint = "N", .help = "connections from one address (0: any number)"},
+    {"zookeeper-super-digest", OPTION_STRING, .hint = "USER:HASH",
+     .help = "a digest identity that no ACL keeps out"},
+    {"zookeeper-super-x509", OPTION_STRING, .hint = "SUBJECT",
+     .help = "the same for a client certificate, as CN=admin,O=example"},
+    {"zookeeper-read-only", OPTION_BOOL,
+     .help = "without a quorum, serve reads to clients that allow it"},
+    {"zookeeper-reconfig", OPTION_BOOL,
+     .help = "let those who may write /zookeeper/config add and remove members"},
+    {"zookeeper-enforce-quota", OPTION_BOOL,
+     .help =
+         "refuse writes beyond a hard limit in /zookeeper/quota, and log those beyond a soft one"},
     {.name = NULL},
 };
 
@@ -252,7 +303,7 @@ const struct option serve_flags_unused[] = {
      .alias = "experimental-distributed-tracing-instance-id"},
     {"distributed-tracing-sampling-rate", OPTION_NUMBER,
      .alias = "experimental-distributed-tracing-sampling-rate"},
-    /* A new member refuses the first three (serve_discovery.c). */
+    /* A new member refuses the first three (discovery.c). */
     {"discovery", OPTION_STRING, .help = NULL},
     {"discovery-endpoints", OPTION_LIST, .help = NULL},
     {"discovery-token", OPTION_STRING, .help = NULL},
@@ -272,17 +323,26 @@ const struct option serve_flags_unused[] = {
     {.name = NULL},
 };
 
-/* Is this flag set to something else than what a member does anyway? */
-bool serve_flag_departs(const struct options *options, const struct option *flag)
+bool flag_is(const struct server *s, const char *flag, const char *value)
 {
-    if (!options_given(options, flag->name))
-        return false;
-    const char *text = options_text(options, flag->name);
-    const char *usual = flag->preset != NULL ? flag->preset : "";
-    if (flag->kind == OPTION_BOOL) {
-        bool preset = false;
-        bool_parse(usual, &preset);
-        return options_bool(options, flag->name) != preset;
+    return strcmp(options_text(s->options, flag), value) == 0;
+}
+
+void serve_warn_unused(struct server *s)
+{
+    char name[256];
+    if (s->ignored.size > 0)
+        serve_warn(s, "settings", s->ignored.data,
+                   "these settings have no effect on synod (beside --config-file no flag has)");
+    for (const struct option *flag = serve_flags_unused; flag->name != NULL; flag++) {
+        const char *usual =
+            flag->preset != NULL ? flag->preset : ""; /* what a member does anyway */
+        bool same = flag->kind == OPTION_BOOL
+                        ? options_bool(s->options, flag->name) == (strcmp(usual, "true") == 0)
+                        : flag_is(s, flag->name, usual);
+        if (options_given(s->options, flag->name) && !same)
+            serve_warn(s, "flag", flag->name, "this flag has no effect on synod");
     }
-    return strcmp(text, usual) != 0;
+    for (size_t cursor = 0; options_env_unknown(s->options->spec, &cursor, name, sizeof name);)
+        serve_warn(s, "environment-variable", name, "unrecognized environment variable");
 }

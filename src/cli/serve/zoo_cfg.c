@@ -5,9 +5,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <unistd.h>
 
 #define SETTINGS_MAX 512
 #define TICK_MS "3000" /* ZooKeeper's default */
@@ -36,7 +33,7 @@ struct server_line {
     bool observer;
 };
 
-__attribute__((format(printf, 2, 3))) static char *made(struct zoo_cfg *z, const char *format, ...)
+PRINTF_LIKE(2) static char *made(struct zoo_cfg *z, const char *format, ...)
 {
     va_list values;
     va_start(values, format);
@@ -382,14 +379,13 @@ static void take_directory(struct zoo_cfg *z)
              "without");
 }
 
-bool serve_zoo_cfg_read(struct options *options, struct mem *mem, struct text *unused,
-                        struct text *error)
+bool serve_zoo_cfg_read(struct server *s)
 {
-    struct zoo_cfg z = {.options = options, .error = error};
-    if (!options_given(options, "zoo-cfg"))
+    struct zoo_cfg z = {.options = s->options, .error = &s->error};
+    if (!options_given(s->options, "zoo-cfg"))
         return true;
-    arena_init(&z.arena, mem);
-    read_settings(&z, options_string(options, "zoo-cfg"), "");
+    arena_init(&z.arena, mem_system());
+    read_settings(&z, options_string(s->options, "zoo-cfg"), "");
     if (*get(&z, "dynamicConfigFile", "") != '\0')
         read_settings(&z, get(&z, "dynamicConfigFile", ""), "");
     z.client_host = get(&z, "clientPortAddress", "");
@@ -401,8 +397,8 @@ bool serve_zoo_cfg_read(struct options *options, struct mem *mem, struct text *u
     take_clients(&z);
     for (size_t i = 0; i < z.count; i++) {
         if (!z.settings[i].used)
-            text_add(unused, made(&z, "%s%s", unused->size > 0 ? ", " : "", z.settings[i].key));
+            text_print(&s->ignored, "%s%s", s->ignored.size > 0 ? ", " : "", z.settings[i].key);
     }
     arena_release(&z.arena);
-    return error->size == 0;
+    return s->error.size == 0;
 }

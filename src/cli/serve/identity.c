@@ -1,0 +1,289 @@
+/* Who this member is: by its disk, by the flags, or by what the others know.
+ *
+ * Invariant: the members of one cluster, started
+ * with the same --initial-cluster and token, compute the same ids and the same node numbers,
+ * whatever the order in which their lists are written. */
+#include "cli/serve/serve.h"
+
+#include <openssl/sha.h>
+
+#define ANSWER_MAX ((size_t)64 * 1024)
+#define TRY_MS 500
+#define TRIES_EXISTING 20 /* of a cluster that must be there */
+
+bool address_parse(const char *url, struct net_address *ret_address, struct text *error)
+{
+    const char *problem = net_address_parse(url, ret_address);
+    return problem == NULL || text_fail(error, "bad URL \"%s\": %s", url, problem);
+}
+
+static int compare_urls(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+/* Adds one NAME=URL; a name may come again with another URL. */
+static bool add_url(struct identity *identity, const char *name, const char *url,
+                    struct text *error)
+{
+    struct net_address address;
+    if (!address_parse(url, &address, error))
+        return false;
+    struct identity_member *member = NULL;
+    for (uint32_t i = 0; i < identity->members_count; i++) {
+        struct identity_member *known = &identity->members[i];
+        if (strcmp(known->name, name) == 0)
+            member = known;
+        for (uint32_t u = 0; u < known->peer_urls_count; u++)
+            if (strcmp(known->peer_urls[u], url) == 0)
+                return text_fail(error, "--initial-cluster has the URL %s twice", url);
+    }
+    if (member == NULL) {
+        if (identity->members_count == MEMBERS_MAX || strlen(name) >= IDENTITY_NAME_MAX)
+            return text_fail(error, "--initial-cluster: too many members or too long a name at %s",
+                             url);
+        member = &identity->members[identity->members_count++];
+        memcpy(member->name, name, strlen(name) + 1);
+    }
+    if (member->peer_urls_count == IDENTITY_URLS_MAX || strlen(url) >= IDENTITY_URL_MAX)
+        return text_fail(
+            error, "--initial-cluster: too many URLs for a member, or too long a one: %s", url);
+    memcpy(member->peer_urls[member->peer_urls_count++], url, strlen(url) + 1);
+    return true;
+}
+
+static bool parse_cluster(struct identity *identity, const char *list, struct text *error)
+{
+    char *copy = strdup(list);
+    bool good = true;
+    char *save = NULL;
+    for (char *part = strtok_r(copy, ",", &save); good && part != NULL;
+         part = strtok_r(NULL, ",", &save)) {
+        char *equals = strchr(part, '=');
+        if (equals == NULL || equals == part)
+            good = text_fail(error, "--initial-cluster: expected NAME=URL but found \"%s\"", part);
+        else
+            good = add_url(identity, strsep(&part, "="), equals + 1, error);
+    }
+    free(copy);
+    return good;
+}
+
+static uint64_t sha1_id(const void *data, size_t size)
+{
+    unsigned char digest[SHA_DIGEST_LENGTH];
+    return load_be64(SHA1(data, size, digest));
+}
+
+static uint64_t member_id(struct identity_member *member, const char *token)
+{
+    char joined[IDENTITY_URLS_MAX * IDENTITY_URL_MAX + 1024];
+    struct text text = text_of(joined, sizeof joined);
+    qsort(member->peer_urls, member->peer_urls_count, IDENTITY_URL_MAX, compare_urls);
+    for (uint32_t u = 0; u < member->peer_urls_count; u++)
+        text_add(&text, member->peer_urls[u]);
+    text_add(&text, token);
+    return sha1_id(joined, text.size);
+}
+
+static int compare_members(const void *a, const void *b)
+{
+    const struct identity_member *x = a;
+    const struct identity_member *y = b;
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+static void assign_ids(struct identity *identity, const char *token)
+{
+    uint8_t ids[MEMBERS_MAX * 8];
+    for (uint32_t i = 0; i < identity->members_count; i++)
+        identity->members[i].id = member_id(&identity->members[i], token);
+    qsort(identity->members, identity->members_count, sizeof identity->members[0], compare_members);
+    for (uint32_t i = 0; i < identity->members_count; i++) {
+        identity->members[i].node = (uint16_t)(i + 1);
+        store_be64(ids + (size_t)i * 8, identity->members[i].id);
+    }
+    identity->cluster = sha1_id(ids, identity->members_count * 8);
+}
+
+/* The addresses that this member tells must be those that the others were told. */
+static bool check_advertised(const struct options *options, const struct identity_member *self,
+                             struct text *error)
+{
+    size_t count;
+    const char *const *urls = options_list(options, "initial-advertise-peer-urls", &count);
+    bool equal = count == self->peer_urls_count;
+    for (size_t i = 0; equal && i < count; i++) {
+        bool found = false;
+        for (uint32_t u = 0; u < self->peer_urls_count; u++)
+            found |= strcmp(self->peer_urls[u], urls[i]) == 0;
+        equal = found;
+    }
+    if (!equal)
+        return text_fail(error,
+                         "--initial-cluster has other URLs for %s than "
+                         "--initial-advertise-peer-urls: make them the same",
+                         self->name);
+    return true;
+}
+
+bool bootstrap_identity(const struct options *options, uint64_t disk, struct identity *ret_identity,
+                        struct text *error)
+{
+    const char *name = options_string(options, "name");
+    const char *cluster = options_string(options, "initial-cluster");
+    const char *token = options_string(options, "initial-cluster-token");
+    const struct engine_ops *engine = engine_by_name(options_string(options, "engine"));
+    memset(ret_identity, 0, sizeof *ret_identity);
+    ensure(engine != NULL); /* the flag takes no other name */
+    if (strlen(token) > 512)
+        return text_fail(error, "--initial-cluster-token is longer than 512 bytes");
+    size_t urls_count;
+    const char *const *urls = options_list(options, "initial-advertise-peer-urls", &urls_count);
+    bool good = true;
+    if (cluster[0] != '\0')
+        good = parse_cluster(ret_identity, cluster, error);
+    for (size_t i = 0; good && cluster[0] == '\0' && i < urls_count; i++)
+        good = add_url(ret_identity, name, urls[i], error);
+    if (!good)
+        return false;
+    assign_ids(ret_identity, token);
+    ret_identity->disk = disk;
+    ret_identity->era = 1;
+    ret_identity->founders = ret_identity->members_count;
+    ret_identity->engine = engine->id;
+    for (uint32_t i = 0; i < ret_identity->members_count; i++) {
+        if (strcmp(ret_identity->members[i].name, name) == 0) {
+            ret_identity->self = ret_identity->members[i].node;
+            return check_advertised(options, &ret_identity->members[i], error);
+        }
+    }
+    return text_fail(error,
+                     "couldn't find local name \"%s\" in the initial cluster configuration: add "
+                     "NAME=URL for it to --initial-cluster",
+                     name);
+}
+
+/* --- What the others know --------------------------------------------------------------------- */
+
+static const struct identity_member *self_of(const struct identity *identity)
+{
+    return identity_member(identity, identity->self);
+}
+
+/* What the flags say stays: its own name, and the number of its new disk. */
+static bool take(struct identity *wanted, struct bytes answer)
+{
+    static struct identity found;
+    if (identity_decode(answer, &found) != STATUS_OK)
+        return false;
+    for (uint32_t i = 0; i < found.members_count; i++) {
+        if (found.members[i].node == found.self)
+            memcpy(found.members[i].name, self_of(wanted)->name, IDENTITY_NAME_MAX);
+    }
+    found.disk = wanted->disk;
+    *wanted = found;
+    return true;
+}
+
+/* `why`: what the last one said. */
+static bool ask_others(const struct server *s, struct identity *wanted, struct text *why)
+{
+    struct bytes question = bytes_text(self_of(wanted)->peer_urls[0]);
+    for (uint32_t i = 0; i < wanted->members_count; i++) {
+        const struct identity_member *other = &wanted->members[i];
+        for (uint32_t u = 0; other->node != wanted->self && u < other->peer_urls_count; u++) {
+            struct buffer answer;
+            buffer_init(&answer, mem_system(), ANSWER_MAX);
+            text_cut(why, 0);
+            enum status status =
+                link_ask(other->peer_urls[u], s->connect_tls, question, TRY_MS, &answer, why);
+            bool taken = status == STATUS_OK && take(wanted, buffer_bytes(&answer));
+            buffer_release(&answer);
+            if (taken)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* A member without a directory asks the others who it is: one that was added to a running cluster,
+ * or one of its first members that has lost its disk since others came and went. */
+static bool join_cluster(struct server *s, struct identity *wanted)
+{
+    char line[400];
+    struct text why = text_of(line, sizeof line);
+    const char *own = self_of(wanted)->peer_urls[0];
+    bool exists = flag_is(s, "initial-cluster-state", "existing");
+    if (exists && s->connect_tls == NULL && strncmp(own, "https://", 8) == 0)
+        return text_fail(&s->error, "an https address needs --peer-cert-file and --peer-key-file: "
+                                    "give this member the flags for TLS that the others have");
+    for (int tries = 0; tries < TRIES_EXISTING; tries++) {
+        if (ask_others(s, wanted, &why) || !exists) /* then it begins with the others */
+            return true;
+        uv_sleep(TRY_MS);
+    }
+    return text_fail(&s->error,
+                     "--initial-cluster-state existing: no member of --initial-cluster knows %s as "
+                     "one of the cluster: add it there first (synod member add), and give the "
+                     "addresses of members that run; the last answer: %s",
+                     own, why.size > 0 ? line : "none");
+}
+
+/* Members that never had data, and need not be waited for when the cluster is made. */
+static bool read_absent(struct server *s)
+{
+    size_t count;
+    const char *const *names = options_list(s->options, "initial-cluster-without", &count);
+    for (size_t i = 0; i < count; i++) {
+        uint32_t place = 0;
+        while (place < s->identity.members_count &&
+               strcmp(s->identity.members[place].name, names[i]) != 0)
+            place++;
+        if (place == s->identity.members_count ||
+            s->identity.members[place].node == s->identity.self)
+            return text_fail(&s->error,
+                             "--initial-cluster-without %s: there is no other member of that name "
+                             "in the cluster",
+                             names[i]);
+        s->absent |= (member_set)1 << place;
+    }
+    return true;
+}
+
+/* Flags say who a new member is; of one that exists they say nothing, and need not be right. */
+bool serve_find_identity(struct server *s)
+{
+    static struct identity wanted;
+    struct world *world = real_world_world(s->real);
+    char line[4096];
+    snprintf(line, sizeof line, "%s/member", s->directory);
+    if (access(line, F_OK) == 0)
+        return text_fail(&s->error,
+                         "%s holds etcd's data: choose another --data-dir, and make it with synod "
+                         "snapshot restore, from this one's member/snap/db",
+                         s->directory);
+    struct text flaw = text_of(line, sizeof line);
+    bool fresh = identity_load(world, &flaw, &s->identity) == STATUS_NOT_FOUND;
+    if (fresh && !serve_discover(s->options, &s->error))
+        return false;
+    text_cut(&flaw, 0);
+    if (!bootstrap_identity(s->options, world->ops->random(world) | 1, &wanted, &flaw))
+        wanted.members_count = 0;
+    if (wanted.members_count > 1 && fresh && !join_cluster(s, &wanted))
+        return false;
+    enum status status = identity_open(world, mem_system(), &wanted, 0, &s->error, &s->identity);
+    if (status == STATUS_NOT_FOUND) {
+        text_cut(&s->error, 0);
+        text_add(&s->error, line);
+    }
+    if (status != STATUS_OK)
+        return false;
+    const struct engine_ops *engine = engine_by_id(s->identity.engine);
+    if (options_given(s->options, "engine") && engine != NULL &&
+        !flag_is(s, "engine", engine->name))
+        serve_warn(
+            s, "began-with", engine->name,
+            "--engine has no effect: the cluster exists; synod member engine shows and changes it");
+    return read_absent(s);
+}
