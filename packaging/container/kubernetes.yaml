@@ -39,7 +39,7 @@ metadata:
   name: synod
 spec:
   serviceName: synod-members
-  # Changing this does not change the members of the cluster: see doc/operations/size.md.
+  # Changing this does not change the members of the cluster: see doc/operations/members.md.
   replicas: 3
   # They start together. Updates still go one at a time, each when the last is ready.
   podManagementPolicy: Parallel

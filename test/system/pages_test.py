@@ -4,12 +4,13 @@
 Each page is tried with a cluster of its own, on the addresses that it names: a
 machine is a shell in namespaces of its own, with its own processes and /var/lib, and `m4$` before a
 command says on which one it is typed. What happens without anybody typing stands in comments that readers
-do not see: `<!-- try: 5 members -->`, `<!-- try: m3 dies -->`, `<!-- try: m3 starts -->`; and
+do not see: `<!-- try: 5 members -->`, `<!-- try: m3 dies -->`, `<!-- try: m3 starts -->` or `joins`; and
 `<!-- until: m1$ COMMAND -->`, which is repeated until it succeeds. All machines share /var/backups.
 After `<!-- try: quickstart runs -->` its demonstration does, and takes what stands behind `demo>`.
 
 A command without a prompt is a mistake, unless `<!-- run by: FILE -->` names the test or script that has it.
-Of commands in the middle of a sentence, the names and flags are checked.
+Of commands in the middle of a sentence, and of all on the pages for developers, the names and flags are checked.
+There is no systemd here: `systemctl stop synod` is SIGTERM, and waiting.
 
 Ids, figures that stand alone, and who leads may be others than on the page; a line of `...` is any
 number of lines. Who looks at the status looks again until it is as shown.
@@ -37,7 +38,9 @@ RUN_BY = re.compile(r"<!-- run by: (.*) -->\n")
 UNTYPED = re.compile(r" {4,}(?:\$ |sudo )?((?:(?:synod|etcdctl|redis-cli|curl|openssl|cmake|apt-get|systemctl) |script/).*?)(  .*)?\n")
 JOB_ENDED = re.compile(r"bash: line \d+: +\d+ (Killed|Terminated) .*\n")  # said whenever the shell notices it
 GUIDES = ["README.md", "CONTRIBUTING.md", "doc/tutorial.md", "doc/choosing.md", "doc/tour.md", "doc/time.md",
-          "doc/operations/*.md", "doc/services/*.md"]
+          "doc/cli.md", "doc/etcd.md", "doc/operations/*.md", "doc/services/*.md"]
+OTHERS = ["doc/*.md", "doc/formats/*.md", *(f"{top}/**/*.md" for top in ("src", "lab", "test", "bench", "examples", "packaging", "proto", "script"))]
+MENTION = re.compile(r"`(?:build/\w+/)?synod(?:-lab)?\s([^`]+)`|^ {4,}(?:build/\w+/)?synod(?:-lab)? (?![a-z-]+:)(.+?)(?:  .*)?$", re.M)
 LOOKS = re.compile(r"(build/quick/)?synod (status|member list)\b")
 
 
@@ -53,11 +56,23 @@ def flags_of(binary, *words):
     return {"help", *(flag["name"] for flag in json.loads(done.stdout)["flags"])} if done.returncode == 0 else None
 
 
-def check_mentions(run, path):
-    for words, rest in re.findall(r"`synod (?:help )?+([a-z][a-z-]*(?: [a-z]+)?)([^`]*)`", text_of(path)):
-        flags = set() if words == "help" else flags_of(run.binary, *words.split())
-        if flags is None or set(re.findall(r" --([a-z-]+)", rest.split(" -- ")[0])) - flags:
-            raise cluster.Failure(f"{path}: no such command or flag: synod {words}{rest}")
+def pages_of(patterns):
+    return [page for pattern in patterns for page in sorted(glob.glob(os.path.join(cluster.ROOT, pattern), recursive=True))]
+
+
+def check_mentions(run):
+    """On all pages but the decisions and the changelog, which tell of the past."""
+    wrong = []
+    for path in sorted(set(pages_of(GUIDES + OTHERS))):
+        for mention in map("".join, MENTION.findall(text_of(path))):
+            words = re.match(r"(?:help\b ?)?+([a-z][a-z-]*(?: [a-z]+)?)", mention)
+            if not words:
+                continue
+            flags = flags_of(run.binary, *words[1].split())
+            if flags is None or set(re.findall(r"[\s\[]--([a-z-]+)", re.split(r" (?:--|&&|\|) ", mention)[0])) - flags:
+                wrong.append(f"{path}: no such command or flag: synod {mention}")
+    if wrong:
+        raise cluster.Failure("\n".join(wrong))
 
 
 def read_page(path):
@@ -132,8 +147,8 @@ class Machine:
         """Returns all that it prints."""
         if command.startswith("synod serve"):  # in a terminal of its own, as soon as that is free
             command = f"wait; {command} >>/var/lib/synod.log 2>&1 &"
-        if command == 'pkill -f "synod serve"':  # nobody types on before it has stopped
-            command += "; wait"
+        if command == "systemctl stop synod":
+            command = "kill $!; wait"
         watchdog = threading.Timer(seconds, self.shell.kill)
         watchdog.start()
         self.shell.stdin.write(f"{{ {command}\n}} </dev/null\necho; echo '{END}'\n")
@@ -175,22 +190,23 @@ class Site:
             self.machines[name] = Machine(self.run, os.path.join(self.folder, name), self.environment)
         return self.machines[name]
 
-    def start(self, name):
-        """A member of the beginning, as install.md starts m1."""
+    def start(self, name, joins=False):
+        """As install.md starts m1. One that joins names the founders, and all up to itself."""
         flags = re.search(r"synod serve --name m1 [^$]*?--initial-cluster ", text_of("doc/operations/install.md"))[0]
-        members = ",".join(f"m{i}=http://10.0.0.{i}:2380" for i in range(1, self.founders + 1))
+        members = ",".join(f"m{i}=http://10.0.0.{i}:2380" for i in range(1, max(self.founders, int(name[1:])) + 1))
+        members += " --initial-cluster-state existing" if joins else ""
         self.on(name).type(flags.replace("m1", name).replace("10.0.0.1", f"10.0.0.{name[1:]}") + members)
 
     def happen(self, what):
         subject, verb = what.split()
         if verb == "members":
             self.founders = int(subject)
-        elif verb in ("boots", "starts"):  # the machine alone, or with its member
+        elif verb in ("boots", "starts", "joins"):  # the machine alone, or with its member
             if subject in self.gone:
                 self.gone.remove(subject)
                 reachable(subject, True)
-            if verb == "starts":
-                self.start(subject)
+            if verb != "boots":
+                self.start(subject, verb == "joins")
         elif what == "quickstart runs":
             self.on("here").type("mkdir build; ln -s ${PATH%%:*} build/quick")
             self.on("demo").type("mkfifo typed; synod demo --data-dir demo <>typed >shown 2>&1 &")
@@ -228,7 +244,6 @@ class Site:
 
 
 def try_page(run, path):
-    check_mentions(run, path)
     steps = read_page(path)
     name = os.path.basename(path).removesuffix(".md")
     if not steps:
@@ -252,9 +267,10 @@ def try_page(run, path):
 
 def test_all(run):
     """Pages wait most of their time, so several are tried at once, each share in a network of its own."""
-    pages = [page for guide in GUIDES for page in sorted(glob.glob(os.path.join(cluster.ROOT, guide)))]
+    pages = pages_of(GUIDES)
     shares = [run.spawn(["unshare", "--net", sys.executable, os.path.abspath(__file__), "--binary", os.path.abspath(run.binary),
                          *pages[i::SHARES]], stdout=subprocess.PIPE, text=True) for i in range(SHARES)]
+    check_mentions(run)
     printed = "".join(share.communicate()[0] for share in shares)
     if any(share.returncode for share in shares):
         raise cluster.Failure(re.sub(r"(?m)^  .* commands\n", "", printed))
