@@ -53,7 +53,13 @@ def text_of(path):
 def flags_of(binary, *words):
     """None: there is no such command."""
     done = subprocess.run([binary, *words, "--help=json"], capture_output=True, check=False)
-    return {"help", *(flag["name"] for flag in json.loads(done.stdout)["flags"])} if done.returncode == 0 else None
+    if done.returncode != 0:
+        return None
+    spec = json.loads(done.stdout)
+    takes_a_verb = re.match(r"[a-z-]+ ?\||[a-z-]+ [^|]*\|", spec["arguments"] or "")
+    if takes_a_verb and not re.search(rf"\b{words[-1]}\b", done.stdout.decode()):
+        return None
+    return {"help", *(flag["name"] for flag in spec["flags"])}
 
 
 def pages_of(patterns):
