@@ -3,8 +3,6 @@
  * or an error. */
 #include "replica/identity.h"
 
-#include "base/codec.h"
-
 #include "journal/journal.h"
 
 #define IDENTITY_MAGIC UINT64_C(0x314449444f4e5953) /* "SYNODID1" */

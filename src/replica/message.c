@@ -2,8 +2,6 @@
  * one encoding, and whatever is not that of some message is refused. */
 #include "replica/message.h"
 
-#include "base/codec.h"
-
 static void code_greeting(struct codec *c, struct message *m)
 {
     code_bool(c, &m->ask);

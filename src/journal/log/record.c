@@ -3,8 +3,6 @@
  * Invariant: decode accepts only what encode can have written; there is one encoding. */
 #include "journal/format.h"
 
-#include "base/codec.h"
-
 #define SEGMENT_CHECK_AT (SEGMENT_HEADER_SIZE - 4)
 
 static void code_segment(struct codec *c, struct segment_header *header)

@@ -3,8 +3,6 @@
  * Invariant: nothing is handed out of a block whose check does not hold. */
 #include "journal/format.h"
 
-#include "base/codec.h"
-
 /* Zeros follow, and then the check. */
 static void code_header(struct codec *c, uint32_t *version, struct snapshot_header *header)
 {

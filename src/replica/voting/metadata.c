@@ -8,8 +8,6 @@
  * others know of the loss. */
 #include "replica/internal.h"
 
-#include "base/codec.h"
-
 #define METADATA_SIZE_MAX                                                                          \
     (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8) + LIVES_MAX * 2 * 8 + 1 + 8 * MEMBERS_MAX + 1 +         \
      4 * MEMBERS_MAX + 8)

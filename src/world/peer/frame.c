@@ -4,8 +4,6 @@
  * whole, and gathered when they did not; which of the two happened shows in nothing but speed. */
 #include "world/peer/frame.h"
 
-#include "base/codec.h"
-
 static void code_greeting(struct codec *c, struct greeting *greeting)
 {
     code_magic(c, "SYNODLNK");
