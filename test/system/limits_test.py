@@ -72,6 +72,7 @@ def empty(member):
     for other in member.cluster.members:
         other.api.Defragment(api.DefragmentRequest(), timeout=20)
     lower(member)
+    member.cluster.settle()  # a member judges by its own store whether there is room, as etcd's do
 
 
 def restart(made):
