@@ -120,8 +120,8 @@ const struct term *glossary_term(uint32_t i)
 /* Where stories use these words they mean what everybody does, not what the glossary says. */
 static bool is_everyday(struct bytes word)
 {
-    static const char *const words[] = {"command", "group", "join",  "level", "machine",
-                                        "place",   "rank",  "start", "turn",  "watch"};
+    static const char *const words[] = {"command", "group", "hold", "seat",  "join", "level",
+                                        "machine", "place", "rank", "start", "turn", "watch"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
         if (bytes_equal(word, bytes_text(words[i])))
             return true;
