@@ -283,17 +283,27 @@ static void wake_singles(struct watch_index *index, const struct version *versio
     }
 }
 
-/* In order, skipping subtrees that end too early or begin too late. */
-static void wake_ranges(struct watch_index *index, struct watcher *at,
-                        const struct version *version)
+/* In order, skipping subtrees that end too early or begin too late. Links up replace a stack: a
+ * client that foresees the weights can make the treap as deep as it has watchers. */
+static void wake_ranges(struct watch_index *index, const struct version *version)
 {
     struct bytes key = key_bytes(version->key);
-    for (; reaches(at, key); at = at->node.child[1]) {
-        wake_ranges(index, at->node.child[0], version);
-        if (bytes_compare(watcher_key(at), key) > 0)
-            return;
-        if (ends_behind(at, key))
+    struct watcher *from = NULL;
+    struct watcher *at = reaches(index->root, key) ? index->root : NULL;
+    while (at != NULL) {
+        struct watcher *left = at->node.child[0];
+        struct watcher *right = at->node.child[1];
+        bool down = from == at->node.parent;
+        if (down && reaches(left, key)) {
+            from = at;
+            at = left;
+            continue;
+        }
+        bool begins = (down || from == left) && bytes_compare(watcher_key(at), key) <= 0;
+        if (begins && ends_behind(at, key))
             wake(index, at, version);
+        from = at;
+        at = begins && reaches(right, key) ? right : at->node.parent;
     }
 }
 
@@ -306,6 +316,6 @@ void watch_index_notify(struct watch_index *index, const struct history *history
     while ((v = history_next(history, &place)) != NULL) {
         if (index->singles > 0)
             wake_singles(index, v);
-        wake_ranges(index, index->root, v);
+        wake_ranges(index, v);
     }
 }

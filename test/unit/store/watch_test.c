@@ -498,6 +498,39 @@ static void only_watchers_of_the_changed_key_are_woken_among_many(void **state)
     fixture_release(&f);
 }
 
+static void note_frame(void *owner, struct watcher *watcher)
+{
+    (void)watcher;
+    *(uintptr_t *)owner = (uintptr_t)__builtin_frame_address(0);
+}
+
+/* The weights of the treap can be foreseen: a client that orders its keys by them makes a list. */
+static void waking_takes_little_stack_whatever_ranges_are_watched(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct watcher *watchers[1000];
+    fixture_init(&f, 0);
+    for (size_t i = 0; i < COUNT_OF(watchers); i++) {
+        char key[16];
+        snprintf(key, sizeof key, "%08x", (unsigned)hash_u64(i + 1));
+        struct watch_spec spec = {.range = {bytes_text(key), bytes_text("z")},
+                                  .owner = &(uintptr_t){0},
+                                  .owner_size = sizeof(uintptr_t),
+                                  .on_ready = note_frame};
+        watchers[i] = watch_open(f.store, &spec);
+    }
+    put_text(f.store, "y", "x");
+    uintptr_t first = *(uintptr_t *)watch_owner(watchers[0]);
+    assert_true(first != 0);
+    for (size_t i = 0; i < COUNT_OF(watchers); i++) {
+        uintptr_t frame = *(uintptr_t *)watch_owner(watchers[i]);
+        assert_true(max_u64(frame, first) - min_u64(frame, first) < 8192);
+        watch_close(f.store, watchers[i]);
+    }
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -508,6 +541,7 @@ int main(void)
         cmocka_unit_test(the_changes_of_one_key_are_found_at_once),
         cmocka_unit_test(a_revision_with_very_many_changes_is_read_in_parts),
         cmocka_unit_test(only_watchers_of_the_changed_key_are_woken_among_many),
+        cmocka_unit_test(waking_takes_little_stack_whatever_ranges_are_watched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
