@@ -433,6 +433,21 @@ static void who_changes_the_members_is_judged_on_a_fresh_state(void **state)
     guarded_close(&g);
 }
 
+/* Without a sender the machine takes these for a member's own, and they write any key or node. */
+static void who_imports_is_judged_on_a_fresh_state(void **state)
+{
+    (void)state;
+    struct guarded g = guarded_open(0);
+    Etcdserverpb__StatusRequest empty = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    static const char *const paths[] = {"/synod.v1.Import/Copy", "/synod.v1.Tree/Graft"};
+    for (size_t i = 0; i < COUNT_OF(paths); i++) {
+        uint64_t slot = g.rig->replica->slot;
+        assert_judged_on_a_fresh_state(g.rig, paths[i], &empty.base);
+        assert_int_equal(g.rig->replica->slot, slot + 2); /* users were disabled and enabled */
+    }
+    guarded_close(&g);
+}
+
 static void only_root_raises_an_alarm(void **state)
 {
     (void)state;
@@ -503,6 +518,7 @@ int main(void)
         cmocka_unit_test(a_watch_outlives_its_token),
         cmocka_unit_test(a_certificate_says_who_one_is_unless_there_is_a_token),
         cmocka_unit_test(who_changes_the_members_is_judged_on_a_fresh_state),
+        cmocka_unit_test(who_imports_is_judged_on_a_fresh_state),
         cmocka_unit_test(only_root_raises_an_alarm),
         cmocka_unit_test(who_loses_its_rights_in_a_line_blocks_nobody),
     };

@@ -131,12 +131,12 @@ static void call_copy(struct call *call, const void *message)
 }
 
 const struct method import_methods[] = {
-    {"Copy", NULL, ACCESS_ROOT, .request = call_copy},
+    {"Copy", NULL, ACCESS_ROOT, .fresh = true, .request = call_copy},
     {0},
 };
 
 const struct method tree_methods[] = {
-    {"Graft", NULL, ACCESS_ROOT, .request = call_graft},
+    {"Graft", NULL, ACCESS_ROOT, .fresh = true, .request = call_graft},
     {"Leaves", NULL, ACCESS_ROOT, .fresh = true, .request = call_leaves},
     {0},
 };
