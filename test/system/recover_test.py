@@ -87,6 +87,7 @@ def by_flag(run, check):
     made = run.cluster(name="flag").start()
     put(made.members[0], names(b"before"))
     _, left = lose_two(made)
+    run.server = ["prlimit", "--nofile=16:", *run.server]  # as 1024 are to a long log; the hard limit stays
     for times in ("once", "and left in place"):
         left.start("--force-new-cluster")
         cluster.wait_until("it serves", left.healthy)

@@ -5,6 +5,7 @@
  * Invariant: the directory gets its name when all of it is on the disk. */
 #include "cli/backup/backup.h"
 
+#include "cli/serve/serve.h"
 #include "journal/journal.h"
 
 #include <libgen.h>
@@ -19,6 +20,7 @@ bool offline_open(struct offline *offline, const char *directory, struct text *e
                                        .events = &offline->events,
                                        .log_level = LOG_ERROR,
                                        .log_format = LOG_CONSOLE};
+    (void)raise_descriptor_limit(); /* each segment of the log is held open */
     uv_loop_init(&offline->loop);
     return real_world_open(&config, error, &offline->real) == STATUS_OK;
 }

@@ -110,6 +110,8 @@ bool serve_fronts_open(struct server *s);
 void serve_fronts_ready(struct server *s);
 
 /* system.c */
+/* To as many as the system lets us have; returns that number. */
+uint64_t raise_descriptor_limit(void);
 /* Finds what the member may take of its machine, and tells the log. */
 void serve_find_limits(struct server *s);
 /* Tells the service manager that started this process, if one listens, how it is: lines such as

@@ -21,8 +21,7 @@
 #define LOG_BYTES_A_DESCRIPTOR (8 * MIB)
 #define CONNECTIONS_MAX 16384
 
-/* As many as the system lets us have. */
-static uint64_t raise_descriptor_limit(void)
+uint64_t raise_descriptor_limit(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
