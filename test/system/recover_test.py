@@ -4,6 +4,7 @@
 It says what may be lost, and does nothing unless it is told to. Then everything that it had is there;
 new members join; and an old one that turns up again stays outside.
 """
+import pathlib
 import subprocess
 import sys
 import time
@@ -44,7 +45,9 @@ def serves(member):
 def lose_two(made):
     """The last member misses what the others write behind its back, and then they are gone."""
     lost, left = made.members[:-1], made.members[-1]
-    made.settle()
+    first = min(pathlib.Path(left.data, "log").glob("*.log"))
+    # A member applies what the others have chosen before it has written that itself.
+    cluster.wait_until("it has all in its log", lambda: all(key in first.read_bytes() for key in names(b"before")))
     left.kill()
     put(made.leader(), names(b"behind"))
     for member in lost:
