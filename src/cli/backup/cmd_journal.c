@@ -183,7 +183,7 @@ static void print_verdict(const struct inspection *inspection, const struct scan
     json_line(&json);
 }
 
-static int inspect(struct inspection *inspection)
+static enum exit_code inspect(struct inspection *inspection)
 {
     struct text error = text_of(inspection->error, sizeof inspection->error);
     struct scan *scan = &inspection->scan;
@@ -212,13 +212,9 @@ static enum exit_code run_journal(struct options *options)
         .dump = strcmp(options->arguments[0], "dump") == 0,
         .json = options_bool(options, "json"),
     };
-    int code;
     if (inspection.dump || strcmp(options->arguments[0], "verify") == 0)
-        code = inspect(&inspection);
-    else
-        code = options_exit_code(
-            options_complain(&spec, "\"%s\" is neither dump nor verify", options->arguments[0]));
-    return code;
+        return inspect(&inspection);
+    return usage_error(options, "\"%s\" is neither dump nor verify", options->arguments[0]);
 }
 
 const struct subcommand cmd_journal = {&spec, .run = run_journal};
