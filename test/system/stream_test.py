@@ -152,6 +152,19 @@ def command_line(members):
     check.equal("show has all pages", len(synod(members, "topic show page/ --prefix --json")[1].splitlines()), 120)
 
 
+def each_setting_alone(members):
+    def settings(flags):
+        shown = json.loads(synod(members, f"queue set alone --json {flags}")[1])
+        return {**shown["settings"], **shown["groups"][0]["settings"]}
+    expected = settings("--group a")
+    for flag, field, value in (
+            ("--dead d", "dead", "d"), ("--max-pending 2", "max_pending", 2), ("--dead e", "dead", "e"), ("--hold 3s", "hold_ms", 3000),
+            ("--max-deliveries 4", "max_deliveries", 4), ("--max-length 5", "max_length", 5), ("--max-bytes 6", "max_bytes", 6),
+            ("--max-age 7s", "max_age_ms", 7000), ("--repeat-window 8s", "repeat_window_ms", 8000), ("--keep all", "queue", False)):
+        expected[field] = value
+        check.equal(f"{flag} changes that and nothing else", settings(flag), expected)
+
+
 def quota(one):
     one.Configure(queue(b"full"))
     count = 0
@@ -289,6 +302,7 @@ def test(run):
     bad_requests(one)
     gateway(members.members[2])
     command_line(members)
+    each_setting_alone(members)
     frozen_worker(members)
     for example, last in zip(examples, ("12 of 12 photos are resized", "all three have printed the same 15 lines")):
         status, out, errors = ended(example)

@@ -382,16 +382,28 @@ static void configure_next(struct call *call, const struct result *result)
         reply_done(call, result);
 }
 
-/* enum stream_setting has the fields of both messages in their order. 0: there is no such field. */
+/* 0: neither Settings nor GroupSettings has such a field. */
 static uint32_t setting_named(const char *name)
 {
-    const ProtobufCFieldDescriptor *field =
-        protobuf_c_message_descriptor_get_field_by_name(&synod__v1__settings__descriptor, name);
-    if (field != NULL)
-        return (uint32_t)SETTING_QUEUE << (field->id - 1);
-    field = protobuf_c_message_descriptor_get_field_by_name(&synod__v1__group_settings__descriptor,
-                                                            name);
-    return field != NULL ? (uint32_t)SETTING_HOLD << (field->id - 1) : 0;
+    static const struct {
+        const char *field;
+        enum stream_setting setting;
+    } settings[] = {
+        {"queue", SETTING_QUEUE},
+        {"max_length", SETTING_MAX_LENGTH},
+        {"max_bytes", SETTING_MAX_BYTES},
+        {"max_age_ms", SETTING_MAX_AGE},
+        {"repeat_window_ms", SETTING_REPEAT_WINDOW},
+        {"hold_ms", SETTING_HOLD},
+        {"max_deliveries", SETTING_MAX_DELIVERIES},
+        {"dead", SETTING_DEAD},
+        {"max_pending", SETTING_MAX_PENDING},
+    };
+    for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
+        if (strcmp(name, settings[i].field) == 0)
+            return settings[i].setting;
+    }
+    return 0;
 }
 
 static struct stream_change stream_step(const Synod__V1__Settings *from, uint32_t changes)
