@@ -163,6 +163,9 @@ def each_setting_alone(members):
             ("--max-age 7s", "max_age_ms", 7000), ("--repeat-window 8s", "repeat_window_ms", 8000), ("--keep all", "queue", False)):
         expected[field] = value
         check.equal(f"{flag} changes that and nothing else", settings(flag), expected)
+    settings("--group b")
+    check.equal("of several groups one must be named", [synod(members, f"queue {words}")[0] for words in (
+        "set alone --hold 1s", "work alone --drain -- true", "set alone --group workers", "set alone --hold 1s")], [2, 2, 0, 0])
 
 
 def quota(one):

@@ -43,12 +43,19 @@ enum exit_code stream_choose_group(struct session *session, const struct options
     if (session->rpc.status.code == GRPC_NOT_FOUND)
         return EXIT_CODE_OK;
     session_explain(session, &rpc_describe, code);
-    if (code == EXIT_CODE_OK && response->n_streams == 1 && response->streams[0]->n_groups == 1) {
+    if (code != EXIT_CODE_OK || response->n_streams != 1)
+        return code;
+    const Synod__V1__StreamInfo *stream = response->streams[0];
+    if (stream->n_groups == 1) {
         struct text name = text_of(only, sizeof only);
-        text_bytes(&name, bytes_pb(response->streams[0]->groups[0]->name));
+        text_bytes(&name, bytes_pb(stream->groups[0]->name));
         *ret_group = only;
     }
-    return code;
+    /* A group that nobody asked for would get every job once more, or hold them all back. */
+    bool chosen = stream->n_groups <= 1;
+    for (size_t i = 0; i < stream->n_groups; i++)
+        chosen |= bytes_equal(bytes_pb(stream->groups[i]->name), bytes_text(*ret_group));
+    return chosen ? code : usage_error(options, "it has several groups: name one with --group");
 }
 
 void json_fields(struct json *json, const char *key, const struct synod_entry *entry)
