@@ -281,6 +281,7 @@ def rights(members):
         check.equal(f"rights: {what}", ({n for n in names if code(call, request(n), metadata=ann) != "PERMISSION_DENIED"},
                                         code(call, request(b"both"))), (allowed, "INVALID_ARGUMENT"))
     check.equal("the command line as a user", synod(members, "topic follow both --all --count 1 --user ann:p")[0], 0)
+    check.equal("who may only write has set it", synod(members, "queue set write --max-length 9 --user ann:p")[0], 0)
     taker = one.Take.future(taking(b"both", wait_ms=0), metadata=ann, timeout=60)
     reader = one.Read(api.ReadRequest(stream=b"both", after="$", follow=True), metadata=ann, timeout=60)
     next(reader)

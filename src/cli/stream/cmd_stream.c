@@ -181,7 +181,9 @@ static enum exit_code set(struct session *session, const struct options *options
     enum exit_code code = of_group ? stream_choose_group(session, options, &group) : EXIT_CODE_OK;
     if (code == EXIT_CODE_OK)
         code = stream_configure(session, options, group);
-    return code == EXIT_CODE_OK ? stream_show(session, options) : code;
+    if (code == EXIT_CODE_OK && stream_show(session, options) != EXIT_CODE_OK)
+        fprintf(stderr, "synod %s: it is set, but cannot be shown\n", session->command);
+    return code;
 }
 
 static enum exit_code publish_one(struct session *session, const struct options *options,
