@@ -143,6 +143,9 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
 
 void task_end(struct synod_task *task, enum synod_status status, int grpc_code, const char *why)
 {
+    /* Watches have no codes, and etcd's elections only Unknown. */
+    if (status == SYNOD_REFUSED && strstr(why, "etcdserver: permission denied") != NULL)
+        grpc_code = GRPC_PERMISSION_DENIED;
     end_one(task, status, grpc_code, why);
     list_each (at, &task->children)
         end_one(container_of(at, struct synod_task, sibling), status, grpc_code, task->message);

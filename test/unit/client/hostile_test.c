@@ -9,6 +9,7 @@
 #define HEADER "\x0a\x02\x18\x05" /* revision 5 */
 #define EVENT(revision) "\x5a\x04\x12\x02\x18" revision
 #define CREATED "\x18\x01"
+#define CANCELLED(reason_size) "\x20\x01\x32" reason_size
 
 static struct server s;
 
@@ -134,6 +135,16 @@ static void a_watch_goes_on_where_it_was(void **state)
     assert_null(synod_any(s.client, 0));
 }
 
+static void a_watch_that_is_not_allowed_has_the_code_for_that(void **state)
+{
+    (void)state;
+    struct synod_task *watch = synod_watch(s.client, synod_key("k"), NULL);
+    server_accept(&s);
+    server_message(&s, LITERAL(HEADER CREATED CANCELLED("\x1d") "etcdserver: permission denied"));
+    assert_int_equal(synod_wait(watch, 0)->status, SYNOD_REFUSED);
+    assert_int_equal(synod_wait(watch, 0)->grpc_code, GRPC_PERMISSION_DENIED);
+}
+
 static void a_watch_that_nobody_reads_pauses(void **state)
 {
     (void)state;
@@ -254,6 +265,7 @@ int main(void)
         TEST(an_endless_answer_is_not_waited_for, NULL),
         TEST(transactions_in_transactions_do_not_fill_the_stack, NULL),
         TEST(a_watch_goes_on_where_it_was, NULL),
+        TEST(a_watch_that_is_not_allowed_has_the_code_for_that, NULL),
         TEST(a_watch_that_nobody_reads_pauses, NULL),
         TEST(an_old_token_is_renewed_but_not_for_ever, "ann:secret"),
         TEST(half_a_stream_is_not_told_twice, "ann:secret"),
