@@ -35,7 +35,7 @@ def _to_c(kind, value, keep):
         keep.append(ffi.new(f"{kind.item.cname}[]", items))
         return keep[-1]
     if kind.kind != "struct":
-        return value
+        return 0 if value is None else value
     fields = dict(kind.fields)
     if isinstance(value, bytes):
         value = {"key": value} if "key" in fields else {"data": value, "size": len(value)}

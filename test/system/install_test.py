@@ -74,6 +74,7 @@ def test(run):
 PYTHON = """import synod
 with synod.Client(timeout_ms=60000) as db, db.lock("l", value="me", ttl_s=100) as lock:
     assert db.proclaim(lock.wait(), "you").wait().succeeded and lock.held_ms() > 0
+    assert db.put("plain", "no lease").finish() == synod.lib.SYNOD_OK
     db.txn(then=[{"verb": synod.lib.SYNOD_PUT, "keys": "config/a", "value": "stop"}]).wait()
     print(next(iter(db.watch({"key": "l/", "prefix": True}, existing=True))).pairs[0].value)
     try:
