@@ -386,7 +386,8 @@ struct synod_take_options {
 };
 
 /* Waits for a job, and replies with it as the one of `entries`, and with a `token`. Its hold is
- * extended until you settle it or end the task. A second reply is a failure, as of a lock. */
+ * extended until you settle it or end the task. A second reply is a failure, as of a lock. It does
+ * not wait for the queue to be made: a name that is not in use is SYNOD_REFUSED. */
 struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
                               const struct synod_take_options *options);
 
@@ -402,7 +403,8 @@ struct synod_settle_options {
 };
 
 /* Ends the task of a job and returns a new one, whose reply tells that the job is settled, and what
- * synod_txn would. SYNOD_LOST: somebody else has got the job, and nothing was done. */
+ * synod_txn would. SYNOD_LOST: somebody else has got the job, and nothing was done.
+ * SYNOD_REFUSED, as for a fault in the transaction: the job returns when its hold is over. */
 struct synod_task *synod_settle(struct synod_task *job, enum synod_outcome outcome,
                                 const struct synod_settle_options *options);
 

@@ -26,7 +26,8 @@ static const struct options_spec spec = {
         "barrier: all begin together, and each arrives in the next phase when its COMMAND has\n"
         "succeeded. A party that dies or gives up while it waits counts no more.\n"
         "close shuts a single barrier until open, and wait waits for that. With COMMAND it is\n"
-        "shut for as long as that runs, and our death opens it. open also sets a barrier with\n"
+        "shut for as long as that runs, and our death opens it. Only the last close counts, so\n"
+        "commands that may overlap need a lock instead. open also sets a barrier with\n"
         "phases back to the first. show tells the phase and who has arrived.\n"
         "Exit codes: 0 passed, COMMAND's if it failed; 75 --wait is over, 76 the lease was lost,\n"
         "1 refused, 2 usage, 3 nothing to show, 4 cannot connect, 5 no answer to close or open.\n",
