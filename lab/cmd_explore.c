@@ -120,14 +120,9 @@ static bool show_progress(void *owner, const struct explore_progress *p)
     if (!e->terminal || now - e->shown_ns < PROGRESS_NS)
         return true;
     e->shown_ns = now;
-    char states[32];
-    char frontier[32];
-    char memory[32];
-    format_count(p->states, states, sizeof states);
-    format_count(p->frontier, frontier, sizeof frontier);
-    format_size(p->bytes, memory, sizeof memory);
-    fprintf(stderr, "\r\033[K%s states, %.0f/s | depth %u, %s states wait | %s", states,
-            (double)p->states / seconds_of(e), p->depth + 1, frontier, memory);
+    fprintf(stderr, "\r\033[K%s states, %.0f/s | depth %u, %s states wait | %s",
+            format_count(p->states).text, (double)p->states / seconds_of(e), p->depth + 1,
+            format_count(p->frontier).text, format_size(p->bytes).text);
     fflush(stderr);
     return true;
 }
@@ -174,16 +169,13 @@ static void print_json(const struct exploration *e, const struct explore_progres
 static void print_numbers(const struct exploration *e, const struct explore_progress *p,
                           enum explore_verdict verdict)
 {
-    char text[3][32];
     double seconds = seconds_of(e);
-    format_count(p->transitions, text[0], sizeof text[0]);
-    format_count(p->components, text[1], sizeof text[1]);
-    format_count(p->engine_steps, text[2], sizeof text[2]);
     printf("transitions %s between states; %s states of single members, %s steps of the engine\n",
-           text[0], text[1], text[2]);
-    format_size(p->bytes, text[0], sizeof text[0]);
+           format_count(p->transitions).text, format_count(p->components).text,
+           format_count(p->engine_steps).text);
     double odds = (double)p->states * (double)p->states / 36893488147419103232.0; /* 2^65 */
-    printf("memory      %s; odds that two states were taken for one: %.1g\n", text[0], odds);
+    printf("memory      %s; odds that two states were taken for one: %.1g\n",
+           format_size(p->bytes).text, odds);
     printf("took        %.1f s, %.0f states/s\n", seconds, (double)p->states / seconds);
     if (p->cut > 0)
         printf("cut         %" PRIu64 " steps were not taken: a table of the explorer is too "
@@ -241,9 +233,7 @@ static int explore(struct exploration *e, bool as_json)
         print_numbers(e, &p, verdict);
         if (violated)
             print_violation(e, violation, path);
-        char states[32];
-        format_count(p.states, states, sizeof states);
-        printf("%s states, depth %u, %s\n", states, p.depth + violated,
+        printf("%s states, depth %u, %s\n", format_count(p.states).text, p.depth + violated,
                violated ? "1 violation" : "0 violations");
     }
     return violated ? EXIT_CODE_FAILED : EXIT_CODE_OK;

@@ -2,7 +2,11 @@
 #include "cli/cli.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 int command_run(const struct subcommand *command, int argc, char **argv)
 {
@@ -25,40 +29,48 @@ int command_run(const struct subcommand *command, int argc, char **argv)
 
 bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size)
 {
-    bool standard = strcmp(path, "-") == 0;
-    FILE *in = standard ? stdin : fopen(path, "rb");
-    uint8_t *data = NULL;
-    size_t size = 0;
-    size_t capacity = 0;
-    bool good = in != NULL;
-    while (good) {
-        if (size + 1 >= capacity) {
-            capacity = capacity == 0 ? 64 * 1024 : capacity * 2;
-            uint8_t *grown = realloc(data, capacity);
-            good = grown != NULL;
-            data = good ? grown : data;
-            if (!good)
-                break;
-        }
-        size_t got = fread(data + size, 1, capacity - size - 1, in);
-        size += got;
-        if (got == 0) {
-            good = !ferror(in);
-            break;
-        }
+    FILE *in = strcmp(path, "-") == 0 ? stdin : fopen(path, "rb");
+    char *data = NULL;
+    FILE *copy = in != NULL ? open_memstream(&data, ret_size) : NULL;
+    bool good = copy != NULL;
+    for (char piece[BUFSIZ]; good && !feof(in);) {
+        size_t size = fread(piece, 1, sizeof piece, in);
+        good = !ferror(in) && fwrite(piece, 1, size, copy) == size;
     }
+    good = copy != NULL && fclose(copy) == 0 && good;
     if (!good) {
         fprintf(stderr, "synod %s: %s: %s\n", command, path, strerror(errno));
         free(data);
-        data = NULL;
-    } else {
-        data[size] = 0;
     }
-    if (in != NULL && !standard)
+    if (in != NULL && in != stdin)
         fclose(in);
-    *ret_data = data;
-    *ret_size = good ? size : 0;
+    *ret_data = good ? (uint8_t *)data : NULL;
     return good;
+}
+
+bool file_map(const char *path, struct bytes *ret_bytes)
+{
+    struct stat found;
+    *ret_bytes = BYTES_EMPTY;
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    bool read = file >= 0 && fstat(file, &found) == 0;
+    if (read && found.st_size > 0) {
+        void *at = mmap(NULL, (size_t)found.st_size, PROT_READ, MAP_PRIVATE, file, 0);
+        read = at != MAP_FAILED;
+        if (read)
+            *ret_bytes = bytes_of(at, (size_t)found.st_size);
+    }
+    int error = errno;
+    if (file >= 0)
+        close(file);
+    errno = error;
+    return read;
+}
+
+void file_unmap(struct bytes bytes)
+{
+    if (bytes.size > 0)
+        munmap((void *)(uintptr_t)bytes.data, bytes.size);
 }
 
 bool lease_parse(const char *text, int64_t *ret_id)

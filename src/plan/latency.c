@@ -38,8 +38,9 @@ bool plan_possible(const struct plan_layout *layout)
     return !layout->engine->electors_meet || quorum_phase1_meets(&layout->quorums, layout->count);
 }
 
-uint32_t plan_nearest(const struct plan_world *world, const struct plan_layout *layout,
-                      uint32_t site)
+/* The member that clients at this site talk to: the nearest, and of several the leader. */
+static uint32_t plan_nearest(const struct plan_world *world, const struct plan_layout *layout,
+                             uint32_t site)
 {
     uint32_t nearest = layout->leader;
     for (uint32_t i = 0; i < layout->count; i++)

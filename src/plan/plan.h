@@ -87,9 +87,6 @@ struct plan_timings {
 struct plan_world plan_world_usual(void);
 /* Do its engine, quorums, read mode and acknowledgements go together? */
 bool plan_possible(const struct plan_layout *layout);
-/* The member that clients at this site talk to: the nearest, and of several the leader. */
-uint32_t plan_nearest(const struct plan_world *world, const struct plan_layout *layout,
-                      uint32_t site);
 /* Of a layout that is possible. */
 struct plan_times plan_times(const struct plan_world *world, const struct plan_layout *layout);
 struct plan_timings plan_timings(const struct plan_world *world, const struct plan_layout *layout);

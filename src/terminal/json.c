@@ -74,6 +74,14 @@ void json_text(struct json *json, const char *key, const char *value)
     put_string(json->out, bytes_utf8(text) ? text : bytes_text("?"));
 }
 
+void json_texts(struct json *json, const char *key, char *const *values, size_t count)
+{
+    json_array_begin(json, key);
+    for (size_t i = 0; i < count; i++)
+        json_text(json, NULL, values[i]);
+    json_array_end(json);
+}
+
 static void put_base64(FILE *out, struct bytes bytes)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -142,4 +150,16 @@ void json_line(struct json *json)
 {
     fputc('\n', json->out);
     json->comma = false;
+}
+
+struct json json_begin(void)
+{
+    fputc('{', stdout);
+    return json_of(stdout);
+}
+
+void json_end(struct json *json)
+{
+    json_object_end(json);
+    json_line(json);
 }

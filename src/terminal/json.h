@@ -21,7 +21,8 @@ void json_object_begin(struct json *json, const char *key);
 void json_object_end(struct json *json);
 void json_array_begin(struct json *json, const char *key);
 void json_array_end(struct json *json);
-void json_text(struct json *json, const char *key, const char *value);
+void json_text(struct json *json, const char *key, const char *value); /* NULL is empty */
+void json_texts(struct json *json, const char *key, char *const *values, size_t count);
 void json_bytes(struct json *json, const char *key, struct bytes value);
 void json_i64(struct json *json, const char *key, int64_t value);
 void json_u64(struct json *json, const char *key, uint64_t value);
@@ -30,5 +31,8 @@ void json_id(struct json *json, const char *key, uint64_t value);
 void json_bool(struct json *json, const char *key, bool value);
 /* Ends the line after the outermost value. */
 void json_line(struct json *json);
+/* An object that is one line of standard output. */
+struct json json_begin(void);
+void json_end(struct json *json);
 
 #endif

@@ -1,25 +1,153 @@
-/* Options: parsing and reading of flags; options_help.c prints them, options_value.c converts them.
+/* Options: parsing and reading of flags; options_help.c prints them. The notations are
+ * Go's, because the flags of etcd are written in them.
  *
- * A value keeps both its text and what it was parsed to. Every text, wherever it came from (flag,
- * variable, default, caller), goes through value_set: there is no second way in. */
+ * A value keeps both its text and what it was parsed to, set together or not at all. Every text,
+ * wherever it came from (flag, variable, default, caller), goes through value_set. */
 #include "terminal/options_internal.h"
+#include "terminal/print.h"
 
 #include "base/base.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
 
 extern char **environ;
 
-static size_t tables_count(const struct options_spec *spec)
+struct option_value {
+    const struct option *option;
+    const char *text; /* as written; NULL if there is none. Borrowed, */
+    char *copy;       /* perhaps from this, which is owned */
+    int64_t number;   /* numbers, durations in ns, booleans as 0 and 1 */
+    char **parts;     /* of a list; owned, and each part too */
+    size_t parts_count;
+    enum option_source source;
+};
+
+/* --- Values ----------------------------------------------------------------------------------- */
+
+bool number_parse(const char *text, int64_t *ret_number)
 {
-    size_t count = 0;
-    for (size_t t = 0; t < OPTIONS_TABLES_MAX && spec->tables[t] != NULL; t++)
-        for (const struct option *o = spec->tables[t]; o->name != NULL; o++)
-            count++;
-    return count;
+    char *end = NULL;
+    if (text[0] != '-' && text[0] != '+' && (text[0] < '0' || text[0] > '9'))
+        return false;
+    errno = 0;
+    long long number = strtoll(text, &end, 10);
+    if (end == text || *end != '\0' || errno != 0)
+        return false;
+    *ret_number = number;
+    return true;
 }
+
+static void value_clear(struct option_value *value)
+{
+    for (size_t i = 0; i < value->parts_count; i++)
+        free(value->parts[i]);
+    free(value->parts);
+    free(value->copy);
+    *value = (struct option_value){.option = value->option};
+}
+
+static bool bool_parse(const char *text, bool *ret_bool)
+{
+    static const char *const yes[] = {"1", "t", "T", "true", "TRUE", "True"};
+    static const char *const no[] = {"0", "f", "F", "false", "FALSE", "False"};
+    for (size_t i = 0; i < COUNT_OF(yes); i++) {
+        if (strcmp(text, yes[i]) == 0 || strcmp(text, no[i]) == 0) {
+            *ret_bool = strcmp(text, yes[i]) == 0;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool check_bounds(const struct option *option, int64_t number, struct text *error)
+{
+    if ((option->minimum == 0 && option->maximum == 0) ||
+        (number >= option->minimum && number <= option->maximum))
+        return true;
+    if (option->kind == OPTION_DURATION)
+        return text_fail(error, "must be between %gs and %gs", (double)option->minimum / 1e9,
+                         (double)option->maximum / 1e9);
+    return text_fail(error, "must be between %" PRId64 " and %" PRId64, option->minimum,
+                     option->maximum);
+}
+
+static void list_add(struct option_value *value, const char *text)
+{
+    for (const char *at = text; *at != '\0';) {
+        size_t length = strcspn(at, ",");
+        if (length > 0) {
+            value->parts =
+                allocated(realloc(value->parts, (value->parts_count + 1) * sizeof(char *)));
+            value->parts[value->parts_count++] = allocated(strndup(at, length));
+        }
+        at += length + (at[length] == ',' ? 1 : 0);
+    }
+}
+
+void choices_text(const struct option *option, struct text *out)
+{
+    const char *name;
+    for (size_t i = 0; (name = option->choice(i)) != NULL; i++) {
+        if (i > 0)
+            text_add(out, option->choice(i + 1) == NULL ? " or " : ", ");
+        text_add(out, name);
+    }
+}
+
+/* Checks and takes a text; a list that already has parts from the same source grows. */
+static bool value_set(struct option_value *value, const char *text, enum option_source source,
+                      struct text *error)
+{
+    int64_t number = 0;
+    bool boolean = false;
+    switch (value->option->kind) {
+    case OPTION_STRING:
+        if (value->option->choice != NULL && choice_bit(value->option->choice, text) == 0) {
+            text_add(error, "must be ");
+            choices_text(value->option, error);
+            return false;
+        }
+        break;
+    case OPTION_LIST:
+        if (value->source != source || source == OPTION_FROM_DEFAULT)
+            value_clear(value);
+        list_add(value, text);
+        break;
+    case OPTION_BOOL:
+        if (!bool_parse(text, &boolean))
+            return text_fail(error, "must be true or false");
+        number = boolean ? 1 : 0;
+        break;
+    case OPTION_NUMBER:
+        if (!number_parse(text, &number))
+            return text_fail(error, "must be a whole number");
+        break;
+    case OPTION_DURATION:
+        if (!duration_parse(text, &number))
+            return text_fail(error, "must be a duration with units, as 100ms or 1m30s");
+        break;
+    }
+    if ((value->option->kind == OPTION_NUMBER || value->option->kind == OPTION_DURATION) &&
+        !check_bounds(value->option, number, error))
+        return false;
+    value->text = text;
+    value->number = number;
+    value->source = source;
+    return true;
+}
+
+uint32_t choice_bit(const char *(*choice)(size_t i), const char *text)
+{
+    for (size_t i = 0; choice(i) != NULL; i++)
+        if (strcmp(choice(i), text) == 0)
+            return 1U << i;
+    return 0;
+}
+
+/* --- Command lines ---------------------------------------------------------------------------- */
 
 const struct option *spec_option(const struct options_spec *spec, size_t index)
 {
@@ -62,14 +190,11 @@ int options_exit_code(enum options_result result)
     return result == OPTIONS_BAD ? 2 : 0;
 }
 
-static struct option_value *value_find(const struct options *options, const char *name,
-                                       size_t length)
+static struct option_value *value_find(const struct options *options, const char *name)
 {
     for (size_t i = 0; i < options->values_count; i++) {
         const struct option *o = options->values[i].option;
-        if (strlen(o->name) == length && memcmp(o->name, name, length) == 0)
-            return &options->values[i];
-        if (o->alias != NULL && strlen(o->alias) == length && memcmp(o->alias, name, length) == 0)
+        if (strcmp(o->name, name) == 0 || (o->alias != NULL && strcmp(o->alias, name) == 0))
             return &options->values[i];
     }
     return NULL;
@@ -77,12 +202,12 @@ static struct option_value *value_find(const struct options *options, const char
 
 static enum options_result complain_unknown(const struct options *options, const char *typed)
 {
-    const char **names = calloc(options->values_count + 1, sizeof *names);
+    const char **names = allocated(calloc(options->values_count + 1, sizeof *names));
     size_t count = 0;
-    for (size_t i = 0; names != NULL && i < options->values_count; i++)
+    for (size_t i = 0; i < options->values_count; i++)
         if (options->values[i].option->help != NULL)
             names[count++] = options->values[i].option->name;
-    const char *near = names != NULL ? nearest_name(typed, names, count) : NULL;
+    const char *near = nearest_name(typed, names, count);
     if (near != NULL)
         options_complain(options->spec, "unknown flag --%s (did you mean --%s?)", typed, near);
     else
@@ -106,7 +231,7 @@ static enum options_result parse_flag(struct options *options, int argc, char **
             options_print_help(options->spec, stdout);
         return OPTIONS_HELP;
     }
-    struct option_value *value = value_find(options, typed, length);
+    struct option_value *value = value_find(options, name);
     if (value == NULL)
         return complain_unknown(options, name);
     const char *text = equals != NULL ? equals + 1 : "true";
@@ -115,11 +240,11 @@ static enum options_result parse_flag(struct options *options, int argc, char **
             return options_complain(options->spec, "flag --%s needs a value", name);
         text = argv[++*at];
     }
-    char error[256];
-    if (!value_set(value, text, OPTION_FROM_FLAG, error, sizeof error)) {
+    char room[256];
+    struct text error = text_of(room, sizeof room);
+    if (!value_set(value, text, OPTION_FROM_FLAG, &error))
         return options_complain(options->spec, "invalid value \"%s\" for --%s: %s", text, name,
-                                error);
-    }
+                                room);
     return OPTIONS_RUN;
 }
 
@@ -158,11 +283,11 @@ static enum options_result parse_env(struct options *options)
             }
             continue;
         }
-        char error[256];
-        if (!value_set(value, text, OPTION_FROM_ENV, error, sizeof error)) {
+        char room[256];
+        struct text error = text_of(room, sizeof room);
+        if (!value_set(value, text, OPTION_FROM_ENV, &error))
             return options_complain(options->spec, "invalid value \"%s\" in %s: %s", text, env,
-                                    error);
-        }
+                                    room);
     }
     return OPTIONS_RUN;
 }
@@ -203,19 +328,19 @@ void options_reset(struct options *options)
     for (size_t i = 0; i < options->values_count; i++) {
         struct option_value *value = &options->values[i];
         const char *preset = value->option->preset;
-        char error[256];
+        struct text unread = text_of((char[1]){0}, 1);
         value_clear(value);
-        if (preset != NULL && !value_set(value, preset, OPTION_FROM_DEFAULT, error, sizeof error))
+        if (preset != NULL && !value_set(value, preset, OPTION_FROM_DEFAULT, &unread))
             panic("a flag's default does not suit its kind");
     }
 }
 
 void options_init(struct options *options, const struct options_spec *spec)
 {
-    *options = (struct options){.spec = spec, .values_count = tables_count(spec)};
-    options->values = calloc(options->values_count + 1, sizeof *options->values);
-    if (options->values == NULL)
-        panic("out of memory");
+    *options = (struct options){.spec = spec};
+    while (spec_option(spec, options->values_count) != NULL)
+        options->values_count++;
+    options->values = allocated(calloc(options->values_count + 1, sizeof *options->values));
     for (size_t i = 0; i < options->values_count; i++)
         options->values[i].option = spec_option(spec, i);
     options_reset(options);
@@ -225,9 +350,8 @@ enum options_result options_parse(struct options *options, const struct options_
                                   int argc, char **argv)
 {
     options_init(options, spec);
-    options->arguments = calloc((size_t)(argc > 0 ? argc : 1), sizeof *options->arguments);
-    if (options->arguments == NULL)
-        panic("out of memory");
+    options->arguments =
+        allocated(calloc((size_t)(argc > 0 ? argc : 1), sizeof *options->arguments));
     enum options_result result = parse_words(options, argc, argv);
     if (result == OPTIONS_RUN)
         result = parse_env(options);
@@ -249,50 +373,56 @@ void options_release(struct options *options)
 
 static const struct option_value *value_of(const struct options *options, const char *name)
 {
-    const struct option_value *value = value_find(options, name, strlen(name));
+    const struct option_value *value = value_find(options, name);
     if (value == NULL)
         panic(name);
     return value;
 }
 
+static const struct option_value *value_as(const struct options *options, const char *name,
+                                           enum option_kind kind)
+{
+    const struct option_value *value = value_of(options, name);
+    ensure(value->option->kind == kind);
+    return value;
+}
+
 const struct option *options_flag(const struct options *options, const char *name)
 {
-    const struct option_value *value = value_find(options, name, strlen(name));
+    const struct option_value *value = value_find(options, name);
     return value != NULL ? value->option : NULL;
 }
 
 const char *options_string(const struct options *options, const char *name)
 {
-    const struct option_value *value = value_of(options, name);
-    ensure(value->option->kind == OPTION_STRING);
+    const struct option_value *value = value_as(options, name, OPTION_STRING);
     return value->text != NULL ? value->text : "";
+}
+
+const char *options_file(const struct options *options, const char *name)
+{
+    const char *file = options_string(options, name);
+    return file[0] != '\0' ? file : NULL;
 }
 
 bool options_bool(const struct options *options, const char *name)
 {
-    const struct option_value *value = value_of(options, name);
-    ensure(value->option->kind == OPTION_BOOL);
-    return value->number != 0;
+    return value_as(options, name, OPTION_BOOL)->number != 0;
 }
 
 int64_t options_number(const struct options *options, const char *name)
 {
-    const struct option_value *value = value_of(options, name);
-    ensure(value->option->kind == OPTION_NUMBER);
-    return value->number;
+    return value_as(options, name, OPTION_NUMBER)->number;
 }
 
 int64_t options_duration_ns(const struct options *options, const char *name)
 {
-    const struct option_value *value = value_of(options, name);
-    ensure(value->option->kind == OPTION_DURATION);
-    return value->number;
+    return value_as(options, name, OPTION_DURATION)->number;
 }
 
 const char *const *options_list(const struct options *options, const char *name, size_t *ret_count)
 {
-    const struct option_value *value = value_of(options, name);
-    ensure(value->option->kind == OPTION_LIST);
+    const struct option_value *value = value_as(options, name, OPTION_LIST);
     *ret_count = value->parts_count;
     return (const char *const *)value->parts;
 }
@@ -301,6 +431,12 @@ const char *options_text(const struct options *options, const char *name)
 {
     const struct option_value *value = value_of(options, name);
     return value->text != NULL ? value->text : "";
+}
+
+void options_join(const struct options *options, int first, struct text *out)
+{
+    for (int i = first; i < options->arguments_count; i++)
+        text_print(out, "%s%s", i > first ? " " : "", options->arguments[i]);
 }
 
 enum option_source options_source(const struct options *options, const char *name)
@@ -316,16 +452,13 @@ bool options_given(const struct options *options, const char *name)
 bool options_set(struct options *options, const char *name, const char *text, char *ret_error,
                  size_t error_capacity)
 {
-    struct option_value *value = value_find(options, name, strlen(name));
-    if (value == NULL) {
-        snprintf(ret_error, error_capacity, "there is no flag --%s", name);
-        return false;
-    }
+    struct option_value *value = value_find(options, name);
+    struct text error = text_of(ret_error, error_capacity);
+    if (value == NULL)
+        return text_fail(&error, "there is no flag --%s", name);
     value_clear(value);
-    char *copy = strdup(text);
-    if (copy == NULL)
-        panic("out of memory");
-    bool suits = value_set(value, copy, OPTION_FROM_CALLER, ret_error, error_capacity);
+    char *copy = allocated(strdup(text));
+    bool suits = value_set(value, copy, OPTION_FROM_CALLER, &error);
     value->copy = copy;
     return suits;
 }

@@ -27,9 +27,8 @@
 #ifndef SYNOD_TERMINAL_OPTIONS_H
 #define SYNOD_TERMINAL_OPTIONS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "base/base.h"
+
 #include <stdio.h>
 
 enum option_kind {
@@ -104,6 +103,9 @@ void options_init(struct options *options, const struct options_spec *spec);
 enum options_result options_parse(struct options *options, const struct options_spec *spec,
                                   int argc, char **argv);
 void options_release(struct options *options);
+/* The arguments from `first` on, with blanks between them. */
+void options_join(const struct options *options, int first, struct text *out);
+
 /* 0 for OPTIONS_HELP, 2 for OPTIONS_BAD, 1 for OPTIONS_CONFLICT, as etcd exits. */
 int options_exit_code(enum options_result result);
 void options_print_help(const struct options_spec *spec, FILE *out);
@@ -114,6 +116,7 @@ void options_print_json(const struct options_spec *spec, FILE *out);
 const struct option *options_flag(const struct options *options, const char *name);
 /* Readers by name. Asking for a flag that is in no table, or as a wrong kind, is a panic. */
 const char *options_string(const struct options *options, const char *name); /* never NULL */
+const char *options_file(const struct options *options, const char *name);   /* NULL if empty */
 bool options_bool(const struct options *options, const char *name);
 int64_t options_number(const struct options *options, const char *name);
 int64_t options_duration_ns(const struct options *options, const char *name);
@@ -142,7 +145,6 @@ enum options_result options_complain(const struct options_spec *spec, const char
     __attribute__((format(printf, 2, 3)));
 
 bool number_parse(const char *text, int64_t *ret_number);
-bool bool_parse(const char *text, bool *ret_bool);
 /* 1 << i, if the text is choice(i); 0 if it is none of them. There are 32 at most. */
 uint32_t choice_bit(const char *(*choice)(size_t i), const char *text);
 /* The nearest of `count` names to what was typed, or NULL if none is near. */

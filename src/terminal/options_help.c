@@ -5,7 +5,6 @@
 
 #include "terminal/json.h"
 
-#include <stdlib.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -42,21 +41,12 @@ static void print_wrapped(FILE *out, const char *text, size_t column, size_t wid
 
 static const char *kind_hint(const struct option *option)
 {
-    if (option->hint != NULL)
-        return option->hint;
-    switch (option->kind) {
-    case OPTION_STRING:
-        return "TEXT";
-    case OPTION_BOOL:
-        return "";
-    case OPTION_NUMBER:
-        return "N";
-    case OPTION_DURATION:
-        return "DURATION";
-    case OPTION_LIST:
-        return "A,B,...";
-    }
-    return "";
+    static const char *const hints[] = {[OPTION_STRING] = "TEXT",
+                                        [OPTION_BOOL] = "",
+                                        [OPTION_NUMBER] = "N",
+                                        [OPTION_DURATION] = "DURATION",
+                                        [OPTION_LIST] = "A,B,..."};
+    return option->hint != NULL ? option->hint : hints[option->kind];
 }
 
 static void option_label(const struct option *option, char *ret_label, size_t capacity)
@@ -65,28 +55,27 @@ static void option_label(const struct option *option, char *ret_label, size_t ca
     snprintf(ret_label, capacity, "--%s%s%s", option->name, hint[0] != '\0' ? " " : "", hint);
 }
 
-static void print_option(const struct options_spec *spec, const struct option *option, FILE *out,
-                         size_t column, size_t width)
+static void print_option(const struct option *option, FILE *out, size_t column, size_t width)
 {
     char label[160];
-    char text[1024];
-    char env[160] = "";
-    char choices[128] = "";
+    char room[1024];
+    struct text text = text_of(room, sizeof room);
     option_label(option, label, sizeof label);
-    if (option->env != NULL)
-        option_env_name(spec, option, option->name, env, sizeof env);
-    if (option->choice != NULL)
-        choices_text(option, choices, sizeof choices);
-    bool has_preset = option->preset != NULL && option->preset[0] != '\0' &&
-                      !(option->kind == OPTION_BOOL && strcmp(option->preset, "false") == 0);
-    snprintf(text, sizeof text, "%s%s%s%s%s%s%s%s%s", option->help, choices[0] != '\0' ? ": " : "",
-             choices, has_preset ? " (default " : "", has_preset ? option->preset : "",
-             has_preset ? ")" : "", env[0] != '\0' ? " [$" : "", env, env[0] != '\0' ? "]" : "");
+    text_add(&text, option->help);
+    if (option->choice != NULL) {
+        text_add(&text, ": ");
+        choices_text(option, &text);
+    }
+    if (option->preset != NULL && option->preset[0] != '\0' &&
+        !(option->kind == OPTION_BOOL && strcmp(option->preset, "false") == 0))
+        text_print(&text, " (default %s)", option->preset);
+    if (option->env != NULL && option->env[0] != '\0')
+        text_print(&text, " [$%s]", option->env);
     if (strlen(label) + 4 > column)
         fprintf(out, "  %s\n%*s", label, (int)column, "");
     else
         fprintf(out, "  %-*s", (int)column - 2, label);
-    print_wrapped(out, text, column, width);
+    print_wrapped(out, room, column, width);
 }
 
 static size_t label_column(const struct options_spec *spec)
@@ -120,7 +109,7 @@ void options_print_help(const struct options_spec *spec, FILE *out)
         if (option->group != NULL || i == 0)
             fprintf(out, "\n%s:\n", option->group != NULL ? option->group : "Flags");
         if (option->help != NULL)
-            print_option(spec, option, out, column, width);
+            print_option(option, out, column, width);
     }
     if (spec->env_prefix != NULL) {
         fprintf(out,
@@ -130,20 +119,15 @@ void options_print_help(const struct options_spec *spec, FILE *out)
     }
 }
 
-static void json_text_or_empty(struct json *json, const char *key, const char *text)
-{
-    json_text(json, key, text != NULL ? text : "");
-}
-
 void options_print_json(const struct options_spec *spec, FILE *out)
 {
     struct json json = json_of(out);
     const struct option *option;
     json_object_begin(&json, NULL);
     json_text(&json, "summary", spec->summary);
-    json_text_or_empty(&json, "arguments", spec->arguments);
-    json_text_or_empty(&json, "description", spec->description);
-    json_text_or_empty(&json, "examples", spec->examples);
+    json_text(&json, "arguments", spec->arguments);
+    json_text(&json, "description", spec->description);
+    json_text(&json, "examples", spec->examples);
     json_array_begin(&json, "flags");
     for (size_t i = 0; (option = spec_option(spec, i)) != NULL; i++) {
         char variable[160];
@@ -155,8 +139,8 @@ void options_print_json(const struct options_spec *spec, FILE *out)
         json_text(&json, "value", kind_hint(option));
         json_text(&json, "help", option->help);
         json_text(&json, "variable", variable);
-        json_text_or_empty(&json, "group", option->group);
-        json_text_or_empty(&json, "default", option->preset);
+        json_text(&json, "group", option->group);
+        json_text(&json, "default", option->preset);
         json_array_begin(&json, "choices");
         for (size_t c = 0; option->choice != NULL && option->choice(c) != NULL; c++)
             json_text(&json, NULL, option->choice(c));
@@ -182,12 +166,7 @@ static size_t distance(const char *a, const char *b)
         row[0] = i;
         for (size_t j = 1; j <= length; j++) {
             size_t above = row[j];
-            size_t best = diagonal + (a[i - 1] == b[j - 1] ? 0 : 1);
-            if (above + 1 < best)
-                best = above + 1;
-            if (row[j - 1] + 1 < best)
-                best = row[j - 1] + 1;
-            row[j] = best;
+            row[j] = min_u64(diagonal + (a[i - 1] != b[j - 1]), min_u64(above, row[j - 1]) + 1);
             diagonal = above;
         }
     }

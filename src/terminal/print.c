@@ -8,6 +8,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+void *allocated(void *memory)
+{
+    if (memory == NULL)
+        panic("out of memory");
+    return memory;
+}
+
 /* C0 and C1 controls and DEL. */
 static bool is_control(struct bytes bytes)
 {
@@ -65,57 +72,62 @@ void print_escaped(FILE *out, struct bytes bytes)
     }
 }
 
+void print_line(struct bytes bytes)
+{
+    print_escaped(stdout, bytes);
+    putchar('\n');
+}
+
 char *escape_bytes(struct bytes bytes)
 {
     char *text = NULL;
     size_t size = 0;
-    FILE *out = open_memstream(&text, &size);
-    if (out == NULL)
-        panic("out of memory");
+    FILE *out = allocated(open_memstream(&text, &size));
     print_escaped(out, bytes);
     fclose(out);
     return text;
 }
 
-void format_size(uint64_t size, char *ret_text, size_t capacity)
+struct formatted format_size(uint64_t size)
 {
     static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+    struct formatted out;
     double value = (double)size;
     size_t unit = 0;
-    while (value >= 1024 && unit + 1 < sizeof units / sizeof units[0]) {
+    while (value >= 1024 && unit + 1 < COUNT_OF(units)) {
         value /= 1024;
         unit++;
     }
-    snprintf(ret_text, capacity, unit == 0 || value >= 100 ? "%.0f %s" : "%.1f %s", value,
+    snprintf(out.text, sizeof out.text, unit == 0 || value >= 100 ? "%.0f %s" : "%.1f %s", value,
              units[unit]);
+    return out;
 }
 
-void format_ns(double ns, char *ret_text, size_t capacity)
+struct formatted format_ns(double ns)
 {
     static const char *const units[] = {"ns", "us", "ms", "s"};
+    struct formatted out;
     size_t unit = 0;
-    while (ns >= 999.5 && unit + 1 < sizeof units / sizeof units[0]) {
+    while (ns >= 999.5 && unit + 1 < COUNT_OF(units)) {
         ns /= 1000;
         unit++;
     }
-    snprintf(ret_text, capacity, "%.*f %s",
-             ns >= 99.95 || unit == 0 ? 0
-             : ns >= 9.995            ? 1
-                                      : 2,
-             ns, units[unit]);
+    int decimals = ns >= 99.95 || unit == 0 ? 0 : ns >= 9.995 ? 1 : 2;
+    snprintf(out.text, sizeof out.text, "%.*f %s", decimals, ns, units[unit]);
+    return out;
 }
 
-void format_count(uint64_t count, char *ret_text, size_t capacity)
+struct formatted format_count(uint64_t count)
 {
-    char digits[32];
+    struct formatted out = {""};
+    char digits[21];
     size_t size = (size_t)snprintf(digits, sizeof digits, "%llu", (unsigned long long)count);
-    size_t out = 0;
-    for (size_t i = 0; i < size && out + 2 < capacity; i++) {
+    for (size_t i = 0, at = 0; i < size; i++) {
         if (i > 0 && (size - i) % 3 == 0)
-            ret_text[out++] = ',';
-        ret_text[out++] = digits[i];
+            out.text[at++] = ',';
+        out.text[at++] = digits[i];
     }
-    ret_text[out] = '\0';
+    return out;
 }
 
 bool terminal_stdout(void)
@@ -129,7 +141,7 @@ bool terminal_unicode(void)
     if (!terminal_stdout() || (term != NULL && strcmp(term, "dumb") == 0))
         return false;
     static const char *const variables[] = {"LC_ALL", "LC_CTYPE", "LANG"};
-    for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(variables); i++) {
         const char *value = getenv(variables[i]);
         if (value != NULL && value[0] != '\0')
             return strcasestr(value, "utf-8") != NULL || strcasestr(value, "utf8") != NULL;
@@ -160,11 +172,10 @@ static void table_take(struct table *table, char *cell)
 {
     if (table->cells_count == table->cells_capacity) {
         table->cells_capacity = table->cells_capacity < 32 ? 64 : table->cells_capacity * 2;
-        table->cells = realloc(table->cells, table->cells_capacity * sizeof *table->cells);
+        table->cells =
+            allocated(realloc(table->cells, table->cells_capacity * sizeof *table->cells));
     }
-    if (table->cells == NULL || cell == NULL)
-        panic("out of memory");
-    table->cells[table->cells_count++] = cell;
+    table->cells[table->cells_count++] = allocated(cell);
 }
 
 void table_cell(struct table *table, const char *format, ...)

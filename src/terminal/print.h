@@ -9,19 +9,25 @@
 
 #include <stdio.h>
 
+/* What malloc or its like has returned; NULL ends the program. */
+void *allocated(void *memory);
+
 /* Well-formed UTF-8 without control characters. */
 bool bytes_printable(struct bytes bytes);
 /* Well-formed UTF-8 (control characters allowed): fits into a JSON string. */
 bool bytes_utf8(struct bytes bytes);
 void print_escaped(FILE *out, struct bytes bytes);
-/* The same into a new string; free it. */
+/* The same, and ends the line on standard output. */
+void print_line(struct bytes bytes);
+/* Escaped into a new string; free it. */
 char *escape_bytes(struct bytes bytes);
-/* "1.5 MiB" */
-void format_size(uint64_t size, char *ret_text, size_t capacity);
-/* "850 us", "1.25 ms", "3.4 s": three digits that matter. */
-void format_ns(double ns, char *ret_text, size_t capacity);
-/* "12,345,678" */
-void format_count(uint64_t count, char *ret_text, size_t capacity);
+/* A number for people. `format_size(n).text` lasts to the end of the statement that it is in. */
+struct formatted {
+    char text[32];
+};
+struct formatted format_size(uint64_t size); /* "1.5 MiB" */
+struct formatted format_ns(double ns); /* "850 us", "1.25 ms", "3.4 s": three digits that matter */
+struct formatted format_count(uint64_t count); /* "12,345,678" */
 /* Whether the terminal of stdout may be given UTF-8 beyond ASCII. */
 bool terminal_unicode(void);
 bool terminal_stdout(void);

@@ -4,7 +4,6 @@
 #define SYNOD_CLI_BACKUP_H
 
 #include "cli/cli.h"
-#include "cli/file_map.h"
 #include "front/etcd/database.h"
 #include "replica/replica.h"
 #include "world/real.h"

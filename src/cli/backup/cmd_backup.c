@@ -80,7 +80,6 @@ static enum exit_code make(const struct options *options)
     const char *directory = options->arguments[0];
     char name[NAME_SIZE];
     char path[4096];
-    char text[32];
     struct tm parts;
     struct restored found;
     uint64_t size = 0;
@@ -94,9 +93,8 @@ static enum exit_code make(const struct options *options)
         return code;
     if (!restorable(path, &found))
         return EXIT_CODE_FAILED;
-    format_size(size, text, sizeof text);
-    printf("%s: %s, revision %" PRId64 ", %" PRIu64 " keys\n", path, text, found.revision,
-           found.keys);
+    printf("%s: %s, revision %" PRId64 ", %" PRIu64 " keys\n", path, format_size(size).text,
+           found.revision, found.keys);
     fflush(stdout);
     forget(directory, options_number(options, "keep"));
     return EXIT_CODE_OK;

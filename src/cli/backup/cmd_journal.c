@@ -88,8 +88,7 @@ static void print_record(void *owner, const struct scan_record *record)
                header->batch == 0 ? "  (batch)" : "");
         return;
     }
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     json_u64(&json, "lsn", header->lsn);
     json_u64(&json, "segment", record->segment);
     json_u64(&json, "offset", record->offset);
@@ -100,8 +99,7 @@ static void print_record(void *owner, const struct scan_record *record)
     json_u64(&json, "place_in_batch", header->batch);
     json_u64(&json, "head_size", record->head.size);
     json_u64(&json, "entry_size", record->entry.size);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 /* The scan says by itself what is wrong. */
@@ -165,8 +163,7 @@ static void print_verdict(const struct inspection *inspection, const struct scan
                    end_text(scan), inspection->snapshots);
         return;
     }
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     json_bool(&json, "whole", !inspection->failed);
     if (inspection->failed)
         json_text(&json, "error", inspection->error);
@@ -179,8 +176,7 @@ static void print_verdict(const struct inspection *inspection, const struct scan
     json_u64(&json, "snapshots", inspection->snapshots);
     json_id(&json, "cluster", scan->cluster);
     json_id(&json, "member", scan->member);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 static enum exit_code inspect(struct inspection *inspection)

@@ -74,12 +74,9 @@ static bool save_piece(struct saver *saver, struct bytes message)
     saver->left = piece->remaining_bytes;
     etcdserverpb__snapshot_response__free_unpacked(piece, NULL);
     if (uv_hrtime() > saver->show_ns) {
-        char size[32];
-        char left[32];
         saver->show_ns = uv_hrtime() + 100 * MILLISECOND;
-        format_size(saver->size, size, sizeof size);
-        format_size(saver->left, left, sizeof left);
-        fprintf(stderr, "\r%s saved, %s to go \033[K", size, left);
+        fprintf(stderr, "\r%s saved, %s to go \033[K", format_size(saver->size).text,
+                format_size(saver->left).text);
     }
     return saver->error == 0;
 }
@@ -144,21 +141,17 @@ enum exit_code snapshot_save(const struct options *options, const char *path, ui
 static enum exit_code save(const struct options *options)
 {
     const char *path = options->arguments[1];
-    char text[32];
     uint64_t size = 0;
     enum exit_code code = snapshot_save(options, path, &size);
     if (code != EXIT_CODE_OK)
         return code;
-    format_size(size, text, sizeof text);
     if (options_bool(options, "json")) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_text(&json, "file", path);
         json_u64(&json, "size", size);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else {
-        printf("%s saved to %s\n", text, path);
+        printf("%s saved to %s\n", format_size(size).text, path);
     }
     return EXIT_CODE_OK;
 }
@@ -176,24 +169,20 @@ static enum exit_code show_status(const char *path, const struct database *datab
     char why[256];
     struct text error = text_of(why, sizeof why);
     struct database_status status;
-    char size[32];
     if (database_status(database, &error, &status) != STATUS_OK)
         return complain(path, why);
-    format_size(status.size, size, sizeof size);
     if (as_json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_u64(&json, "hash", status.hash);
         json_i64(&json, "revision", status.revision);
         json_u64(&json, "totalKey", status.pairs);
         json_u64(&json, "totalSize", status.size);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return EXIT_CODE_OK;
     }
     printf("revision  %" PRId64 "\nentries   %" PRIu64 "\nsize      %s\nhash      %08" PRIx32
            "\nchecksum  %s\n",
-           status.revision, status.pairs, size, status.hash,
+           status.revision, status.pairs, format_size(status.size).text, status.hash,
            database->summed ? "right" : "none: cut short, or copied out of a data directory");
     return EXIT_CODE_OK;
 }
@@ -227,7 +216,8 @@ static enum exit_code restore(const struct database *database, const struct opti
     return EXIT_CODE_OK;
 }
 
-static enum exit_code with_bytes(const struct options *options, struct bytes bytes)
+/* The file stays mapped until the program ends. */
+static enum exit_code with_file(const struct options *options)
 {
     const char *verb = options->arguments[0];
     const char *path = options->arguments[1];
@@ -236,6 +226,11 @@ static enum exit_code with_bytes(const struct options *options, struct bytes byt
     struct text error = text_of(why, sizeof why);
     struct database database;
     struct restored found;
+    struct bytes bytes;
+    if (!file_map(path, &bytes)) {
+        fprintf(stderr, "synod snapshot: %s: %s\n", path, strerror(errno));
+        return EXIT_CODE_FAILED;
+    }
     if (database_open(bytes, unchecked, &error, &database) != STATUS_OK)
         return complain(path, why);
     if (strcmp(verb, "status") == 0)
@@ -251,19 +246,6 @@ static enum exit_code with_bytes(const struct options *options, struct bytes byt
            " leases, %" PRIu32 " users\n",
            path, found.revision, found.keys, found.leases, found.users);
     return EXIT_CODE_OK;
-}
-
-static enum exit_code with_file(const struct options *options)
-{
-    const char *path = options->arguments[1];
-    struct bytes bytes;
-    if (!file_map(path, &bytes)) {
-        fprintf(stderr, "synod snapshot: %s: %s\n", path, strerror(errno));
-        return EXIT_CODE_FAILED;
-    }
-    enum exit_code code = with_bytes(options, bytes);
-    file_unmap(bytes);
-    return code;
 }
 
 /* Only saving needs a cluster. */

@@ -506,9 +506,9 @@ static enum exit_code read_regions(const struct options *options, struct race *r
         if (race->regions[i] < REGIONS)
             continue;
         char known[256];
-        size_t size = 0;
+        struct text text = text_of(known, sizeof known);
         for (uint32_t r = 0; r < REGIONS; r++)
-            size += (size_t)snprintf(known + size, sizeof known - size, " %s", region_names[r]);
+            text_print(&text, " %s", region_names[r]);
         return usage_error(options, "there is no region \"%s\"; there are%s", names[i], known);
     }
     map_regions(race);
@@ -517,18 +517,20 @@ static enum exit_code read_regions(const struct options *options, struct race *r
 
 static void print_json(const struct race *race, bool near, bool far)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     if (near)
         write_results(race, false, &json);
     if (far)
         write_results(race, true, &json);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
-static enum exit_code run(struct race *race, const struct options *options)
+static enum exit_code run(struct options *options)
 {
+    static struct race all;
+    struct race *race = &all;
+    if (read_regions(options, race) != EXIT_CODE_OK || read_engines(options, race) != EXIT_CODE_OK)
+        return EXIT_CODE_USAGE;
     bool json = options_bool(options, "json");
     bool near = !options_bool(options, "far-only");
     bool far = !options_bool(options, "near-only");
@@ -550,15 +552,4 @@ static enum exit_code run(struct race *race, const struct options *options)
     return EXIT_CODE_OK;
 }
 
-static enum exit_code run_bench_engines(struct options *options)
-{
-    static struct race race;
-    enum exit_code code = read_regions(options, &race);
-    if (code == EXIT_CODE_OK)
-        code = read_engines(options, &race);
-    if (code == EXIT_CODE_OK)
-        code = run(&race, options);
-    return code;
-}
-
-const struct subcommand cmd_bench_engines = {&spec, .run = run_bench_engines};
+const struct subcommand cmd_bench_engines = {&spec, .run = run};

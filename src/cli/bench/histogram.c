@@ -82,11 +82,7 @@ void histogram_print(const struct histogram *histogram, FILE *out)
         most = rows[i] > most ? rows[i] : most;
     }
     for (size_t i = 0; i < ROWS; i++) {
-        char text[32];
-        char count[32];
-        format_ns((double)tops[i], text, sizeof text);
-        format_count(rows[i], count, sizeof count);
-        fprintf(out, "  %10s  %12s  ", text, count);
+        fprintf(out, "  %10s  %12s  ", format_ns((double)tops[i]).text, format_count(rows[i]).text);
         for (uint64_t bar = 0; bar < rows[i] * BAR_WIDTH / most; bar++)
             fputs(terminal_unicode() ? "\xe2\x96\x88" : "#", out);
         fputc('\n', out);

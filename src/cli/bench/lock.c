@@ -158,14 +158,12 @@ static void report(const struct contest *c)
     double handover = (double)histogram_quantile(&c->handovers, 0.5);
     struct table table;
     if (c->session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_u64(&json, "waiters", c->count - 1);
         json_double(&json, "put_median_ns", put);
         json_double(&json, "handover_median_ns", handover);
         json_double(&json, "puts_per_handover", handover / put);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return;
     }
     table_init(&table, (const char *const[]){"", LATENCY_TITLES, NULL});

@@ -14,22 +14,18 @@ static const struct {
 
 void time_cell(struct table *table, double ns)
 {
-    char text[32];
-    format_ns(ns, text, sizeof text);
-    table_cell(table, "%s", ns > 0 ? text : "-");
+    table_cell(table, "%s", ns > 0 ? format_ns(ns).text : "-");
 }
 
 void count_cell(struct table *table, double count)
 {
-    char text[32];
-    format_count((uint64_t)(count + 0.5), text, sizeof text);
-    table_cell(table, "%s", text);
+    table_cell(table, "%s", format_count((uint64_t)(count + 0.5)).text);
 }
 
 void latency_cells(struct table *table, const struct histogram *latency)
 {
     time_cell(table, histogram_mean(latency));
-    for (size_t i = 0; i < sizeof quantiles / sizeof *quantiles; i++)
+    for (size_t i = 0; i < COUNT_OF(quantiles); i++)
         time_cell(table, (double)histogram_quantile(latency, quantiles[i].share));
 }
 
@@ -37,7 +33,7 @@ void latency_json(struct json *json, const struct histogram *latency)
 {
     json_double(json, "mean_us", histogram_mean(latency) / 1000);
     json_double(json, "min_us", (double)latency->least / 1000);
-    for (size_t i = 0; i < sizeof quantiles / sizeof *quantiles; i++)
+    for (size_t i = 0; i < COUNT_OF(quantiles); i++)
         json_double(json, quantiles[i].key,
                     (double)histogram_quantile(latency, quantiles[i].share) / 1000);
 }
@@ -62,17 +58,15 @@ void report_progress(const struct bench *bench, double share)
     static const char bar[] = "####################....................";
     double seconds = seconds_until(bench, bench->ended_ns);
     uint64_t errors = 0;
-    char rate[32];
     if (bench->config.quiet || !isatty(STDERR_FILENO))
         return;
     for (size_t i = 0; i < SERIES_COUNT; i++)
         errors += bench->errors[i];
-    format_count((uint64_t)((double)bench->completed / seconds), rate, sizeof rate);
     fputs("\r\033[K", stderr);
     if (share < 1)
         fprintf(stderr, "%-10s [%.20s] %3.0f %%  %6.1f s  %10s /s  %" PRIu64 " errors",
-                phases[bench->phase], &bar[(int)(20 * (1 - share))], share * 100, seconds, rate,
-                errors);
+                phases[bench->phase], &bar[(int)(20 * (1 - share))], share * 100, seconds,
+                format_count((uint64_t)((double)bench->completed / seconds)).text, errors);
 }
 
 static void print_setting(const struct bench *bench)
@@ -96,13 +90,10 @@ static void print_notes(const struct bench *bench)
 {
     const struct bench_config *config = &bench->config;
     double seconds = seconds_until(bench, bench->ended_ns);
-    if (config->kind == BENCH_WATCH) {
-        char text[32];
-        format_ns((double)bench->setup_ns, text, sizeof text);
+    if (config->kind == BENCH_WATCH)
         printf("%zu of %zu watchers created in %s; %" PRIu64 " of %" PRIu64 " events arrived\n",
-               bench->watchers_created, config->watchers, text, bench->series[SERIES_EVENT].count,
-               bench->events_expected);
-    }
+               bench->watchers_created, config->watchers, format_ns((double)bench->setup_ns).text,
+               bench->series[SERIES_EVENT].count, bench->events_expected);
     if (config->rate != 0 && bench->ended_ns > bench->next_slot_ns) {
         uint64_t behind = (bench->ended_ns - bench->next_slot_ns) / (1000000000u / config->rate);
         if (behind > config->rate / 100)
@@ -169,9 +160,8 @@ static void json_setting(struct json *json, const struct bench *bench)
 
 void report_json(const struct bench *bench)
 {
-    struct json json = json_of(stdout);
+    struct json json = json_begin();
     double seconds = seconds_until(bench, bench->ended_ns);
-    json_object_begin(&json, NULL);
     json_setting(&json, bench);
     json_double(&json, "seconds", seconds);
     json_double(&json, "cpu_cores", (double)bench->cpu_us / 1e6 / seconds);
@@ -208,6 +198,5 @@ void report_json(const struct bench *bench)
         json_object_end(&json);
     }
     json_array_end(&json);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }

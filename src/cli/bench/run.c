@@ -144,12 +144,6 @@ static void on_lane_state(struct grpc_connection *connection)
     wake_lane(connection->owner, uv_hrtime());
 }
 
-static void on_interrupt(uv_signal_t *handle, int number)
-{
-    (void)number;
-    container_of(handle, struct bench, interrupt)->interrupted = true;
-}
-
 /* Waits for all connections; goes on with some of them if the others do not come. */
 static bool open_lanes(struct bench *bench)
 {
@@ -267,8 +261,7 @@ bool bench_run(struct bench *bench)
         bench->value[i] = (uint8_t)('a' + prng_below(&bench->prng, 26));
     uv_timer_init(&bench->client->loop, &bench->pace);
     uv_timer_start(&bench->pace, on_pace, pace_ms, pace_ms);
-    uv_signal_init(&bench->client->loop, &bench->interrupt);
-    uv_signal_start(&bench->interrupt, on_interrupt, SIGINT);
+    cli_host_catch(bench->client, &bench->interrupt, SIGINT, &bench->interrupted);
     bool connected = open_lanes(bench);
     if (connected)
         run_phases(bench);

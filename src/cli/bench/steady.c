@@ -57,12 +57,10 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
     uint64_t early = warmup_ms * 1000000 / gap_ns; /* gets whose times the last ones overwrite */
     uint64_t began = uv_hrtime();
     uint64_t done[2] = {0};
-    struct timed *all = calloc(UNDER_WAY_MAX, sizeof *all);
+    struct timed *all = allocated(calloc(UNDER_WAY_MAX, sizeof *all));
     /* By member, then by request, then by pass. */
-    double *times[2] = {calloc(members * each[0] * passes, sizeof(double)),
-                        calloc(members * each[1] * passes, sizeof(double))};
-    if (all == NULL || times[0] == NULL || times[1] == NULL)
-        panic("out of memory");
+    double *times[2] = {allocated(calloc(members * each[0] * passes, sizeof(double))),
+                        allocated(calloc(members * each[1] * passes, sizeof(double)))};
     get.key = put.key = put.value = (ProtobufCBinaryData){sizeof key - 1, key};
     while (done[0] < early + each[0] * members * passes && !demo->interrupted &&
            demo->failure[0] == '\0') {

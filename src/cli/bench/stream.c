@@ -137,10 +137,8 @@ static void command(struct connection *c, uint64_t more, const char *const *word
 static uint64_t publishable(const struct load *load, uint64_t *since_ns)
 {
     const struct load_config *config = load->config;
-    if (load->phase == PHASE_FILL) {
-        uint64_t most = 1 + FILL_BYTES / config->value_size;
-        return config->backlog - load->sent < most ? config->backlog - load->sent : most;
-    }
+    if (load->phase == PHASE_FILL)
+        return min_u64(config->backlog - load->sent, 1 + FILL_BYTES / config->value_size);
     if (config->rate != 0) {
         uint64_t due = load->began_ns + (uint64_t)((double)load->sent * 1e9 / (double)config->rate);
         if (due + 2000000 < *since_ns) /* later than our own timer explains */
@@ -211,7 +209,7 @@ static void take_string(struct connection *c, struct bytes text)
     if (c->value_follows && text.size >= sizeof(uint64_t)) {
         histogram_record(&load->target->latency, c->dial.heard_ns - load_u64(text.data));
         c->value_follows = false;
-    } else if (!bytes_equal(text, bytes_text(FIELD))) {
+    } else if (!bytes_is(text, FIELD)) {
         struct text id = text_of(c->id, sizeof c->id);
         text_bytes(&id, text);
     } else if (load->config->topic) {
@@ -346,12 +344,6 @@ static void on_pace(uv_timer_t *timer)
     uv_stop(timer->loop);
 }
 
-static void on_interrupt(uv_signal_t *handle, int number)
-{
-    (void)number;
-    container_of(handle, struct load, interrupt)->interrupted = true;
-}
-
 /* Makes a stream, runs the load on it, and deletes it. Prints why if it fails. */
 static enum exit_code load_run(struct session *session, const struct load_config *config,
                                struct load_target *target)
@@ -364,8 +356,7 @@ static enum exit_code load_run(struct session *session, const struct load_config
     load.value = memset(mem_alloc(cli_mem(), config->value_size), 'x', config->value_size);
     uv_timer_init(loop, &load.pace);
     uv_timer_start(&load.pace, on_pace, 1, config->rate != 0 ? 1 : 10);
-    uv_signal_init(loop, &load.interrupt);
-    uv_signal_start(&load.interrupt, on_interrupt, SIGINT);
+    cli_host_catch(&session->client, &load.interrupt, SIGINT, &load.interrupted);
     run_phases(&load);
     for (struct connection *c = load.connections; c < load.connections + load.count; c++) {
         dial_close(&c->dial);
@@ -407,8 +398,7 @@ static double rate_of(const struct load_config *config, const struct load_target
 
 static void print_json(const struct load_target *targets, size_t count)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     for (const struct load_target *at = targets; at < targets + count; at++) {
         json_object_begin(&json, at->name);
         json_double(&json, "seconds", at->seconds);
@@ -417,8 +407,7 @@ static void print_json(const struct load_target *targets, size_t count)
         latency_json(&json, &at->latency);
         json_object_end(&json);
     }
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 static void print_table(const struct load_config *config, const struct load_target *targets,

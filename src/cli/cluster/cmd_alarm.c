@@ -33,9 +33,7 @@ static const char *alarm_name(const Etcdserverpb__AlarmMember *alarm)
 
 static void print_json(const Etcdserverpb__AlarmResponse *list)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
-    json_header(&json, list->header);
+    struct json json = json_answer(list->header);
     json_array_begin(&json, "alarms");
     for (size_t i = 0; i < list->n_alarms; i++) {
         json_object_begin(&json, NULL);
@@ -44,8 +42,7 @@ static void print_json(const Etcdserverpb__AlarmResponse *list)
         json_object_end(&json);
     }
     json_array_end(&json);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 static enum exit_code alarms(struct session *session, const struct options *options)

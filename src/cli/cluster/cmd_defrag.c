@@ -32,12 +32,10 @@ static enum exit_code defrag_one(struct session *session, const struct grpc_endp
     const struct grpc_status *status = &target->rpc.status;
     enum exit_code code = session_exit_code(status);
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_text(&json, "endpoint", endpoint->text);
         json_bool(&json, "done", code == EXIT_CODE_OK);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else {
         printf("%s is %sdefragmented\n", endpoint->text, code == EXIT_CODE_OK ? "" : "not ");
     }

@@ -144,19 +144,14 @@ static const char *acks_of(const Synod__AgreementResponse *response)
 
 static void print_agreement_json(const Synod__AgreementResponse *response)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     json_text(&json, "engine", response->engine);
     json_text(&json, "quorums", response->quorums);
     json_text(&json, "acks", acks_of(response));
-    json_array_begin(&json, "voters");
-    for (size_t i = 0; i < response->n_voters; i++)
-        json_text(&json, NULL, response->voters[i]);
-    json_array_end(&json);
+    json_texts(&json, "voters", response->voters, response->n_voters);
     json_u64(&json, "era", response->era);
     json_u64(&json, "slot", response->slot);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 /* What they survive, if that can be said. */
@@ -183,10 +178,7 @@ static enum exit_code member_agree(struct session *session, const struct options
     bool acks = strcmp(options->arguments[0], "acks") == 0;
     char line[1024];
     struct text text = text_of(line, sizeof line);
-    for (int i = 1; i < options->arguments_count; i++) {
-        text_add(&text, i > 1 ? " " : "");
-        text_add(&text, options->arguments[i]);
-    }
+    options_join(options, 1, &text);
     if (text.truncated)
         return usage_error(options, "that is too long");
     Synod__AgreementRequest ask = SYNOD__AGREEMENT_REQUEST__INIT;

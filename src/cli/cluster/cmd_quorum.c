@@ -69,10 +69,7 @@ static bool read_system(const struct options *options, const struct cluster *clu
     char error[1024];
     struct text text = text_of(line, sizeof line);
     struct text why = text_of(error, sizeof error);
-    for (int i = 1; i < options->arguments_count; i++) {
-        text_add(&text, i > 1 ? " " : "");
-        text_add(&text, options->arguments[i]);
-    }
+    options_join(options, 1, &text);
     if (text.truncated)
         text_add(&why, "the quorum system is too long");
     else if (quorum_text_parse(line, cluster->names, cluster->count, ret_system, &why))

@@ -1,6 +1,73 @@
-/* synod user, synod auth: who may use the cluster, and whether it asks. */
+/* synod user, synod role, synod auth: who may use the cluster, which keys they may read and write,
+ * and whether it asks. */
 #include "cli/cli.h"
-#include "cli/cluster/users.h"
+#include "cli/keys/keys.h"
+#include "terminal/terminal.h"
+
+#include <stdarg.h>
+
+/* A change of users or roles: all of them answer with a header alone. */
+#define USERS_METHOD(name, find_out)                                                               \
+    {                                                                                              \
+        "/etcdserverpb.Auth/" name, &etcdserverpb__auth_enable_response__descriptor, find_out      \
+    }
+
+/* Makes the change, and says that what `format` describes was done. */
+PRINTF_LIKE(4)
+static enum exit_code users_change(struct session *session, const struct rpc_method *method,
+                                   const ProtobufCMessage *request, const char *format, ...)
+{
+    enum exit_code code = session_call(session, method, request);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (session->json) {
+        const Etcdserverpb__AuthEnableResponse *response = session_response(session);
+        struct json json = json_answer(response->header);
+        json_end(&json);
+        return EXIT_CODE_OK;
+    }
+    va_list arguments;
+    va_start(arguments, format);
+    vprintf(format, arguments);
+    va_end(arguments);
+    putchar('\n');
+    return EXIT_CODE_OK;
+}
+
+/* On the wire, most requests are up to two names, and all lists of names are the same. */
+static Etcdserverpb__AuthUserGrantRoleRequest request_of(const struct options *options)
+{
+    Etcdserverpb__AuthUserGrantRoleRequest request =
+        ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    if (options->arguments_count > 1)
+        request.user = options->arguments[1];
+    if (options->arguments_count > 2)
+        request.role = options->arguments[2];
+    return request;
+}
+
+/* Prints the names that are the answer, one a line, or as a JSON list under that key. */
+static enum exit_code users_list(struct session *session, const char *path,
+                                 const ProtobufCMessage *request, const char *key)
+{
+    const struct rpc_method method = {path, &etcdserverpb__auth_role_list_response__descriptor,
+                                      NULL};
+    enum exit_code code = session_call(session, &method, request);
+    if (code != EXIT_CODE_OK)
+        return code;
+    const Etcdserverpb__AuthRoleListResponse *list = session_response(session);
+    if (session->json) {
+        struct json json = json_answer(list->header);
+        json_texts(&json, key, list->roles, list->n_roles);
+        json_end(&json);
+    } else {
+        for (size_t i = 0; i < list->n_roles; i++)
+            print_line(bytes_text(list->roles[i]));
+    }
+    return EXIT_CODE_OK;
+}
+
+/* --- user ------------------------------------------------------------------------------------- */
 
 static const struct option flags[] = {
     {"no-password", OPTION_BOOL, .group = "Users",
@@ -27,37 +94,12 @@ static const struct options_spec user_spec = {
     .tables = {flags, session_flags},
 };
 
-static const struct rpc_method rpc_user_list = {
-    "/etcdserverpb.Auth/UserList", &etcdserverpb__auth_user_list_response__descriptor, NULL};
-static const struct rpc_method rpc_user_get = {
-    "/etcdserverpb.Auth/UserGet", &etcdserverpb__auth_user_get_response__descriptor, NULL};
 static const struct rpc_method rpc_user_add = USERS_METHOD("UserAdd", "synod user list");
 static const struct rpc_method rpc_user_passwd =
     USERS_METHOD("UserChangePassword", "try the new password");
 static const struct rpc_method rpc_user_delete = USERS_METHOD("UserDelete", "synod user list");
 static const struct rpc_method rpc_user_grant = USERS_METHOD("UserGrantRole", "synod user get");
 static const struct rpc_method rpc_user_revoke = USERS_METHOD("UserRevokeRole", "synod user get");
-
-static enum exit_code user_list(struct session *session)
-{
-    Etcdserverpb__AuthUserListRequest request = ETCDSERVERPB__AUTH_USER_LIST_REQUEST__INIT;
-    enum exit_code code = session_call(session, &rpc_user_list, &request.base);
-    const Etcdserverpb__AuthUserListResponse *response = session_response(session);
-    if (code == EXIT_CODE_OK)
-        users_print_names(session, response->header, "users", response->users, response->n_users);
-    return code;
-}
-
-static enum exit_code user_get(struct session *session, char *name)
-{
-    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
-    request.name = name;
-    enum exit_code code = session_call(session, &rpc_user_get, &request.base);
-    const Etcdserverpb__AuthUserGetResponse *response = session_response(session);
-    if (code == EXIT_CODE_OK)
-        users_print_names(session, response->header, "roles", response->roles, response->n_roles);
-    return code;
-}
 
 /* Name and new password of "NAME:PASSWORD", or from whoever sits there. */
 static enum exit_code read_password(const struct options *options, struct login *ret_login)
@@ -105,57 +147,179 @@ static enum exit_code user_passwd(struct session *session, const struct options 
                         login.name);
 }
 
-static enum exit_code user_delete(struct session *session, char *name)
-{
-    Etcdserverpb__AuthUserDeleteRequest request = ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
-    request.name = name;
-    return users_change(session, &rpc_user_delete, &request.base, "user %s deleted", name);
-}
-
-static enum exit_code user_grant(struct session *session, char *name, char *role)
-{
-    Etcdserverpb__AuthUserGrantRoleRequest request =
-        ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
-    request.user = name;
-    request.role = role;
-    return users_change(session, &rpc_user_grant, &request.base, "user %s has the role %s", name,
-                        role);
-}
-
-static enum exit_code user_revoke(struct session *session, char *name, char *role)
-{
-    Etcdserverpb__AuthUserRevokeRoleRequest request =
-        ETCDSERVERPB__AUTH_USER_REVOKE_ROLE_REQUEST__INIT;
-    request.name = name;
-    request.role = role;
-    return users_change(session, &rpc_user_revoke, &request.base,
-                        "user %s does not have the role %s any more", name, role);
-}
-
 static enum exit_code user(struct session *session, const struct options *options)
 {
-    char **arguments = options->arguments;
-    const char *verb = arguments[0];
+    const char *verb = options->arguments[0];
     int count = options->arguments_count;
+    const Etcdserverpb__AuthUserGrantRoleRequest names = request_of(options);
     if (count == 1 && strcmp(verb, "list") == 0)
-        return user_list(session);
+        return users_list(session, "/etcdserverpb.Auth/UserList", &names.base, "users");
     if (count == 2 && strcmp(verb, "get") == 0)
-        return user_get(session, arguments[1]);
+        return users_list(session, "/etcdserverpb.Auth/UserGet", &names.base, "roles");
     if (count == 2 && strcmp(verb, "add") == 0)
         return user_add(session, options);
     if (count == 2 && strcmp(verb, "passwd") == 0)
         return user_passwd(session, options);
     if (count == 2 && strcmp(verb, "delete") == 0)
-        return user_delete(session, arguments[1]);
+        return users_change(session, &rpc_user_delete, &names.base, "user %s deleted", names.user);
     if (count == 3 && (strcmp(verb, "grant") == 0 || strcmp(verb, "grant-role") == 0))
-        return user_grant(session, arguments[1], arguments[2]);
+        return users_change(session, &rpc_user_grant, &names.base, "user %s has the role %s",
+                            names.user, names.role);
     if (count == 3 && (strcmp(verb, "revoke") == 0 || strcmp(verb, "revoke-role") == 0))
-        return user_revoke(session, arguments[1], arguments[2]);
+        return users_change(session, &rpc_user_revoke, &names.base,
+                            "user %s does not have the role %s any more", names.user, names.role);
     return usage_error(options, "\"%s\" with %d arguments is nothing that it can do", verb,
                        count - 1);
 }
 
 const struct subcommand cmd_user = {&user_spec, .in_session = user};
+
+/* --- role ------------------------------------------------------------------------------------- */
+
+static const struct options_spec role_spec = {
+    .command = "role",
+    .summary = "add and change roles, and which keys they may read and write",
+    .arguments = "list | get NAME | add NAME | delete NAME |\n"
+                 "        grant NAME read|write|readwrite KEY [RANGE_END] | revoke NAME KEY "
+                 "[RANGE_END]",
+    .description =
+        "Permissions add up, over all roles of a user. revoke takes back a permission for exactly\n"
+        "the keys that it was granted for. The role root may do everything.\n" SESSION_EXIT_HELP,
+    .examples = "  synod role add reader\n"
+                "  synod role grant reader read config/ --prefix\n"
+                "  synod role revoke reader config/ --prefix\n",
+    .arguments_min = 1,
+    .arguments_max = 5,
+    .tables = {range_flags, session_flags},
+};
+
+static const struct rpc_method rpc_role_get = {
+    "/etcdserverpb.Auth/RoleGet", &etcdserverpb__auth_role_get_response__descriptor, NULL};
+static const struct rpc_method rpc_role_add = USERS_METHOD("RoleAdd", "synod role list");
+static const struct rpc_method rpc_role_delete = USERS_METHOD("RoleDelete", "synod role list");
+static const struct rpc_method rpc_role_grant =
+    USERS_METHOD("RoleGrantPermission", "synod role get");
+static const struct rpc_method rpc_role_revoke =
+    USERS_METHOD("RoleRevokePermission", "synod role get");
+
+static const char *const kinds[] = {"read", "write", "readwrite"};
+
+static const char *kind_name(Authpb__Permission__Type kind)
+{
+    return (unsigned)kind < COUNT_OF(kinds) ? kinds[kind] : "nothing";
+}
+
+static void print_permission(const Authpb__Permission *permission)
+{
+    struct bytes end = bytes_pb(permission->range_end);
+    printf("%-9s  ", kind_name(permission->permtype));
+    print_escaped(stdout, bytes_pb(permission->key));
+    if (end.size == 1 && end.data[0] == 0) {
+        printf(" and all keys behind it");
+    } else if (end.size > 0) {
+        printf(" up to, not including, ");
+        print_escaped(stdout, end);
+    }
+    putchar('\n');
+}
+
+static enum exit_code role_get(struct session *session, const ProtobufCMessage *request)
+{
+    enum exit_code code = session_call(session, &rpc_role_get, request);
+    if (code != EXIT_CODE_OK)
+        return code;
+    const Etcdserverpb__AuthRoleGetResponse *response = session_response(session);
+    if (!session->json) {
+        for (size_t i = 0; i < response->n_perm; i++)
+            print_permission(response->perm[i]);
+        return EXIT_CODE_OK;
+    }
+    struct json json = json_answer(response->header);
+    json_array_begin(&json, "permissions");
+    for (size_t i = 0; i < response->n_perm; i++) {
+        json_object_begin(&json, NULL);
+        json_text(&json, "kind", kind_name(response->perm[i]->permtype));
+        json_bytes(&json, "key", bytes_pb(response->perm[i]->key));
+        json_bytes(&json, "range_end", bytes_pb(response->perm[i]->range_end));
+        json_object_end(&json);
+    }
+    json_array_end(&json);
+    json_end(&json);
+    return EXIT_CODE_OK;
+}
+
+/* The keys that are named from the argument `first` on. */
+static enum exit_code read_keys(const struct options *options, int first, struct range *ret_range)
+{
+    struct options keys = *options;
+    keys.arguments += first;
+    keys.arguments_count -= first;
+    return range_read(&keys, ret_range);
+}
+
+static enum exit_code role_grant(struct session *session, const struct options *options)
+{
+    Etcdserverpb__AuthRoleGrantPermissionRequest request =
+        ETCDSERVERPB__AUTH_ROLE_GRANT_PERMISSION_REQUEST__INIT;
+    Authpb__Permission permission = AUTHPB__PERMISSION__INIT;
+    struct range range;
+    unsigned kind = 0;
+    while (kind < COUNT_OF(kinds) && strcmp(options->arguments[2], kinds[kind]) != 0)
+        kind++;
+    if (kind == COUNT_OF(kinds))
+        return usage_error(options, "\"%s\" is neither read, write nor readwrite",
+                           options->arguments[2]);
+    enum exit_code code = read_keys(options, 3, &range);
+    if (code != EXIT_CODE_OK)
+        return code;
+    permission.permtype = (Authpb__Permission__Type)kind;
+    permission.key = range.key;
+    permission.range_end = range.end;
+    request.name = options->arguments[1];
+    request.perm = &permission;
+    return users_change(session, &rpc_role_grant, &request.base, "role %s may %s these keys",
+                        request.name, kind == 2 ? "read and write" : kinds[kind]);
+}
+
+static enum exit_code role_revoke(struct session *session, const struct options *options)
+{
+    Etcdserverpb__AuthRoleRevokePermissionRequest request =
+        ETCDSERVERPB__AUTH_ROLE_REVOKE_PERMISSION_REQUEST__INIT;
+    struct range range;
+    enum exit_code code = read_keys(options, 2, &range);
+    if (code != EXIT_CODE_OK)
+        return code;
+    request.role = options->arguments[1];
+    request.key = range.key;
+    request.range_end = range.end;
+    return users_change(session, &rpc_role_revoke, &request.base,
+                        "role %s does not have that permission any more", request.role);
+}
+
+static enum exit_code role(struct session *session, const struct options *options)
+{
+    const char *verb = options->arguments[0];
+    int count = options->arguments_count;
+    const Etcdserverpb__AuthUserGrantRoleRequest names = request_of(options);
+    if (count == 1 && strcmp(verb, "list") == 0)
+        return users_list(session, "/etcdserverpb.Auth/RoleList", &names.base, "roles");
+    if (count == 2 && strcmp(verb, "get") == 0)
+        return role_get(session, &names.base);
+    if (count == 2 && strcmp(verb, "add") == 0)
+        return users_change(session, &rpc_role_add, &names.base, "role %s added",
+                            options->arguments[1]);
+    if (count == 2 && strcmp(verb, "delete") == 0)
+        return users_change(session, &rpc_role_delete, &names.base, "role %s deleted",
+                            options->arguments[1]);
+    if (count >= 4 && (strcmp(verb, "grant") == 0 || strcmp(verb, "grant-permission") == 0))
+        return role_grant(session, options);
+    if (count >= 3 && (strcmp(verb, "revoke") == 0 || strcmp(verb, "revoke-permission") == 0))
+        return role_revoke(session, options);
+    return usage_error(options, "\"%s\" with %d arguments is nothing that it can do", verb,
+                       count - 1);
+}
+
+const struct subcommand cmd_role = {&role_spec, .in_session = role};
 
 /* --- auth -------------------------------------------------------------------------------------*/
 
@@ -186,13 +350,10 @@ static enum exit_code auth_status(struct session *session)
         return code;
     const Etcdserverpb__AuthStatusResponse *response = session_response(session);
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
-        json_header(&json, response->header);
+        struct json json = json_answer(response->header);
         json_bool(&json, "enabled", response->enabled);
         json_u64(&json, "auth_revision", response->authrevision);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else {
         printf("%s, revision %" PRIu64 "\n", response->enabled ? "enabled" : "disabled",
                response->authrevision);

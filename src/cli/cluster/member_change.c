@@ -34,8 +34,7 @@ struct change {
 static void print_json(uint64_t id, const struct membership *after,
                        const struct serve_command *command)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     json_id(&json, "id", id);
     json_members(&json, "members", after, NULL);
     json_u64(&json, "may_fail", membership_spare(after));
@@ -49,8 +48,7 @@ static void print_json(uint64_t id, const struct membership *after,
         }
         json_array_end(&json);
     }
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 static void print_change(const char *label, const char *done, uint64_t id,
@@ -156,9 +154,7 @@ static bool others_suffice(struct change *change, struct text *ret_why)
     const struct membership *before = &change->before;
     struct grpc_endpoint *endpoints = members_endpoints(before, &count);
     struct target *targets = targets_ask(change->session, &rpc_status, endpoints, count);
-    bool *up = calloc(before->count, sizeof *up);
-    if (up == NULL)
-        panic("out of memory");
+    bool *up = allocated(calloc(before->count, sizeof *up));
     for (size_t t = 0; t < count; t++) {
         const Etcdserverpb__StatusResponse *response = target_response(&targets[t]);
         for (size_t i = 0; response != NULL && response->header != NULL && i < before->count; i++)
@@ -209,12 +205,10 @@ static enum exit_code rank(struct change *change)
     if (code != EXIT_CODE_OK)
         return code;
     if (change->session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_id(&json, "id", change->member->id);
         json_u64(&json, "rank", request.rank);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return EXIT_CODE_OK;
     }
     printf("%s has rank %" PRIu32 "%s\n", change->label, request.rank,
@@ -278,20 +272,19 @@ static enum exit_code run(const struct verb *verb, struct change *change)
     if (code != EXIT_CODE_OK)
         return code;
     /* Kept over the next call, which would free it. */
-    const Etcdserverpb__MemberListResponse *response = session_response(session);
-    ProtobufCMessage *kept = session_take_response(session);
+    Etcdserverpb__MemberListResponse *response = session_take_response(session);
     change->before = (struct membership){response->members, response->n_members};
     code = find_member(change, verb->run == add);
     if (code == EXIT_CODE_OK)
         code = verb->run(change);
-    protobuf_c_message_free_unpacked(kept, NULL);
+    protobuf_c_message_free_unpacked(&response->base, NULL);
     return code;
 }
 
 enum exit_code member_change(struct session *session, const struct options *options)
 {
     const struct verb *verb = NULL;
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(verbs); i++) {
         if (strcmp(options->arguments[0], verbs[i].name) == 0)
             verb = &verbs[i];
     }

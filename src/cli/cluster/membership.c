@@ -35,14 +35,6 @@ void member_label(const Etcdserverpb__Member *member, struct text *out)
         text_hex(out, member->id);
 }
 
-static void json_urls(struct json *json, const char *name, char *const *urls, size_t count)
-{
-    json_array_begin(json, name);
-    for (size_t i = 0; i < count; i++)
-        json_text(json, NULL, urls[i]);
-    json_array_end(json);
-}
-
 void json_members(struct json *json, const char *key, const struct membership *list,
                   const char *const *states)
 {
@@ -57,8 +49,8 @@ void json_members(struct json *json, const char *key, const struct membership *l
         json_bool(json, "started", member->name[0] != '\0');
         if (states != NULL)
             json_text(json, "state", states[i]);
-        json_urls(json, "peer_urls", member->peerurls, member->n_peerurls);
-        json_urls(json, "client_urls", member->clienturls, member->n_clienturls);
+        json_texts(json, "peer_urls", member->peerurls, member->n_peerurls);
+        json_texts(json, "client_urls", member->clienturls, member->n_clienturls);
         json_object_end(json);
     }
     json_array_end(json);
@@ -80,14 +72,6 @@ uint32_t membership_spare(const struct membership *list)
     return voters == 0 ? 0 : (voters - 1) / 2;
 }
 
-static void add_count(struct text *out, uint32_t count, const char *noun)
-{
-    text_u64(out, count);
-    text_add(out, " ");
-    text_add(out, noun);
-    text_add(out, count == 1 ? "" : "s");
-}
-
 void membership_describe(const struct membership *list, struct text *out)
 {
     uint32_t voters = count_voters(list);
@@ -96,20 +80,15 @@ void membership_describe(const struct membership *list, struct text *out)
     bool waits = false;
     for (size_t i = 0; i < list->count; i++)
         waits |= !list->members[i]->islearner && list->members[i]->name[0] == '\0';
-    add_count(out, voters, "member");
-    text_add(out, waits ? ": when all have started, " : ": ");
-    if (spare > 0) {
-        text_add(out, "any ");
-        text_u64(out, spare);
-    } else {
-        text_add(out, "none");
-    }
-    text_add(out, " may fail");
-    if (learners > 0) {
-        text_add(out, "; ");
-        add_count(out, learners, "learner");
-        text_add(out, learners == 1 ? " has no vote" : " have no vote");
-    }
+    text_print(out, "%" PRIu32 " member%s: %s", voters, voters == 1 ? "" : "s",
+               waits ? "when all have started, " : "");
+    if (spare > 0)
+        text_print(out, "any %" PRIu32 " may fail", spare);
+    else
+        text_add(out, "none may fail");
+    if (learners > 0)
+        text_print(out, "; %" PRIu32 " learner%s no vote", learners,
+                   learners == 1 ? " has" : "s have");
 }
 
 bool membership_can_lose(const struct membership *list, const Etcdserverpb__Member *member,
@@ -126,11 +105,10 @@ bool membership_can_lose(const struct membership *list, const Etcdserverpb__Memb
         text_add(ret_why, "no other member has a vote");
     if (there == left)
         return left > 0;
-    text_add(ret_why, "of the ");
-    add_count(ret_why, left, "member");
-    text_add(ret_why, there < needed ? " that would be left, " : " that are left, ");
-    text_u64(ret_why, needed);
-    text_add(ret_why, " must be up, and these are not:");
+    text_print(ret_why,
+               "of the %" PRIu32 " member%s that %s left, %" PRIu32
+               " must be up, and these are not:",
+               left, left == 1 ? "" : "s", there < needed ? "would be" : "are", needed);
     for (size_t i = 0; i < list->count; i++) {
         if (list->members[i] == member || list->members[i]->islearner || up[i])
             continue;
@@ -142,6 +120,11 @@ bool membership_can_lose(const struct membership *list, const Etcdserverpb__Memb
 }
 
 /* --- How a new member is started --------------------------------------------------------------*/
+
+static void print_url(FILE *out, const char *url)
+{
+    fputs(url, out);
+}
 
 /* The parts of "scheme://host:port". */
 struct url {
@@ -185,8 +168,7 @@ static char *join(const char *const *urls, size_t count, void (*print)(FILE *out
 {
     char *joined = NULL;
     size_t size;
-    FILE *out = open_memstream(&joined, &size);
-    ensure(out != NULL);
+    FILE *out = allocated(open_memstream(&joined, &size));
     for (size_t i = 0; i < count; i++) {
         fputs(i > 0 ? "," : "", out);
         print(out, urls[i]);
@@ -195,19 +177,13 @@ static char *join(const char *const *urls, size_t count, void (*print)(FILE *out
     return joined;
 }
 
-static void print_url(FILE *out, const char *url)
-{
-    fputs(url, out);
-}
-
 /* NAME=URL,... of all members; names are only labels here, so an id does where there is none. */
 static char *initial_cluster(const struct membership *list, const Etcdserverpb__Member *added,
                              const char *name)
 {
     char *joined = NULL;
     size_t size;
-    FILE *out = open_memstream(&joined, &size);
-    ensure(out != NULL);
+    FILE *out = allocated(open_memstream(&joined, &size));
     const char *comma = "";
     for (size_t i = 0; i < list->count; i++) {
         const Etcdserverpb__Member *member = list->members[i];
@@ -285,9 +261,7 @@ struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *r
 {
     char error[400];
     size_t count = 0;
-    struct grpc_endpoint *endpoints = calloc(list->count + 1, sizeof *endpoints);
-    if (endpoints == NULL)
-        panic("out of memory");
+    struct grpc_endpoint *endpoints = allocated(calloc(list->count + 1, sizeof *endpoints));
     for (size_t i = 0; i < list->count; i++) {
         const Etcdserverpb__Member *member = list->members[i];
         if (member->n_clienturls > 0 && grpc_endpoint_parse(member->clienturls[0], false,

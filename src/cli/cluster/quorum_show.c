@@ -166,16 +166,11 @@ static void print_json_system(struct json *json, const char *key, const struct e
 static void print_json(const struct explanation *e, const struct explanation *majority,
                        const struct voters *voters)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
-    json_array_begin(&json, "members");
-    for (uint32_t i = 0; i < voters->count; i++)
-        json_text(&json, NULL, voters->names[i]);
-    json_array_end(&json);
+    struct json json = json_begin();
+    json_texts(&json, "members", (char *const *)voters->names, voters->count);
     print_json_system(&json, "system", e, voters);
     print_json_system(&json, "majority", majority, voters);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 void quorum_show(const struct quorum_system *system, const char *const *names, uint32_t count,

@@ -271,7 +271,7 @@ bool demo_open(struct demo *demo, unsigned port, const char *directory, bool rel
         close(listener);
     }
     cli_host_init(&demo->client, NULL);
-    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
+    for (size_t i = 0; i < COUNT_OF(signals); i++) {
         uv_signal_init(&demo->client.loop, &demo->signals[i]);
         demo->signals[i].data = demo;
         uv_signal_start(&demo->signals[i], on_signal, signals[i]);

@@ -56,8 +56,6 @@ static void show_members(struct demo *demo)
     table_init(&table, titles);
     for (size_t i = 0; i < demo->count; i++) {
         const struct demo_member *member = &demo->members[i];
-        char memory[32];
-        format_size(member->memory, memory, sizeof memory);
         table_cell(&table, "%s", member->name);
         table_cell(&table, "%" PRIx64, member->id);
         table_cell(&table, "http://127.0.0.1:%u", member->port);
@@ -65,7 +63,7 @@ static void show_members(struct demo *demo)
         table_cell(&table, "%s", member == demo->leader ? "leader" : "follower");
         table_cell(&table, "%" PRIu64, member->term);
         table_cell(&table, "%" PRId64, member->revision);
-        table_cell(&table, "%s", memory);
+        table_cell(&table, "%s", format_size(member->memory).text);
     }
     putchar('\n');
     table_print(&table, stdout);
@@ -99,8 +97,7 @@ static void show_connect(const struct demo *demo)
 
 static void show_json(const struct demo *demo)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     json_bool(&json, "ok", demo->failure[0] == '\0');
     if (demo->failure[0] != '\0')
         json_text(&json, "failure", demo->failure);
@@ -125,8 +122,7 @@ static void show_json(const struct demo *demo)
         json_object_end(&json);
     }
     json_array_end(&json);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
     fflush(stdout);
 }
 
@@ -144,8 +140,7 @@ static bool write_and_read(struct demo *demo)
         demo_call(demo, demo->leader, &rpc_put, &put.base) == NULL)
         return false;
     const Etcdserverpb__RangeResponse *found = demo_call(demo, follower, &rpc_range, &get.base);
-    if (found == NULL || found->n_kvs != 1 ||
-        !bytes_equal(bytes_pb(found->kvs[0]->value), bytes_text(VALUE)))
+    if (found == NULL || found->n_kvs != 1 || !bytes_is(bytes_pb(found->kvs[0]->value), VALUE))
         return demo_fail(demo, "get through the follower %s did not give what was put",
                          follower->name);
     demo_done(demo, "put " KEY " = " VALUE " through the leader %s: revision %" PRId64,

@@ -181,8 +181,7 @@ static bool check_writes(struct demo *demo, struct demo_member *member)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     const Etcdserverpb__RangeResponse *page = NULL;
-    char count[32];
-    format_count(demo->writes, count, sizeof count);
+    struct formatted count = format_count(demo->writes);
     request.range_end = pb_text("demo/write0"); /* '0' follows '/' */
     request.limit = PAGE_KEYS;
     request.serializable = true;
@@ -195,9 +194,9 @@ static bool check_writes(struct demo *demo, struct demo_member *member)
             !bytes_equal(bytes_pb(page->kvs[i]->key), bytes_pb(request.key)) ||
             !bytes_equal(bytes_pb(page->kvs[i]->value), bytes_pb(request.key)))
             return demo_fail(demo, "number %" PRIu64 " of %s acknowledged writes is missing on %s",
-                             number, count, member->name);
+                             number, count.text, member->name);
     }
-    demo_done(demo, "all %s acknowledged writes are there, read from the copy of %s", count,
+    demo_done(demo, "all %s acknowledged writes are there, read from the copy of %s", count.text,
               member->name);
     return true;
 }

@@ -68,7 +68,7 @@ static const char *misplaced_flag(const struct options *options, bool etcd, bool
                 {"digest", !etcd && !files},
                 {"log-dir", files},
                 {"grace", files}};
-    for (size_t i = 0; i < sizeof uses / sizeof uses[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(uses); i++) {
         if (!uses[i].fits && options_source(options, uses[i].name) == OPTION_FROM_FLAG)
             return uses[i].name;
     }

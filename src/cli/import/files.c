@@ -1,6 +1,6 @@
 /* Imports from the directories of a ZooKeeper that has stopped: the newest snapshot that is whole,
  * and the logs behind it. All is read and checked before anything is written. */
-#include "cli/file_map.h"
+#include "cli/cli.h"
 #include "cli/import/image.h"
 #include "cli/import/import.h"
 
@@ -21,8 +21,7 @@ static void list(struct keyspace *found, const char *directory, const char *insi
 {
     char path[PATH_MAX];
     struct text text = text_of(path, sizeof path);
-    text_add(&text, directory);
-    text_add(&text, inside);
+    text_print(&text, "%s%s", directory, inside);
     size_t size = text.size;
     DIR *entries = opendir(path);
     if (entries == NULL)

@@ -27,13 +27,12 @@ void import_fail(struct import *import, enum exit_code code, const char *format,
 
 void import_report(struct import *import, const char *state, const char *more)
 {
-    struct json json = json_of(stdout);
     import->state = state;
     import->reported_ns = uv_hrtime();
     if (import->code != EXIT_CODE_OK)
         return;
     if (import->session->json) {
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_text(&json, "state", state);
         if (import->etcd)
             json_u64(&json, "read", import->read);
@@ -41,8 +40,7 @@ void import_report(struct import *import, const char *state, const char *more)
         json_u64(&json, "deleted", import->deleted);
         json_u64(&json, import->etcd ? "leases" : "sessions", import->sessions_written);
         json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else if (import->etcd) {
         printf("%-9s  %" PRIu64 " keys read, %" PRIu64 " written, %" PRIu64
                " deleted; at revision %" PRIu64 "\n%s",

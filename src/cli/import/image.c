@@ -83,8 +83,7 @@ uint64_t image_checksum(struct bytes bytes)
 
 static bool read_file_header(struct reader *r, const char *magic)
 {
-    bool known =
-        bytes_equal(read_bytes(r, strlen(magic)), bytes_text(magic)) && jute_read_int(r) == 2;
+    bool known = bytes_is(read_bytes(r, strlen(magic)), magic) && jute_read_int(r) == 2;
     (void)jute_read_long(r);
     return known;
 }
@@ -124,8 +123,7 @@ const char *image_snapshot(struct image *image, struct bytes file)
         uint64_t number = jute_read_long(&r);
         add_acl(image, number, skip_acl(&r));
     }
-    for (struct bytes path;
-         !r.failed && !bytes_equal(path = jute_read_bytes(&r, NULL), bytes_text("/"));) {
+    for (struct bytes path; !r.failed && !bytes_is(path = jute_read_bytes(&r, NULL), "/");) {
         struct node node = {0};
         node.data = jute_read_bytes(&r, &node.null);
         /* One that is newer than the table of lists comes again in the log. */

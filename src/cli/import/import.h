@@ -1,5 +1,5 @@
-/* synod import: keys come from an etcd (etcd.c); a tree is read from a running ZooKeeper (live.c,
- * over client.c) or from its files (files.c), and written to the cluster (graft.c). */
+/* synod import: keys come from an etcd (etcd.c); a tree is read from a running ZooKeeper (live.c)
+ * or from its files (files.c), and written to the cluster (graft.c). */
 #ifndef SYNOD_CLI_IMPORT_IMPORT_H
 #define SYNOD_CLI_IMPORT_IMPORT_H
 

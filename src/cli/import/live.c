@@ -204,14 +204,14 @@ static bool is_masked(const struct znode_op *op)
     bool masked = false;
     for (uint32_t i = 0; i < op->acl_count; i++) {
         const struct znode_id *who = &op->acl[i].who;
-        masked |= bytes_equal(who->scheme, bytes_text("digest")) &&
-                  bytes_equal(bytes_from(who->id, who->id.size - 2), bytes_text(":x"));
+        masked |= bytes_is(who->scheme, "digest") &&
+                  bytes_is(bytes_from(who->id, who->id.size - 2), ":x");
     }
     return masked;
 }
 
 static const enum jute_opcode questions[] = {JUTE_GET_CHILDREN, JUTE_GET_DATA, JUTE_GET_ACL};
-#define QUESTIONS (sizeof questions / sizeof *questions)
+#define QUESTIONS (COUNT_OF(questions))
 
 static void take_answers(struct live *l, struct bytes path)
 {
@@ -359,9 +359,9 @@ static void copy(struct live *l)
 void import_live(struct import *import, const char *address)
 {
     const struct options *options = import->options;
-    const struct net_tls_config tls = {.trusted = session_file(options, "source-cacert"),
-                                       .certificate = session_file(options, "source-cert"),
-                                       .key = session_file(options, "source-key")};
+    const struct net_tls_config tls = {.trusted = options_file(options, "source-cacert"),
+                                       .certificate = options_file(options, "source-cert"),
+                                       .key = options_file(options, "source-key")};
     struct live l = {.import = import, .name = address};
     struct keyspace **sets[] = {&l.copied, &l.round, &l.changed};
     char problem[512];
@@ -373,12 +373,12 @@ void import_live(struct import *import, const char *address)
         return;
     }
     arena_init(&l.answers, cli_mem());
-    for (size_t i = 0; i < sizeof sets / sizeof *sets; i++)
+    for (size_t i = 0; i < COUNT_OF(sets); i++)
         *sets[i] = keyspace_new(cli_mem());
     source_connect(&l);
     copy(&l);
     source_close(&l);
-    for (size_t i = 0; i < sizeof sets / sizeof *sets; i++)
+    for (size_t i = 0; i < COUNT_OF(sets); i++)
         keyspace_free(*sets[i]);
     arena_release(&l.answers);
     net_tls_close(l.tls);

@@ -41,7 +41,7 @@ static enum exit_code compact(struct session *session, const struct options *opt
     Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     const char *revision = options->arguments[0];
     enum exit_code code = EXIT_CODE_OK;
-    if (revision[0] == 'n' && revision[1] == 'o' && revision[2] == 'w' && revision[3] == '\0')
+    if (strcmp(revision, "now") == 0)
         code = read_revision(session, &request.revision);
     else if (!number_parse(revision, &request.revision) || request.revision <= 0)
         code =
@@ -53,12 +53,9 @@ static enum exit_code compact(struct session *session, const struct options *opt
         return code;
     const Etcdserverpb__CompactionResponse *response = session_response(session);
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
-        json_header(&json, response->header);
+        struct json json = json_answer(response->header);
         json_i64(&json, "compact_revision", request.revision);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else {
         printf("history before revision %" PRId64 " is forgotten\n", request.revision);
     }

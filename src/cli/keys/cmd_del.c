@@ -26,16 +26,10 @@ static void print_answer(const struct session *session)
 {
     const Etcdserverpb__DeleteRangeResponse *response = session_response(session);
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
-        json_header(&json, response->header);
+        struct json json = json_answer(response->header);
         json_i64(&json, "deleted", response->deleted);
-        json_array_begin(&json, "prev_kvs");
-        for (size_t i = 0; i < response->n_prev_kvs; i++)
-            json_key_value(&json, NULL, response->prev_kvs[i], true);
-        json_array_end(&json);
-        json_object_end(&json);
-        json_line(&json);
+        json_key_values(&json, "prev_kvs", response->prev_kvs, response->n_prev_kvs, true);
+        json_end(&json);
         return;
     }
     printf("%" PRId64 " key%s deleted", response->deleted, response->deleted == 1 ? "" : "s");
@@ -45,8 +39,7 @@ static void print_answer(const struct session *session)
     for (size_t i = 0; i < response->n_prev_kvs; i++) {
         print_escaped(stdout, bytes_pb(response->prev_kvs[i]->key));
         putchar('\t');
-        print_escaped(stdout, bytes_pb(response->prev_kvs[i]->value));
-        putchar('\n');
+        print_line(bytes_pb(response->prev_kvs[i]->value));
     }
 }
 

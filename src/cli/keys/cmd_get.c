@@ -48,7 +48,7 @@ static enum exit_code read_sort(const struct options *options, Etcdserverpb__Ran
 {
     const char *sort = options_string(options, "sort");
     const char *order = options_string(options, "order");
-    size_t count = sizeof sort_fields / sizeof sort_fields[0];
+    size_t count = COUNT_OF(sort_fields);
     size_t field = 0;
     while (sort[0] != '\0' && field < count && strcasecmp(sort, sort_fields[field]) != 0)
         field++;
@@ -78,17 +78,11 @@ static enum exit_code read_revision(struct session *session, const struct option
 
 static void print_json(const Etcdserverpb__RangeResponse *response, bool with_values)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
-    json_header(&json, response->header);
-    json_array_begin(&json, "kvs");
-    for (size_t i = 0; i < response->n_kvs; i++)
-        json_key_value(&json, NULL, response->kvs[i], with_values);
-    json_array_end(&json);
+    struct json json = json_answer(response->header);
+    json_key_values(&json, "kvs", response->kvs, response->n_kvs, with_values);
     json_i64(&json, "count", response->count);
     json_bool(&json, "more", response->more);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 static void print_values(const Etcdserverpb__RangeResponse *response)
@@ -98,14 +92,6 @@ static void print_values(const Etcdserverpb__RangeResponse *response)
         fwrite(response->kvs[i]->value.data, 1, response->kvs[i]->value.len, stdout);
         if (newline)
             putchar('\n');
-    }
-}
-
-static void print_keys(const Etcdserverpb__RangeResponse *response)
-{
-    for (size_t i = 0; i < response->n_kvs; i++) {
-        print_escaped(stdout, bytes_pb(response->kvs[i]->key));
-        putchar('\n');
     }
 }
 
@@ -146,7 +132,8 @@ static enum exit_code print_answer(const struct session *session, const struct o
     else if (count_only)
         printf("%" PRId64 "\n", response->count);
     else if (keys_only)
-        print_keys(response);
+        for (size_t i = 0; i < response->n_kvs; i++)
+            print_line(bytes_pb(response->kvs[i]->key));
     else if (options_bool(options, "value-only"))
         print_values(response);
     else if (response->n_kvs > 0)

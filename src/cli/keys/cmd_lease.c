@@ -37,13 +37,10 @@ static void print_lease(const struct session *session, const Etcdserverpb__Respo
                         int64_t id, int64_t ttl, const char *sentence)
 {
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
-        json_header(&json, header);
+        struct json json = json_answer(header);
         json_id(&json, "id", (uint64_t)id);
         json_i64(&json, "ttl", ttl);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else {
         printf("lease %" PRIx64 " %s", (uint64_t)id, sentence);
         if (ttl > 0)
@@ -84,9 +81,7 @@ static enum exit_code lease_revoke(struct session *session, int64_t id)
 
 static void print_ttl_json(const Etcdserverpb__LeaseTimeToLiveResponse *response)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
-    json_header(&json, response->header);
+    struct json json = json_answer(response->header);
     json_id(&json, "id", (uint64_t)response->id);
     json_i64(&json, "ttl", response->ttl);
     json_i64(&json, "granted_ttl", response->grantedttl);
@@ -94,8 +89,7 @@ static void print_ttl_json(const Etcdserverpb__LeaseTimeToLiveResponse *response
     for (size_t i = 0; i < response->n_keys; i++)
         json_bytes(&json, NULL, bytes_pb(response->keys[i]));
     json_array_end(&json);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 static enum exit_code lease_ttl(struct session *session, const struct options *options, int64_t id)
@@ -114,10 +108,8 @@ static enum exit_code lease_ttl(struct session *session, const struct options *o
     } else {
         printf("lease %" PRIx64 " has %" PRId64 " of %" PRId64 " s left\n", (uint64_t)id,
                response->ttl, response->grantedttl);
-        for (size_t i = 0; i < response->n_keys; i++) {
-            print_escaped(stdout, bytes_pb(response->keys[i]));
-            putchar('\n');
-        }
+        for (size_t i = 0; i < response->n_keys; i++)
+            print_line(bytes_pb(response->keys[i]));
     }
     return response->ttl < 0 ? EXIT_CODE_NOTHING : EXIT_CODE_OK;
 }
@@ -130,15 +122,12 @@ static enum exit_code lease_list(struct session *session)
         return code;
     const Etcdserverpb__LeaseLeasesResponse *response = session_response(session);
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
-        json_header(&json, response->header);
+        struct json json = json_answer(response->header);
         json_array_begin(&json, "leases");
         for (size_t i = 0; i < response->n_leases; i++)
             json_id(&json, NULL, (uint64_t)response->leases[i]->id);
         json_array_end(&json);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return EXIT_CODE_OK;
     }
     for (size_t i = 0; i < response->n_leases; i++)
@@ -183,18 +172,15 @@ static enum exit_code lease(struct session *session, const struct options *optio
         return lease_grant(session, options);
     if (strcmp(verb, "list") == 0)
         return lease_list(session);
-    bool has_id = options->arguments_count == 2 && lease_parse(options->arguments[1], &id);
-    if (strcmp(verb, "revoke") == 0 && has_id)
+    bool revoke = strcmp(verb, "revoke") == 0;
+    bool ttl = strcmp(verb, "ttl") == 0;
+    if (!revoke && !ttl && strcmp(verb, "keep-alive") != 0 && strcmp(verb, "keepalive") != 0)
+        return usage_error(options, "there is no \"lease %s\"", verb);
+    if (options->arguments_count != 2 || !lease_parse(options->arguments[1], &id))
+        return usage_error(options, "%s needs the id of a lease", verb);
+    if (revoke)
         return lease_revoke(session, id);
-    if (strcmp(verb, "ttl") == 0 && has_id)
-        return lease_ttl(session, options, id);
-    if ((strcmp(verb, "keep-alive") == 0 || strcmp(verb, "keepalive") == 0) && has_id)
-        return lease_keep_alive(session, options, id);
-    static const char *const verbs[] = {"revoke", "ttl", "keep-alive", "keepalive"};
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++)
-        if (strcmp(verb, verbs[i]) == 0)
-            return usage_error(options, "%s needs the id of a lease", verb);
-    return usage_error(options, "there is no \"lease %s\"", verb);
+    return ttl ? lease_ttl(session, options, id) : lease_keep_alive(session, options, id);
 }
 
 const struct subcommand cmd_lease = {&spec, .in_session = lease};

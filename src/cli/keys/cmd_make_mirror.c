@@ -137,12 +137,10 @@ static bool on_events(void *owner, const struct synod_pair *events, size_t count
 static void mirror_report(const struct mirror *mirror, const char *what_next, int64_t revision)
 {
     if (mirror->source->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_u64(&json, "written", mirror->written);
         json_i64(&json, "next_revision", revision);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else {
         printf("%" PRIu64 " keys written; %s %" PRId64 "\n", mirror->written, what_next, revision);
     }

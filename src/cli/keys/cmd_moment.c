@@ -128,13 +128,11 @@ static void print_moment(const struct session *session)
     struct tm parts;
     char date[64];
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_i64(&json, "revision", response->revision);
         json_i64(&json, "moment_ms", response->moment_ms);
         json_i64(&json, "uncertainty_ms", response->uncertainty_ms);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return;
     }
     printf("revision %" PRId64, response->revision);

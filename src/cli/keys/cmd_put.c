@@ -35,20 +35,16 @@ static void print_answer(const struct session *session, const char *key)
 {
     const Etcdserverpb__PutResponse *response = session_response(session);
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
-        json_header(&json, response->header);
+        struct json json = json_answer(response->header);
         json_key_value(&json, "prev_kv", response->prev_kv, true);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return;
     }
     print_escaped(stdout, bytes_text(key));
     printf(" set at revision %" PRId64 "\n", response->header ? response->header->revision : 0);
     if (response->prev_kv != NULL) {
         printf("before: ");
-        print_escaped(stdout, bytes_pb(response->prev_kv->value));
-        putchar('\n');
+        print_line(bytes_pb(response->prev_kv->value));
     }
 }
 
@@ -61,8 +57,7 @@ static enum exit_code read_value(const struct options *options, ProtobufCBinaryD
     if (options->arguments_count == 2 && file[0] != '\0')
         return usage_error(options, "give VALUE or --file, not both");
     if (options->arguments_count == 2) {
-        ret_value->data = (uint8_t *)options->arguments[1];
-        ret_value->len = strlen(options->arguments[1]);
+        *ret_value = pb_text(options->arguments[1]);
         return EXIT_CODE_OK;
     }
     if (options_bool(options, "ignore-value"))
@@ -80,8 +75,7 @@ static enum exit_code put(struct session *session, const struct options *options
     const char *lease = options_string(options, "lease");
     if (lease[0] != '\0' && !lease_parse(lease, &request.lease))
         return usage_error(options, "\"%s\" is not a lease's id", lease);
-    request.key.data = (uint8_t *)options->arguments[0];
-    request.key.len = strlen(options->arguments[0]);
+    request.key = pb_text(options->arguments[0]);
     request.prev_kv = options_bool(options, "prev");
     request.ignore_value = options_bool(options, "ignore-value");
     request.ignore_lease = options_bool(options, "ignore-lease");

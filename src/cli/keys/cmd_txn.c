@@ -45,10 +45,8 @@ static void json_result(struct json *json, const Etcdserverpb__ResponseOp *resul
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE:
         json_text(json, "operation", "get");
-        json_array_begin(json, "kvs");
-        for (size_t i = 0; i < result->response_range->n_kvs; i++)
-            json_key_value(json, NULL, result->response_range->kvs[i], true);
-        json_array_end(json);
+        json_key_values(json, "kvs", result->response_range->kvs, result->response_range->n_kvs,
+                        true);
         json_i64(json, "count", result->response_range->count);
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE:
@@ -89,8 +87,7 @@ static void print_result(const Etcdserverpb__ResponseOp *result)
             fputs("  ", stdout);
             print_escaped(stdout, bytes_pb(result->response_range->kvs[i]->key));
             putchar('\t');
-            print_escaped(stdout, bytes_pb(result->response_range->kvs[i]->value));
-            putchar('\n');
+            print_line(bytes_pb(result->response_range->kvs[i]->value));
         }
         break;
     default:
@@ -102,12 +99,9 @@ static void print_answer(const struct session *session)
 {
     const Etcdserverpb__TxnResponse *response = session_response(session);
     if (session->json) {
-        struct json json = json_of(stdout);
-        json_object_begin(&json, NULL);
-        json_header(&json, response->header);
+        struct json json = json_answer(response->header);
         json_results(&json, response);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return;
     }
     printf("%s\n", response->succeeded ? "the comparisons held: then"
@@ -127,7 +121,7 @@ static enum exit_code run_txn(struct session *session, const struct options *opt
     enum exit_code code = EXIT_CODE_USAGE;
     if (!txn_text_parse(&txn, (char *)text, size))
         fprintf(stderr, "synod txn: %s, line %zu: %s\n",
-                file[0] == '-' && file[1] == '\0' ? "standard input" : file, txn.line, txn.error);
+                strcmp(file, "-") == 0 ? "standard input" : file, txn.line, txn.error);
     else
         code = write_and_wait(session, options, &rpc_txn, &txn.request.base);
     txn_text_release(&txn);

@@ -81,8 +81,7 @@ struct printer {
 
 static void print_event_json(const struct synod_pair *event)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     json_text(&json, "type", event->deleted ? "delete" : "put");
     Mvccpb__KeyValue kv = kv_of(event);
     json_key_value(&json, "kv", &kv, !event->deleted);
@@ -90,8 +89,7 @@ static void print_event_json(const struct synod_pair *event)
         kv = kv_of(event->before);
         json_key_value(&json, "prev_kv", &kv, true);
     }
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }
 
 static void print_event(const struct synod_pair *event)

@@ -1,4 +1,4 @@
-/* See copying.h. */
+/* What import and make-mirror share: the other cluster, and its keys page by page. */
 #include "cli/keys/keys.h"
 
 /* etcd counts all that remains for each page, so they should be few; but an answer has a limit.
@@ -19,7 +19,7 @@ enum exit_code copying_open(struct session *session, const struct options *optio
     bool good =
         options_set(&theirs, "endpoints", options->arguments[0], error, sizeof error) &&
         options_set(&theirs, "timeout", options_text(options, "timeout"), error, sizeof error);
-    for (size_t i = 0; good && i < sizeof flags / sizeof flags[0]; i++) {
+    for (size_t i = 0; good && i < COUNT_OF(flags); i++) {
         char flag[32];
         snprintf(flag, sizeof flag, "%s-%s", side, flags[i]);
         good = options_set(&theirs, flags[i], options_string(options, flag), error, sizeof error);

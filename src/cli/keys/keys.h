@@ -53,8 +53,7 @@ struct txn_text {
     Etcdserverpb__TxnRequest request; /* valid after txn_text_parse */
     size_t line;                      /* of the error, from 1 */
     char error[200];
-    void **owned;
-    size_t owned_count;
+    struct arena arena; /* of the messages */
 };
 
 /* Parses text of `size` bytes, which is changed and must stay until the release. False with line

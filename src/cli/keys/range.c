@@ -1,4 +1,4 @@
-/* Range: which keys a command means; see range.h.
+/* Range: which keys a command means.
  *
  * The empty key cannot be named on the wire; as a start it stands for the first key that can, a
  * single zero byte. */

@@ -6,7 +6,6 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define WORDS_MAX 8
 
@@ -15,10 +14,7 @@ struct words {
     size_t count;
 };
 
-static bool fail(struct txn_text *txn, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-static bool fail(struct txn_text *txn, const char *format, ...)
+PRINTF_LIKE(2) static bool fail(struct txn_text *txn, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -27,28 +23,9 @@ static bool fail(struct txn_text *txn, const char *format, ...)
     return false;
 }
 
-static void *keep(struct txn_text *txn, size_t size)
-{
-    void *at = calloc(1, size);
-    void **owned = realloc(txn->owned, (txn->owned_count + 1) * sizeof *owned);
-    if (at == NULL || owned == NULL)
-        panic("out of memory");
-    txn->owned = owned;
-    txn->owned[txn->owned_count++] = at;
-    return at;
-}
-
 static bool is_word(ProtobufCBinaryData word, const char *text)
 {
-    return word.len == strlen(text) && memcmp(word.data, text, word.len) == 0;
-}
-
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+    return bytes_is(bytes_pb(word), text);
 }
 
 /* The byte that the escape at `at` (behind the backslash) stands for; moves past it; -1 if bad. */
@@ -68,10 +45,10 @@ static int unescape(const char **at, const char *end)
     case '\\':
         return c;
     case 'x':
-        if (end - *at < 2 || hex_digit((*at)[0]) < 0 || hex_digit((*at)[1]) < 0)
+        if (end - *at < 2 || hex_value((*at)[0]) < 0 || hex_value((*at)[1]) < 0)
             return -1;
         *at += 2;
-        return hex_digit((*at)[-2]) * 16 + hex_digit((*at)[-1]);
+        return hex_value((*at)[-2]) * 16 + hex_value((*at)[-1]);
     default:
         return -1;
     }
@@ -178,7 +155,7 @@ static bool parse_compare(struct txn_text *txn, const struct words *words)
         return fail(txn, "compare value, version, create, mod or lease of a key");
     if (result == 4)
         return fail(txn, "the operators are = != < >");
-    Etcdserverpb__Compare *compare = keep(txn, sizeof *compare);
+    Etcdserverpb__Compare *compare = arena_alloc(&txn->arena, sizeof *compare);
     etcdserverpb__compare__init(compare);
     compare->target = (Etcdserverpb__Compare__CompareTarget)target;
     compare->result = (Etcdserverpb__Compare__CompareResult)result;
@@ -198,7 +175,7 @@ static bool parse_range(struct txn_text *txn, const struct words *words,
         return true;
     *ret_end = words->word[3];
     if (is_word(words->word[3], "--prefix")) {
-        ret_end->data = keep(txn, ret_key->len + 1);
+        ret_end->data = arena_alloc(&txn->arena, ret_key->len + 1);
         ret_end->len = prefix_end(ret_key->data, ret_key->len, ret_end->data);
     }
     return true;
@@ -207,7 +184,7 @@ static bool parse_range(struct txn_text *txn, const struct words *words,
 static bool parse_put(struct txn_text *txn, const struct words *words,
                       Etcdserverpb__RequestOp *operation)
 {
-    Etcdserverpb__PutRequest *put = keep(txn, sizeof *put);
+    Etcdserverpb__PutRequest *put = arena_alloc(&txn->arena, sizeof *put);
     etcdserverpb__put_request__init(put);
     operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     operation->request_put = put;
@@ -226,14 +203,14 @@ static bool parse_operation(struct txn_text *txn, const struct words *words,
     if (is_word(verb, "put"))
         return parse_put(txn, words, operation);
     if (is_word(verb, "get")) {
-        Etcdserverpb__RangeRequest *range = keep(txn, sizeof *range);
+        Etcdserverpb__RangeRequest *range = arena_alloc(&txn->arena, sizeof *range);
         etcdserverpb__range_request__init(range);
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
         operation->request_range = range;
         return parse_range(txn, words, &range->key, &range->range_end);
     }
     if (is_word(verb, "del")) {
-        Etcdserverpb__DeleteRangeRequest *del = keep(txn, sizeof *del);
+        Etcdserverpb__DeleteRangeRequest *del = arena_alloc(&txn->arena, sizeof *del);
         etcdserverpb__delete_range_request__init(del);
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
         operation->request_delete_range = del;
@@ -254,7 +231,7 @@ static bool parse_line(struct txn_text *txn, const char *at, const char *end)
     bool then = is_word(words.word[0], "then");
     if (!then && !is_word(words.word[0], "else"))
         return fail(txn, "a line begins with if, then or else");
-    Etcdserverpb__RequestOp *operation = keep(txn, sizeof *operation);
+    Etcdserverpb__RequestOp *operation = arena_alloc(&txn->arena, sizeof *operation);
     etcdserverpb__request_op__init(operation);
     if (then)
         txn->request.success[txn->request.n_success++] = operation;
@@ -268,13 +245,13 @@ bool txn_text_parse(struct txn_text *txn, char *text, size_t size)
     const char *at = text;
     const char *end = text + size;
     size_t lines = 1;
-    *txn = (struct txn_text){0};
-    etcdserverpb__txn_request__init(&txn->request);
+    *txn = (struct txn_text){.request = ETCDSERVERPB__TXN_REQUEST__INIT};
+    arena_init(&txn->arena, cli_mem());
     for (size_t i = 0; i < size; i++)
         lines += text[i] == '\n' ? 1 : 0;
-    txn->request.compare = keep(txn, lines * sizeof *txn->request.compare);
-    txn->request.success = keep(txn, lines * sizeof *txn->request.success);
-    txn->request.failure = keep(txn, lines * sizeof *txn->request.failure);
+    txn->request.compare = arena_alloc(&txn->arena, lines * sizeof *txn->request.compare);
+    txn->request.success = arena_alloc(&txn->arena, lines * sizeof *txn->request.success);
+    txn->request.failure = arena_alloc(&txn->arena, lines * sizeof *txn->request.failure);
     while (at < end) {
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         const char *line_end = newline != NULL ? newline : end;
@@ -290,9 +267,5 @@ bool txn_text_parse(struct txn_text *txn, char *text, size_t size)
 
 void txn_text_release(struct txn_text *txn)
 {
-    for (size_t i = 0; i < txn->owned_count; i++)
-        free(txn->owned[i]);
-    free(txn->owned);
-    txn->owned = NULL;
-    txn->owned_count = 0;
+    arena_release(&txn->arena);
 }

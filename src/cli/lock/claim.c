@@ -23,7 +23,8 @@ static uint64_t now_ms(void)
     return uv_hrtime() / MILLISECOND;
 }
 
-void claim_end(struct claim *claim, int code, const char *why)
+/* The first end counts. `why` is printed; NULL: nothing. */
+static void claim_end(struct claim *claim, int code, const char *why)
 {
     child_signal(&claim->child, SIGKILL);
     if (claim->over)
@@ -137,7 +138,7 @@ enum exit_code claim_run(struct session *session, const struct options *options,
     static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
     struct claim claim = {.session = session, .options = options};
     claim.ttl_s = (options_duration_ns(options, "ttl") + (int64_t)SECOND - 1) / (int64_t)SECOND;
-    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+    for (size_t i = 0; i < COUNT_OF(numbers); i++) {
         if (signal(numbers[i], on_signal) == SIG_IGN) /* as under nohup */
             (void)signal(numbers[i], SIG_IGN);
     }

@@ -28,8 +28,6 @@ struct claim {
  * code. The claim is over with SIGINT and its like; while a command runs, they are passed on. */
 enum exit_code claim_run(struct session *session, const struct options *options,
                          void (*work)(struct claim *claim));
-/* The first end counts. `why` is printed; NULL: nothing. */
-void claim_end(struct claim *claim, int code, const char *why);
 /* Waits until a lock or a lease is ours, and keeps its task. False: the claim is over. */
 bool claim_take(struct claim *claim, struct synod_task *task);
 /* Waits for the one reply of a task, and ends that. False: the claim is over. */
@@ -37,5 +35,11 @@ bool claim_await(struct claim *claim, struct synod_task *task);
 /* Runs the command (argv[0] NULL: none, until a signal) for as long as we hold what we took.
  * False: the claim is over, which it is if the command failed. */
 bool claim_hold(struct claim *claim, char *const *argv);
+
+/* show.c: who holds and who waits, as tables or JSON; EXIT_CODE_NOTHING if there is nobody. */
+
+/* The line of a lock or an election; with `name` NULL, all that are in use. */
+enum exit_code show_lock(struct session *session, const char *name, bool election);
+enum exit_code show_barrier(struct session *session, const char *name);
 
 #endif

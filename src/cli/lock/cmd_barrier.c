@@ -1,7 +1,6 @@
 /* synod barrier: with phases by synod.v1; a single barrier is a key, as in etcd's recipe. */
 #include "cli/cli.h"
 #include "cli/lock/claim.h"
-#include "cli/lock/show.h"
 #include "service/service.h"
 
 #include <synod_barrier.pb-c.h>
@@ -49,15 +48,13 @@ static ProtobufCBinaryData name_of(const struct options *options)
 static void print_state(const struct session *session, const struct options *options,
                         uint64_t phase, bool open)
 {
-    struct json json = json_of(stdout);
     if (session->json) {
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_bytes(&json, "name", bytes_pb(name_of(options)));
         if (phase != 0)
             json_u64(&json, "phase", phase);
         json_bool(&json, "open", open);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
         return;
     }
     if (phase != 0)

@@ -1,7 +1,6 @@
 /* synod lock and synod elect. An election is an exclusive lock whose value others read. */
 #include "cli/cli.h"
 #include "cli/lock/claim.h"
-#include "cli/lock/show.h"
 #include "service/service.h"
 
 #include <unistd.h>
@@ -25,17 +24,14 @@ static const struct option line_flags[] = {
 static void print_holder(const struct session *session, struct bytes key, int64_t token,
                          struct bytes value)
 {
-    struct json json = json_of(stdout);
     if (session->json) {
-        json_object_begin(&json, NULL);
+        struct json json = json_begin();
         json_bytes(&json, "key", key);
         json_i64(&json, "token", token);
         json_bytes(&json, "value", value);
-        json_object_end(&json);
-        json_line(&json);
+        json_end(&json);
     } else {
-        print_escaped(stdout, value);
-        putchar('\n');
+        print_line(value);
     }
     fflush(stdout);
 }

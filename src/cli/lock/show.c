@@ -1,6 +1,5 @@
 /* Lines and barriers are keys: they are read with etcd's calls, and judged by the server's rules.
  */
-#include "cli/lock/show.h"
 
 #include "cli/keys/keys.h"
 #include "cli/lock/claim.h"
@@ -36,8 +35,7 @@ static void finish(const struct session *session, struct json *json, struct tabl
 {
     if (session->json) {
         json_array_end(json);
-        json_object_end(json);
-        json_line(json);
+        json_end(json);
     } else if (table->cells_count > 0) {
         table_print(table, stdout);
     }
@@ -56,7 +54,7 @@ static enum exit_code show_all(struct session *session)
     static const struct rpc_method list = {"/synod.v1.Lock/List",
                                            &synod__v1__list_locks_response__descriptor, NULL};
     Synod__V1__ListLocksRequest request = SYNOD__V1__LIST_LOCKS_REQUEST__INIT;
-    struct json json = json_of(stdout);
+    struct json json;
     struct table table;
     enum exit_code code = session_call(session, &list, &request.base);
     const Synod__V1__ListLocksResponse *response = session_response(session);
@@ -64,7 +62,7 @@ static enum exit_code show_all(struct session *session)
         return code;
     table_init(&table, (const char *const[]){"NAME", ">IN LINE", "FIRST", NULL});
     if (session->json) {
-        json_object_begin(&json, NULL);
+        json = json_begin();
         json_bool(&json, "more", response->more);
         json_array_begin(&json, "locks");
     }
@@ -117,7 +115,7 @@ static void add_place(struct table *table, const Mvccpb__KeyValue *kv, const cha
 
 enum exit_code show_lock(struct session *session, const char *name, bool election)
 {
-    struct json json = json_of(stdout);
+    struct json json;
     struct table table;
     bool exclusive = false;
     if (name == NULL)
@@ -129,8 +127,7 @@ enum exit_code show_lock(struct session *session, const char *name, bool electio
     table_init(&table, (const char *const[]){"STATE", "MODE", ">TOKEN", "LEASE", "ASKED (UTC)",
                                              election ? "VALUE" : "WHO", NULL});
     if (session->json) {
-        json_object_begin(&json, NULL);
-        json_header(&json, line->header);
+        json = json_answer(line->header);
         json_array_begin(&json, "line");
     }
     for (size_t i = 0; i < line->n_kvs; i++) {
@@ -166,11 +163,11 @@ enum exit_code show_lock(struct session *session, const char *name, bool electio
 static void print_arrivals(struct session *session, const char *name, uint64_t phase, size_t skip)
 {
     const Etcdserverpb__RangeResponse *arrivals = session_response(session);
-    struct json json = json_of(stdout);
+    struct json json;
     struct table table;
     table_init(&table, (const char *const[]){"PARTY", ">OF", "LEASE", NULL});
     if (session->json) {
-        json_object_begin(&json, NULL);
+        json = json_begin();
         json_bool(&json, "closed", phase == 0);
         json_u64(&json, "phase", phase);
         json_array_begin(&json, "arrived");

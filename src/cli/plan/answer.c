@@ -49,8 +49,9 @@ static void serve_command(const struct plan_world *world, const struct plan_choi
     char lease[32] = "";
     if (reads != PLAN_QUORUM)
         snprintf(lease, sizeof lease, " --read-lease %ums", timings.lease);
-    int size = snprintf(
-        ret_text, TEXT_MAX,
+    struct text text = text_of(ret_text, TEXT_MAX);
+    text_print(
+        &text,
         "synod serve --name %s --engine %s%s --read-mode %s%s%s"
         "--heartbeat-interval %u --election-timeout %u%s"
         "--listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://%s:2379%s"
@@ -59,8 +60,8 @@ static void serve_command(const struct plan_world *world, const struct plan_choi
         name, layout->engine->name, leads ? " --initial-rank 2" : "", plan_read_mode(reads), lease,
         wrap, timings.heartbeat, timings.election, wrap, name, wrap, name, wrap);
     for (uint32_t i = 0; i < layout->count; i++)
-        size += snprintf(ret_text + size, TEXT_MAX - (size_t)size, "%c%s=http://%s:2380",
-                         i == 0 ? ' ' : ',', plan_member_names[i], plan_member_names[i]);
+        text_print(&text, "%c%s=http://%s:2380", i == 0 ? ' ' : ',', plan_member_names[i],
+                   plan_member_names[i]);
 }
 
 /* What is changed once the cluster runs; returns how many commands that takes. */
@@ -88,31 +89,28 @@ static void label(const struct plan_world *world, const struct plan_layout *layo
                   char ret_text[TEXT_MAX])
 {
     struct text text = text_of(ret_text, TEXT_MAX);
-    for (uint32_t i = 0; i < layout->count; i++) {
-        text_add(&text, site_of(world, layout, i));
-        text_add(&text, i == layout->leader ? "* " : " ");
-    }
+    for (uint32_t i = 0; i < layout->count; i++)
+        text_print(&text, "%s%s ", site_of(world, layout, i), i == layout->leader ? "*" : "");
 }
 
 /* One kind of request at each site with clients, and the mean; without times, the sites' names. */
 static void cells(const struct plan_world *world, const struct plan_times *times, int kind,
                   char ret_text[TEXT_MAX])
 {
-    int size = 0;
+    struct text text = text_of(ret_text, TEXT_MAX);
     for (uint32_t site = 0; site < world->count + (kind != STALE); site++) {
         bool mean = site == world->count;
         const char *name = mean ? "mean" : world->sites[site].name;
         int width = strlen(name) > 4 ? (int)strlen(name) : 4;
-        size_t left = TEXT_MAX - (size_t)size;
         if (!mean && world->sites[site].clients == 0)
             continue;
         if (times == NULL) {
-            size += snprintf(ret_text + size, left, " %*s", width, name);
+            text_print(&text, " %*s", width, name);
             continue;
         }
         const struct plan_waits *of = mean ? &times->mean : &times->of[site];
         const double waits[KINDS] = {of->write, of->read, of->stale};
-        size += snprintf(ret_text + size, left, " %*.0f", width, waits[kind]);
+        text_print(&text, " %*.0f", width, waits[kind]);
     }
 }
 
@@ -173,7 +171,6 @@ static void print_limits(const struct plan_world *world, const struct plan_choic
 {
     const struct plan_layout *layout = &choice->layout;
     int spare = may_go(world, layout);
-    char count[32];
     printf("\nA may stop when %d member%s down", spare + 1, spare == 0 ? " is" : "s are");
     for (uint32_t site = 0; site < world->count; site++)
         if (!plan_survives_site(layout, site))
@@ -185,8 +182,8 @@ static void print_limits(const struct plan_world *world, const struct plan_choic
                "silent",
                plan_failover(world, layout, false) / 1000,
                plan_failover(world, layout, true) / 1000);
-    format_count((uint64_t)choice->times.writes_max, count, sizeof count);
-    printf(".\nIt takes about %s writes a second; the limit is %s.\n", count, choice->times.limit);
+    printf(".\nIt takes about %s writes a second; the limit is %s.\n",
+           format_count((uint64_t)choice->times.writes_max).text, choice->times.limit);
     printf("The first request of a connection takes two stale reads longer.\n");
     if (layout->reads != PLAN_QUORUM)
         printf(
@@ -293,8 +290,7 @@ static void json_choice(struct json *json, const struct plan_world *world,
 
 void answer_print_json(const struct question *q, const struct plan_choices *choices)
 {
-    struct json json = json_of(stdout);
-    json_object_begin(&json, NULL);
+    struct json json = json_begin();
     json_array_begin(&json, "plans");
     for (uint32_t i = 0; i < choices->count; i++) {
         json_object_begin(&json, NULL);
@@ -303,6 +299,5 @@ void answer_print_json(const struct question *q, const struct plan_choices *choi
         json_object_end(&json);
     }
     json_array_end(&json);
-    json_object_end(&json);
-    json_line(&json);
+    json_end(&json);
 }

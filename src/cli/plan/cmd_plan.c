@@ -60,11 +60,9 @@ static enum exit_code read_argument(struct question *q, const struct options *op
             options, "there is no file \"%s\"; a line goes in quotes: \"members vir ams tok\"",
             argument);
     if (!file)
-        data = (uint8_t *)strdup(argument);
+        data = allocated(strdup(argument));
     else if (!read_all(argument, spec.command, &data, &size))
         return EXIT_CODE_USAGE;
-    if (data == NULL)
-        panic("out of memory");
     bool good = strlen((char *)data) == size;
     if (!good)
         snprintf(q->error, sizeof q->error, "%s is not text in UTF-8", argument);
@@ -129,10 +127,13 @@ static const char *obstacle(const struct question *q, const struct plan_choices 
            "four to lose a member as well";
 }
 
-static enum exit_code run(struct question *q, struct options *options)
+static enum exit_code run(struct options *options)
 {
+    struct question question;
+    struct question *q = &question;
     struct plan_choices choices;
     enum exit_code code = EXIT_CODE_OK;
+    question_init(q);
     for (int i = 0; i < options->arguments_count && code == EXIT_CODE_OK; i++)
         code = read_argument(q, options, options->arguments[i]);
     if (code == EXIT_CODE_OK && q->endpoint[0] != '\0')
@@ -153,11 +154,4 @@ static enum exit_code run(struct question *q, struct options *options)
     return EXIT_CODE_FAILED;
 }
 
-static enum exit_code run_plan(struct options *options)
-{
-    struct question question;
-    question_init(&question);
-    return run(&question, options);
-}
-
-const struct subcommand cmd_plan = {&spec, .run = run_plan};
+const struct subcommand cmd_plan = {&spec, .run = run};

@@ -16,7 +16,7 @@
 const char *const plan_member_names[PLAN_MEMBERS_MAX] = {"m1", "m2", "m3", "m4", "m5",
                                                          "m6", "m7", "m8", "m9"};
 
-__attribute__((format(printf, 2, 3))) static bool wrong(struct question *q, const char *format, ...)
+PRINTF_LIKE(2) static bool wrong(struct question *q, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -106,10 +106,8 @@ static bool choices(char **words, const char *(*choice)(size_t i), uint32_t *ret
 
 static bool join(char **words, const char *between, struct text text)
 {
-    for (; *words != NULL; words++) {
-        text_add(&text, text.size > 0 ? between : "");
-        text_add(&text, *words);
-    }
+    for (; *words != NULL; words++)
+        text_print(&text, "%s%s", text.size > 0 ? between : "", *words);
     return text.size > 0;
 }
 
@@ -279,7 +277,7 @@ bool question_read(struct question *q, const char *line)
         return wrong(q, "a line has %d characters at most", QUESTION_LINE_MAX - 1);
     while ((words[count] = strtok_r(count == 0 ? copy : NULL, " ,\t\r", &rest)) != NULL)
         count++;
-    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(lines); i++) {
         if (!is(words[0], lines[i].name))
             continue;
         (void)wrong(q, "\"%s\": write it like this: %s %s", line, lines[i].name, lines[i].example);

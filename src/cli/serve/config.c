@@ -73,8 +73,7 @@ static bool value_of(struct reading *r, const yaml_node_t *node, struct text *va
         const char *part = scalar_of(yaml_document_get_node(&r->document, *at));
         if (part == NULL)
             return false;
-        text_add(value, value->size > 0 ? "," : "");
-        text_add(value, part);
+        text_print(value, "%s%s", value->size > 0 ? "," : "", part);
     }
     return true;
 }
@@ -82,7 +81,7 @@ static bool value_of(struct reading *r, const yaml_node_t *node, struct text *va
 static const char *boolean_of(const char *text)
 {
     static const char *const words[] = {"no", "yes", "off", "on", "n", "y"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+    for (size_t i = 0; i < COUNT_OF(words); i++)
         if (strcasecmp(text, words[i]) == 0)
             return i % 2 == 1 ? "true" : "false";
     return text;

@@ -3,34 +3,29 @@
  * reported as without effect. */
 #include "cli/serve/serve.h"
 #include "consensus/engine.h"
+#include "plan/plan.h"
 
 #include "front/zookeeper/front.h"
 
 #define TIMEOUT_NS_MIN (100 * MILLISECOND)
 #define TIMEOUT_NS_MAX (INT32_MAX * MILLISECOND)
 
-static const char *read_mode_choice(size_t i)
-{
-    static const char *const modes[] = {"quorum", "lease", "local"};
-    return i < COUNT_OF(modes) ? modes[i] : NULL;
-}
-
 static const char *reads_choice(size_t i)
 {
     static const char *const modes[] = {"local", "linearizable"};
-    return i < sizeof modes / sizeof modes[0] ? modes[i] : NULL;
+    return i < COUNT_OF(modes) ? modes[i] : NULL;
 }
 
 static const char *audit_choice(size_t i)
 {
     static const char *const modes[] = {"none", "admin", "all"};
-    return i < sizeof modes / sizeof modes[0] ? modes[i] : NULL;
+    return i < COUNT_OF(modes) ? modes[i] : NULL;
 }
 
 static const char *cluster_state_choice(size_t i)
 {
     static const char *const states[] = {"new", "existing"};
-    return i < sizeof states / sizeof states[0] ? states[i] : NULL;
+    return i < COUNT_OF(states) ? states[i] : NULL;
 }
 
 const struct option serve_flags[] = {
@@ -142,7 +137,7 @@ const struct option serve_flags[] = {
     {"election-timeout", OPTION_NUMBER, .preset = "1000", .minimum = 5, .maximum = INT32_MAX,
      .hint = "MS",
      .help = "milliseconds of silence after which a leader is replaced; at least 5 heartbeats"},
-    {"read-mode", OPTION_STRING, .preset = "quorum", .hint = "MODE", .choice = read_mode_choice,
+    {"read-mode", OPTION_STRING, .preset = "quorum", .hint = "MODE", .choice = plan_read_mode,
      .help = "how this member makes sure that reads are not stale: quorum, the leader asks one for "
              "all reads of a moment; lease, it asks for --read-lease in advance, during which "
              "nobody else can lead; or local, the same, and as a follower this member reads by a "

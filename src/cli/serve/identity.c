@@ -119,12 +119,10 @@ static bool check_advertised(const struct options *options, const struct identit
             found |= strcmp(self->peer_urls[u], urls[i]) == 0;
         equal = found;
     }
-    if (!equal)
-        return text_fail(error,
-                         "--initial-cluster has other URLs for %s than "
-                         "--initial-advertise-peer-urls: make them the same",
-                         self->name);
-    return true;
+    return equal || text_fail(error,
+                              "--initial-cluster has other URLs for %s than "
+                              "--initial-advertise-peer-urls: make them the same",
+                              self->name);
 }
 
 bool bootstrap_identity(const struct options *options, uint64_t disk, struct identity *ret_identity,

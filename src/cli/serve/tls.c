@@ -45,12 +45,6 @@ static const struct flags peer_flags = {.whom = "peer",
                                         .hosts = "peer-cert-allowed-hostname",
                                         .automatic = "peer-auto-tls"};
 
-static const char *file_of(const struct options *options, const char *flag)
-{
-    const char *file = options_string(options, flag);
-    return file[0] != '\0' ? file : NULL;
-}
-
 /* --- The log ----------------------------------------------------------------------------------*/
 
 static void on_renewed(void *owner, const char *certificate, const char *problem)
@@ -188,10 +182,10 @@ static bool read_flags(struct server *s, const struct flags *flags, struct tls_s
     const struct options *options = s->options;
     *ret_config = (struct net_tls_config){
         .accepts = true,
-        .certificate = file_of(options, flags->certificate),
-        .key = file_of(options, flags->key),
-        .trusted = file_of(options, flags->trusted),
-        .revoked = file_of(options, flags->revoked),
+        .certificate = options_file(options, flags->certificate),
+        .key = options_file(options, flags->key),
+        .trusted = options_file(options, flags->trusted),
+        .revoked = options_file(options, flags->revoked),
         .version_min = options_string(options, "tls-min-version"),
         .version_max = options_string(options, "tls-max-version"),
         .owner = s,
@@ -222,12 +216,12 @@ static bool read_flags(struct server *s, const struct flags *flags, struct tls_s
 static bool open_members(struct server *s, const struct net_tls_config *accept)
 {
     struct net_tls_config connect = *accept;
-    const char *certificate = file_of(s->options, "peer-client-cert-file");
+    const char *certificate = options_file(s->options, "peer-client-cert-file");
     connect.accepts = false;
     connect.on_renewed = NULL; /* of the same files the other one tells */
     if (certificate != NULL) {
         connect.certificate = certificate;
-        connect.key = file_of(s->options, "peer-client-key-file");
+        connect.key = options_file(s->options, "peer-client-key-file");
         connect.on_renewed = on_renewed;
     }
     if (connect.key == NULL)

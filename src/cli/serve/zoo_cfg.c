@@ -284,7 +284,7 @@ static void refuse_guards(struct zoo_cfg *z)
         {"group.", "remove groups and weights, and see synod quorum --help"},
     };
     for (const struct setting *at = z->settings; at < z->settings + z->count; at++) {
-        for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        for (size_t i = 0; i < COUNT_OF(refused); i++) {
             if (bytes_begin(bytes_text(at->key), bytes_text(refused[i][0])) &&
                 strcasecmp(at->value, "false") != 0 && strcasecmp(at->value, "no") != 0)
                 fail(z, at->key, refused[i][1]);
@@ -355,7 +355,7 @@ static void take_clients(struct zoo_cfg *z)
     set(z, "zookeeper-max-session-timeout", made(z, "%" PRId64 "ms", most < 0 ? 20 * tick : most));
     set(z, "zookeeper-max-packet-bytes",
         made(z, "%" PRId64, get_number(z, "jute.maxbuffer", "0xfffff")));
-    for (size_t i = 0; i < sizeof same / sizeof *same; i++)
+    for (size_t i = 0; i < COUNT_OF(same); i++)
         set(z, same[i][1], get(z, same[i][0], same[i][2]));
     for (char *rest = made(z, "%s", get(z, "4lw.commands.whitelist", "")); rest != NULL;)
         words = joined(z, words, strsep(&rest, ", \t"));

@@ -69,6 +69,19 @@ void cli_host_turn_transport(struct cli_host *host)
     grpc_client_turn(host->grpc, timeout);
 }
 
+static void on_signal(uv_signal_t *handle, int number)
+{
+    (void)number;
+    *(bool *)handle->data = true;
+}
+
+void cli_host_catch(struct cli_host *host, uv_signal_t *handle, int number, bool *caught)
+{
+    uv_signal_init(&host->loop, handle);
+    handle->data = caught;
+    uv_signal_start(handle, on_signal, number);
+}
+
 /* `spared`: a host whose own handles stay; or NULL. */
 static void close_handle(uv_handle_t *handle, void *spared)
 {

@@ -25,6 +25,8 @@ struct cli_host {
 void cli_host_init(struct cli_host *host, struct synod *client);
 /* Closes the client, and all that is open on the loop. */
 void cli_host_release(struct cli_host *host);
+/* Sets `*caught` when the signal comes, until the handle is closed. */
+void cli_host_catch(struct cli_host *host, uv_signal_t *handle, int number, bool *caught);
 /* Closes a command's own timers and signals, before their memory goes. */
 void cli_host_close_handles(struct cli_host *host);
 /* As one turn of the loop, for who has only connections of his own and counts system calls: it

@@ -2,7 +2,6 @@
 #include "cli/cli.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -55,15 +54,12 @@ enum exit_code login_read(const struct options *options, struct login *ret_login
     if (user[0] == '\0')
         return EXIT_CODE_OK;
     bool fits = login_split(user, ret_login) && strlen(password) < sizeof ret_login->password;
-    if (!fits || ret_login->name[0] == '\0') {
-        (void)options_complain(options->spec, "--user takes NAME or NAME:PASSWORD");
-        return EXIT_CODE_USAGE;
-    }
+    if (!fits || ret_login->name[0] == '\0')
+        return usage_error(options, "--user takes NAME or NAME:PASSWORD");
     if (ret_login->password[0] == '\0')
         snprintf(ret_login->password, sizeof ret_login->password, "%s", password);
     snprintf(question, sizeof question, "Password of %s", ret_login->name);
     if (ret_login->password[0] != '\0' || password_read(question, ret_login->password))
         return EXIT_CODE_OK;
-    (void)options_complain(options->spec, "no password for %s: use --password", ret_login->name);
-    return EXIT_CODE_USAGE;
+    return usage_error(options, "no password for %s: use --password", ret_login->name);
 }

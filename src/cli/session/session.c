@@ -122,12 +122,6 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
     return false;
 }
 
-const char *session_file(const struct options *options, const char *flag)
-{
-    const char *file = options_string(options, flag);
-    return file[0] != '\0' ? file : NULL;
-}
-
 /* NULL after a message. */
 static struct synod *client_of(const struct session *session, const struct options *options)
 {
@@ -137,15 +131,15 @@ static struct synod *client_of(const struct session *session, const struct optio
     struct synod_error error;
     buffer_init(&list, cli_mem(), SIZE_MAX / 2);
     for (size_t i = 0; i < count; i++) {
-        buffer_append(&list, bytes_text(texts[i]));
+        buffer_text(&list, texts[i]);
         buffer_u8(&list, ',');
     }
     buffer_u8(&list, '\0');
     struct synod_config config = {
         .endpoints = (const char *)list.data,
-        .cacert = session_file(options, "cacert"),
-        .cert = session_file(options, "cert"),
-        .key = session_file(options, "key"),
+        .cacert = options_file(options, "cacert"),
+        .cert = options_file(options, "cert"),
+        .key = options_file(options, "key"),
         .insecure = options_bool(options, "insecure-skip-tls-verify"),
         .user = session->login.name,
         .password = session->login.password,
@@ -165,7 +159,7 @@ enum exit_code session_open(struct session *session, const struct options *optio
     session->command = options->spec->command;
     session->json = options_bool(options, "json");
     session->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / 1000000;
-    if ((session_file(options, "cert") == NULL) != (session_file(options, "key") == NULL))
+    if ((options_file(options, "cert") == NULL) != (options_file(options, "key") == NULL))
         return usage_error(options, "--cert and --key belong together");
     enum exit_code code = login_read(options, &session->login);
     if (code != EXIT_CODE_OK)
@@ -188,15 +182,9 @@ void session_release(struct session *session)
 
 enum exit_code session_exit_code(const struct grpc_status *status)
 {
-    switch (status->code) {
-    case GRPC_OK:
-        return EXIT_CODE_OK;
-    case GRPC_UNAVAILABLE:
-    case GRPC_DEADLINE_EXCEEDED:
+    if (status->code == GRPC_UNAVAILABLE || status->code == GRPC_DEADLINE_EXCEEDED)
         return EXIT_CODE_UNREACHABLE;
-    default:
-        return EXIT_CODE_FAILED;
-    }
+    return status->code == GRPC_OK ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
 void session_print_error(const struct session *session, const struct grpc_status *status)
@@ -248,12 +236,6 @@ enum exit_code session_report(struct session *session, const struct synod_reply 
     return code;
 }
 
-static void on_signal(uv_signal_t *handle, int number)
-{
-    (void)number;
-    *(bool *)handle->data = true;
-}
-
 enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
                               bool (*on_reply)(void *owner, const struct synod_reply *reply),
                               void *owner)
@@ -262,11 +244,8 @@ enum exit_code session_follow(struct session *session, struct synod_task *task, 
     struct synod_error outage;
     enum exit_code code = EXIT_CODE_OK;
     bool interrupted = false;
-    for (size_t i = 0; i < 2; i++) {
-        uv_signal_init(&session->client.loop, &signals[i]);
-        signals[i].data = &interrupted;
-        uv_signal_start(&signals[i], on_signal, i == 0 ? SIGINT : SIGTERM);
-    }
+    cli_host_catch(&session->client, &signals[0], SIGINT, &interrupted);
+    cli_host_catch(&session->client, &signals[1], SIGTERM, &interrupted);
     for (unsigned turn = 1; !interrupted && code == EXIT_CODE_OK; turn++) {
         const struct synod_reply *reply = synod_wait(task, 0);
         code = session_report(session, reply);
@@ -368,4 +347,46 @@ void session_explain(const struct session *session, const struct rpc_method *met
             method->find_out);
     else if (code == EXIT_CODE_UNREACHABLE)
         fprintf(stderr, "So nothing was %s.\n", method->find_out == NULL ? "read" : "written");
+}
+
+/* --- Answers as JSON -------------------------------------------------------------------------- */
+
+struct json json_answer(const Etcdserverpb__ResponseHeader *header)
+{
+    struct json json = json_begin();
+    if (header == NULL)
+        return json;
+    json_object_begin(&json, "header");
+    json_id(&json, "cluster_id", header->cluster_id);
+    json_id(&json, "member_id", header->member_id);
+    json_i64(&json, "revision", header->revision);
+    json_u64(&json, "term", header->raft_term);
+    json_object_end(&json);
+    return json;
+}
+
+void json_key_value(struct json *json, const char *key, const Mvccpb__KeyValue *pair,
+                    bool with_value)
+{
+    if (pair == NULL)
+        return;
+    json_object_begin(json, key);
+    json_bytes(json, "key", bytes_pb(pair->key));
+    if (with_value)
+        json_bytes(json, "value", bytes_pb(pair->value));
+    json_i64(json, "create_revision", pair->create_revision);
+    json_i64(json, "mod_revision", pair->mod_revision);
+    json_i64(json, "version", pair->version);
+    if (pair->lease != 0)
+        json_id(json, "lease", (uint64_t)pair->lease);
+    json_object_end(json);
+}
+
+void json_key_values(struct json *json, const char *key, Mvccpb__KeyValue *const *pairs,
+                     size_t count, bool with_values)
+{
+    json_array_begin(json, key);
+    for (size_t i = 0; i < count; i++)
+        json_key_value(json, NULL, pairs[i], with_values);
+    json_array_end(json);
 }

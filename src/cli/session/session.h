@@ -117,9 +117,6 @@ void *session_take_response(struct session *session);
 enum exit_code session_exit_code(const struct grpc_status *status);
 void session_print_error(const struct session *session, const struct grpc_status *status);
 
-/* The file that a flag names, or NULL. */
-const char *session_file(const struct options *options, const char *flag);
-
 static inline struct bytes bytes_synod(struct synod_bytes bytes)
 {
     return bytes_of(bytes.data, bytes.size);
@@ -137,9 +134,11 @@ static inline ProtobufCBinaryData pb_text(const char *text)
 }
 
 /* The parts that many answers share. NULL messages are left out. */
-void json_header(struct json *json, const Etcdserverpb__ResponseHeader *header);
+struct json json_answer(const Etcdserverpb__ResponseHeader *header); /* json_begin, and this */
 void json_key_value(struct json *json, const char *key, const Mvccpb__KeyValue *pair,
                     bool with_value);
+void json_key_values(struct json *json, const char *key, Mvccpb__KeyValue *const *pairs,
+                     size_t count, bool with_values);
 
 static inline struct bytes bytes_pb(ProtobufCBinaryData data)
 {

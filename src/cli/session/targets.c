@@ -15,9 +15,7 @@ struct target *targets_call(struct session *session, const struct rpc_method *me
                             const ProtobufCMessage *request, uint64_t timeout_ms,
                             const struct grpc_endpoint *endpoints, size_t count)
 {
-    struct target *targets = calloc(count + 1, sizeof *targets);
-    if (targets == NULL)
-        panic("out of memory");
+    struct target *targets = allocated(calloc(count + 1, sizeof *targets));
     for (size_t i = 0; i < count; i++) {
         struct target *target = &targets[i];
         target->endpoint = &endpoints[i];

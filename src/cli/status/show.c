@@ -198,9 +198,7 @@ void survey_print_live(struct survey *survey, struct live *live, const char *foo
 {
     char *text = NULL;
     size_t size;
-    FILE *out = open_memstream(&text, &size);
-    if (out == NULL)
-        panic("out of memory");
+    FILE *out = allocated(open_memstream(&text, &size));
     fputc('\n', out);
     survey_print(survey, out);
     fputs(terminal_stdout() ? footer : "", out);

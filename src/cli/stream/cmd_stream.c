@@ -308,7 +308,7 @@ static enum exit_code run_verb(struct session *session, const struct options *op
 
 static enum exit_code run(struct session *session, const struct options *options)
 {
-    for (const struct verb *verb = verbs; verb < verbs + sizeof verbs / sizeof *verbs; verb++) {
+    for (const struct verb *verb = verbs; verb < verbs + COUNT_OF(verbs); verb++) {
         if (strcmp(verb->name, options->arguments[0]) == 0 &&
             (verb->only == NULL || verb->only == options->spec))
             return run_verb(session, options, verb);

@@ -40,9 +40,7 @@ static void format_ms(int64_t ms, char *ret_text, size_t capacity)
 
 static void count_cell(struct table *table, bool known, uint64_t count)
 {
-    char text[32];
-    format_count(count, text, sizeof text);
-    table_cell(table, "%s", known ? text : "-");
+    table_cell(table, "%s", known ? format_count(count).text : "-");
 }
 
 static void course_cell(struct table *table, const struct trend *trend)
@@ -54,7 +52,7 @@ static void course_cell(struct table *table, const struct trend *trend)
     struct text text = text_of(room, sizeof room);
     uint64_t top = 1;
     for (size_t i = 0; i < COURSE; i++)
-        top = trend->waiting[i] > top ? trend->waiting[i] : top;
+        top = max_u64(top, trend->waiting[i]);
     for (size_t i = trend->count > COURSE ? trend->count - COURSE : 0; i < trend->count; i++)
         text_add(
             &text,
@@ -255,7 +253,8 @@ enum exit_code stream_show(struct session *session, const struct options *option
     arena_init(&v.arena, cli_mem());
     enum exit_code code = show_once(&v);
     for (bool again = v.live && code != EXIT_CODE_UNREACHABLE; again && code != EXIT_CODE_FAILED;) {
-        stream_pause(session, REFRESH_MS);
+        for (uint64_t end = uv_hrtime() + REFRESH_MS * MILLISECOND; uv_hrtime() < end;)
+            uv_run(&session->client.loop, UV_RUN_ONCE);
         code = show_once(&v);
     }
     arena_release(&v.arena);

@@ -16,8 +16,6 @@ int64_t stream_flag_ms(const struct options *options, const char *flag);
  * group is EXIT_CODE_NOTHING. */
 enum exit_code stream_call(struct session *session, const struct rpc_method *method,
                            const ProtobufCMessage *request);
-/* Turns the loop for so long. */
-void stream_pause(struct session *session, uint64_t ms);
 /* --group; or the stream's only group, or else "workers". Valid until the next use. */
 enum exit_code stream_choose_group(struct session *session, const struct options *options,
                                    const char **ret_group);

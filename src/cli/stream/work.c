@@ -33,7 +33,6 @@ struct worker {
     struct session *session;
     const struct options *options;
     const char *group;
-    char **command;
     struct slot *slots;
     size_t slots_count;
     bool drained;
@@ -111,13 +110,12 @@ static void job_start(struct worker *w, struct slot *slot, const struct synod_re
     const char *variables[] = {"SYNOD_JOB", slot->id, "SYNOD_DELIVERY", delivery, "SYNOD_TOKEN",
                                token,       NULL};
     if (job->entries->fields_count != 1) {
-        struct json json = json_of(open_memstream(&object, &body.size));
-        ensure(json.out != NULL);
+        struct json json = json_of(allocated(open_memstream(&object, &body.size)));
         json_fields(&json, NULL, job->entries);
         fclose(json.out);
         body.data = (const uint8_t *)object;
     }
-    if (!child_start(&slot->child, w->command, variables, &body, job_limit_ms(slot)))
+    if (!child_start(&slot->child, w->options->arguments + 2, variables, &body, job_limit_ms(slot)))
         w->code = EXIT_CODE_FAILED; /* or it would use up the deliveries of every job */
     slot->phase = PHASE_RUNNING;
     free(object);
@@ -197,12 +195,6 @@ static void on_guard(uv_timer_t *timer)
     }
 }
 
-static void on_child(uv_signal_t *handle, int number)
-{
-    (void)handle; /* the loop has turned, which is all that is needed */
-    (void)number;
-}
-
 static bool queue_empty(struct worker *w)
 {
     Synod__V1__DescribeRequest request = SYNOD__V1__DESCRIBE_REQUEST__INIT;
@@ -221,11 +213,11 @@ static void worker_run(struct worker *w)
     uv_loop_t *loop = &w->session->client.loop;
     uv_timer_t guard = {.data = w};
     uv_signal_t child;
+    bool ended; /* unread: that the loop turns is all that is needed */
     uint64_t look_ms = 0;
     uv_timer_init(loop, &guard);
     uv_timer_start(&guard, on_guard, GRPC_TICK_MS, GRPC_TICK_MS);
-    uv_signal_init(loop, &child);
-    uv_signal_start(&child, on_child, SIGCHLD);
+    cli_host_catch(&w->session->client, &child, SIGCHLD, &ended);
     for (bool busy = true; busy; uv_run(loop, UV_RUN_ONCE)) {
         bool idle = true;
         busy = false;
@@ -248,18 +240,13 @@ enum exit_code stream_work(struct session *session, const struct options *option
     struct worker w = {.session = session,
                        .options = options,
                        .slots_count = (size_t)options_number(options, "jobs")};
-    size_t words = (size_t)options->arguments_count - 2;
     w.code = stream_choose_group(session, options, &w.group);
     if (w.code == EXIT_CODE_OK)
         w.code = stream_configure(session, options, w.group);
     if (w.code != EXIT_CODE_OK)
         return w.code;
-    w.command = calloc(words + 1, sizeof *w.command);
-    w.slots = calloc(w.slots_count, sizeof *w.slots);
-    ensure(w.command != NULL && w.slots != NULL);
-    memcpy(w.command, options->arguments + 2, words * sizeof *w.command);
+    w.slots = allocated(calloc(w.slots_count, sizeof *w.slots));
     worker_run(&w);
     free(w.slots);
-    free(w.command);
     return w.code;
 }

@@ -39,19 +39,12 @@ static void only_well_formed_utf8_counts_as_text(void **state)
 static void numbers_are_written_for_people(void **state)
 {
     (void)state;
-    char text[32];
-    format_count(1234567, text, sizeof text);
-    assert_string_equal(text, "1,234,567");
-    format_count(999, text, sizeof text);
-    assert_string_equal(text, "999");
-    format_size(1536, text, sizeof text);
-    assert_string_equal(text, "1.5 KiB");
-    format_ns(850, text, sizeof text);
-    assert_string_equal(text, "850 ns");
-    format_ns(1250000, text, sizeof text);
-    assert_string_equal(text, "1.25 ms");
-    format_ns(999600, text, sizeof text);
-    assert_string_equal(text, "1.00 ms");
+    assert_string_equal(format_count(1234567).text, "1,234,567");
+    assert_string_equal(format_count(999).text, "999");
+    assert_string_equal(format_size(1536).text, "1.5 KiB");
+    assert_string_equal(format_ns(850).text, "850 ns");
+    assert_string_equal(format_ns(1250000).text, "1.25 ms");
+    assert_string_equal(format_ns(999600).text, "1.00 ms");
 }
 
 static void a_table_is_aligned_by_characters(void **state)
