@@ -195,7 +195,7 @@ static void token_reply(struct call *call)
     if (!login_issue(front, &who, &text))
         call_fail_text(call, GRPC_UNKNOWN, "auth: token signing attempted with verify-only key");
     Etcdserverpb__AuthenticateResponse reply = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
-    reply.token = message_text(&front->arena, buffer_bytes(&text));
+    reply.token = arena_string(&front->arena, buffer_bytes(&text));
     reply_now(call, &reply.base);
     buffer_release(&text);
 }
@@ -270,7 +270,7 @@ static void reply_names(struct call *call, const void *things, uint32_t count, s
     reply.roles = arena_alloc(&call->front->arena, count * sizeof *reply.roles);
     for (uint32_t i = 0; i < count; i++) {
         const struct bytes *name = (const void *)((const uint8_t *)things + i * size);
-        reply.roles[i] = message_text(&call->front->arena, *name);
+        reply.roles[i] = arena_string(&call->front->arena, *name);
     }
     reply_now(call, &reply.base);
 }

@@ -27,7 +27,7 @@ static Etcdserverpb__Member *member_message(struct front *front,
     struct arena *arena = &front->arena;
     Etcdserverpb__Member *message = message_new(arena, &etcdserverpb__member__descriptor);
     message->id = member->id;
-    message->name = message_text(arena, member->name);
+    message->name = arena_string(arena, member->name);
     message->n_peerurls = member->peer_urls_count;
     message->peerurls = message_texts(arena, member->peer_urls, member->peer_urls_count);
     message->n_clienturls = member->client_urls_count;
@@ -175,11 +175,8 @@ static void change_members(struct call *call, const struct member_change *change
     struct membership *state = call_state(call, sizeof *state);
     char room[400];
     struct text fields = text_of(room, sizeof room);
-    if (change->id != 0) {
-        text_add(&fields, ",\"member\":\"");
-        text_hex(&fields, change->id);
-        text_add(&fields, "\"");
-    }
+    if (change->id != 0)
+        text_print(&fields, ",\"member\":\"%" PRIx64 "\"", change->id);
     if (change->peer_urls_count > 0) {
         text_add(&fields, ",\"url\":");
         text_json(&fields, change->peer_urls[0]);

@@ -46,8 +46,6 @@ static enum status fields_read(struct bytes message, const struct field *fields,
     return r.failed ? STATUS_INVALID : STATUS_OK;
 }
 
-#define COUNT(fields) (sizeof(fields) / sizeof(fields)[0])
-
 /* --- Requests ---------------------------------------------------------------------------------*/
 
 enum status convert_range(struct bytes message, struct range_query *ret_query)
@@ -68,7 +66,7 @@ enum status convert_range(struct bytes message, struct range_query *ret_query)
         [13] = {KIND_I64, offsetof(struct range_query, max_create_revision)},
     };
     *ret_query = (struct range_query){.limit = 0};
-    return fields_read(message, fields, COUNT(fields), ret_query);
+    return fields_read(message, fields, COUNT_OF(fields), ret_query);
 }
 
 enum status convert_put(struct bytes message, struct command *ret_command)
@@ -82,7 +80,7 @@ enum status convert_put(struct bytes message, struct command *ret_command)
         [6] = {KIND_BOOL, offsetof(struct put, ignore_lease)},
     };
     *ret_command = (struct command){.kind = COMMAND_PUT};
-    return fields_read(message, fields, COUNT(fields), &ret_command->put);
+    return fields_read(message, fields, COUNT_OF(fields), &ret_command->put);
 }
 
 enum status convert_delete(struct bytes message, struct command *ret_command)
@@ -93,7 +91,7 @@ enum status convert_delete(struct bytes message, struct command *ret_command)
         [3] = {KIND_BOOL, offsetof(struct command, delete.want_previous)},
     };
     *ret_command = (struct command){.kind = COMMAND_DELETE};
-    return fields_read(message, fields, COUNT(fields), ret_command);
+    return fields_read(message, fields, COUNT_OF(fields), ret_command);
 }
 
 /* --- What is kept ------------------------------------------------------------------------------*/
@@ -109,7 +107,7 @@ enum status convert_kv(struct bytes message, struct kv *ret_kv)
         [6] = {KIND_I64, offsetof(struct kv, lease)},
     };
     *ret_kv = (struct kv){.lease = 0};
-    return fields_read(message, fields, COUNT(fields), ret_kv);
+    return fields_read(message, fields, COUNT_OF(fields), ret_kv);
 }
 
 enum status convert_lease(struct bytes message, struct lease_info *ret_lease)
@@ -119,7 +117,7 @@ enum status convert_lease(struct bytes message, struct lease_info *ret_lease)
         [2] = {KIND_I64, offsetof(struct lease_info, ttl)},
     };
     *ret_lease = (struct lease_info){.id = 0};
-    return fields_read(message, fields, COUNT(fields), ret_lease);
+    return fields_read(message, fields, COUNT_OF(fields), ret_lease);
 }
 
 /* --- Transactions -----------------------------------------------------------------------------*/
@@ -164,7 +162,7 @@ static enum status compare_read(struct bytes message, struct compare *ret)
         [64] = {KIND_BYTES, offsetof(struct seen, compare.range.end)},
     };
     struct seen seen = {.numbers = {0}};
-    enum status status = fields_read(message, fields, COUNT(fields), &seen);
+    enum status status = fields_read(message, fields, COUNT_OF(fields), &seen);
     *ret = seen.compare;
     if (ret->target <= COMPARE_LEASE)
         ret->number = seen.numbers[ret->target];

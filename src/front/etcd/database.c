@@ -38,8 +38,7 @@ enum status database_open(struct bytes bytes, bool unchecked, struct text *error
 
 static enum status damaged(struct text *error, const char *bucket)
 {
-    text_add(error, "is damaged in its bucket ");
-    text_add(error, bucket);
+    text_print(error, "is damaged in its bucket %s", bucket);
     return STATUS_CORRUPT;
 }
 
@@ -55,7 +54,7 @@ enum status database_status(const struct database *database, struct text *error,
     struct bytes value;
     *ret_status = (struct database_status){.size = database->file.pages * database->file.page_size};
     while (bolt_next_bucket(&buckets, &name, &pairs)) {
-        bool keys = bytes_equal(name, bytes_text("key"));
+        bool keys = bytes_is(name, "key");
         ret_status->hash = crc32c(ret_status->hash, name);
         while (bolt_next(&pairs, &key, &value)) {
             ret_status->hash = crc32c(crc32c(ret_status->hash, key), value);
@@ -103,9 +102,9 @@ static enum status read_begin(const struct database *database, struct text *erro
     if (pairs.failed || !bolt_bucket(&database->file, "meta", &pairs))
         return damaged(error, pairs.failed ? "key" : "meta");
     while (bolt_next(&pairs, &key, &value)) {
-        if (value.size == REVISION_SIZE && bytes_equal(key, bytes_text("scheduledCompactRev")))
+        if (value.size == REVISION_SIZE && bytes_is(key, "scheduledCompactRev"))
             begin->compacted = (int64_t)load_be64(value.data);
-        if (value.size == REVISION_SIZE && bytes_equal(key, bytes_text("finishedCompactRev")))
+        if (value.size == REVISION_SIZE && bytes_is(key, "finishedCompactRev"))
             finished = (int64_t)load_be64(value.data);
     }
     if (pairs.failed)
@@ -274,9 +273,9 @@ static bool read_auth(const struct database *database, struct users *users)
     if (!bolt_bucket(&database->file, "auth", &pairs))
         return !pairs.failed;
     while (bolt_next(&pairs, &key, &value)) {
-        if (bytes_equal(key, bytes_text("authEnabled")))
+        if (bytes_is(key, "authEnabled"))
             enabled = value.size != 1 || value.data[0] != 0; /* in doubt, they are */
-        if (bytes_equal(key, bytes_text("authRevision")) && value.size == 8)
+        if (bytes_is(key, "authRevision") && value.size == 8)
             revision = load_be64(value.data);
     }
     bool good = !enabled || apply(users, (struct users_change){.verb = USERS_ENABLE});

@@ -52,7 +52,7 @@ static void write_single_methods(const struct front *front, struct buffer *out)
         {"Defragment", "etcd_disk_backend_defrag_duration_seconds", "Calls of Defragment."},
         {"Snapshot", "etcd_disk_backend_snapshot_duration_seconds", "Backups sent to clients."},
     };
-    for (size_t i = 0; i < sizeof timed / sizeof timed[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(timed); i++) {
         struct histogram took = {0};
         front_add_durations(front, named(front, timed[i][0]), &took);
         metric_seconds(out, timed[i][1], timed[i][2], &took, SHORT_FIRST_NS);

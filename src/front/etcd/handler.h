@@ -122,8 +122,7 @@ struct bytes message_pack(struct arena *arena, const ProtobufCMessage *message);
 void message_kv(Mvccpb__KeyValue *into, const struct kv *kv);
 /* An array of pointers to messages of them, in the arena. */
 Mvccpb__KeyValue **message_kvs(struct arena *arena, const struct kv *kvs, size_t count);
-/* A terminated copy in the arena. */
-char *message_text(struct arena *arena, struct bytes text);
+/* Terminated copies. */
 char **message_texts(struct arena *arena, const struct bytes *texts, size_t count);
 Authpb__Permission **message_permissions(struct arena *arena, const struct permission *all,
                                          size_t count);

@@ -93,8 +93,7 @@ static void call_txn(struct call *call, struct bytes message)
         !call_passes(call, call_standing(call)))
         return;
     struct txn_wait *wait = call_state(call, sizeof *wait + message.size);
-    struct writer kept = writer_of(wait->message, message.size);
-    wait->size = write_copy(&kept, message).size;
+    wait->size = bytes_copy(wait->message, message).size;
     when_readable(call, command_txn_serializable(&command.txn), txn_ready);
 }
 

@@ -47,20 +47,11 @@ Mvccpb__KeyValue **message_kvs(struct arena *arena, const struct kv *kvs, size_t
     return pointers;
 }
 
-char *message_text(struct arena *arena, struct bytes text)
-{
-    char *at = arena_alloc(arena, text.size + 1);
-    if (text.size > 0)
-        memcpy(at, text.data, text.size);
-    at[text.size] = '\0';
-    return at;
-}
-
 char **message_texts(struct arena *arena, const struct bytes *texts, size_t count)
 {
     char **list = arena_alloc(arena, count * sizeof *list);
     for (size_t i = 0; i < count; i++)
-        list[i] = message_text(arena, texts[i]);
+        list[i] = arena_string(arena, texts[i]);
     return list;
 }
 

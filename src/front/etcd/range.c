@@ -51,9 +51,8 @@ static struct range *range_keep(struct call *call, const struct range_query *que
     struct bytes end = query->range.end;
     struct range *range = call_state(call, sizeof *range + key.size + end.size);
     range->query = *query;
-    struct writer keys = writer_of(range->keys, key.size + end.size);
-    range->query.range.key = write_copy(&keys, key);
-    range->query.range.end = write_copy(&keys, end);
+    range->query.range.key = bytes_copy(range->keys, key);
+    range->query.range.end = bytes_copy(range->keys + key.size, end);
     buffer_init(&range->from, call->front->mem, INT32_MAX);
     return range;
 }

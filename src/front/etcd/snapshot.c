@@ -118,7 +118,7 @@ static void lease_pairs(struct backup *backup, struct pairs *pairs)
 static void json_urls(struct buffer *out, const char *name, const struct bytes *urls,
                       uint32_t count)
 {
-    buffer_append(out, bytes_text(name));
+    buffer_text(out, name);
     for (uint32_t i = 0; i < count; i++) {
         if (i > 0)
             buffer_u8(out, ',');
@@ -135,13 +135,11 @@ static void member_pairs(struct backup *backup, struct pairs *pairs)
     buffer_init(&json, backup->front->mem, INT32_MAX);
     for (uint32_t i = 0; i < count; i++) {
         char id[17];
-        char head[48];
         snprintf(id, sizeof id, "%" PRIx64, members[i].id);
-        snprintf(head, sizeof head, "{\"id\":%" PRIu64, members[i].id);
         buffer_clear(&json);
-        buffer_append(&json, bytes_text(head));
+        buffer_print(&json, "{\"id\":%" PRIu64, members[i].id);
         json_urls(&json, ",\"peerURLs\":[", members[i].peer_urls, members[i].peer_urls_count);
-        buffer_append(&json, bytes_text(",\"name\":"));
+        buffer_text(&json, ",\"name\":");
         json_quoted(&json, members[i].name);
         json_urls(&json, ",\"clientURLs\":[", members[i].client_urls, members[i].client_urls_count);
         buffer_u8(&json, '}');
@@ -244,7 +242,7 @@ static uint64_t write_small(struct backup *backup, const struct pairs *pairs)
 static void write_buckets(struct backup *backup)
 {
     backup->next = BOLT_HEAD_PAGES;
-    backup->buckets_count = sizeof buckets / sizeof *buckets;
+    backup->buckets_count = COUNT_OF(buckets);
     for (uint32_t i = 0; i < backup->buckets_count; i++) {
         struct pairs pairs = {.arena = &backup->front->slice};
         backup->buckets[i].name = buckets[i].name;
@@ -337,8 +335,7 @@ static enum backup_state written(struct backup *backup)
  * known without a first walk, for which every old row would have to be kept. */
 static size_t piece_at(const struct backup *backup, uint64_t offset)
 {
-    uint64_t left = backup->extras_size - offset;
-    return left < EXTRAS_PIECE ? (size_t)left : EXTRAS_PIECE;
+    return (size_t)min_u64(backup->extras_size - offset, EXTRAS_PIECE);
 }
 
 static void count_extras(struct backup *backup)
@@ -418,10 +415,10 @@ static void send_piece(struct backup *backup, bool last)
     struct bytes piece = buffer_bytes(&backup->piece);
     uint8_t sum[DATABASE_SUM_SIZE];
     (void)EVP_DigestUpdate(backup->sum, piece.data, piece.size);
-    for (size_t at = 0; at < piece.size; at += BLOB_SIZE) {
-        size_t size = piece.size - at < BLOB_SIZE ? piece.size - at : BLOB_SIZE;
-        backup->left -= size;
-        send_blob(backup->call, bytes_of(piece.data + at, size), backup->left + sizeof sum);
+    while (piece.size > 0) {
+        struct bytes blob = bytes_take(&piece, BLOB_SIZE);
+        backup->left -= blob.size;
+        send_blob(backup->call, blob, backup->left + sizeof sum);
     }
     buffer_clear(&backup->piece);
     if (last) {

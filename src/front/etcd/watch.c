@@ -387,10 +387,10 @@ static struct watch_spec watch_spec_of(const Etcdserverpb__WatchCreateRequest *r
     if (spec.range.key.size == 0)
         spec.range.key = bytes_of(first, sizeof first); /* the least key that there is */
     for (size_t i = 0; i < request->n_filters; i++) {
-        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT)
-            spec.no_put = true;
-        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE)
-            spec.no_delete = true;
+        spec.no_put |=
+            request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+        spec.no_delete |=
+            request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
     }
     return spec;
 }

@@ -87,32 +87,23 @@ void http_session_free(struct http_session *session)
 
 static const char *status_phrase(unsigned status)
 {
-    static const struct {
-        unsigned status;
-        const char *phrase;
-    } phrases[] = {
-        {200, "OK"},
-        {400, "Bad Request"},
-        {401, "Unauthorized"},
-        {403, "Forbidden"},
-        {404, "Not Found"},
-        {405, "Method Not Allowed"},
-        {409, "Conflict"},
-        {413, "Content Too Large"},
-        {429, "Too Many Requests"},
-        {431, "Request Header Fields Too Large"},
-        {499, "Client Closed Request"},
-        {500, "Internal Server Error"},
-        {501, "Not Implemented"},
-        {503, "Service Unavailable"},
-        {504, "Gateway Timeout"},
-        {505, "HTTP Version Not Supported"},
-    };
-    for (size_t i = 0; i < COUNT_OF(phrases); i++) {
-        if (phrases[i].status == status)
-            return phrases[i].phrase;
-    }
-    return "Error";
+    static const char *const phrases[] = {[200] = "OK",
+                                          [400] = "Bad Request",
+                                          [401] = "Unauthorized",
+                                          [403] = "Forbidden",
+                                          [404] = "Not Found",
+                                          [405] = "Method Not Allowed",
+                                          [409] = "Conflict",
+                                          [413] = "Content Too Large",
+                                          [429] = "Too Many Requests",
+                                          [431] = "Request Header Fields Too Large",
+                                          [499] = "Client Closed Request",
+                                          [500] = "Internal Server Error",
+                                          [501] = "Not Implemented",
+                                          [503] = "Service Unavailable",
+                                          [504] = "Gateway Timeout",
+                                          [505] = "HTTP Version Not Supported"};
+    return status < COUNT_OF(phrases) && phrases[status] != NULL ? phrases[status] : "Error";
 }
 
 void http_write_answer(struct buffer *out, const struct http_answer *answer, bool last)

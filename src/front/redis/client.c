@@ -241,7 +241,7 @@ void redis_run(struct redis_request *request)
     if (request->command->run != NULL)
         request->command->run(request, out);
     else
-        buffer_append(&out->bytes, bytes_text(request->command->reply));
+        buffer_text(&out->bytes, request->command->reply);
 }
 
 bool redis_plan(struct redis_request *request, struct command *ret_command)
@@ -483,14 +483,9 @@ struct front_protocol *redis_front_new(struct mem *mem)
     struct redis_front *front = mem_zero(mem, sizeof *front);
     front->protocol.first_byte = RESP_ARRAY;
     front->protocol.pooled = true;
-    front->protocol.method = (struct method){.name = "redis",
-                                             .access = ACCESS_ASKED,
-                                             .stream = true,
-                                             .raw = true,
-                                             .message = on_bytes,
-                                             .half_closed = on_half_closed,
-                                             .woken = on_woken,
-                                             .over = on_over};
+    front->protocol.method = (struct method){
+        "redis",           RAW_METHOD,     .message = on_bytes, .half_closed = on_half_closed,
+        .woken = on_woken, .over = on_over};
     front->mem = mem;
     buffer_init(&front->out.bytes, mem, ANSWER_BYTES_MAX);
     arena_init(&front->arena, mem);

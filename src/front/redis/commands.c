@@ -127,7 +127,7 @@ void redis_look_up(struct redis_request *request)
 {
     const struct redis_command *at = commands;
     while (!word_is(request->words[0], at->name) || subcommand_of(at) != NULL) {
-        if (++at == commands + sizeof commands / sizeof *commands) {
+        if (++at == commands + COUNT_OF(commands)) {
             redis_fail(request, "ERR unknown command '%0', with args beginning with: %*");
             return;
         }

@@ -26,9 +26,9 @@ static bool log_in(struct redis_request *request, struct bytes name, struct byte
     struct redis_client *client = request->client;
     if (!redis_fresh(request))
         return false;
-    const struct users *users = machine_users(replica_machine(client->front->carrier->replica));
+    const struct users *users = front_users(client->front->carrier);
     const struct user *user = users_find(users, name);
-    if (user == NULL && !users->enabled && bytes_equal(name, bytes_text(DEFAULT_USER)))
+    if (user == NULL && !users->enabled && bytes_is(name, DEFAULT_USER))
         return request->count > 2 ||
                redis_fail(request, "ERR AUTH <password> called without any password configured for "
                                    "the default user. Are you sure your configuration is correct?");
@@ -229,12 +229,9 @@ void redis_info(struct redis_request *request, struct resp *out)
     section(request, "server", &text,
             "# Server\r\nredis_version:" REDIS_VERSION "\r\nsynod_version:" SYNOD_VERSION
             "\r\nredis_mode:standalone\r\narch_bits:64\r\n");
-    if (section(request, "clients", &text, "# Clients\r\nconnected_clients:")) {
-        text_u64(&text, request->client->front->clients);
-        text_add(&text, "\r\nblocked_clients:");
-        text_u64(&text, request->client->front->blocked);
-        text_add(&text, "\r\n");
-    }
+    if (section(request, "clients", &text, "# Clients\r\nconnected_clients:"))
+        text_print(&text, "%u\r\nblocked_clients:%u\r\n", request->client->front->clients,
+                   request->client->front->blocked);
     section(request, "persistence", &text,
             "# Persistence\r\nloading:0\r\naof_rewrite_in_progress:0\r\n");
     section(request, "replication", &text, "# Replication\r\nrole:master\r\n");

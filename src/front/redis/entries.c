@@ -6,7 +6,8 @@
 #define TRIM_LIMIT_DEFAULT ((uint64_t)100 * REDIS_BLOCK)
 #define CONTENT_ID_SIZE 16
 
-bool word_references(struct redis_request *request, enum stream_references *references)
+/* KEEPREF, DELREF or ACKED, if that is the next word. */
+static bool word_references(struct redis_request *request, enum stream_references *references)
 {
     if (word_option(request, "keepref", 0))
         *references = REFERENCES_KEEP;

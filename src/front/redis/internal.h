@@ -269,11 +269,9 @@ void sentinel_announce(struct redis_client *client, uint64_t from, uint64_t to);
 redis_plan_fn redis_xadd, redis_xtrim, redis_xdel, redis_xdelex, redis_xsetid, redis_xcfgset,
     redis_del, redis_flush;
 redis_tell_fn redis_tell_added, redis_tell_count, redis_tell_fates, redis_tell_changed;
-/* KEEPREF, DELREF or ACKED, if that is the next word. */
-bool word_references(struct redis_request *request, enum stream_references *references);
 /* `IDS n id ...`, if that comes next. */
 bool word_id_list(struct redis_request *request, const struct stream_id **ids, uint32_t *count);
-/* Both, in any order, and nothing else. */
+/* That and KEEPREF, DELREF or ACKED, in any order, and nothing else. */
 void word_deletion(struct redis_request *request, struct stream_cut *cut);
 /* Was it refused for want of the stream or the group? */
 bool redis_missing(const struct result *result);

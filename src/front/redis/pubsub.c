@@ -45,7 +45,7 @@ static struct channel *channel_find(struct redis_front *front, bool pattern, str
 
 static bool is_sentinels(const struct channel *channel)
 {
-    return !channel->pattern && bytes_equal(channel->name, bytes_text(SENTINEL_CHANNEL));
+    return !channel->pattern && bytes_is(channel->name, SENTINEL_CHANNEL);
 }
 
 static struct channel *channel_open(struct redis_front *front, bool pattern, struct bytes name)

@@ -7,8 +7,7 @@
 
 const struct keyspace *redis_streams(const struct redis_request *request)
 {
-    return machine_keyspace(replica_machine(request->client->front->carrier->replica),
-                            KEYSPACE_STREAMS);
+    return machine_keyspace(front_machine(request->client->front->carrier), KEYSPACE_STREAMS);
 }
 
 enum refusal redis_readable(const struct redis_request *request, struct bytes name)

@@ -200,7 +200,7 @@ void resp_decimal(struct resp *out, uint64_t number)
 void resp_null(struct resp *out, enum resp_type type)
 {
     if (out->version3)
-        buffer_append(&out->bytes, bytes_text("_\r\n"));
+        buffer_text(&out->bytes, "_\r\n");
     else
         resp_head(out, type, -1);
 }

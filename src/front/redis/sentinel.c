@@ -6,7 +6,7 @@
 /* Any name is answered. These are used where the client names none; the second is the one of
  * Redis's examples, which most configurations have kept. */
 static const char *const master_names[] = {"synod", "mymaster"};
-#define MASTER_NAMES (sizeof master_names / sizeof *master_names)
+#define MASTER_NAMES (COUNT_OF(master_names))
 
 /* The members that clients can reach over TCP. */
 struct nodes {
@@ -168,27 +168,19 @@ void redis_sentinel_replicas(struct redis_request *request, struct resp *out)
     write_others(request->client, true, out);
 }
 
-static void add_address(struct text *text, const struct net_address *address)
-{
-    text_add(text, " ");
-    text_add(text, address->host);
-    text_add(text, " ");
-    text_u64(text, address->port);
-}
-
 void sentinel_announce(struct redis_client *client, uint64_t from, uint64_t to)
 {
     struct nodes nodes;
     nodes_collect(client, &nodes);
     const struct net_address *before = nodes_find(&nodes, from);
     const struct net_address *now = nodes_find(&nodes, to);
+    before = before != NULL ? before : now;
     for (size_t i = 0; i < MASTER_NAMES && now != NULL && client->subscribed > 0; i++) {
         char room[3 * NET_HOST_MAX];
         struct text text = text_of(room, sizeof room);
         struct resp *out = redis_out(client);
-        text_add(&text, master_names[i]);
-        add_address(&text, before != NULL ? before : now);
-        add_address(&text, now);
+        text_print(&text, "%s %s %u %s %u", master_names[i], before->host, before->port, now->host,
+                   now->port);
         resp_head(out, RESP_PUSH, 3);
         resp_text(out, "message");
         resp_named_text(out, SENTINEL_CHANNEL, room);

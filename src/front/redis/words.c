@@ -36,40 +36,30 @@ bool redis_fail_for(struct redis_request *request, const char *error, struct byt
 
 bool redis_allowed(struct redis_request *request, enum refusal refusal)
 {
-    switch (refusal) {
-    case REFUSAL_NONE:
-        return true;
-    case REFUSAL_USER_EMPTY:
-    case REFUSAL_USER_CHANGED:
-        return redis_fail(request, "NOAUTH Authentication required.");
-    case REFUSAL_DENIED:
-        return redis_fail(request, "NOPERM No permissions to access a key");
-    case REFUSAL_NO_SPACE:
-    case REFUSAL_STREAM_FULL:
-        return redis_fail(request, no_memory);
-    case REFUSAL_TOO_LARGE:
-        return redis_fail(request, too_large);
-    case REFUSAL_TOO_MANY_OPS:
-        return redis_fail(
-            request,
+    static const char *const errors[] = {
+        [REFUSAL_USER_EMPTY] = "NOAUTH Authentication required.",
+        [REFUSAL_USER_CHANGED] = "NOAUTH Authentication required.",
+        [REFUSAL_DENIED] = "NOPERM No permissions to access a key",
+        [REFUSAL_NO_SPACE] = no_memory,
+        [REFUSAL_STREAM_FULL] = no_memory,
+        [REFUSAL_TOO_LARGE] = too_large,
+        [REFUSAL_TOO_MANY_OPS] =
             "ERR a command may name 4096 ids or channels, or 256 streams; a stream may have 16384 "
-            "groups, and with many, DELREF and ACKED must come fewer at a time");
-    case REFUSAL_NO_STREAM:
-        return redis_fail(request, redis_no_key);
-    case REFUSAL_GROUP_EXISTS:
-        return redis_fail(request, "BUSYGROUP Consumer Group name already exists");
-    case REFUSAL_IDS_EXHAUSTED:
-        return redis_fail(request, "ERR The stream has exhausted the last possible ID, unable to "
-                                   "add more items");
-    case REFUSAL_ID_BELOW_DELETED:
-        return redis_fail(request, "ERR The ID specified in XSETID is smaller than current "
-                                   "max_deleted_entry_id");
-    case REFUSAL_ADDED_BELOW_LENGTH:
-        return redis_fail(request, "ERR The entries_added specified in XSETID is smaller than the "
-                                   "target stream length");
-    default:
-        return redis_fail_for(request, "ERR %w", bytes_text(failure_of_refusal(refusal).text));
-    }
+            "groups, and with many, DELREF and ACKED must come fewer at a time",
+        [REFUSAL_NO_STREAM] = redis_no_key,
+        [REFUSAL_GROUP_EXISTS] = "BUSYGROUP Consumer Group name already exists",
+        [REFUSAL_IDS_EXHAUSTED] =
+            "ERR The stream has exhausted the last possible ID, unable to add more items",
+        [REFUSAL_ID_BELOW_DELETED] =
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
+        [REFUSAL_ADDED_BELOW_LENGTH] =
+            "ERR The entries_added specified in XSETID is smaller than the target stream length",
+    };
+    if (refusal == REFUSAL_NONE)
+        return true;
+    if (refusal < COUNT_OF(errors) && errors[refusal] != NULL)
+        return redis_fail(request, errors[refusal]);
+    return redis_fail_for(request, "ERR %w", bytes_text(failure_of_refusal(refusal).text));
 }
 
 /* Libraries repeat a command after TRYAGAIN, so that is said only where it cannot count twice. */

@@ -35,8 +35,7 @@ static bool txn_reads(const struct txn *txn)
 
 uint64_t answer_bytes_max(const struct front *front)
 {
-    uint64_t two = 2 * front->config.request_bytes_max + FRONT_MESSAGE_SLACK;
-    return two > ANSWER_BYTES_MAX ? two : ANSWER_BYTES_MAX;
+    return max_u64(2 * front->config.request_bytes_max + FRONT_MESSAGE_SLACK, ANSWER_BYTES_MAX);
 }
 
 bool answer_too_large(struct front *front, const struct command *command)
@@ -69,8 +68,7 @@ static size_t connection_share(const struct call *call)
 {
     const struct front *front = call->front;
     uint64_t share = front->config.output_bytes_max / (front_connections(front) + 1);
-    share = share < SHARE_MIN ? SHARE_MIN : share;
-    return (size_t)(share < SHARE_MAX ? share : SHARE_MAX);
+    return (size_t)min_u64(max_u64(share, SHARE_MIN), SHARE_MAX);
 }
 
 static bool connection_has_room(const struct call *call)
@@ -90,8 +88,7 @@ bool call_has_room(struct call *call)
         return true;
     /* What it has on its I/O thread itself wakes it when it was taken. */
     if (call_output_waiting(call) < FRONT_OUTPUT_HIGH && !connection_has_room(call)) {
-        list_remove(&call->woken);
-        list_push(&call->stream.session->crowded, &call->woken);
+        list_move(&call->stream.session->crowded, &call->woken);
         call->crowded = true;
     }
     return false;
@@ -186,8 +183,7 @@ void answer_go_on(struct call *call)
 {
     struct answer *answer = call->answer;
     size_t left = answer->bytes.size - answer->sent;
-    size_t share = connection_share(call);
-    size_t piece = share < FRONT_OUTPUT_HIGH ? share : FRONT_OUTPUT_HIGH;
+    size_t piece = min_u64(connection_share(call), FRONT_OUTPUT_HIGH);
     while (left > 0 && call_output_waiting(call) < FRONT_OUTPUT_HIGH && connection_has_room(call)) {
         size_t size = left < piece ? left : piece;
         memcpy(io_extend(call, size), answer->bytes.data + answer->sent, size);
@@ -229,8 +225,7 @@ static void call_pack(struct call *call, const ProtobufCMessage *message, size_t
     framing_head_store(at, (uint32_t)size);
     io_count(&call->front->core, call_method(call), METHOD_SENT, 1);
     (void)protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
-    if (fields.size > 0)
-        memcpy(at + FRAMING_HEAD_SIZE + packed, fields.data, fields.size);
+    (void)bytes_copy(at + FRAMING_HEAD_SIZE + packed, fields);
     call_push(call);
 }
 

@@ -174,8 +174,7 @@ static void on_fresh(struct call *call)
 static void call_put_off(struct call *call, struct bytes message)
 {
     call->message = call_keep(call, message.size + 1);
-    if (message.size > 0)
-        memcpy(call->message, message.data, message.size);
+    (void)bytes_copy(call->message, message);
     call_when_fresh(call, on_fresh);
 }
 
@@ -255,8 +254,7 @@ void call_wake(struct call *call)
     if (!list_empty(&call->woken) && !call->crowded)
         return;
     call->crowded = false;
-    list_remove(&call->woken);
-    list_push(&call->front->woken, &call->woken);
+    list_move(&call->front->woken, &call->woken);
     front_wake(call->front);
 }
 

@@ -1,6 +1,6 @@
 /* etcd's error catalogue, as far as this server can fail: one table for refusals of the state
  * machine, one for what becomes of requests. The texts are facts of the wire. */
-#include "front/server/failure.h"
+#include "front/server/server.h"
 
 const struct failure failure_no_leader = {GRPC_UNAVAILABLE, "etcdserver: no leader"};
 const struct failure failure_not_leader = {GRPC_FAILED_PRECONDITION, "etcdserver: not leader"};
@@ -150,7 +150,7 @@ static const struct failure refusals[] = {
 
 struct failure failure_of_refusal(enum refusal refusal)
 {
-    ensure(refusal != REFUSAL_NONE && refusal < sizeof refusals / sizeof refusals[0]);
+    ensure(refusal != REFUSAL_NONE && refusal < COUNT_OF(refusals));
     return refusals[refusal];
 }
 

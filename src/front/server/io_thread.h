@@ -14,7 +14,6 @@
 #ifndef SYNOD_FRONT_SERVER_IO_THREAD_H
 #define SYNOD_FRONT_SERVER_IO_THREAD_H
 
-#include "front/server/failure.h"
 #include "front/server/server.h"
 #include "net/net.h"
 

@@ -63,10 +63,7 @@ enum status front_listeners_open(struct front *front, struct text *error)
         const char *problem = listener_open(&front->listeners[i], url);
         if (problem == NULL)
             continue;
-        text_add(error, "cannot listen on ");
-        text_add(error, url);
-        text_add(error, ": ");
-        text_add(error, problem);
+        text_print(error, "cannot listen on %s: %s", url, problem);
         return STATUS_IO;
     }
     return STATUS_OK;

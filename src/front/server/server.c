@@ -167,9 +167,7 @@ static uint64_t output_bytes(struct replica *replica)
     struct replica_status status;
     replica_status(replica, &status);
     uint64_t bytes = status.quota_bytes / 16;
-    if (status.quota_bytes == 0 || bytes > 256 * MIB)
-        return 256 * MIB;
-    return bytes < 16 * MIB ? 16 * MIB : bytes;
+    return status.quota_bytes == 0 ? 256 * MIB : min_u64(max_u64(bytes, 16 * MIB), 256 * MIB);
 }
 
 static void config_complete(struct front_config *config)

@@ -7,10 +7,12 @@
 #ifndef SYNOD_FRONT_SERVER_SERVER_H
 #define SYNOD_FRONT_SERVER_SERVER_H
 
-#include "front/server/failure.h"
+#include "base/base.h"
 #include "front/server/users/token.h"
+#include "net/grpc_code.h"
 #include "net/net.h"
 #include "replica/request.h"
+#include "store/store.h"
 #include "world/world.h"
 
 #include <protobuf-c/protobuf-c.h>
@@ -19,6 +21,29 @@
 struct call;
 struct front;
 struct monitor;
+
+/* --- Failures --------------------------------------------------------------------------------- */
+
+/* What a call that was not carried out is answered with. The text is part of the API: clients
+ * compare it letter by letter, and look at the code second. */
+struct failure {
+    enum grpc_code code;
+    const char *text; /* is copied when a call fails with it */
+};
+
+/* Why the state machine refused. Not for REFUSAL_NONE. */
+struct failure failure_of_refusal(enum refusal refusal);
+/* Why the replica did not bring a request to an end. Not for STATUS_OK. */
+struct failure failure_of_status(enum status status);
+
+extern const struct failure failure_no_leader;
+extern const struct failure failure_not_leader;
+extern const struct failure failure_stopped;
+extern const struct failure failure_deadline;
+extern const struct failure failure_too_many_requests;
+/* The answer of a write, which stands, is too large; or one was not taken while others waited. */
+extern const struct failure failure_answer_lost;
+extern const struct failure failure_not_taken;
 
 /* --- Methods -----------------------------------------------------------------------------------*/
 
@@ -106,6 +131,9 @@ enum audit_mode {
     AUDIT_ADMIN, /* all but those of keys and leases */
     AUDIT_ALL,
 };
+
+/* What the method of every front_protocol has. */
+#define RAW_METHOD .access = ACCESS_ASKED, .stream = true, .raw = true
 
 /* Another protocol, whose connections this front carries. */
 struct front_protocol {

@@ -783,12 +783,7 @@ struct front_protocol *zookeeper_front_admin(struct front_protocol *protocol)
     if (protocol == NULL)
         return NULL;
     struct zk_front *front = container_of(protocol, struct zk_front, protocol);
-    front->admin.method = (struct method){.name = "http",
-                                          .access = ACCESS_ASKED,
-                                          .stream = true,
-                                          .raw = true,
-                                          .message = on_bytes,
-                                          .half_closed = call_finish,
-                                          .over = on_over};
+    front->admin.method = (struct method){"http", RAW_METHOD, .message = on_bytes,
+                                          .half_closed = call_finish, .over = on_over};
     return &front->admin;
 }

@@ -27,11 +27,10 @@ static bool add_id(struct zk_client *client, const char *scheme, struct bytes id
     }
     if (count == ZNODE_IDS_MAX)
         return false;
-    struct writer copy = writer_of(mem_alloc(mem, id.size + 1), id.size);
-    write_bytes(&copy, id);
     client->ids = mem_resize(mem, client->ids, count * sizeof *client->ids,
                              (count + 1) * sizeof *client->ids);
-    client->ids[count] = (struct znode_id){bytes_text(scheme), writer_bytes(&copy)};
+    client->ids[count] =
+        (struct znode_id){bytes_text(scheme), bytes_copy(mem_alloc(mem, id.size + 1), id)};
     client->znode.ids = (struct znode_ids){client->ids, count + 1};
     client->ids_bytes += sizeof *client->ids + id.size;
     (void)call_hold_input(client->call, sizeof *client->ids + id.size, 0);

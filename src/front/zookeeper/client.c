@@ -423,14 +423,9 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
 {
     struct zk_front *front = mem_zero(mem, sizeof *front);
     ensure(config->packet_bytes_max <= ZOOKEEPER_PACKET_BYTES_MAX);
-    front->protocol.method = (struct method){.name = ZOOKEEPER_SCHEME,
-                                             .access = ACCESS_ASKED,
-                                             .stream = true,
-                                             .raw = true,
-                                             .message = on_bytes,
-                                             .half_closed = on_half_closed,
-                                             .woken = on_woken,
-                                             .over = on_over};
+    front->protocol.method = (struct method){ZOOKEEPER_SCHEME,    RAW_METHOD,
+                                             .message = on_bytes, .half_closed = on_half_closed,
+                                             .woken = on_woken,   .over = on_over};
     front->protocol.counts = true;
     front->protocol.metrics = zk_write_metrics;
     front->started_ns = uv_hrtime();

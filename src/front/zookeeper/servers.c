@@ -103,19 +103,11 @@ struct wish {
     uint32_t staying; /* voters */
 };
 
-static bool skip(struct reader *r, const char *text)
-{
-    bool there = !r->failed && bytes_begin(bytes_of(r->at, reader_left(r)), bytes_text(text));
-    if (there)
-        r->at += strlen(text);
-    return there;
-}
-
 /* Goes to the next item of a list. False: there is none. */
 static bool next_item(struct reader *r, uint32_t count)
 {
     bool apart = count == 0;
-    while (skip(r, ",") || skip(r, " ") || skip(r, "\n"))
+    while (read_if(r, ",") || read_if(r, " ") || read_if(r, "\n"))
         apart = true;
     r->failed |= reader_left(r) > 0 && (!apart || count == MEMBERS_MAX);
     return !r->failed && reader_left(r) > 0;
@@ -124,13 +116,13 @@ static bool next_item(struct reader *r, uint32_t count)
 static struct bytes read_host(struct reader *r)
 {
     const uint8_t *begin = r->at;
-    bool bracket = skip(r, "[");
+    bool bracket = read_if(r, "[");
     const char *allowed = bracket
                               ? "0123456789abcdefABCDEF:."
                               : "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_";
     while (reader_left(r) > 0 && *r->at != 0 && strchr(allowed, *r->at) != NULL)
         r->at++;
-    r->failed |= (bracket && !skip(r, "]")) || r->at == begin || r->at - begin > HOST_MAX;
+    r->failed |= (bracket && !read_if(r, "]")) || r->at == begin || r->at - begin > HOST_MAX;
     return bytes_of(begin, (size_t)(r->at - begin));
 }
 
@@ -142,14 +134,13 @@ static struct bytes read_port(struct reader *r, struct arena *arena, struct byte
     uint64_t port = read_digits(r, 10, UINT16_MAX);
     r->failed |= port < least;
     text_bytes(&text, before);
-    text_add(&text, ":");
-    text_u64(&text, port);
+    text_print(&text, ":%" PRIu64, port);
     return bytes_of(text.data, text.size);
 }
 
 static void demand(struct reader *r, const char *text)
 {
-    bool there = skip(r, text);
+    bool there = read_if(r, text);
     r->failed |= !there;
 }
 
@@ -165,13 +156,13 @@ static struct line read_line(struct reader *r, struct arena *arena)
     line.peer = read_port(r, arena, host, 1);
     demand(r, ":");
     line.server.address = read_port(r, arena, line.peer, 0);
-    line.observer = !skip(r, ":participant") && skip(r, ":observer");
-    if (skip(r, ";")) {
+    line.observer = !read_if(r, ":participant") && read_if(r, ":observer");
+    if (read_if(r, ";")) {
         struct reader ahead = *r;
         struct bytes own = read_host(&ahead);
-        if (skip(&ahead, ":")) {
+        if (read_if(&ahead, ":")) {
             *r = ahead;
-            host = bytes_equal(own, bytes_text("0.0.0.0")) ? host : own;
+            host = bytes_is(own, "0.0.0.0") ? host : own;
         }
         line.server.client_address = read_port(r, arena, host, 1);
     }
@@ -221,7 +212,7 @@ static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id,
     if (zk_peer_address(front, id, &peer))
         net_address_text(&peer, &address);
     for (struct line *line = wish->lines; line < wish->lines + wish->lines_count; line++) {
-        bool there = bytes_equal(line->peer, bytes_text(room));
+        bool there = bytes_is(line->peer, room);
         bool meant = numbered ? known.number == line->server.number : there;
         if (!meant && !there)
             continue;
@@ -252,8 +243,7 @@ static bool ambiguous(struct zk_front *front, uint64_t number)
         return false;
     char room[64];
     struct text fields = text_of(room, sizeof room);
-    text_add(&fields, ",\"number\":");
-    text_u64(&fields, number);
+    text_print(&fields, ",\"number\":%" PRIu64, number);
     front_log(front->carrier, LOG_WARN,
               "refused a reconfig: several members have this number; restart one with another "
               "--zookeeper-id or myid, or use synod member remove",

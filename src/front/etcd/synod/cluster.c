@@ -79,12 +79,9 @@ static void audit_change(struct call *call, const struct replica_change *change)
     if (change->acks != ACKS_UNCHANGED)
         text_add(&fields,
                  change->acks == ACKS_DIRECT ? ",\"acks\":\"direct\"" : ",\"acks\":\"leader\"");
-    if (change->member != 0) {
-        text_add(&fields, ",\"member\":\"");
-        text_hex(&fields, change->member);
-        text_add(&fields, "\",\"rank\":");
-        text_u64(&fields, change->rank);
-    }
+    if (change->member != 0)
+        text_print(&fields, ",\"member\":\"%" PRIx64 "\",\"rank\":%u", change->member,
+                   change->rank);
     audit_fields(call, &fields);
 }
 

@@ -114,7 +114,7 @@ static void on_published(struct call *call, const struct result *result)
     for (size_t i = 0; i < reply.n_ids; i++) {
         struct stream_id id = result->stream.ids[i];
         reply.ids[i] =
-            stream_id_is_zero(id) ? message_text(arena, BYTES_EMPTY) : message_stream_id(arena, id);
+            stream_id_is_zero(id) ? arena_string(arena, BYTES_EMPTY) : message_stream_id(arena, id);
     }
     reply_now(call, &reply.base);
 }

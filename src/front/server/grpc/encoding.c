@@ -17,22 +17,11 @@ bool framing_partial(const struct framing *framing)
     return framing->head_size > 0 && !framing->delivered;
 }
 
-static struct bytes take(struct bytes *input, size_t size)
-{
-    struct bytes taken = bytes_of(input->data, size);
-    if (size > 0) /* an empty body has no data at all */
-        input->data += size;
-    input->size -= size;
-    return taken;
-}
-
 /* Completes the head; false if the input ends before. */
 static bool framing_read_head(struct framing *framing, struct bytes *input)
 {
     size_t missing = FRAMING_HEAD_SIZE - framing->head_size;
-    struct bytes part = take(input, missing < input->size ? missing : input->size);
-    if (part.size > 0)
-        memcpy(framing->head + framing->head_size, part.data, part.size);
+    struct bytes part = bytes_copy(framing->head + framing->head_size, bytes_take(input, missing));
     framing->head_size = (uint8_t)(framing->head_size + part.size);
     framing->size = __builtin_bswap32(load_u32(framing->head + 1));
     return framing->head_size == FRAMING_HEAD_SIZE;
@@ -55,10 +44,10 @@ enum framing_event framing_next(struct framing *framing, struct bytes *input,
         return FRAMING_TOO_LARGE;
     size_t missing = framing->size - framing->message.size;
     if (input->size < missing) {
-        buffer_append(&framing->message, take(input, input->size));
+        buffer_append(&framing->message, bytes_take(input, input->size));
         return FRAMING_MORE;
     }
-    struct bytes rest = take(input, missing);
+    struct bytes rest = bytes_take(input, missing);
     framing->delivered = true;
     if (framing->message.size == 0) {
         *ret_message = rest; /* whole, in the input: no copy */

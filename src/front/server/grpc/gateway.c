@@ -22,7 +22,7 @@ static bool is_route(struct bytes path, const char *route)
     if (route != NULL && bytes_begin(path, bytes_text("/v3beta/")) &&
         strncmp(route, "/v3/", 4) == 0)
         return bytes_equal(bytes_from(path, strlen("/v3beta/")), bytes_text(route + 4));
-    return route != NULL && bytes_equal(path, bytes_text(route));
+    return route != NULL && bytes_is(path, route);
 }
 
 static const struct method *route_find(const struct front *front, struct bytes path)
@@ -106,9 +106,9 @@ static unsigned status_of(enum grpc_code code)
 /* As etcd 3.4 and 3.5 say it, and as 3.6 does. */
 static void add_error(struct buffer *json, enum grpc_code code, const char *text)
 {
-    buffer_append(json, bytes_text("{\"error\":"));
+    buffer_text(json, "{\"error\":");
     json_quoted(json, bytes_text(text));
-    buffer_append(json, bytes_text(",\"message\":"));
+    buffer_text(json, ",\"message\":");
     json_quoted(json, bytes_text(text));
     buffer_print(json, ",\"code\":%d}", code);
 }
@@ -153,9 +153,7 @@ static void add_syntax_error(struct text *error, const json_error_t *where)
 {
     const char *quote = strstr(where->text, " near ");
     size_t size = quote != NULL ? (size_t)(quote - where->text) : strlen(where->text);
-    text_bytes(error, bytes_of(where->text, size));
-    text_add(error, " at byte ");
-    text_i64(error, where->position);
+    text_print(error, "%.*s at byte %d", (int)size, where->text, where->position);
 }
 
 /* The messages of the body, framed; a call that is no stream has one, and that may be left out. */
@@ -244,12 +242,12 @@ static void take_message(struct gateway *gateway, struct bytes message)
     struct buffer *json = &gateway->json;
     bool streams = gateway->stream->method->stream;
     if (streams)
-        buffer_append(json, bytes_text("{\"result\":"));
+        buffer_text(json, "{\"result\":");
     if (!message_to_json(message, gateway->stream->method->types->output, json))
         gateway->failed = true;
     if (!streams || gateway->failed)
         return;
-    buffer_append(json, bytes_text("}\n"));
+    buffer_text(json, "}\n");
     http_session_piece(gateway->socket->http, buffer_bytes(json));
     buffer_release(json);
 }
@@ -281,10 +279,10 @@ static void end(struct gateway *gateway)
     if (code != GRPC_OK) {
         buffer_clear(json);
         if (streams)
-            buffer_append(json, bytes_text("{\"error\":"));
+            buffer_text(json, "{\"error\":");
         add_error(json, code, text);
         if (streams)
-            buffer_append(json, bytes_text("}\n"));
+            buffer_text(json, "}\n");
     }
     gateway->stream = NULL;
     framing_release(&gateway->framing);

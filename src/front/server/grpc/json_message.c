@@ -152,19 +152,15 @@ static bool put_object(struct buffer *out, const json_t *object,
 {
     const char *name;
     json_t *value;
-    if (!json_is_object(object) || depth > DEPTH_MAX) {
-        text_add(error, "an object is expected");
-        return false;
-    }
+    if (!json_is_object(object) || depth > DEPTH_MAX)
+        return text_fail(error, "an object is expected");
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
     {
         const ProtobufCFieldDescriptor *field = find_field(type, name);
         if (field == NULL || json_is_null(value) || put_field(out, field, value, depth, error))
             continue;
-        if (error->size == 0) {
-            text_add(error, "invalid value for the field ");
-            text_add(error, field->name);
-        }
+        if (error->size == 0)
+            text_print(error, "invalid value for the field %s", field->name);
         return false;
     }
     return true;
@@ -229,7 +225,7 @@ static bool add_packed(struct buffer *out, const ProtobufCFieldDescriptor *field
 {
     struct reader r = reader_of(numbers);
     for (const char *comma = ""; reader_left(&r) > 0 && !r.failed; comma = ",") {
-        buffer_append(out, bytes_text(comma));
+        buffer_text(out, comma);
         add_number(out, field, read_varint(&r));
     }
     return !r.failed;

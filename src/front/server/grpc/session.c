@@ -271,8 +271,7 @@ struct front_session *front_session_open(struct front_socket *socket)
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW},
         {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HEADER_BYTES_MAX},
     };
-    (void)nghttp2_submit_settings(session->http2, NGHTTP2_FLAG_NONE, settings,
-                                  sizeof settings / sizeof settings[0]);
+    (void)nghttp2_submit_settings(session->http2, NGHTTP2_FLAG_NONE, settings, COUNT_OF(settings));
     (void)nghttp2_session_set_local_window_size(session->http2, NGHTTP2_FLAG_NONE, 0,
                                                 CONNECTION_WINDOW);
     return session;
@@ -325,8 +324,7 @@ bool front_session_produce(struct front_session *session)
 void front_session_ping(struct front_session *session, struct stream *stream)
 {
     bool first = list_empty(&session->pinged);
-    list_remove(&stream->pinged);
-    list_push(&session->pinged, &stream->pinged);
+    list_move(&session->pinged, &stream->pinged);
     if (session->http2 == NULL) {
         on_alive(session);
     } else if (first) {

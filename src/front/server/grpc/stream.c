@@ -141,42 +141,44 @@ void stream_fail(struct stream *stream, struct failure failure)
         stream_tell(stream, NEWS_CANCELLED, BYTES_EMPTY);
 }
 
+PRINTF_LIKE(3)
+static void fail_as(struct stream *stream, enum grpc_code code, const char *format, ...)
+{
+    char why[160];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(why, sizeof why, format, values);
+    va_end(values);
+    stream_fail(stream, (struct failure){code, why});
+}
+
 /* --- Headers ----------------------------------------------------------------------------------*/
 
 /* "application/grpc", alone or with a format or parameters behind it. */
 static bool is_grpc(struct bytes type)
 {
-    static const char name[] = "application/grpc";
-    size_t size = sizeof name - 1;
-    if (type.size < size || memcmp(type.data, name, size) != 0)
-        return false;
-    return type.size == size || type.data[size] == '+' || type.data[size] == ';';
-}
-
-static bool is_text(struct bytes bytes, const char *text)
-{
-    return bytes_equal(bytes, bytes_text(text));
+    struct reader r = reader_of(type);
+    return read_if(&r, "application/grpc") &&
+           (reader_done(&r) || read_if(&r, "+") || read_if(&r, ";"));
 }
 
 /* One that is too long, or would end early, is none. */
 static void header_path(struct stream *stream, struct bytes value)
 {
-    struct text path = text_of(stream->path, sizeof stream->path);
-    text_bytes(&path, value);
-    if (strlen(stream->path) != value.size)
-        text_cut(&path, 0);
+    if (!bytes_to_string(value, stream->path, sizeof stream->path))
+        stream->path[0] = '\0';
 }
 
 static void header_method(struct stream *stream, struct bytes value)
 {
-    stream->get = is_text(value, "GET");
-    stream->post = is_text(value, "POST");
+    stream->get = bytes_is(value, "GET");
+    stream->post = bytes_is(value, "POST");
 }
 
 static void header_encoding(struct stream *stream, struct bytes value)
 {
     size_t size = value.size < sizeof stream->encoding ? value.size : sizeof stream->encoding - 1;
-    if (size > 0 && !is_text(value, "identity"))
+    if (size > 0 && !bytes_is(value, "identity"))
         memcpy(stream->encoding, value.data, size);
 }
 
@@ -194,22 +196,22 @@ static void header_token(struct stream *stream, struct bytes value)
 
 void stream_header(struct stream *stream, struct bytes name, struct bytes value)
 {
-    if (is_text(name, ":path"))
+    if (bytes_is(name, ":path"))
         header_path(stream, value);
-    else if (is_text(name, ":method"))
+    else if (bytes_is(name, ":method"))
         header_method(stream, value);
-    else if (is_text(name, "content-type"))
+    else if (bytes_is(name, "content-type"))
         stream->grpc = is_grpc(value);
-    else if (is_text(name, "grpc-timeout"))
+    else if (bytes_is(name, "grpc-timeout"))
         (void)grpc_timeout_parse(value, &stream->timeout_ns);
-    else if (is_text(name, "grpc-encoding"))
+    else if (bytes_is(name, "grpc-encoding"))
         header_encoding(stream, value);
     else if (stream->method == NULL && /* behind the messages the core reads it */
-             (is_text(name, "token") ||
-              (is_text(name, "authorization") && stream->token.size == 0)))
+             (bytes_is(name, "token") ||
+              (bytes_is(name, "authorization") && stream->token.size == 0)))
         header_token(stream, value);
-    else if (is_text(name, "hasleader"))
-        stream->requires_leader = is_text(value, "true");
+    else if (bytes_is(name, "hasleader"))
+        stream->requires_leader = bytes_is(value, "true");
 }
 
 /* The answer to something that is no gRPC at all. */
@@ -252,13 +254,11 @@ static void begin_page(struct stream *stream)
 static void begin_method(struct stream *stream)
 {
     const struct front *front = stream_io(stream)->front;
-    char why[160];
     char *service = stream->path + 1;
     char *name = strrchr(service, '/');
     bool service_known = false;
     if (stream->path[0] != '/' || name == NULL) {
-        snprintf(why, sizeof why, "malformed method name: \"%s\"", stream->path);
-        stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, why});
+        fail_as(stream, GRPC_UNIMPLEMENTED, "malformed method name: \"%s\"", stream->path);
         return;
     }
     *name++ = '\0';
@@ -272,35 +272,28 @@ static void begin_method(struct stream *stream)
         service_known = true;
     }
     if (service_known)
-        snprintf(why, sizeof why, "unknown method %s for service %s", name, service);
+        fail_as(stream, GRPC_UNIMPLEMENTED, "unknown method %s for service %s", name, service);
     else
-        snprintf(why, sizeof why, "unknown service %s", service);
-    stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, why});
+        fail_as(stream, GRPC_UNIMPLEMENTED, "unknown service %s", service);
 }
 
 void stream_begin(struct stream *stream)
 {
     if (stream->get) {
         begin_page(stream);
-        return;
-    }
-    if (stream->session->socket->pages_only) {
+    } else if (stream->session->socket->pages_only) {
         fail_http(stream, "404");
-        return;
-    }
-    if (stream->post && !stream->grpc && stream->session->socket->stream.secure != NULL) {
+    } else if (stream->post && !stream->grpc && stream->session->socket->stream.secure != NULL) {
         /* Over TLS a client is offered HTTP/2 without knowing what it is for: this one goes on with
          * HTTP/1.1 by itself. */
         (void)nghttp2_submit_rst_stream(stream->session->http2, NGHTTP2_FLAG_NONE, stream->id,
                                         NGHTTP2_HTTP_1_1_REQUIRED);
         stream->finished = true;
-        return;
-    }
-    if (!stream->post || !stream->grpc) {
+    } else if (!stream->post || !stream->grpc) {
         fail_http(stream, stream->post ? "415" : "405");
-        return;
+    } else {
+        begin_method(stream);
     }
-    begin_method(stream);
 }
 
 void stream_begin_call(struct stream *stream, const struct method *method)
@@ -327,24 +320,11 @@ void stream_begin_call(struct stream *stream, const struct method *method)
 
 static void fail_compressed(struct stream *stream)
 {
-    char room[128];
-    if (stream->encoding[0] == '\0') {
-        stream_fail(stream,
-                    (struct failure){GRPC_INTERNAL,
-                                     "grpc: compressed flag set with identity or empty encoding"});
-        return;
-    }
-    snprintf(room, sizeof room, "grpc: Decompressor is not installed for grpc-encoding \"%s\"",
-             stream->encoding);
-    stream_fail(stream, (struct failure){GRPC_UNIMPLEMENTED, room});
-}
-
-static void fail_too_large(struct stream *stream)
-{
-    char room[128];
-    snprintf(room, sizeof room, "grpc: received message larger than max (%u vs. %zu)",
-             stream->framing.size, stream->framing.message.limit);
-    stream_fail(stream, (struct failure){GRPC_RESOURCE_EXHAUSTED, room});
+    if (stream->encoding[0] == '\0')
+        fail_as(stream, GRPC_INTERNAL, "grpc: compressed flag set with identity or empty encoding");
+    else
+        fail_as(stream, GRPC_UNIMPLEMENTED,
+                "grpc: Decompressor is not installed for grpc-encoding \"%s\"", stream->encoding);
 }
 
 /* The core has the message from here on; of a stream the next one waits until it says so. */
@@ -378,7 +358,9 @@ static struct bytes feed(struct stream *stream, struct bytes input)
         if (event == FRAMING_COMPRESSED)
             fail_compressed(stream);
         else if (event == FRAMING_TOO_LARGE)
-            fail_too_large(stream);
+            fail_as(stream, GRPC_RESOURCE_EXHAUSTED,
+                    "grpc: received message larger than max (%u vs. %zu)", stream->framing.size,
+                    stream->framing.message.limit);
         else
             hand_over(stream, message);
     }

@@ -200,8 +200,7 @@ void stream_obey(struct stream *stream, const struct mail *order, struct bytes b
         break;
     case ORDER_AGE:
         ensure(bytes.size < sizeof stream->age);
-        memcpy(stream->age, bytes.data, bytes.size);
-        stream->age[bytes.size] = '\0';
+        (void)bytes_to_string(bytes, stream->age, sizeof stream->age);
         break;
     case ORDER_FINISH:
         stream_finish(stream, (enum grpc_code)order->code, bytes);

@@ -8,7 +8,6 @@
 #include "front/http/http.h"
 #include "front/server/grpc/encoding.h"
 
-#include <inttypes.h>
 #include <openssl/bio.h>
 #include <openssl/crypto.h>
 #include <openssl/ecdsa.h>
@@ -50,7 +49,7 @@ struct jwt {
 
 static const struct method *method_of(const char *name)
 {
-    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
+    for (size_t i = 0; i < COUNT_OF(methods); i++) {
         if (strcmp(methods[i].name, name) == 0)
             return &methods[i];
     }
@@ -88,12 +87,10 @@ static EVP_PKEY *read_key(const struct method *method, const char *path, bool pr
         EVP_PKEY_free(key);
         key = NULL;
     }
-    if (key == NULL) {
-        text_add(error, file == NULL ? "cannot read " : "there is no key for ");
-        text_add(error, file == NULL ? "" : method->name);
-        text_add(error, file == NULL ? "" : " in ");
-        text_add(error, path);
-    }
+    if (file == NULL)
+        text_print(error, "cannot read %s", path);
+    else if (key == NULL)
+        text_print(error, "there is no key for %s in %s", method->name, path);
     BIO_free(file);
     return key;
 }
@@ -107,11 +104,8 @@ static bool open_keys(struct jwt *jwt, const struct jwt_config *config, struct t
         if (jwt->key == NULL)
             return false;
     }
-    if (config->public_file == NULL || is_secret(jwt->method)) {
-        if (jwt->key == NULL)
-            text_add(error, "there is no key: give priv-key=FILE");
-        return jwt->key != NULL;
-    }
+    if (config->public_file == NULL || is_secret(jwt->method))
+        return jwt->key != NULL || text_fail(error, "there is no key: give priv-key=FILE");
     EVP_PKEY *public = read_key(jwt->method, config->public_file, false, error);
     if (public == NULL)
         return false;
@@ -129,13 +123,9 @@ struct jwt *jwt_open(const struct jwt_config *config, struct text *error)
 {
     const struct method *method = method_of(config->method);
     if (method == NULL) {
-        text_add(error, "there is no sign-method \"");
-        text_add(error, config->method);
-        text_add(error, "\": use one of");
-        for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
-            text_add(error, " ");
-            text_add(error, methods[i].name);
-        }
+        text_print(error, "there is no sign-method \"%s\": use one of", config->method);
+        for (size_t i = 0; i < COUNT_OF(methods); i++)
+            text_print(error, " %s", methods[i].name);
         return NULL;
     }
     struct jwt *jwt = calloc(1, sizeof *jwt);

@@ -56,10 +56,8 @@ static struct login *login_add(struct logins *logins, uint64_t key, struct bytes
     struct login *login = mem_alloc(logins->mem, sizeof *login + token.size + who->name.size);
     *login = (struct login){.key = key, .holds = 1, .token_size = token.size};
     memcpy(login->bytes, token.data, token.size);
-    if (who->name.size > 0)
-        memcpy(login->bytes + token.size, who->name.data, who->name.size);
-    login->who.name = bytes_of(login->bytes + token.size, who->name.size);
-    login->who.revision = who->revision;
+    login->who =
+        (struct principal){bytes_copy(login->bytes + token.size, who->name), who->revision};
     map_put(&logins->known, key, login);
     list_push(&logins->used, &login->used);
     return login;
@@ -120,8 +118,7 @@ struct login *login_open(struct front *front, struct bytes token)
         return NULL;
     if (front->config.jwt == NULL)
         login->until_ms = now + front->config.token_ttl_s * MS_PER_SECOND;
-    list_remove(&login->used);
-    list_push(&logins->used, &login->used);
+    list_move(&logins->used, &login->used);
     login->holds++;
     return login;
 }

@@ -4,7 +4,6 @@
 #ifndef SYNOD_FRONT_SERVER_USERS_USERS_H
 #define SYNOD_FRONT_SERVER_USERS_USERS_H
 
-#include "front/server/failure.h"
 #include "front/server/server.h"
 #include "service/service.h"
 
