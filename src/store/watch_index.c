@@ -1,6 +1,6 @@
 /* The index of watchers. Single keys: linear hashing, so that a million watchers never wait for one
- * big rehash. Ranges: a treap ordered by where they begin, each node knowing the range of its
- * subtree that ends last; weights are pseudo-random, so the depth is logarithmic whatever clients
+ * big rehash. Ranges: an AVL tree ordered by where they begin, each node knowing the range of its
+ * subtree that ends last; its depth is logarithmic whatever clients
  * ask for. Who is ready does not count for that: a revision with a million changes wakes everybody
  * once, and finds nobody afterwards. */
 #include "store/watch_index.h"
@@ -143,8 +143,14 @@ static bool reaches(const struct watcher *node, struct bytes key)
     return node != NULL && node->node.furthest != NULL && ends_behind(node->node.furthest, key);
 }
 
-static void node_renew_furthest(struct watcher *at)
+static uint32_t height_of(const struct watcher *node)
 {
+    return node == NULL ? 0 : node->weight;
+}
+
+static void node_renew(struct watcher *at)
+{
+    at->weight = 1 + (uint32_t)max_u64(height_of(at->node.child[0]), height_of(at->node.child[1]));
     at->node.furthest = at->ready ? NULL : at;
     for (unsigned side = 0; side < 2; side++) {
         const struct watcher *child = at->node.child[side];
@@ -158,7 +164,7 @@ static void node_renew_furthest(struct watcher *at)
 static void node_renew_above(struct watcher *at)
 {
     for (; at != NULL; at = at->node.parent)
-        node_renew_furthest(at);
+        node_renew(at);
 }
 
 void watcher_make_ready(struct watch_index *index, struct watcher *watcher)
@@ -176,18 +182,20 @@ void watcher_make_idle(struct watcher *watcher)
         node_renew_above(watcher);
 }
 
-static struct watcher **node_link(struct watch_index *index, struct watcher *at)
+/* Hangs `other`, which may be NULL, where `at` hangs. */
+static void node_replace(struct watch_index *index, struct watcher *at, struct watcher *other)
 {
     struct watcher *parent = at->node.parent;
-    return parent == NULL ? &index->root : &parent->node.child[parent->node.child[1] == at];
+    *(parent == NULL ? &index->root : &parent->node.child[parent->node.child[1] == at]) = other;
+    if (other != NULL)
+        other->node.parent = parent;
 }
 
 /* Lifts a node over its parent; the order stays. */
 static void node_lift(struct watch_index *index, struct watcher *at)
 {
     struct watcher *parent = at->node.parent;
-    *node_link(index, parent) = at;
-    at->node.parent = parent->node.parent;
+    node_replace(index, parent, at);
     parent->node.parent = at;
     bool side = parent->node.child[1] == at;
     struct watcher *moved = at->node.child[!side];
@@ -195,8 +203,25 @@ static void node_lift(struct watch_index *index, struct watcher *at)
     at->node.child[!side] = parent;
     if (moved != NULL)
         moved->node.parent = parent;
-    node_renew_furthest(parent);
-    node_renew_furthest(at);
+    node_renew(parent);
+    node_renew(at);
+}
+
+/* From a node whose subtree has changed up to the root (Adelson-Velsky and Landis 1962). */
+static void node_balance(struct watch_index *index, struct watcher *at)
+{
+    for (; at != NULL; at = at->node.parent) {
+        node_renew(at);
+        bool side = height_of(at->node.child[1]) > height_of(at->node.child[0]);
+        struct watcher *tall = at->node.child[side];
+        if (height_of(tall) <= height_of(at->node.child[!side]) + 1)
+            continue;
+        if (height_of(tall->node.child[!side]) > height_of(tall->node.child[side])) {
+            tall = tall->node.child[!side];
+            node_lift(index, tall);
+        }
+        node_lift(index, tall);
+    }
 }
 
 static void range_add(struct watch_index *index, struct watcher *watcher)
@@ -210,24 +235,27 @@ static void range_add(struct watch_index *index, struct watcher *watcher)
     *link = watcher;
     watcher->node.child[0] = watcher->node.child[1] = NULL;
     watcher->node.parent = parent;
-    node_renew_furthest(watcher);
-    watcher->weight = (uint32_t)hash_u64(++index->seed);
-    while (watcher->node.parent != NULL && watcher->weight > watcher->node.parent->weight)
-        node_lift(index, watcher);
-    node_renew_above(watcher->node.parent);
+    node_balance(index, watcher);
     index->ranges++;
 }
 
+/* Who has two children leaves its place to the next in order, which has one at most. */
 static void range_remove(struct watch_index *index, struct watcher *watcher)
 {
-    while (watcher->node.child[0] != NULL || watcher->node.child[1] != NULL) {
-        struct watcher *left = watcher->node.child[0];
-        struct watcher *right = watcher->node.child[1];
-        bool lift_left = right == NULL || (left != NULL && left->weight > right->weight);
-        node_lift(index, lift_left ? left : right);
+    struct watcher *heir = watcher;
+    if (watcher->node.child[0] != NULL && watcher->node.child[1] != NULL)
+        for (heir = watcher->node.child[1]; heir->node.child[0] != NULL;)
+            heir = heir->node.child[0];
+    struct watcher *changed = heir->node.parent == watcher ? heir : heir->node.parent;
+    node_replace(index, heir, heir->node.child[heir->node.child[0] == NULL]);
+    if (heir != watcher) {
+        heir->node = watcher->node;
+        node_replace(index, watcher, heir);
+        for (unsigned side = 0; side < 2; side++)
+            if (heir->node.child[side] != NULL)
+                heir->node.child[side]->node.parent = heir;
     }
-    *node_link(index, watcher) = NULL;
-    node_renew_above(watcher->node.parent);
+    node_balance(index, changed);
     index->ranges--;
 }
 
@@ -283,27 +311,17 @@ static void wake_singles(struct watch_index *index, const struct version *versio
     }
 }
 
-/* In order, skipping subtrees that end too early or begin too late. Links up replace a stack: a
- * client that foresees the weights can make the treap as deep as it has watchers. */
-static void wake_ranges(struct watch_index *index, const struct version *version)
+/* In order, skipping subtrees that end too early or begin too late. */
+static void wake_ranges(struct watch_index *index, struct watcher *at,
+                        const struct version *version)
 {
     struct bytes key = key_bytes(version->key);
-    struct watcher *from = NULL;
-    struct watcher *at = reaches(index->root, key) ? index->root : NULL;
-    while (at != NULL) {
-        struct watcher *left = at->node.child[0];
-        struct watcher *right = at->node.child[1];
-        bool down = from == at->node.parent;
-        if (down && reaches(left, key)) {
-            from = at;
-            at = left;
-            continue;
-        }
-        bool begins = (down || from == left) && bytes_compare(watcher_key(at), key) <= 0;
-        if (begins && ends_behind(at, key))
+    for (; reaches(at, key); at = at->node.child[1]) {
+        wake_ranges(index, at->node.child[0], version);
+        if (bytes_compare(watcher_key(at), key) > 0)
+            return;
+        if (ends_behind(at, key))
             wake(index, at, version);
-        from = at;
-        at = begins && reaches(right, key) ? right : at->node.parent;
     }
 }
 
@@ -316,6 +334,6 @@ void watch_index_notify(struct watch_index *index, const struct history *history
     while ((v = history_next(history, &place)) != NULL) {
         if (index->singles > 0)
             wake_singles(index, v);
-        wake_ranges(index, v);
+        wake_ranges(index, index->root, v);
     }
 }

@@ -14,7 +14,7 @@ struct watcher {
     int64_t next; /* first revision that it has not been given; 0: whatever comes */
     uint32_t key_size;
     uint32_t end_size;
-    uint32_t weight;     /* hash of the key, or place in the heap order of the interval tree */
+    uint32_t weight;     /* hash of the key, or height in the interval tree */
     uint16_t owner_size; /* rounded up */
     bool no_put : 1;
     bool no_delete : 1;
@@ -45,7 +45,6 @@ struct watch_index { /* all zero but `mem`: empty */
     uint64_t singles;
     struct watcher *root;
     uint64_t ranges;
-    uint64_t seed;
     size_t sweep; /* where watch_index_any looked last */
 };
 

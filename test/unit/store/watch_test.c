@@ -2,6 +2,8 @@
  * in order, whole revisions at a time, once; or is told that compaction overtook it. */
 #include "store/support_store.h"
 
+#include "store/store_internal.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -498,35 +500,48 @@ static void only_watchers_of_the_changed_key_are_woken_among_many(void **state)
     fixture_release(&f);
 }
 
-static void note_frame(void *owner, struct watcher *watcher)
+static void never_ready(void *owner, struct watcher *watcher)
 {
+    (void)owner;
     (void)watcher;
-    *(uintptr_t *)owner = (uintptr_t)__builtin_frame_address(0);
+    fail();
 }
 
-/* The weights of the treap can be foreseen: a client that orders its keys by them makes a list. */
-static void waking_takes_little_stack_whatever_ranges_are_watched(void **state)
+/* The height of a subtree, in which no two siblings differ by more than one. */
+static uint64_t balanced_height(const struct watcher *at, const struct watcher *parent)
+{
+    if (at == NULL)
+        return 0;
+    uint64_t left = balanced_height(at->node.child[0], at);
+    uint64_t right = balanced_height(at->node.child[1], at);
+    assert_ptr_equal(at->node.parent, parent);
+    assert_true(max_u64(left, right) - min_u64(left, right) <= 1);
+    return 1 + max_u64(left, right);
+}
+
+/* Else opening watches takes quadratic time, and waking them a frame of the stack each. The first
+ * order makes a list of a treap whose weights are hashes of a counter. */
+static void the_tree_of_ranges_is_balanced_whatever_is_watched(void **state)
 {
     (void)state;
     struct fixture f;
-    struct watcher *watchers[1000];
+    struct watcher *watchers[500];
     fixture_init(&f, 0);
-    for (size_t i = 0; i < COUNT_OF(watchers); i++) {
-        char key[16];
-        snprintf(key, sizeof key, "%08x", (unsigned)hash_u64(i + 1));
-        struct watch_spec spec = {.range = {bytes_text(key), bytes_text("z")},
-                                  .owner = &(uintptr_t){0},
-                                  .owner_size = sizeof(uintptr_t),
-                                  .on_ready = note_frame};
-        watchers[i] = watch_open(f.store, &spec);
-    }
-    put_text(f.store, "y", "x");
-    uintptr_t first = *(uintptr_t *)watch_owner(watchers[0]);
-    assert_true(first != 0);
-    for (size_t i = 0; i < COUNT_OF(watchers); i++) {
-        uintptr_t frame = *(uintptr_t *)watch_owner(watchers[i]);
-        assert_true(max_u64(frame, first) - min_u64(frame, first) < 8192);
-        watch_close(f.store, watchers[i]);
+    for (unsigned order = 0; order < 4; order++) {
+        for (unsigned i = 0; i < COUNT_OF(watchers); i++) {
+            unsigned numbers[] = {(unsigned)hash_u64(i + 1), i, ~i, 0};
+            char key[16];
+            snprintf(key, sizeof key, "%08x", numbers[order]);
+            struct watch_spec spec = {.range = {bytes_text(key), bytes_text("z")},
+                                      .on_ready = never_ready};
+            watchers[i] = watch_open(f.store, &spec);
+            (void)balanced_height(f.store->watches.root, NULL);
+        }
+        for (size_t i = 0; i < COUNT_OF(watchers); i++) {
+            watch_close(f.store, watchers[i * 77 % COUNT_OF(watchers)]);
+            (void)balanced_height(f.store->watches.root, NULL);
+        }
+        assert_null(f.store->watches.root);
     }
     fixture_release(&f);
 }
@@ -541,7 +556,7 @@ int main(void)
         cmocka_unit_test(the_changes_of_one_key_are_found_at_once),
         cmocka_unit_test(a_revision_with_very_many_changes_is_read_in_parts),
         cmocka_unit_test(only_watchers_of_the_changed_key_are_woken_among_many),
-        cmocka_unit_test(waking_takes_little_stack_whatever_ranges_are_watched),
+        cmocka_unit_test(the_tree_of_ranges_is_balanced_whatever_is_watched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
