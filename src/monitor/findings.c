@@ -80,10 +80,11 @@ static void find_refusal(const struct view *view, uint32_t place, struct cluster
     if (member->trouble == LINK_TLS)
         add(verdict, "certificate", blamed,
             "%s has a wrong certificate: %s dials %s, and says \"%s\"\n"
-            "Give it a valid certificate of the cluster's authority for its address "
+            "%sGive it a valid certificate of the cluster's authority for its address "
             "(--peer-cert-file, --peer-key-file), and that authority (--peer-trusted-ca-file). "
             "Files that change are read again, without a restart.",
-            names.text, self, member->name, member->reason);
+            names.text, self, member->name, member->reason,
+            blamed == PLACE(place) ? "" : "The other members' verdicts tell which one. ");
     else
         add(verdict, "rejected", blamed,
             "%s does not accept %s as its peer: %s\n"
@@ -109,7 +110,8 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
     else if (member->trouble == LINK_CLOSED)
         add(verdict, "down", PLACE(place),
             "%s is silent%s: its machine is up, but the process is not running\n"
-            "Start %s as always; the end of its log says why it stopped. If its data directory is "
+            "Start %s as always; if its log does not say why it stopped, it was killed. If its "
+            "data directory is "
             "lost, it needs " TO_JOIN ".",
             name, since, name);
     else if (member->trouble == LINK_MUTE ||
@@ -173,7 +175,7 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
         add(verdict, "lost directory", PLACE(place),
             "%s has lost its data directory: it still runs, but what it writes will not be found "
             "again\n"
-            "If the others have no quorum without it, first `synod snapshot save FILE`. "
+            "To be safe, first `synod snapshot save FILE`. "
             "Restart %s with " TO_JOIN ": it learns everything from the others.",
             name, name);
     else if (report->disk_full)
@@ -184,7 +186,7 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
             name);
     else if (stuck || report->sync_median_us >= SLOW_SYNC_US)
         add(verdict, "slow disk", PLACE(place),
-            "%s has a slow disk: a sync takes %s %" PRIu64 " ms, and should take under 10\n"
+            "%s has a slow disk: a sync takes %s %" PRIu64 " ms, and should take under 10 ms\n"
             "Stop whatever else keeps the disk of %s busy, or move its data directory to a faster "
             "one.",
             name, stuck ? "over" : "about",
@@ -215,7 +217,7 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
     else if (member->lag_s >= LAGGING_S)
         add(verdict, "lagging", PLACE(place),
             "%s is lagging: it is %" PRIu64 " slots and at least %" PRIu64 " s behind\n"
-            "If that does not shrink, and nothing above explains it, give %s more network "
+            "If that does not shrink, and no other finding explains it, give %s more network "
             "bandwidth or processor time, or write less.",
             name, member->lag_slots, member->lag_s, name);
 }
@@ -245,9 +247,11 @@ static void find_clock(const struct view *view, uint32_t place, struct cluster_v
 
 static void find_quota(const struct view *view, struct cluster_verdict *verdict)
 {
+    static const char compact[] = "If you need the history, first `synod snapshot save FILE`. Drop "
+                                  "old revisions with `synod compact now`";
     static const char more[] =
-        "Watches that are behind end; to keep the history, first `synod snapshot save FILE`. "
-        "If it stays full, delete keys and compact again, or raise --quota-backend-bytes.";
+        "Watches that still need old revisions are cancelled. If it stays full, delete "
+        "keys and compact again, or raise --quota-backend-bytes.";
     uint64_t used = 0;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct report *report = &view->members[i].report;
@@ -259,14 +263,11 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
         add(verdict, "full quota", 0,
             "writes are refused for a full quota: the alarm NOSPACE is raised, and %" PRIu64
             "%% are used now\n"
-            "Drop old revisions with `synod compact now`, then clear the alarm with `synod alarm "
-            "disarm`. %s",
-            used, more);
+            "%s, then clear the alarm with `synod alarm disarm`. %s",
+            used, compact, more);
     else if (used >= QUOTA_PERCENT)
-        add(verdict, "low quota", 0,
-            "the quota is nearly full: %" PRIu64 "%% are used\n"
-            "Drop old revisions with `synod compact now`. %s",
-            used, more);
+        add(verdict, "low quota", 0, "the quota is nearly full: %" PRIu64 "%% are used\n%s. %s",
+            used, compact, more);
 }
 
 /* The worst comes first, and causes before what follows: a cut link before the lag. */

@@ -77,14 +77,15 @@ def long_names(run, check):
 
 
 def just_frozen(run, check):
-    """For three seconds the others still show its last report."""
+    """For three seconds the others do not miss it, and show its last report."""
     made = run.cluster(name="frozen").start()
     leader = made.leader()
     frozen = next(m for m in made.members if m is not leader)
     synod = f"SYNOD_ENDPOINTS={leader.endpoint} {run.binary}"
     cluster.wait_until(HEALTHY, lambda: HEALTHY in shell(run, f"{synod} status")[1], pause=0.2)
     frozen.send(signal.SIGSTOP)
-    output = shell(run, f"{synod} put a 1 --timeout 30s && {synod} status")[1]
+    status, output = shell(run, f"{synod} put a 1 --timeout 30s && {synod} status")
+    check("a member that has just frozen is not called healthy", status == 1 and "Degraded: " in output, output)
     check("who has missed a write has no lag of 0", re.search(rf"(?m)^{frozen.name} .* (<=[1-9]\d*|- +- +- +-) ", output), output)
 
 

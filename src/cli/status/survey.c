@@ -9,6 +9,7 @@
 
 #define PATIENCE_MS 2000 /* for members that nobody asked for by name: the others speak of them */
 #define SETTLE_MS 250    /* for the reports of what has just happened */
+#define REPORT_MS 1000   /* between two reports of a member; it is missed after three */
 
 const struct rpc_method rpc_health = {"/synod.Cluster/Health", &synod__health_response__descriptor,
                                       NULL};
@@ -124,6 +125,23 @@ static void ask(struct survey *survey, struct session *session,
     targets_free(session, targets, count);
 }
 
+static bool is_healthy(const struct survey *survey)
+{
+    return strcmp(survey_verdict(survey, "health"), "healthy") == 0;
+}
+
+/* Somebody has not answered us, and the others are about to miss it too. */
+static bool is_fading(const struct survey *survey)
+{
+    const json_t *member;
+    for (size_t i = 0; (member = member_at(survey->best, i)) != NULL; i++) {
+        if (answer_of(survey, member) == NULL &&
+            json_integer_value(json_object_get(member, "silent_ms")) > REPORT_MS)
+            return true;
+    }
+    return false;
+}
+
 void survey_take(struct survey *survey, struct session *session)
 {
     struct grpc_endpoint others[MEMBERS_MAX];
@@ -145,11 +163,14 @@ void survey_take(struct survey *survey, struct session *session)
     }
     json_decref(earlier);
     ask(survey, session, others, count, PATIENCE_MS, &judge);
-    if (survey->best == NULL || strcmp(survey_verdict(survey, "health"), "healthy") == 0)
+    if (survey->best == NULL || (is_healthy(survey) && json_object_size(survey->unanswered) == 0))
         return;
     /* Once more: only now can it be told who runs, and tell a cut from a death. */
-    uv_sleep(SETTLE_MS);
-    ask(survey, session, &judge, 1, PATIENCE_MS, &judge);
+    uint64_t waited_ms = 0;
+    do {
+        uv_sleep(SETTLE_MS);
+        ask(survey, session, &judge, 1, PATIENCE_MS, &judge);
+    } while (is_healthy(survey) && is_fading(survey) && (waited_ms += SETTLE_MS) < 3 * REPORT_MS);
 }
 
 json_t *survey_document(struct survey *survey)
