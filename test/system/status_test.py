@@ -28,6 +28,7 @@ def appears(check, file, pattern):
         check(pattern, cluster.wait_until(pattern, has_come))
     except cluster.Failure as failure:
         raise cluster.Failure(f"{failure}\n{read[0][-1500:]}") from None
+    return read[0]
 
 
 def demonstration(run, check):
@@ -39,7 +40,9 @@ def demonstration(run, check):
     def enter(line, pattern):
         os.write(screen, f"{line}\n".encode())
         appears(check, screen, pattern)
-    appears(check, screen, HEALTHY)
+    shown = appears(check, screen, HEALTHY)
+    table = re.search(r"(?m)^MEMBER .* PID .*", re.sub(r"\x1b\[[\d;]*m|\r", "", shown))[0]
+    check("the table of processes fits 80 columns", len(table) <= 80, table)
     watch = run.spawn([run.binary, "status", "--watch", "--endpoints", f"127.0.0.1:{port}"], stdout=subprocess.PIPE).stdout.fileno()
     appears(check, watch, HEALTHY)
     enter("kill 4", "no such member")
@@ -51,7 +54,11 @@ def demonstration(run, check):
     check("member list says who is down, without a quorum", status == 0 and sorted(re.findall(r"(m\d) .*, down", listed)) == ["m1", "m2"], listed)
     check("the log of links names them", re.search('lost the link.*"peer":"m2"', pathlib.Path(run.folder, "demo/m3.log").read_text()))
     check.equal("without an answer the exit code is 4", shell(run, f"{run.binary} status --endpoints 127.0.0.1:{port}")[0], 4)
-    enter("start 1\nstart 2", HEALTHY)
+    enter("kill 3", "Killed")
+    appears(check, watch, "No answer")
+    enter("start 2\nstart 3", "Degraded: m1 is silent")
+    appears(check, watch, "Degraded: m1 is silent")  # it has not forgotten the others
+    enter("start 1", HEALTHY)
     enter("freeze 2\ncut 3", "No quorum: bring back")
     enter("heal", HEALTHY)
     for line, verdict in cluster.by_level([], [], [("cut 1,2", "cannot hear m[12]; m3 must not fail"), ("cut 1>2", "Degraded: m2 cannot hear m1"),

@@ -48,7 +48,7 @@ static const struct options_spec spec = {
 
 static void show_members(struct demo *demo)
 {
-    static const char *const titles[] = {"MEMBER", "ID",        "CLIENTS", ">PID", "ROLE",
+    static const char *const titles[] = {"MEMBER", "CLIENTS",   ">PID",    "ROLE",
                                          ">TERM",  ">REVISION", ">MEMORY", NULL};
     struct table table;
     if (demo->quiet)
@@ -57,7 +57,6 @@ static void show_members(struct demo *demo)
     for (size_t i = 0; i < demo->count; i++) {
         const struct demo_member *member = &demo->members[i];
         table_cell(&table, "%s", member->name);
-        table_cell(&table, "%" PRIx64, member->id);
         table_cell(&table, "http://127.0.0.1:%u", member->port);
         table_cell(&table, "%d", (int)member->pid);
         table_cell(&table, "%s", member == demo->leader ? "leader" : "follower");

@@ -50,6 +50,7 @@ void survey_release(struct survey *survey)
     json_decref(survey->answers);
     json_decref(survey->unanswered);
     json_decref(survey->best);
+    json_decref(survey->earlier);
     *survey = (struct survey){0};
 }
 
@@ -148,7 +149,7 @@ void survey_take(struct survey *survey, struct session *session)
     struct grpc_endpoint judge;
     size_t count = 0;
     char error[400];
-    json_t *earlier = json_incref(survey->best);
+    json_t *earlier = json_incref(survey->best != NULL ? survey->best : survey->earlier);
     const json_t *member;
     survey_release(survey);
     ask(survey, session, session->endpoints, session->endpoints_count,
@@ -161,7 +162,7 @@ void survey_take(struct survey *survey, struct session *session)
             json_object_get(survey->unanswered, others[count].text) == NULL)
             count++;
     }
-    json_decref(earlier);
+    survey->earlier = earlier;
     ask(survey, session, others, count, PATIENCE_MS, &judge);
     if (survey->best == NULL || (is_healthy(survey) && json_object_size(survey->unanswered) == 0))
         return;

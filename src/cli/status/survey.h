@@ -16,6 +16,7 @@ struct survey {
     json_t *answers;    /* documents, by the id of who gave them */
     json_t *unanswered; /* why, by endpoint */
     json_t *best;       /* of the answers; NULL: there is none */
+    json_t *earlier;    /* the last best before this round: whom to ask if nobody answers */
     bool older;         /* some endpoint answers, and knows no such question */
     char query[96];
 };
