@@ -62,7 +62,8 @@ def choices(run, check):
 
 def sloppy(run, check):
     meant = plans(run, "members vir ams tok", "survive region")[0]["write_ms"]
-    for lines in (("members vir,ams,tok", "survive region"), ("members Virginia, AMS, tok\nsurvive region",)):
+    for lines in (("members vir,ams,tok", "survive region"), ("members Virginia, AMS, tok\nsurvive region",),
+                  ("layout vir ams tok", "survive 1 member"), ("layout vir ams tok", "survive 1 members")):
         check.equal(f"{lines} is understood", plans(run, *lines)[0]["write_ms"], meant)
     for words, text, remedy in (
             (("members", "vir", "ams"), None, "in quotes"), (("-",), "members vir\n\0survive 2", "not text"),

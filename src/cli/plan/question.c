@@ -186,6 +186,8 @@ static bool read_survive(struct question *q, char **words)
     bool good = q->goals.domain == PLAN_NOTHING ? more == NULL && number_parse(first, &spare)
                                                 : more == NULL || number_parse(more, &spare);
     q->goals.spare = (int)spare;
+    if (is(words[1], "members") || is(words[1], "member"))
+        words++;
     return good && spare >= 0 && spare <= PLAN_MEMBERS_MAX && words[1] == NULL;
 }
 
