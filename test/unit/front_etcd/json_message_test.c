@@ -70,6 +70,14 @@ static void what_is_wrong_is_named(void **state)
     assert_becomes(range, "[]", "an object is expected");
     assert_becomes(&etcdserverpb__txn_request__descriptor, "{\"compare\":{}}",
                    "invalid value for the field compare");
+    char deep[1024];
+    struct text text = text_of(deep, sizeof deep);
+    for (int i = 0; i < 17; i++)
+        text_add(&text, "{\"success\":[{\"request_txn\":");
+    text_add(&text, "{}");
+    for (int i = 0; i < 17; i++)
+        text_add(&text, "}]}");
+    assert_becomes(&etcdserverpb__txn_request__descriptor, deep, "objects are nested too deeply");
 }
 
 int main(void)

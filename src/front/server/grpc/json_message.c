@@ -152,8 +152,10 @@ static bool put_object(struct buffer *out, const json_t *object,
 {
     const char *name;
     json_t *value;
-    if (!json_is_object(object) || depth > DEPTH_MAX)
+    if (!json_is_object(object))
         return text_fail(error, "an object is expected");
+    if (depth > DEPTH_MAX)
+        return text_fail(error, "objects are nested too deeply");
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
     {
         const ProtobufCFieldDescriptor *field = find_field(type, name);
