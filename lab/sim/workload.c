@@ -364,6 +364,10 @@ void ask_submit(struct ask *ask)
     uint64_t timeout = w->options->timeout_ns;
     if (w->calm && timeout > w->options->election_ns + CALM_TIMEOUT_NS)
         timeout = w->options->election_ns + CALM_TIMEOUT_NS;
+    /* They back off: else their retries alone can keep a slow leader's queue longer than they wait.
+     */
+    if (w->calm)
+        timeout += (sim_now(w->sim) - w->calm_ns) / (20 * SECOND) * SECOND;
     sim_trace(w->sim, ask->place, "ask", ask->client, ask->number);
     /* Over slow disks eras can follow each other so fast that no lessor gets to answer. */
     bool of_lessor = ask->kind == ASK_RENEW || ask->kind == ASK_QUERY;
