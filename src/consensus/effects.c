@@ -20,21 +20,15 @@ void effects_clear(struct effects *fx)
     fx->heads_used = 0;
 }
 
-static struct effect *effects_add(struct effects *fx, enum effect_kind kind)
+/* Copies its head, and keeps its entry. */
+static void add(struct effects *fx, struct effect effect)
 {
     ensure(fx->count < EFFECTS_MAX);
-    struct effect *effect = &fx->items[fx->count++];
-    memset(effect, 0, sizeof *effect);
-    effect->kind = kind;
-    return effect;
-}
-
-static struct bytes effects_keep_head(struct effects *fx, struct bytes head)
-{
-    ensure(head.size <= EFFECTS_HEADS_MAX - fx->heads_used);
-    uint8_t *at = fx->heads + fx->heads_used;
-    fx->heads_used += head.size;
-    return bytes_copy(at, head);
+    ensure(effect.head.size <= EFFECTS_HEADS_MAX - fx->heads_used);
+    effect.head = bytes_copy(fx->heads + fx->heads_used, effect.head);
+    fx->heads_used += effect.head.size;
+    blob_keep(effect.entry);
+    fx->items[fx->count++] = effect;
 }
 
 struct bytes effects_head(struct effects *fx, const struct head_format *format, const void *head)
@@ -45,85 +39,61 @@ struct bytes effects_head(struct effects *fx, const struct head_format *format, 
 struct lsn effects_persist(struct effects *fx, enum record_type type, uint64_t slot,
                            struct bytes head, struct blob *entry)
 {
-    struct effect *effect = effects_add(fx, EFFECT_PERSIST);
     fx->lsn_last.value++;
-    effect->lsn = fx->lsn_last;
-    effect->type = (uint8_t)type;
-    effect->slot = slot;
-    effect->head = effects_keep_head(fx, head);
-    effect->entry = blob_keep(entry);
-    return effect->lsn;
-}
-
-static struct effect *effects_add_send(struct effects *fx, enum effect_kind kind, uint16_t to,
-                                       struct bytes head, struct blob *entry)
-{
-    struct effect *effect = effects_add(fx, kind);
-    effect->to = to;
-    effect->until = TIME_NEVER;
-    effect->head = effects_keep_head(fx, head);
-    effect->entry = blob_keep(entry);
-    return effect;
+    add(fx, (struct effect){EFFECT_PERSIST, .type = (uint8_t)type, .lsn = fx->lsn_last,
+                            .slot = slot, .head = head, .entry = entry});
+    return fx->lsn_last;
 }
 
 void effects_send(struct effects *fx, uint16_t to, struct bytes head, struct blob *entry)
 {
-    effects_add_send(fx, EFFECT_SEND, to, head, entry);
+    add(fx,
+        (struct effect){EFFECT_SEND, .to = to, .until = TIME_NEVER, .head = head, .entry = entry});
 }
 
 void effects_send_early(struct effects *fx, uint16_t to, struct bytes head, struct blob *entry)
 {
-    effects_add_send(fx, EFFECT_SEND_EARLY, to, head, entry);
+    add(fx, (struct effect){EFFECT_SEND_EARLY, .to = to, .until = TIME_NEVER, .head = head,
+                            .entry = entry});
 }
 
 void effects_send_until(struct effects *fx, uint16_t to, struct bytes head, uint64_t until)
 {
-    effects_add_send(fx, EFFECT_SEND_EARLY, to, head, NULL)->until = until;
+    add(fx, (struct effect){EFFECT_SEND_EARLY, .to = to, .until = until, .head = head});
 }
 
 void effects_deliver(struct effects *fx, uint64_t slot, struct bytes mark, struct blob *entry)
 {
     ensure(mark.size <= MARK_MAX);
-    struct effect *effect = effects_add(fx, EFFECT_DELIVER);
-    effect->slot = slot;
-    effect->head = effects_keep_head(fx, mark);
-    effect->entry = blob_keep(entry);
+    add(fx, (struct effect){EFFECT_DELIVER, .slot = slot, .head = mark, .entry = entry});
 }
 
 void effects_read_ok(struct effects *fx, uint64_t token, uint64_t slot, uint64_t until)
 {
-    struct effect *effect = effects_add(fx, EFFECT_READ_OK);
-    effect->token = token;
-    effect->slot = slot;
-    effect->until = until;
+    add(fx, (struct effect){EFFECT_READ_OK, .token = token, .slot = slot, .until = until});
 }
 
 void effects_read_fail(struct effects *fx, uint64_t token)
 {
-    effects_add(fx, EFFECT_READ_FAIL)->token = token;
+    add(fx, (struct effect){EFFECT_READ_FAIL, .token = token});
 }
 
 void effects_reject(struct effects *fx, uint64_t token, uint16_t leader)
 {
-    struct effect *effect = effects_add(fx, EFFECT_REJECT);
-    effect->token = token;
-    effect->to = leader;
+    add(fx, (struct effect){EFFECT_REJECT, .token = token, .to = leader});
 }
 
 void effects_fetch(struct effects *fx, uint64_t slot)
 {
-    effects_add(fx, EFFECT_FETCH)->slot = slot;
+    add(fx, (struct effect){EFFECT_FETCH, .slot = slot});
 }
 
 void effects_conflict(struct effects *fx, uint64_t slot)
 {
-    effects_add(fx, EFFECT_CONFLICT)->slot = slot;
+    add(fx, (struct effect){EFFECT_CONFLICT, .slot = slot});
 }
 
 void effects_role(struct effects *fx, enum role role, uint16_t leader, struct ballot ballot)
 {
-    struct effect *effect = effects_add(fx, EFFECT_ROLE);
-    effect->role = role;
-    effect->to = leader;
-    effect->ballot = ballot;
+    add(fx, (struct effect){EFFECT_ROLE, .role = role, .to = leader, .ballot = ballot});
 }

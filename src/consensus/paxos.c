@@ -31,13 +31,6 @@ struct paxos_message {
     struct ballot vbal; /* PROMISE: in which its sender accepted the value that comes along */
 };
 
-/* HARD: what was promised. ENTRY: the same, and in it this value was accepted. */
-struct paxos_record {
-    uint8_t kind;
-    uint8_t flags;
-    struct ballot ballot;
-};
-
 struct paxos {
     struct local my;
 
@@ -78,16 +71,13 @@ static const struct head_kind kinds[KINDS] = {
 static const struct head_format messages = {
     .fields = fields, .kinds = kinds, .kinds_count = KINDS, .size = sizeof(struct paxos_message)};
 
-static const struct head_field record_fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct paxos_record, ballot)},
-};
-
+/* Of a ballot alone. HARD: it was promised. ENTRY: the same, and in it this value was accepted. */
 static const struct head_kind record_kind = {"", 1};
 
-static const struct head_format records = {.fields = record_fields,
+static const struct head_format records = {.fields = fields,
                                            .kinds = &record_kind,
                                            .kinds_count = 1,
-                                           .size = sizeof(struct paxos_record)};
+                                           .size = sizeof(struct paxos_message)};
 
 static void say(struct effects *fx, uint16_t to, struct paxos_message message, struct blob *value)
 {
@@ -120,7 +110,7 @@ static void hold(struct blob **at, struct blob *value)
 
 static void write_down(struct paxos *p, enum record_type type, struct effects *fx)
 {
-    const struct paxos_record record = {.ballot = p->promised};
+    const struct paxos_message record = {.ballot = p->promised};
     bool entry = type == RECORD_ENTRY;
     p->written = effects_persist(fx, type, entry ? slot_of(p) : 0,
                                  effects_head(fx, &records, &record), entry ? p->value : NULL);
@@ -305,7 +295,7 @@ static void on_time(void *engine, const struct input *input, struct effects *fx)
 static void on_record(void *engine, const struct input *input, struct effects *fx)
 {
     struct paxos *p = engine;
-    struct paxos_record record;
+    struct paxos_message record;
     (void)fx;
     if (!head_decode(&records, input->head, &record))
         return;

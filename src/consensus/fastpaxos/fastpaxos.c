@@ -14,7 +14,6 @@ static void fastpaxos_init(void *engine, const struct engine_config *config)
         .messages = &fastpaxos_messages, .records = &fastpaxos_records, .report = fastpaxos_report};
     struct fastpaxos *f = memset(engine, 0, fastpaxos_size(config));
     multipaxos_setup(&f->classic, config, &variant, (void *)&f->tallies[config->window_slots]);
-    f->voters = configuration_voters(config->configuration);
     f->absent_max = fastpaxos_absent_max(&config->configuration->quorums);
 }
 

@@ -66,7 +66,6 @@ struct fastpaxos_coordinator {
 
 struct fastpaxos {
     struct multipaxos classic;
-    member_set voters;
     uint32_t absent_max; /* so many voters a fast quorum can do without */
     uint64_t id;         /* of this life */
 

@@ -83,7 +83,7 @@ void fastpaxos_propose(struct fastpaxos *f, struct blob *entry, struct effects *
         .kind = MESSAGE_PROPOSE, .slot = free_slot(f), .id = f->id};
     ensure(f->member.proposes);
     peers_each (peer, my)
-        if ((f->voters & peer_bit(peer)) != 0)
+        if ((my->voters & peer_bit(peer)) != 0)
             fastpaxos_send(f, fx, peer->node, message, entry);
     vote(f, message.slot, f->id, entry, fx);
     message.kind = MESSAGE_VOTE;

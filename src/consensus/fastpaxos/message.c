@@ -1,25 +1,12 @@
 /* Heads: what Fast Paxos says beyond the messages of Multi-Paxos, and its records (head.h). */
 #include "consensus/fastpaxos/fastpaxos.h"
 
-/* By place in the table of fields. */
-enum {
-    FIELD_ALL = 1 | 2 | 8,
-    FIELD_SLOT = 4,
-};
-
-static const struct head_field fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_message, ballot)},
-    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_message, delivered_upto)},
-    {"slot", HEAD_NUMBER, offsetof(struct multipaxos_message, slot)},
-    {"id", HEAD_ANY, offsetof(struct multipaxos_message, id)},
-};
-
 static const struct head_kind kinds[FASTPAXOS_KINDS] = {
-    [MESSAGE_ASK] = {"ASK", FIELD_ALL},
-    [MESSAGE_ANY] = {"ANY", FIELD_ALL | FIELD_SLOT},
-    [MESSAGE_PROPOSE] = {"PROPOSE", FIELD_ALL | FIELD_SLOT},
-    [MESSAGE_VOTE] = {"VOTE", FIELD_ALL | FIELD_SLOT},
-    [MESSAGE_CHOSEN] = {"CHOSEN", FIELD_ALL | FIELD_SLOT},
+    [MESSAGE_ASK] = {"ASK", FIELD_ALL | FIELD_ID},
+    [MESSAGE_ANY] = {"ANY", FIELD_ALL | FIELD_ID | FIELD_SLOT},
+    [MESSAGE_PROPOSE] = {"PROPOSE", FIELD_ALL | FIELD_ID | FIELD_SLOT},
+    [MESSAGE_VOTE] = {"VOTE", FIELD_ALL | FIELD_ID | FIELD_SLOT},
+    [MESSAGE_CHOSEN] = {"CHOSEN", FIELD_ALL | FIELD_ID | FIELD_SLOT},
 };
 
 /* Nobody promises a fast ballot alone. */
@@ -35,7 +22,7 @@ static bool plausible(const void *head)
 const struct head_format fastpaxos_messages = {
     .extends = &multipaxos_messages,
     .flags = {"fast"},
-    .fields = fields,
+    .fields = multipaxos_fields,
     .kinds = kinds,
     .kinds_count = FASTPAXOS_KINDS,
     .common = &share_messages,

@@ -29,7 +29,7 @@ bool fastpaxos_quorum(const struct fastpaxos *f, member_set set)
     int coordinator = configuration_place(f->classic.my.config.configuration, f->ballot.node);
     if (coordinator < 0 || (set >> coordinator & 1) == 0)
         return false;
-    return (uint32_t)__builtin_popcountll(f->voters & ~set) <= f->absent_max;
+    return (uint32_t)__builtin_popcountll(f->classic.my.voters & ~set) <= f->absent_max;
 }
 
 struct ballot fastpaxos_fast_ballot(const struct fastpaxos *f)

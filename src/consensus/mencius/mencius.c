@@ -4,22 +4,6 @@
 
 /* --- Messages and records -------------------------------------------------------------------- */
 
-/* By place in the table of fields. */
-enum {
-    FIELD_ALL = 1 | 2,
-    FIELD_FROM = 4,
-    FIELD_SLOT = 8,
-    FIELD_CONNECTED = 16,
-};
-
-static const struct head_field fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_message, ballot)},
-    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_message, delivered_upto)},
-    {"from", HEAD_NUMBER, offsetof(struct multipaxos_message, from)},
-    {"slot", HEAD_NUMBER, offsetof(struct multipaxos_message, slot)},
-    {"connected", HEAD_ANY, offsetof(struct multipaxos_message, id)},
-};
-
 static const struct head_kind kinds[MENCIUS_KINDS] = {
     [MENCIUS_SUGGEST] = {"SUGGEST", FIELD_ALL | FIELD_SLOT},
     [MENCIUS_SKIP] = {"SKIP", FIELD_ALL | FIELD_FROM | FIELD_SLOT},
@@ -31,7 +15,7 @@ static const struct head_kind kinds[MENCIUS_KINDS] = {
 
 static const struct head_format messages = {
     .extends = &multipaxos_messages,
-    .fields = fields,
+    .fields = multipaxos_fields,
     .kinds = kinds,
     .kinds_count = MENCIUS_KINDS,
     .common = &share_messages,
@@ -284,8 +268,7 @@ static void mencius_settle(void *engine, struct effects *fx)
 {
     struct mencius *m = engine;
     struct multipaxos *p = &m->paxos;
-    struct read_index_view view = multipaxos_reads(p);
-    read_index_settle(&p->reads, &view, fx);
+    read_index_settle(&p->reads, multipaxos_reads(p), fx);
     multipaxos_pump_election(p, fx);
     mencius_enter_ballot(m);
     mencius_pump_durable(m, fx);
@@ -302,8 +285,7 @@ static void mencius_settle(void *engine, struct effects *fx)
     multipaxos_pump_pages(p, fx);
     if (multipaxos_ready(p))
         expose(m);
-    view = multipaxos_reads(p);
-    read_index_pump(&p->reads, &view, fx);
+    read_index_pump(&p->reads, multipaxos_reads(p), fx);
     pump_fetch(m, fx);
     p->my.again |= p->reads.count > 0 && read_index_unsettled(&p->reads, p->log.delivered_upto);
     if (!mencius_revoking(m)) /* to clients, a moment without a leader is an outage */

@@ -23,14 +23,14 @@ uint32_t mencius_owner(const struct configuration *configuration, uint64_t slot)
 
 uint32_t mencius_rotation(const struct mencius *m)
 {
-    return (uint32_t)__builtin_popcountll(configuration_voters(m->paxos.my.config.configuration));
+    return (uint32_t)__builtin_popcountll(m->paxos.my.voters);
 }
 
 uint64_t mencius_slot_of(const struct mencius *m, uint32_t place, uint64_t slot)
 {
-    member_set voters = configuration_voters(m->paxos.my.config.configuration);
+    member_set voters = m->paxos.my.voters;
     ensure(place < MEMBERS_MAX && voters != 0);
-    uint32_t count = (uint32_t)__builtin_popcountll(voters);
+    uint32_t count = mencius_rotation(m);
     uint32_t before = (uint32_t)__builtin_popcountll(voters & (((member_set)1 << place) - 1));
     return slot + (count + before - (slot - 1) % count) % count;
 }
@@ -90,7 +90,7 @@ static struct window_cell *record(struct mencius *m, uint64_t slot, struct blob 
 
 static bool votes(const struct mencius *m, const struct peer *peer)
 {
-    return (configuration_voters(m->paxos.my.config.configuration) & peer_bit(peer)) != 0;
+    return (m->paxos.my.voters & peer_bit(peer)) != 0;
 }
 
 static void suggest(struct mencius *m, uint64_t slot, struct blob *entry, struct effects *fx)

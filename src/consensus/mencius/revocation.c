@@ -51,7 +51,7 @@ void mencius_pump_claim(struct mencius *m, struct effects *fx)
     m->claimed = true;
     struct multipaxos_message claim = mencius_compose(m, MENCIUS_CLAIM, 0);
     claim.id = peers_connected(&p->my);
-    if (!mencius_has_turn(m) || (configuration_voters(p->my.config.configuration) & ~claim.id) != 0)
+    if (!mencius_has_turn(m) || (p->my.voters & ~claim.id) != 0)
         mencius_send(m, fx, p->election.leader, &claim, NULL);
 }
 
@@ -64,7 +64,7 @@ void mencius_on_claim(struct mencius *m, struct peer *peer,
     if (p->barrier == 0 || ballot_compare(message->ballot, m->ballot) != 0)
         return;
     peer->hears_us = true;
-    member_set there = peers_connected(&p->my) & configuration_voters(p->my.config.configuration);
+    member_set there = peers_connected(&p->my) & p->my.voters;
     bool reaches = (there & ~message->id & ~p->my.self) == 0;
     bool keeps_up = peer->delivered_upto + p->my.config.window_slots / 2 >= p->log.delivered_upto;
     if (reaches)

@@ -47,9 +47,8 @@ static void check_leader(const struct multipaxos *p)
 void multipaxos_check(const void *engine)
 {
     const struct multipaxos *p = engine;
-    struct read_index_view view = multipaxos_reads(p);
     check_log(p);
-    read_index_check(&p->reads, &view, p->barrier);
+    read_index_check(&p->reads, multipaxos_reads(p), p->barrier);
     if (p->election.phase >= PHASE_CANDIDATE)
         check_leader(p);
     ensure(ballot_compare(p->recorded, p->promised) <= 0);

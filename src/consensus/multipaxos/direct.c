@@ -14,9 +14,8 @@
 
 void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct effects *fx)
 {
-    member_set voters = configuration_voters(p->my.config.configuration);
     peers_each (peer, &p->my)
-        if ((voters & peer_bit(peer)) != 0)
+        if ((p->my.voters & peer_bit(peer)) != 0)
             multipaxos_send_accepted(p, peer->node, slot, fx);
 }
 

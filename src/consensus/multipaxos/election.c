@@ -19,13 +19,10 @@ static member_set followers(const struct multipaxos *p)
 
 void multipaxos_step_down(struct multipaxos *p)
 {
-    if (p->election.phase == PHASE_CANDIDATE)
-        p->my.counters.ballots_burned++;
     if (p->election.phase >= PHASE_CANDIDATE)
         window_clear_reports(&p->log);
     p->barrier = 0;
-    election_step_down(&p->election);
-    read_lease_drop(&p->reads.lease);
+    election_step_down(&p->election, &p->my);
     read_index_reset(&p->reads);
 }
 
@@ -235,8 +232,8 @@ void multipaxos_on_time(void *engine, const struct input *input, struct effects 
     peers_each (peer, &p->my)
         send_heartbeat(p, peer, fx);
     if (multipaxos_leads(p))
-        multipaxos_leader_tick(p);
-    struct read_index_view view = multipaxos_reads(p);
-    read_index_tick(&p->reads, &view, fx);
+        peers_each (peer, &p->my)
+            multipaxos_resend_if_stalled(p, peer);
+    read_index_tick(&p->reads, multipaxos_reads(p), fx);
     missing_tick(&p->missing, &p->my, p->log.delivered_upto, fx);
 }

@@ -146,7 +146,7 @@ static void leader_pump_resend(struct multipaxos *p, const struct peer *peer, st
 }
 
 /* What stayed unanswered for a whole interval is sent again, at growing intervals. */
-static void leader_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
+void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
     uint64_t heartbeat_ns = p->my.config.heartbeat_ns;
@@ -179,12 +179,6 @@ void multipaxos_peer_anew(struct multipaxos *p, uint32_t place)
         if (cell != NULL)
             cell->acks &= ~bit;
     }
-}
-
-void multipaxos_leader_tick(struct multipaxos *p)
-{
-    peers_each (peer, &p->my)
-        leader_resend_if_stalled(p, peer);
 }
 
 static uint64_t leader_progress_of(const struct multipaxos *p, const struct peer *peer)

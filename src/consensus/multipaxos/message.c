@@ -2,18 +2,7 @@
  * (head.h). */
 #include "consensus/multipaxos/multipaxos.h"
 
-/* By place in the table of fields. */
-enum {
-    FIELD_ALL = 1 | 2,
-    FIELD_FROM = 4,
-    FIELD_SLOT = 8,
-    FIELD_ID = 16,
-    FIELD_LEASE = 32,
-    FIELD_TIMES = 64 | 128,
-    FIELD_VBAL = 256,
-};
-
-static const struct head_field fields[] = {
+const struct head_field multipaxos_fields[] = {
     {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_message, ballot)},
     {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_message, delivered_upto)},
     {"from", HEAD_NUMBER, offsetof(struct multipaxos_message, from)},
@@ -23,6 +12,7 @@ static const struct head_field fields[] = {
     {"stamp", HEAD_CLOCK, offsetof(struct multipaxos_message, stamp)},
     {"echo", HEAD_CLOCK, offsetof(struct multipaxos_message, echo)},
     {"vbal", HEAD_BALLOT, offsetof(struct multipaxos_message, vbal)},
+    {"connected", HEAD_ANY, offsetof(struct multipaxos_message, id)},
 };
 
 static const struct head_kind kinds[MESSAGE_KINDS] = {
@@ -44,7 +34,7 @@ static const struct head_kind kinds[MESSAGE_KINDS] = {
 
 const struct head_format multipaxos_messages = {
     .flags = {"leading", "hears-you", NULL, "willing", "report", "chosen", "floor", "last"},
-    .fields = fields,
+    .fields = multipaxos_fields,
     .kinds = kinds,
     .kinds_count = MESSAGE_KINDS,
     .common = &share_messages,

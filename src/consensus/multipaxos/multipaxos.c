@@ -73,11 +73,10 @@ struct read_index_view multipaxos_reads(const struct multipaxos *p)
         &p->my, &p->election, multipaxos_ready(p), p->log.delivered_upto, last, read_send};
 }
 
-void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx)
+static void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
-    struct read_index_view view = multipaxos_reads(p);
-    read_index_ask(&p->reads, &view, input->token, fx);
+    read_index_ask(&p->reads, multipaxos_reads(p), input->token, fx);
 }
 
 static void read_receive(struct multipaxos *p, struct peer *peer,
@@ -91,8 +90,7 @@ static void read_receive(struct multipaxos *p, struct peer *peer,
         return;
     struct read_index_message read = {
         .word = word, .id = message->id, .slot = message->slot, .lease = message->lease};
-    struct read_index_view view = multipaxos_reads(p);
-    read_index_on_message(&p->reads, &view, peer, &read, fx);
+    read_index_on_message(&p->reads, multipaxos_reads(p), peer, &read, fx);
 }
 
 /* --- Inputs ---------------------------------------------------------------------------------- */
@@ -225,8 +223,7 @@ struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
                                 struct multipaxos_message *ret_message, struct effects *fx)
 {
     struct peer *peer = local_peer(&p->my, input->from);
-    struct read_index_view view = multipaxos_reads(p);
-    if (local_reads_on_message(&p->reads, &view, input, fx))
+    if (local_reads_on_message(&p->reads, multipaxos_reads(p), input, fx))
         return NULL;
     if (peer == NULL || !p->my.started ||
         !head_decode(p->variant->messages, input->head, ret_message) ||
@@ -251,8 +248,7 @@ static void multipaxos_on_message(void *engine, const struct input *input, struc
 void multipaxos_settle(void *engine, struct effects *fx)
 {
     struct multipaxos *p = engine;
-    struct read_index_view view = multipaxos_reads(p);
-    read_index_settle(&p->reads, &view, fx);
+    read_index_settle(&p->reads, multipaxos_reads(p), fx);
     multipaxos_pump_election(p, fx);
     multipaxos_pump_deliveries(p, fx);
     multipaxos_pump_takeover(p, fx);
@@ -260,8 +256,7 @@ void multipaxos_settle(void *engine, struct effects *fx)
     multipaxos_pump_deliveries(p, fx);
     multipaxos_pump_leader(p, fx);
     multipaxos_pump_pages(p, fx);
-    view = multipaxos_reads(p);
-    read_index_pump(&p->reads, &view, fx);
+    read_index_pump(&p->reads, multipaxos_reads(p), fx);
     multipaxos_pump_fetch(p, fx);
     election_tell_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
     if (read_index_unsettled(&p->reads, p->log.delivered_upto))

@@ -72,7 +72,20 @@ struct multipaxos_record {
 
 extern const struct head_format multipaxos_messages; /* of struct multipaxos_message */
 extern const struct head_format multipaxos_records;  /* of struct multipaxos_record */
-extern const struct head_field multipaxos_record_fields[];
+/* The engines that are built on this one make their own kinds of these. */
+extern const struct head_field multipaxos_fields[], multipaxos_record_fields[];
+
+/* By place in multipaxos_fields. */
+enum {
+    FIELD_ALL = 1 | 2,
+    FIELD_FROM = 4,
+    FIELD_SLOT = 8,
+    FIELD_ID = 16,
+    FIELD_LEASE = 32,
+    FIELD_TIMES = 64 | 128,
+    FIELD_VBAL = 256,
+    FIELD_CONNECTED = 512, /* `id`, as Mencius uses it */
+};
 
 /* An acceptor has accepted all slots from `first` to `last` in this ballot. */
 struct multipaxos_votes {
@@ -164,7 +177,6 @@ void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
                          const struct multipaxos_message *message, struct blob *entry,
                          struct effects *fx);
 void multipaxos_on_start(void *engine, const struct input *input, struct effects *fx);
-void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_settle(void *engine, struct effects *fx);
 uint16_t multipaxos_proposer(const void *engine);
 uint64_t multipaxos_wake(const void *engine);
@@ -249,7 +261,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
                             const struct multipaxos_message *message);
 void multipaxos_on_transfer(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer);
-void multipaxos_leader_tick(struct multipaxos *p);
+void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer);
 /* A peer has lost its past: what it answered counts no more. */
 void multipaxos_peer_anew(struct multipaxos *p, uint32_t place);
 void multipaxos_pump_votes(struct multipaxos *p);

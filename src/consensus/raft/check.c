@@ -43,10 +43,9 @@ static void check_election(const struct raft *p)
 void raft_check(const void *engine)
 {
     const struct raft *p = engine;
-    struct read_index_view view = raft_reads(p);
     term_log_check(&p->history, p->term);
     check_election(p);
-    read_index_check(&p->reads, &view, p->barrier);
+    read_index_check(&p->reads, raft_reads(p), p->barrier);
     if (raft_leads(p))
         check_leader(p);
 }

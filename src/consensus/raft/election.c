@@ -17,15 +17,13 @@ static member_set followers(const struct raft *p)
     return set;
 }
 
-void raft_step_down(struct raft *p)
+/* Gives up leading or trying to; nothing else is known to lead. */
+static void raft_step_down(struct raft *p)
 {
-    if (p->election.phase == PHASE_CANDIDATE)
-        p->my.counters.ballots_burned++;
     p->barrier = 0;
     p->ordered = false;
     p->behind_upto = 0;
-    election_step_down(&p->election);
-    read_lease_drop(&p->reads.lease);
+    election_step_down(&p->election, &p->my);
     read_index_reset(&p->reads);
 }
 
@@ -443,8 +441,7 @@ void raft_on_time(void *engine, const struct input *input, struct effects *fx)
         raft_leader_tick(p);
     peers_each (peer, &p->my)
         send_beat(p, peer, fx);
-    struct read_index_view view = raft_reads(p);
-    read_index_tick(&p->reads, &view, fx);
+    read_index_tick(&p->reads, raft_reads(p), fx);
     if (!raft_leads(p))
         missing_tick(&p->missing, &p->my, p->log.delivered_upto, fx);
 }

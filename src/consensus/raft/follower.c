@@ -14,7 +14,7 @@ void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effec
 }
 
 /* What is verified was written before, so the gate covers it. */
-static void follower_acknowledge(struct raft *p, uint16_t to, struct effects *fx)
+void raft_acknowledge(struct raft *p, uint16_t to, struct effects *fx)
 {
     struct raft_message message = raft_compose(p, RAFT_APPENDED);
     message.slot = p->history.verified;
@@ -60,7 +60,7 @@ void raft_on_probe(struct raft *p, struct peer *peer, const struct raft_message 
     term_log_verify(&p->history,
                     message->slot > p->log.delivered_upto ? message->slot : p->log.delivered_upto);
     if (answer)
-        follower_acknowledge(p, peer->node, fx);
+        raft_acknowledge(p, peer->node, fx);
 }
 
 /* The entry is the next one, or one that differs. False if it cannot be taken now, or never. */
@@ -89,7 +89,7 @@ void raft_on_append(struct raft *p, struct peer *peer, const struct raft_message
         return;
     term_log_verify(&p->history,
                     message->slot > p->log.delivered_upto ? message->slot : p->log.delivered_upto);
-    follower_acknowledge(p, peer->node, fx);
+    raft_acknowledge(p, peer->node, fx);
 }
 
 void raft_on_behind(struct raft *p, struct peer *peer, const struct raft_message *message,

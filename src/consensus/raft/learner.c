@@ -90,10 +90,8 @@ void raft_pump_fetch(struct raft *p, struct effects *fx)
     bool behind = p->behind_upto > p->log.delivered_upto;
     if (p->behind_upto != 0 && !behind && p->election.leader != NODE_NONE &&
         term_log_follows(&p->history)) {
-        struct raft_message message = raft_compose(p, RAFT_APPENDED);
         p->history.verified = max_u64(p->history.verified, p->log.delivered_upto);
-        message.slot = p->history.verified;
-        raft_send_durable(fx, p->election.leader, &message);
+        raft_acknowledge(p, p->election.leader, fx);
         p->behind_upto = 0;
     }
     bool missing =

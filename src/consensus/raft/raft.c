@@ -62,8 +62,7 @@ struct read_index_view raft_reads(const struct raft *p)
 static void raft_on_read(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;
-    struct read_index_view view = raft_reads(p);
-    read_index_ask(&p->reads, &view, input->token, fx);
+    read_index_ask(&p->reads, raft_reads(p), input->token, fx);
 }
 
 static void read_receive(struct raft *p, struct peer *peer, const struct raft_message *message,
@@ -77,8 +76,7 @@ static void read_receive(struct raft *p, struct peer *peer, const struct raft_me
         return;
     struct read_index_message read = {
         .word = word, .id = message->id, .slot = message->slot, .lease = message->lease};
-    struct read_index_view view = raft_reads(p);
-    read_index_on_message(&p->reads, &view, peer, &read, fx);
+    read_index_on_message(&p->reads, raft_reads(p), peer, &read, fx);
 }
 
 /* --- Inputs ---------------------------------------------------------------------------------- */
@@ -186,8 +184,7 @@ static void raft_on_message(void *engine, const struct input *input, struct effe
     struct raft *p = engine;
     struct raft_message message;
     struct peer *peer = local_peer(&p->my, input->from);
-    struct read_index_view view = raft_reads(p);
-    if (local_reads_on_message(&p->reads, &view, input, fx))
+    if (local_reads_on_message(&p->reads, raft_reads(p), input, fx))
         return;
     if (peer == NULL || !p->my.started || !head_decode(&raft_messages, input->head, &message)) {
         p->my.counters.dropped++;
@@ -213,8 +210,7 @@ static void raft_settle(void *engine, struct effects *fx)
     raft_pump_commit(p);
     term_log_deliver(&p->history, fx);
     raft_pump_leader(p, fx);
-    struct read_index_view view = raft_reads(p);
-    read_index_pump(&p->reads, &view, fx);
+    read_index_pump(&p->reads, raft_reads(p), fx);
     raft_pump_fetch(p, fx);
     election_tell_role(&p->election, &p->my, raft_ready(p), raft_ballot(p), fx);
 }

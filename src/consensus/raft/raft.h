@@ -145,6 +145,7 @@ struct read_index_view raft_reads(const struct raft *p);
 /* follower.c */
 /* Appends and writes the record. */
 void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effects *fx);
+void raft_acknowledge(struct raft *p, uint16_t to, struct effects *fx);
 void raft_on_append(struct raft *p, struct peer *peer, const struct raft_message *message,
                     struct blob *entry, struct effects *fx);
 /* An empty append: a probe, or a leader's heartbeat. */
@@ -165,8 +166,6 @@ void raft_heard(struct raft *p, struct peer *peer, const struct raft_message *me
 void raft_adopt_term(struct raft *p, uint64_t term, struct effects *fx);
 /* A message of the leader of `term`. False if it is not: a NACK says why, or it is dropped. */
 bool raft_follow(struct raft *p, uint16_t from, uint64_t term, struct effects *fx);
-/* Gives up leading or trying to; nothing else is known to lead. */
-void raft_step_down(struct raft *p);
 /* Somebody else leads, and is waited for. Nothing if this member follows. */
 void raft_give_way(struct raft *p);
 void raft_on_beat(struct raft *p, struct peer *peer, const struct raft_message *message,

@@ -3,6 +3,14 @@
 
 #define BACKOFF_MAX 5
 
+/* A random time between two parts of a heartbeat interval, given in percent of it. */
+static uint64_t election_delay(struct election *e, const struct local *my, uint32_t from,
+                               uint32_t to)
+{
+    uint64_t unit = my->config.heartbeat_ns / 100 + 1;
+    return unit * from + prng_below(&e->prng, unit * (to - from) + 1);
+}
+
 void election_init(struct election *e, const struct engine_config *config)
 {
     *e = (struct election){.tick_at = TIME_NEVER, .campaign_at = TIME_NEVER};
@@ -23,12 +31,6 @@ void election_start(struct election *e, const struct local *my)
 }
 
 /* --- Waiting --------------------------------------------------------------------------------- */
-
-uint64_t election_delay(struct election *e, const struct local *my, uint32_t from, uint32_t to)
-{
-    uint64_t unit = my->config.heartbeat_ns / 100 + 1;
-    return unit * from + prng_below(&e->prng, unit * (to - from) + 1);
-}
 
 static void draw_jitter(struct election *e, const struct local *my)
 {
@@ -130,8 +132,9 @@ bool election_supports(const struct election *e, const struct local *my, uint16_
            my->now - e->promised_ns < candidacy(my);
 }
 
-void election_step_down(struct election *e)
+void election_step_down(struct election *e, struct local *my)
 {
+    my->counters.ballots_burned += e->phase == PHASE_CANDIDATE;
     e->phase = PHASE_FOLLOWING;
     e->leader = NODE_NONE;
     e->suspected = false;

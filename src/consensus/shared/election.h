@@ -68,8 +68,6 @@ void election_init(struct election *e, const struct engine_config *config);
 /* The member has started. One that is a quorum by itself waits for nobody. */
 void election_start(struct election *e, const struct local *my);
 
-/* A random time between two parts of a heartbeat interval, given in percent of it. */
-uint64_t election_delay(struct election *e, const struct local *my, uint32_t from, uint32_t to);
 /* It has said yes to another one, which gets the time to be elected. */
 void election_yield(struct election *e, const struct local *my);
 /* Soon: there is no leader any more that others would miss. */
@@ -95,7 +93,7 @@ void election_support(struct election *e, const struct local *my);
 /* Has another candidate, `node`, got this member's support a moment ago? Let it finish. */
 bool election_supports(const struct election *e, const struct local *my, uint16_t node);
 /* Neither leads nor stands any more, and knows of no leader. */
-void election_step_down(struct election *e);
+void election_step_down(struct election *e, struct local *my);
 /* Begins to ask. False, and a later try, if too few are connected to lead, or it has just handed
  * over. */
 bool election_ask(struct election *e, const struct local *my);

@@ -16,7 +16,8 @@ void local_init(struct local *my, const struct engine_config *config)
     my->place = (uint32_t)place;
     my->self = (member_set)1 << place;
     my->everybody = configuration_all(config->configuration);
-    my->observes = (configuration_voters(config->configuration) & my->self) == 0;
+    my->voters = configuration_voters(config->configuration);
+    my->observes = (my->voters & my->self) == 0;
     for (uint32_t i = 0; i < config->configuration->count; i++)
         my->peers[i] = (struct peer){.node = config->configuration->members[i].node, .place = i};
 }

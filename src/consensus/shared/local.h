@@ -27,6 +27,7 @@ struct local {
     uint32_t place; /* of this member */
     member_set self;
     member_set everybody;
+    member_set voters;
     uint64_t now;
     struct lsn durable;
     bool started;

@@ -4,27 +4,32 @@
 
 /* --- The holder ------------------------------------------------------------------------------ */
 
-/* It counts from the question: nobody knows how long the answer was under way. */
-void share_take(struct share *share, uint64_t asked_ns, uint64_t length_ns, uint64_t slot)
+/* The leader announces a slot. It counts without a share too: one may be on its way. */
+static void share_note(struct share *share, uint64_t slot)
+{
+    share->slot = max_u64(share->slot, slot);
+}
+
+/* The answer to a request that was sent at `asked_ns`; `slot` is the last that may be under way.
+ * It counts from the question: nobody knows how long the answer was under way. */
+static void share_take(struct share *share, uint64_t asked_ns, uint64_t length_ns, uint64_t slot)
 {
     share_note(share, slot);
     share->until = max_u64(share->until, asked_ns + length_ns);
 }
 
-void share_note(struct share *share, uint64_t slot)
-{
-    share->slot = max_u64(share->slot, slot);
-}
-
-bool share_holds(const struct share *share, uint64_t now)
+/* Is a read that comes now safe at share->slot? */
+static bool share_holds(const struct share *share, uint64_t now)
 {
     return now < share->until;
 }
 
 /* --- The leader ------------------------------------------------------------------------------ */
 
-uint64_t shares_grant(struct shares *shares, uint32_t place, const struct read_lease *lease,
-                      uint64_t now, uint64_t slot)
+/* Gives the member at that place a share of what is left of `lease`, and tells it of `slot`.
+ * Returns for how long the holder may count on it; 0: there is nothing to share. */
+static uint64_t shares_grant(struct shares *shares, uint32_t place, const struct read_lease *lease,
+                             uint64_t now, uint64_t slot)
 {
     ensure(place < MEMBERS_MAX);
     struct share *share = &shares->of[place];
@@ -50,7 +55,8 @@ uint64_t shares_limit(const struct shares *shares, uint64_t now)
     return limit;
 }
 
-uint64_t shares_expire(struct shares *shares, uint64_t now)
+/* Forgets those that have run out. Returns when the next one does; TIME_NEVER: none is left. */
+static uint64_t shares_expire(struct shares *shares, uint64_t now)
 {
     uint64_t next = TIME_NEVER;
     for (member_set left = shares->holders; left != 0; left &= left - 1) {
@@ -115,22 +121,22 @@ static void announce(const struct local_reads *local, const struct peer *to, str
         send(to->node, SHARE_ANNOUNCE, message, fx);
 }
 
-static void announce_news(struct local_reads *local, const struct read_index_view *view,
+static void announce_news(struct local_reads *local, struct read_index_view view,
                           struct effects *fx)
 {
-    if (view->last <= local->announced_upto)
+    if (view.last <= local->announced_upto)
         return;
-    local->announced_upto = view->last;
-    peers_each (peer, view->my)
+    local->announced_upto = view.last;
+    peers_each (peer, view.my)
         announce(local, peer, fx);
 }
 
 /* With direct acknowledgements others deliver without the leader, so it has nothing to promise. */
-static void on_ask(struct read_index *reads, const struct read_index_view *view,
-                   const struct peer *from, struct share_message message, struct effects *fx)
+static void on_ask(struct read_index *reads, struct read_index_view view, const struct peer *from,
+                   struct share_message message, struct effects *fx)
 {
     struct local_reads *local = &reads->local;
-    bool shares = message.lease != 0 && read_index_may_lease(view) && !view->my->config.direct_acks;
+    bool shares = message.lease != 0 && read_index_may_lease(view) && !view.my->config.direct_acks;
     announce(local, from, fx);
     announce_news(local, view, fx);
     message.slot = message.lease = 0;
@@ -138,7 +144,7 @@ static void on_ask(struct read_index *reads, const struct read_index_view *view,
         read_lease_share(&reads->lease);
         message.slot = local->announced_upto;
         message.lease =
-            shares_grant(&local->shares, from->place, &reads->lease, view->my->now, message.slot);
+            shares_grant(&local->shares, from->place, &reads->lease, view.my->now, message.slot);
     }
     send(from->node, SHARE_GRANT, message, fx);
 }
@@ -154,18 +160,18 @@ bool local_reads_use(struct local_reads *local, const struct local *my)
 
 /* Writes wait for holders. So a member whose answers come too late to be of use, or not at all,
  * only tries the link. */
-static void ask(struct read_index *reads, const struct read_index_view *view, struct effects *fx)
+static void ask(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
     struct local_reads *local = &reads->local;
-    const struct local *my = view->my;
+    const struct local *my = view.my;
     struct share_message message = {.life = local->life, .stamp = my->now};
     local->ask_at = my->now + my->config.lease_ns / ASKS_A_LEASE + 1;
     if (!local_passed(my, local->answered_ns, my->config.lease_ns * 2 / 3))
         message.lease = my->config.lease_ns;
-    if (view->ready)
+    if (view.ready)
         read_lease_share(&reads->lease); /* its own clients are served no worse than a holder's */
-    else if (view->election->leader != NODE_NONE)
-        send(view->election->leader, SHARE_ASK, message, fx);
+    else if (view.election->leader != NODE_NONE)
+        send(view.election->leader, SHARE_ASK, message, fx);
 }
 
 static void on_grant(struct local_reads *local, const struct local *my,
@@ -179,36 +185,35 @@ static void on_grant(struct local_reads *local, const struct local *my,
 
 /* --- Both ------------------------------------------------------------------------------------ */
 
-bool local_reads_on_message(struct read_index *reads, const struct read_index_view *view,
+bool local_reads_on_message(struct read_index *reads, struct read_index_view view,
                             const struct input *input, struct effects *fx)
 {
     struct local_reads *local = &reads->local;
     struct share_message message;
     if (!head_is_common(input->head))
         return false;
-    struct peer *from = local_peer(view->my, input->from);
-    if (from == NULL || !view->my->started || !head_decode(&share_messages, input->head, &message))
+    struct peer *from = local_peer(view.my, input->from);
+    if (from == NULL || !view.my->started || !head_decode(&share_messages, input->head, &message))
         return false;
     if (message.kind == SHARE_ASK) {
         on_ask(reads, view, from, message, fx);
     } else if (message.kind == SHARE_GRANT) {
-        on_grant(local, view->my, &message);
+        on_grant(local, view.my, &message);
     } else if (message.kind == SHARE_ANNOUNCE) {
         share_note(&local->share, message.slot);
         send(from->node, SHARE_NOTED, message, fx);
     } else if (message.kind == SHARE_NOTED && message.life == local->life) {
         share_note(&local->shares.of[from->place], message.slot);
     } else if (message.kind == SHARE_MODE) {
-        from->reads_locally_ns = view->my->now;
+        from->reads_locally_ns = view.my->now;
     }
     return true;
 }
 
-void local_reads_pump(struct read_index *reads, const struct read_index_view *view,
-                      struct effects *fx)
+void local_reads_pump(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
     struct local_reads *local = &reads->local;
-    const struct local *my = view->my;
+    const struct local *my = view.my;
     local->wake = shares_expire(&local->shares, my->now);
     if (local->shares.holders != 0)
         announce_news(local, view, fx);

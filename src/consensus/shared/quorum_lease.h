@@ -26,13 +26,6 @@ struct share {
     uint64_t slot; /* the last that it has heard of */
 };
 
-/* The answer to a request that was sent at `asked_ns`; `slot` is the last that may be under way. */
-void share_take(struct share *share, uint64_t asked_ns, uint64_t length_ns, uint64_t slot);
-/* The leader announces a slot. It counts without a share too: one may be on its way. */
-void share_note(struct share *share, uint64_t slot);
-/* Is a read that comes now safe at share->slot? */
-bool share_holds(const struct share *share, uint64_t now);
-
 /* What a leader has given out; zero at first. It outlives the ballot: the leader may be elected
  * again without the holders hearing of it. */
 struct shares {
@@ -40,14 +33,8 @@ struct shares {
     struct share of[MEMBERS_MAX]; /* by place */
 };
 
-/* Gives the member at that place a share of what is left of `lease`, and tells it of `slot`.
- * Returns for how long the holder may count on it; 0: there is nothing to share. */
-uint64_t shares_grant(struct shares *shares, uint32_t place, const struct read_lease *lease,
-                      uint64_t now, uint64_t slot);
 /* The last slot that may be delivered now; UINT64_MAX while no share is out. */
 uint64_t shares_limit(const struct shares *shares, uint64_t now);
-/* Forgets those that have run out. Returns when the next one does; TIME_NEVER: none is left. */
-uint64_t shares_expire(struct shares *shares, uint64_t now);
 
 /* Local reads: the messages by which shares are asked for, renewed and honoured.
  * They are the same for every engine, name no ballot, and wait for no disk; so a learner may hold
@@ -100,10 +87,9 @@ struct read_index_view;
 /* A read has come. True if it is safe at local->share.slot. */
 bool local_reads_use(struct local_reads *local, const struct local *my);
 /* Handles an INPUT_MESSAGE if it is one of the above. False: it is the engine's to judge. */
-bool local_reads_on_message(struct read_index *reads, const struct read_index_view *view,
+bool local_reads_on_message(struct read_index *reads, struct read_index_view view,
                             const struct input *input, struct effects *fx);
 /* Ends a step: announces new slots, and asks for a share when it is time. */
-void local_reads_pump(struct read_index *reads, const struct read_index_view *view,
-                      struct effects *fx);
+void local_reads_pump(struct read_index *reads, struct read_index_view view, struct effects *fx);
 
 #endif

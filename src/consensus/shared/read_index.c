@@ -38,35 +38,35 @@ static void read_remove(struct read_index *reads, struct pending_read *read)
 
 /* --- Leases ---------------------------------------------------------------------------------- */
 
-bool read_index_may_lease(const struct read_index_view *view)
+bool read_index_may_lease(struct read_index_view view)
 {
-    return view->ready && view->election->transfer_to == NODE_NONE;
+    return view.ready && view.election->transfer_to == NODE_NONE;
 }
 
 /* Until when a read of this moment needs no round; 0: it needs one. */
-static uint64_t read_until(struct read_index *reads, const struct read_index_view *view)
+static uint64_t read_until(struct read_index *reads, struct read_index_view view)
 {
     if (reads->settled_upto < reads->exposed_upto)
         return 0;
-    return read_index_may_lease(view) ? read_lease_use(&reads->lease, view->my->now) : 0;
+    return read_index_may_lease(view) ? read_lease_use(&reads->lease, view.my->now) : 0;
 }
 
 /* A read that comes while slots are exposed has to wait for them, but under a lease for no round:
  * the clock was read after it came. */
-static void confirm_by_lease(struct read_index *reads, const struct read_index_view *view,
+static void confirm_by_lease(struct read_index *reads, struct read_index_view view,
                              struct pending_read *read)
 {
-    if (!read_index_may_lease(view) || read_lease_use(&reads->lease, view->my->now) == 0)
+    if (!read_index_may_lease(view) || read_lease_use(&reads->lease, view.my->now) == 0)
         return;
     read->state = READ_CONFIRMED;
-    read->slot = view->slot > reads->exposed_upto ? view->slot : reads->exposed_upto;
+    read->slot = view.slot > reads->exposed_upto ? view.slot : reads->exposed_upto;
     ensure(read_index_unsettled(reads, read->slot));
 }
 
 /* Is the lease worth a round of its own by now? */
-static bool renewal_due(const struct read_index *reads, const struct read_index_view *view)
+static bool renewal_due(const struct read_index *reads, struct read_index_view view)
 {
-    return read_index_may_lease(view) && read_lease_ends(&reads->lease, view->my->now);
+    return read_index_may_lease(view) && read_lease_ends(&reads->lease, view.my->now);
 }
 
 uint64_t read_index_limit(const struct read_index *reads, const struct local *my)
@@ -88,17 +88,17 @@ static void answer_by_share(struct read_index *reads, uint64_t upto, struct effe
 
 /* --- The leader ------------------------------------------------------------------------------ */
 
-void read_index_ask(struct read_index *reads, const struct read_index_view *view, uint64_t token,
+void read_index_ask(struct read_index *reads, struct read_index_view view, uint64_t token,
                     struct effects *fx)
 {
     const struct share *share = &reads->local.share;
-    bool shared = local_reads_use(&reads->local, view->my);
-    uint64_t until = shared && share->slot <= view->slot ? share->until : read_until(reads, view);
+    bool shared = local_reads_use(&reads->local, view.my);
+    uint64_t until = shared && share->slot <= view.slot ? share->until : read_until(reads, view);
     if (until != 0) {
-        effects_read_ok(fx, token, view->slot, until);
+        effects_read_ok(fx, token, view.slot, until);
         return;
     }
-    struct pending_read *read = read_add(reads, view->my);
+    struct pending_read *read = read_add(reads, view.my);
     if (read == NULL) {
         effects_read_fail(fx, token);
         return;
@@ -109,7 +109,7 @@ void read_index_ask(struct read_index *reads, const struct read_index_view *view
     confirm_by_lease(reads, view, read);
 }
 
-static void read_answer(struct read_index *reads, const struct read_index_view *view,
+static void read_answer(struct read_index *reads, struct read_index_view view,
                         struct pending_read *read, struct effects *fx)
 {
     if (read_index_unsettled(reads, read->slot)) {
@@ -121,7 +121,7 @@ static void read_answer(struct read_index *reads, const struct read_index_view *
     } else {
         struct read_index_message answer = {
             .word = READ_INDEX_OK, .id = read->id, .slot = read->slot, .until = TIME_NEVER};
-        view->send(view->my, read->from, &answer, fx);
+        view.send(view.my, read->from, &answer, fx);
     }
     read_remove(reads, read);
 }
@@ -137,22 +137,21 @@ bool read_index_unsettled(const struct read_index *reads, uint64_t delivered_upt
     return reads->settled_upto < reads->exposed_upto && reads->settled_upto < delivered_upto;
 }
 
-void read_index_settle(struct read_index *reads, const struct read_index_view *view,
-                       struct effects *fx)
+void read_index_settle(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
-    if (!read_index_unsettled(reads, view->slot))
+    if (!read_index_unsettled(reads, view.slot))
         return;
-    reads->settled_upto = view->slot;
+    reads->settled_upto = view.slot;
     for (uint32_t i = 0; i < READS_MAX && reads->count > 0; i++)
         if (reads->reads[i].state == READ_CONFIRMED)
             read_answer(reads, view, &reads->reads[i], fx);
 }
 
 /* A round confirms the reads of all rounds before it, too. */
-static void round_confirm(struct read_index *reads, const struct read_index_view *view,
+static void round_confirm(struct read_index *reads, struct read_index_view view,
                           const struct read_index_round *round, struct effects *fx)
 {
-    const struct local *my = view->my;
+    const struct local *my = view.my;
     uint64_t id = round->id;
     if (local_phase1(my, my->everybody & ~round->acks))
         return;
@@ -166,22 +165,22 @@ static void round_confirm(struct read_index *reads, const struct read_index_view
             reads->rounds[i].id = 0;
 }
 
-static void round_send(const struct read_index_view *view, struct read_index_round *round,
+static void round_send(struct read_index_view view, struct read_index_round *round,
                        struct effects *fx)
 {
-    const struct local *my = view->my;
+    const struct local *my = view.my;
     struct read_index_message ask = {
         .word = READ_ROUND, .id = round->id, .lease = round->lease, .until = TIME_NEVER};
     round->sent_ns = my->now;
     peers_each (peer, my)
-        view->send(my, peer->node, &ask, fx);
+        view.send(my, peer->node, &ask, fx);
 }
 
 /* For all reads that wait. None is begun for nothing. */
-static void round_start(struct read_index *reads, const struct read_index_view *view,
+static void round_start(struct read_index *reads, struct read_index_view view,
                         struct read_index_round *round, struct effects *fx)
 {
-    const struct local *my = view->my;
+    const struct local *my = view.my;
     uint64_t next = reads->round_id + 1;
     bool wanted = renewal_due(reads, view);
     for (uint32_t i = 0; i < READS_MAX; i++) {
@@ -189,7 +188,7 @@ static void round_start(struct read_index *reads, const struct read_index_view *
         if (read->state != READ_WAITING)
             continue;
         read->state = READ_CONFIRMING;
-        read->slot = view->slot;
+        read->slot = view.slot;
         if (read->slot < reads->exposed_upto)
             read->slot = reads->exposed_upto;
         read->round = next;
@@ -206,10 +205,10 @@ static void round_start(struct read_index *reads, const struct read_index_view *
     round_confirm(reads, view, round, fx);
 }
 
-static void on_ack(struct read_index *reads, const struct read_index_view *view, struct peer *from,
+static void on_ack(struct read_index *reads, struct read_index_view view, struct peer *from,
                    const struct read_index_message *message, struct effects *fx)
 {
-    if (!view->ready)
+    if (!view.ready)
         return;
     from->hears_us = true;
     for (uint32_t i = 0; i < READ_INDEX_ROUNDS_MAX; i++) {
@@ -225,23 +224,23 @@ static void on_ack(struct read_index *reads, const struct read_index_view *view,
 }
 
 /* A follower asks. What a lease answers is sent only while that holds. */
-static void on_index(struct read_index *reads, const struct read_index_view *view, uint16_t from,
+static void on_index(struct read_index *reads, struct read_index_view view, uint16_t from,
                      uint64_t id, struct effects *fx)
 {
     uint64_t until = read_until(reads, view);
     if (until != 0) {
         struct read_index_message answer = {
-            .word = READ_INDEX_OK, .id = id, .slot = view->slot, .until = until};
-        view->send(view->my, from, &answer, fx);
+            .word = READ_INDEX_OK, .id = id, .slot = view.slot, .until = until};
+        view.send(view.my, from, &answer, fx);
         return;
     }
-    if (view->election->phase < PHASE_TAKING_OVER)
+    if (view.election->phase < PHASE_TAKING_OVER)
         return; /* it asks whoever leads, again and again until it gives up */
     for (uint32_t i = 0; i < READS_MAX; i++)
         if (reads->reads[i].state != READ_FREE && reads->reads[i].from == from &&
             reads->reads[i].id == id)
             return;
-    struct pending_read *read = read_add(reads, view->my);
+    struct pending_read *read = read_add(reads, view.my);
     if (read == NULL)
         return;
     read->from = from;
@@ -251,12 +250,12 @@ static void on_index(struct read_index *reads, const struct read_index_view *vie
 
 /* --- The follower ---------------------------------------------------------------------------- */
 
-static void on_round(struct read_index *reads, const struct read_index_view *view, uint16_t from,
+static void on_round(struct read_index *reads, struct read_index_view view, uint16_t from,
                      const struct read_index_message *message, struct effects *fx)
 {
     struct read_index_message ack = {.word = READ_ACK, .id = message->id, .until = TIME_NEVER};
-    ack.lease = read_lease_grant(&reads->lease, view->my->now, from, message->lease);
-    view->send(view->my, from, &ack, fx);
+    ack.lease = read_lease_grant(&reads->lease, view.my->now, from, message->lease);
+    view.send(view.my, from, &ack, fx);
 }
 
 static void on_index_ok(struct read_index *reads, const struct read_index_message *message,
@@ -272,19 +271,17 @@ static void on_index_ok(struct read_index *reads, const struct read_index_messag
     }
 }
 
-static void ask_leader(const struct read_index_view *view, struct pending_read *read,
-                       struct effects *fx)
+static void ask_leader(struct read_index_view view, struct pending_read *read, struct effects *fx)
 {
     struct read_index_message ask = {.word = READ_INDEX, .id = read->id, .until = TIME_NEVER};
     read->state = READ_FORWARDED;
-    view->send(view->my, view->election->leader, &ask, fx);
+    view.send(view.my, view.election->leader, &ask, fx);
 }
 
 /* --- Both ------------------------------------------------------------------------------------ */
 
-void read_index_on_message(struct read_index *reads, const struct read_index_view *view,
-                           struct peer *from, const struct read_index_message *message,
-                           struct effects *fx)
+void read_index_on_message(struct read_index *reads, struct read_index_view view, struct peer *from,
+                           const struct read_index_message *message, struct effects *fx)
 {
     switch (message->word) {
     case READ_ROUND:
@@ -304,6 +301,7 @@ void read_index_on_message(struct read_index *reads, const struct read_index_vie
 
 void read_index_reset(struct read_index *reads)
 {
+    read_lease_drop(&reads->lease);
     for (uint32_t i = 0; i < READS_MAX && reads->count > 0; i++) {
         struct pending_read *read = &reads->reads[i];
         if (read->state == READ_FREE)
@@ -317,19 +315,18 @@ void read_index_reset(struct read_index *reads)
     reads->exposed_upto = reads->settled_upto = 0;
 }
 
-static void send_newest_round_again(struct read_index *reads, const struct read_index_view *view,
+static void send_newest_round_again(struct read_index *reads, struct read_index_view view,
                                     struct effects *fx)
 {
     struct read_index_round *newest = NULL;
     for (uint32_t i = 0; i < READ_INDEX_ROUNDS_MAX; i++)
         if (reads->rounds[i].id != 0 && (newest == NULL || reads->rounds[i].id > newest->id))
             newest = &reads->rounds[i];
-    if (newest != NULL && view->my->now - newest->sent_ns >= view->my->config.heartbeat_ns / 2)
+    if (newest != NULL && view.my->now - newest->sent_ns >= view.my->config.heartbeat_ns / 2)
         round_send(view, newest, fx);
 }
 
-void read_index_tick(struct read_index *reads, const struct read_index_view *view,
-                     struct effects *fx)
+void read_index_tick(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
     if (reads->count == 0)
         return;
@@ -337,11 +334,11 @@ void read_index_tick(struct read_index *reads, const struct read_index_view *vie
         struct pending_read *read = &reads->reads[i];
         if (read->state == READ_FREE)
             continue;
-        if (view->my->now >= read->deadline) {
+        if (view.my->now >= read->deadline) {
             if (read->from == NODE_NONE)
                 effects_read_fail(fx, read->token);
             read_remove(reads, read);
-        } else if (read->state == READ_FORWARDED && view->election->leader != NODE_NONE) {
+        } else if (read->state == READ_FORWARDED && view.election->leader != NODE_NONE) {
             ask_leader(view, read, fx);
         }
     }
@@ -354,23 +351,22 @@ uint32_t read_index_rounds(uint64_t round_trip_ns)
     return rounds < READ_INDEX_ROUNDS_MAX ? (uint32_t)rounds : READ_INDEX_ROUNDS_MAX;
 }
 
-void read_index_pump(struct read_index *reads, const struct read_index_view *view,
-                     struct effects *fx)
+void read_index_pump(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
     local_reads_pump(reads, view, fx);
-    if (view->my->config.local_reads)
-        answer_by_share(reads, view->slot, fx);
+    if (view.my->config.local_reads)
+        answer_by_share(reads, view.slot, fx);
     if (reads->count == 0 && !renewal_due(reads, view))
         return;
-    if (view->ready) {
-        uint32_t rounds = read_index_rounds(peers_round_trip(view->my));
+    if (view.ready) {
+        uint32_t rounds = read_index_rounds(peers_round_trip(view.my));
         for (uint32_t i = 0; i < rounds; i++) {
             if (reads->rounds[i].id != 0)
                 continue;
             round_start(reads, view, &reads->rounds[i], fx);
             return;
         }
-    } else if (view->election->leader != NODE_NONE) {
+    } else if (view.election->leader != NODE_NONE) {
         for (uint32_t i = 0; i < READS_MAX; i++)
             if (reads->reads[i].state == READ_WAITING)
                 ask_leader(view, &reads->reads[i], fx);
@@ -386,15 +382,14 @@ uint64_t read_index_wake(const struct read_index *reads, const struct election *
 
 /* --- Check and fingerprint ------------------------------------------------------------------- */
 
-void read_index_check(const struct read_index *reads, const struct read_index_view *view,
-                      uint64_t barrier)
+void read_index_check(const struct read_index *reads, struct read_index_view view, uint64_t barrier)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < READS_MAX; i++) {
         const struct pending_read *read = &reads->reads[i];
         count += read->state == READ_FREE ? 0 : 1;
         if (read->state == READ_CONFIRMING || read->state == READ_CONFIRMED) {
-            ensure(view->ready);
+            ensure(view.ready);
             ensure(read->slot >= barrier);
             ensure(read->round <= reads->round_id);
         }

@@ -93,26 +93,22 @@ struct read_index_view {
 void read_index_init(struct read_index *reads, const struct engine_config *config);
 /* The member has started; its numbers are unlike any that an earlier life of it used. */
 void read_index_start(struct read_index *reads, const struct local *my, uint64_t unique);
-void read_index_ask(struct read_index *reads, const struct read_index_view *view, uint64_t token,
+void read_index_ask(struct read_index *reads, struct read_index_view view, uint64_t token,
                     struct effects *fx);
 /* A ROUND is only passed on if its sender is followed, an ACK only if it is for this leadership. */
-void read_index_on_message(struct read_index *reads, const struct read_index_view *view,
-                           struct peer *from, const struct read_index_message *message,
-                           struct effects *fx);
+void read_index_on_message(struct read_index *reads, struct read_index_view view, struct peer *from,
+                           const struct read_index_message *message, struct effects *fx);
 /* Leader: from now on others may learn before it that this slot is chosen. */
 void read_index_expose(struct read_index *reads, uint64_t slot);
 /* Who exposes slots calls this in each step before it delivers any: reads that waited for what
  * earlier steps delivered are answered. */
-void read_index_settle(struct read_index *reads, const struct read_index_view *view,
-                       struct effects *fx);
+void read_index_settle(struct read_index *reads, struct read_index_view view, struct effects *fx);
 /* With so much delivered, is there work for read_index_settle? */
 bool read_index_unsettled(const struct read_index *reads, uint64_t delivered_upto);
-/* The leader changed: what was under way with the old one starts over. */
+/* The leader changed: no lease is held, and what was under way with the old one starts over. */
 void read_index_reset(struct read_index *reads);
-void read_index_tick(struct read_index *reads, const struct read_index_view *view,
-                     struct effects *fx);
-void read_index_pump(struct read_index *reads, const struct read_index_view *view,
-                     struct effects *fx);
+void read_index_tick(struct read_index *reads, struct read_index_view view, struct effects *fx);
+void read_index_pump(struct read_index *reads, struct read_index_view view, struct effects *fx);
 /* How many rounds may be under way. Nearby a few, so that reads share them; far apart more, for a
  * read that finds none free waits a part of that long round trip. */
 uint32_t read_index_rounds(uint64_t round_trip_ns);
@@ -120,13 +116,13 @@ uint32_t read_index_rounds(uint64_t round_trip_ns);
 uint64_t read_index_wake(const struct read_index *reads, const struct election *election,
                          const struct local *my);
 /* Does this member lead, and mean to go on? Only then it uses or renews a lease. */
-bool read_index_may_lease(const struct read_index_view *view);
+bool read_index_may_lease(struct read_index_view view);
 /* The last slot of which this member may let anybody know that it is chosen: the holders of its
  * shares have not heard of later ones. */
 uint64_t read_index_limit(const struct read_index *reads, const struct local *my);
 
 /* Panics if something is wrong; `barrier`: no read is answered below it. */
-void read_index_check(const struct read_index *reads, const struct read_index_view *view,
+void read_index_check(const struct read_index *reads, struct read_index_view view,
                       uint64_t barrier);
 uint64_t read_index_fold(const struct read_index *reads, const struct local *my, uint64_t hash);
 

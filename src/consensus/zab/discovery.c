@@ -23,13 +23,11 @@ static struct zab_summary own_summary(const struct zab *z)
 
 void zab_step_down(struct zab *z)
 {
-    z->my.counters.ballots_burned += z->election.phase == PHASE_CANDIDATE;
     if (z->election.phase != PHASE_FOLLOWING)
         election_back_off(&z->election, &z->my);
     if (zab_leads(z))
         election_hurry(&z->election, &z->my);
-    election_step_down(&z->election);
-    read_lease_drop(&z->reads.lease);
+    election_step_down(&z->election, &z->my);
     read_index_reset(&z->reads);
     z->answered = 0;
     z->source = NODE_NONE;

@@ -57,8 +57,7 @@ static struct read_index_view view_of(const struct zab *z)
 
 static void on_read(void *engine, const struct input *input, struct effects *fx)
 {
-    struct read_index_view view = view_of(engine);
-    read_index_ask(&((struct zab *)engine)->reads, &view, input->token, fx);
+    read_index_ask(&((struct zab *)engine)->reads, view_of(engine), input->token, fx);
 }
 
 /* What every message tells about its sender, and a PING besides. */
@@ -82,8 +81,7 @@ static void on_message(void *engine, const struct input *input, struct effects *
 {
     struct zab *z = engine;
     struct zab_message m = {.from = local_peer(&z->my, input->from), .entry = input->entry};
-    struct read_index_view view = view_of(z);
-    if (local_reads_on_message(&z->reads, &view, input, fx))
+    if (local_reads_on_message(&z->reads, view_of(z), input, fx))
         return;
     if (m.from == NULL || !z->my.started || !head_decode(&zab_messages, input->head, &m.head)) {
         z->my.counters.dropped++;
@@ -95,11 +93,10 @@ static void on_message(void *engine, const struct input *input, struct effects *
     bool followed = (m.head.flags & ZAB_FLAG_LEADING) != 0 && zab_on_leader(z, &m, fx);
     bool votes = term_log_may_vote(&z->history);
     if (m.head.kind >= ZAB_READ) {
-        view = view_of(z);
         enum read_word word = m.head.read.word = (enum read_word)(m.head.kind - ZAB_READ);
         if ((word != READ_ROUND || (followed && votes)) &&
             (word != READ_ACK || m.head.epoch == z->accepted_epoch))
-            read_index_on_message(&z->reads, &view, m.from, &m.head.read, fx);
+            read_index_on_message(&z->reads, view_of(z), m.from, &m.head.read, fx);
     } else if (zab_leads(z)) {
         zab_on_follower(z, &m);
     } else if (votes) {
@@ -130,8 +127,7 @@ static void on_time(void *engine, const struct input *input, struct effects *fx)
         missing_tick(&z->missing, &z->my, z->log.delivered_upto, fx);
     peers_each (peer, &z->my)
         zab_ping(z, peer, fx);
-    struct read_index_view view = view_of(z);
-    read_index_tick(&z->reads, &view, fx);
+    read_index_tick(&z->reads, view_of(z), fx);
 }
 
 static void on_peer(void *engine, const struct input *input, struct effects *fx)
@@ -185,8 +181,7 @@ static void zab_settle(void *engine, struct effects *fx)
         zab_pump_leader(z, fx);
     else
         zab_pump_fetch(z, fx);
-    struct read_index_view view = view_of(z);
-    read_index_pump(&z->reads, &view, fx);
+    read_index_pump(&z->reads, view_of(z), fx);
     election_tell_role(&z->election, &z->my, zab_established(z), ballot_of(z), fx);
 }
 
@@ -215,9 +210,8 @@ static void zab_status(const void *engine, struct engine_status *ret_status)
 static void zab_check(const void *engine)
 {
     const struct zab *z = engine;
-    struct read_index_view view = view_of(z);
     term_log_check(&z->history, z->accepted_epoch);
-    read_index_check(&z->reads, &view, z->initial_upto);
+    read_index_check(&z->reads, view_of(z), z->initial_upto);
     ensure(z->current_epoch <= z->accepted_epoch);
     ensure(z->election.phase == PHASE_FOLLOWING || term_log_may_vote(&z->history));
     ensure(!zab_leads(z) || z->current_epoch == z->accepted_epoch);
@@ -229,16 +223,15 @@ static uint64_t zab_fingerprint(const void *engine)
 {
     const struct zab *z = engine;
     uint64_t hash = election_fold(&z->election, &z->my, local_fold(&z->my, 0));
-    uint64_t own[] = {z->accepted_epoch, z->current_epoch, z->promised_to, z->fetch_upto,
-                      z->answered,       z->source,        z->pulled_upto};
-    hash = hash_bytes(hash, bytes_of(own, sizeof own));
+    hash = FOLD(hash, z->accepted_epoch, z->current_epoch, z->promised_to, z->fetch_upto,
+                z->answered, z->source, z->pulled_upto);
     hash = local_fold_lsn(&z->my, hash, zab_leads(z) ? z->initial_lsn : z->election.ballot_lsn);
     for (uint32_t i = 0; i < z->my.config.configuration->count; i++) {
         const struct zab_follower *f = &z->followers[i];
-        uint64_t led[] = {f->session, f->sessions, f->sent_upto, f->began_at, f->told, z->acked[i]};
         hash = hash_fold(hash, z->epochs[i]);
         if (zab_leads(z))
-            hash = hash_bytes(hash_fold(hash, z->initial_upto), bytes_of(led, sizeof led));
+            hash = FOLD(hash_fold(hash, z->initial_upto), f->session, f->sessions, f->sent_upto,
+                        f->began_at, f->told, z->acked[i]);
         else if (z->election.phase == PHASE_CANDIDATE && (z->answered >> i & 1))
             hash = hash_bytes(hash, bytes_of(&f->summary, sizeof f->summary));
     }

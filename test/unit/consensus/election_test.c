@@ -107,7 +107,7 @@ static void failures_make_it_wait_longer(void **state)
         assert_int_equal(due(&s), ELECTION_NOTHING);
         sleep_until(&s, s.e.deadline);
         assert_int_equal(due(&s), ELECTION_GIVE_UP);
-        election_step_down(&s.e);
+        election_step_down(&s.e, &s.my);
         election_back_off(&s.e, &s.my);
         uint64_t pause = s.e.campaign_at - s.my.now;
         assert_true(pause >= 50 * MS << (i < 5 ? i : 5));
@@ -185,7 +185,7 @@ static void who_needs_no_consent_gives_its_successor_time(void **state)
     heavy.quorums = quorum_weighted(3, (const uint8_t[]){3, 1, 1});
     s.my.config.configuration = &heavy;
     election_told_successor(&s.e, &s.my);
-    election_step_down(&s.e);
+    election_step_down(&s.e, &s.my);
     election_hurry(&s.e, &s.my);
     sleep_until(&s, s.e.campaign_at);
     assert_false(election_ask(&s.e, &s.my));

@@ -53,7 +53,7 @@ static struct share_message hear(struct share_message message)
     struct input input = {.from = PEER, .head = head_encode(&share_messages, &message, buffer)};
     struct share_message answer = {0};
     effects_clear(&fx);
-    assert_true(local_reads_on_message(&reads, &view, &input, &fx));
+    assert_true(local_reads_on_message(&reads, view, &input, &fx));
     if (fx.count > 0)
         assert_true(head_decode(&share_messages, fx.items[fx.count - 1].head, &answer));
     return answer;
@@ -73,7 +73,7 @@ static void grant(uint64_t life, uint64_t asked_ns, uint64_t slot)
 static bool reads_at_once(void)
 {
     effects_clear(&fx);
-    read_index_ask(&reads, &view, 7, &fx);
+    read_index_ask(&reads, view, 7, &fx);
     return fx.count == 1 && fx.items[0].kind == EFFECT_READ_OK;
 }
 
@@ -98,7 +98,7 @@ static void a_read_waits_for_the_slot_that_came_with_the_share(void **state)
     assert_false(reads_at_once());
     hear((struct share_message){.kind = SHARE_ANNOUNCE, .slot = 7}); /* came after the read */
     view.slot = 6;
-    read_index_pump(&reads, &view, &fx);
+    read_index_pump(&reads, view, &fx);
     assert_int_equal(fx.items[fx.count - 1].kind, EFFECT_READ_OK);
     assert_int_equal(fx.items[fx.count - 1].slot, 6);
 }
@@ -138,7 +138,7 @@ static void a_slot_waits_until_it_is_noted_or_the_share_is_over(void **state)
     uint64_t until = reads.lease.held_until;
     read_lease_drop(&reads.lease); /* it steps down, and may be elected again */
     read_index_reset(&reads);
-    read_index_pump(&reads, &view, &fx);
+    read_index_pump(&reads, view, &fx);
     assert_int_equal(read_index_limit(&reads, &my), 6);
     assert_int_equal(read_index_wake(&reads, &election, &my), until);
     my.now = until;

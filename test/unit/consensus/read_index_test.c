@@ -56,17 +56,17 @@ static void stage_init(struct stage *s, bool leads)
 static void ask(struct stage *s, uint64_t token)
 {
     struct read_index_view v = view(s);
-    read_index_ask(&s->reads, &v, token, &fx);
-    read_index_pump(&s->reads, &v, &fx);
-    read_index_check(&s->reads, &v, 1);
+    read_index_ask(&s->reads, v, token, &fx);
+    read_index_pump(&s->reads, v, &fx);
+    read_index_check(&s->reads, v, 1);
 }
 
 static void hear(struct stage *s, uint16_t from, struct read_index_message message)
 {
     struct read_index_view v = view(s);
-    read_index_on_message(&s->reads, &v, &s->my.peers[from - 1], &message, &fx);
-    read_index_pump(&s->reads, &v, &fx);
-    read_index_check(&s->reads, &v, 1);
+    read_index_on_message(&s->reads, v, &s->my.peers[from - 1], &message, &fx);
+    read_index_pump(&s->reads, v, &fx);
+    read_index_check(&s->reads, v, 1);
 }
 
 static const struct effect *last_effect(void)
@@ -140,13 +140,13 @@ static void a_follower_asks_its_leader_again_and_then_gives_up(void **state)
     assert_int_equal(sent.message[0].word, READ_INDEX);
     struct read_index_view v = view(&s);
     s.my.now += 100 * MS;
-    read_index_tick(&s.reads, &v, &fx);
+    read_index_tick(&s.reads, v, &fx);
     assert_int_equal(sent.count, 2);
     assert_int_equal(sent.message[1].id, sent.message[0].id);
     hear(&s, 2, (struct read_index_message){.word = READ_INDEX_OK, .id = 1234, .slot = 1});
     assert_int_equal(fx.count, 0);
     s.my.now += 900 * MS;
-    read_index_tick(&s.reads, &v, &fx);
+    read_index_tick(&s.reads, v, &fx);
     assert_int_equal(last_effect()->kind, EFFECT_READ_FAIL);
 }
 
@@ -160,7 +160,7 @@ static void a_change_of_leader_starts_reads_over(void **state)
     hear(&s, 2, (struct read_index_message){.word = READ_INDEX, .id = 50});
     assert_int_equal(s.reads.count, 2);
     s.ready = false;
-    election_step_down(&s.e);
+    election_step_down(&s.e, &s.my);
     read_index_reset(&s.reads);
     assert_int_equal(s.reads.count, 1);
     hear(&s, 3, (struct read_index_message){.word = READ_ACK, .id = sent.message[0].id});
