@@ -70,11 +70,6 @@ enum death {
     DEATH_POWER, /* it does not */
 };
 
-struct member_queue {
-    struct disk_job *first;
-    struct disk_job **end;
-};
-
 struct sim_member {
     struct world world;
     struct sim *sim;
@@ -82,7 +77,7 @@ struct sim_member {
     enum member_state state;
     struct pool pool; /* the memory of the process */
     struct sim_disk disk;
-    struct member_queue queues[DISK_QUEUES];
+    struct list queues[DISK_QUEUES]; /* of disk jobs; the first is being done */
     struct identity identity;
     member_set absent;       /* founders that it is told to begin without */
     bool sovereign;          /* its disk may be in an era in which it decides without any other */

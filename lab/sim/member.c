@@ -468,10 +468,8 @@ static void process_over(struct sim_member *m, enum death how)
     m->paused = false;
     m->sim->paused &= ~(1u << m->place);
     no_dues(m);
-    for (uint32_t i = 0; i < DISK_QUEUES; i++) {
-        m->queues[i].first = NULL;
-        m->queues[i].end = &m->queues[i].first;
-    }
+    for (uint32_t i = 0; i < DISK_QUEUES; i++)
+        list_init(&m->queues[i]);
     forget_waiting(m);
     network_member_died(m->sim, m->place, how);
 }
@@ -486,8 +484,8 @@ void member_die(struct sim_member *m, enum death how)
     if (m->state == MEMBER_UP || m->state == MEMBER_STOPPING)
         workload_member_down(sim->workload, m->place);
     for (uint32_t i = 0; i < DISK_QUEUES; i++) {
-        if (m->queues[i].first != NULL)
-            disk_interrupt(&m->disk, m->queues[i].first);
+        if (!list_empty(&m->queues[i]))
+            disk_interrupt(&m->disk, container_of(m->queues[i].next, struct disk_job, link));
     }
     if (how == DEATH_POWER) {
         disk_power_cut(&m->disk);
@@ -542,7 +540,7 @@ void member_settle(struct sim_member *m)
         m->state = MEMBER_DRAINING;
         no_dues(m);
     }
-    if (m->state == MEMBER_DRAINING && m->queues[0].first == NULL && m->queues[1].first == NULL)
+    if (m->state == MEMBER_DRAINING && list_empty(&m->queues[0]) && list_empty(&m->queues[1]))
         finish_stop(m);
 }
 
@@ -692,7 +690,7 @@ void member_init(struct sim *sim, uint32_t place)
     m->disk.owner = m;
     m->disk.may_damage = may_damage;
     for (uint32_t i = 0; i < DISK_QUEUES; i++)
-        m->queues[i].end = &m->queues[i].first;
+        list_init(&m->queues[i]);
     no_dues(m);
     m->boot_at = TIME_NEVER;
     m->observer = (struct replica_observer){.owner = m,

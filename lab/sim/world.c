@@ -168,7 +168,7 @@ static uint64_t disk_time(struct sim_member *m, const struct disk_job *job)
 
 static void queue_start(struct sim_member *m, uint64_t queue)
 {
-    struct disk_job *job = m->queues[queue].first;
+    struct disk_job *job = container_of(m->queues[queue].next, struct disk_job, link);
     job->took_ns = disk_time(m, job);
     struct sim_event event = {
         .kind = EVENT_DISK, .place = m->place, .argument = m->life << 1 | queue};
@@ -178,12 +178,9 @@ static void queue_start(struct sim_member *m, uint64_t queue)
 static void op_disk_submit(struct world *world, enum disk_queue queue, struct disk_job *job)
 {
     struct sim_member *m = member_of(world);
-    struct member_queue *q = &m->queues[queue];
     member_crash_point(m);
-    job->next = NULL;
-    *q->end = job;
-    q->end = &job->next;
-    if (q->first == job)
+    list_push(&m->queues[queue], &job->link);
+    if (m->queues[queue].next == &job->link)
         queue_start(m, queue);
 }
 
@@ -206,8 +203,7 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
         event_push(sim, sim->now + MS, &event);
         return;
     }
-    struct member_queue *q = &m->queues[queue];
-    struct disk_job *job = q->first;
+    struct disk_job *job = container_of(m->queues[queue].next, struct disk_job, link);
     bool turns = job->op == DISK_CREATE || job->op == DISK_RENAME || job->op == DISK_REMOVE ||
                  job->op == DISK_SYNC_DIRECTORY;
     if (turns && sim->nemesis.phase == PHASE_SAFETY && m->state == MEMBER_UP &&
@@ -219,12 +215,10 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
     }
     enum status status = disk_perform(&m->disk, (enum disk_queue)queue, job);
     trace_fold(sim, TRACE_DISK, m->place, (uint64_t)job->op << 8 | (uint64_t)status, job->offset);
-    q->first = job->next;
-    if (q->first == NULL)
-        q->end = &q->first;
+    list_remove(&job->link);
     sim->running = m;
     member_crash_point(m); /* durable, and nobody knows */
-    if (q->first != NULL)
+    if (!list_empty(&m->queues[queue]))
         queue_start(m, queue);
     job->done(job);
     sim->running = NULL;

@@ -53,7 +53,7 @@ struct disk_job {
     uint64_t took_ns;   /* time that the job itself took */
     void (*done)(struct disk_job *job);
     void *owner;
-    struct disk_job *next; /* the world's */
+    struct list link; /* the world's */
 };
 
 /* Jobs of one queue run one after the other in order of submission; the two queues are independent,

@@ -117,11 +117,6 @@ enum status disk_status(int error);
  * Invariant: done is called on the core thread, in order of submission, never from inside
  * a call of this module other than disk_queue_collect. The thread starts with the first job. */
 
-struct disk_jobs {
-    struct disk_job *first;
-    struct disk_job *last;
-};
-
 struct disk_worker {
     const struct disk *disk;
     uv_async_t *wake_core; /* sent when jobs are finished */
@@ -131,8 +126,8 @@ struct disk_worker {
     uv_mutex_t mutex; /* of everything below */
     uv_cond_t submitted;
     uv_cond_t done;
-    struct disk_jobs waiting;
-    struct disk_jobs finished;
+    struct list waiting;
+    struct list finished;
     bool stopping;
 };
 

@@ -9,27 +9,11 @@
 /* A job's deepest frame holds DISK_PARTS_MAX vectors, some kilobytes. */
 #define DISK_STACK_SIZE ((size_t)256 * 1024)
 
-static void disk_jobs_push(struct disk_jobs *jobs, struct disk_job *job)
-{
-    job->next = NULL;
-    if (jobs->first == NULL)
-        jobs->first = job;
-    else
-        jobs->last->next = job;
-    jobs->last = job;
-}
-
-static struct disk_job *disk_jobs_pop(struct disk_jobs *jobs)
-{
-    struct disk_job *job = jobs->first;
-    if (job != NULL)
-        jobs->first = job->next;
-    return job;
-}
-
 void disk_queue_init(struct disk_worker *worker, const struct disk *disk, uv_async_t *wake_core)
 {
     *worker = (struct disk_worker){.disk = disk, .wake_core = wake_core};
+    list_init(&worker->waiting);
+    list_init(&worker->finished);
     ensure(uv_mutex_init(&worker->mutex) == 0);
     ensure(uv_cond_init(&worker->submitted) == 0);
     ensure(uv_cond_init(&worker->done) == 0);
@@ -40,19 +24,20 @@ static void disk_queue_run(void *argument)
     struct disk_worker *worker = argument;
     struct disk_thread own = {0};
     uv_mutex_lock(&worker->mutex);
-    while (worker->waiting.first != NULL || !worker->stopping) {
+    while (!list_empty(&worker->waiting) || !worker->stopping) {
         uint64_t due_ns = disk_remains_due(&own.remains);
         uint64_t now_ns = due_ns != UINT64_MAX ? uv_hrtime() : 0;
         if (due_ns <= now_ns) { /* what was removed has its turn also between jobs that never end */
             uv_mutex_unlock(&worker->mutex);
             disk_remains_step(&own.remains, now_ns);
             uv_mutex_lock(&worker->mutex);
-        } else if (worker->waiting.first != NULL) {
-            struct disk_job *job = disk_jobs_pop(&worker->waiting);
+        } else if (!list_empty(&worker->waiting)) {
+            struct disk_job *job = container_of(worker->waiting.next, struct disk_job, link);
+            list_remove(&job->link);
             uv_mutex_unlock(&worker->mutex);
             disk_do(worker->disk, &own, job);
             uv_mutex_lock(&worker->mutex);
-            disk_jobs_push(&worker->finished, job);
+            list_push(&worker->finished, &job->link);
             uv_cond_signal(&worker->done);
             uv_async_send(worker->wake_core);
         } else if (due_ns == UINT64_MAX) {
@@ -85,31 +70,27 @@ void disk_queue_submit(struct disk_worker *worker, struct disk_job *job)
     worker->jobs_open++;
     uv_mutex_lock(&worker->mutex);
     if (error == 0) {
-        disk_jobs_push(&worker->waiting, job);
+        list_push(&worker->waiting, &job->link);
         uv_cond_signal(&worker->submitted);
     } else {
         job->error = error;
         job->status = STATUS_NO_MEMORY;
-        disk_jobs_push(&worker->finished, job);
+        list_push(&worker->finished, &job->link);
         uv_async_send(worker->wake_core);
     }
     uv_mutex_unlock(&worker->mutex);
 }
 
 /* Takes the job off the list, if it is there. */
-static bool disk_jobs_remove(struct disk_jobs *jobs, const struct disk_job *wanted)
+static bool disk_jobs_remove(struct list *jobs, const struct disk_job *wanted)
 {
-    struct disk_jobs others = {NULL, NULL};
-    bool found = false;
-    struct disk_job *job;
-    while ((job = disk_jobs_pop(jobs)) != NULL) {
-        if (job == wanted)
-            found = true;
-        else
-            disk_jobs_push(&others, job);
+    list_each (at, jobs) {
+        if (at == &wanted->link) {
+            list_remove(at);
+            return true;
+        }
     }
-    *jobs = others;
-    return found;
+    return false;
 }
 
 void disk_queue_await(struct disk_worker *worker, const struct disk_job *job)
@@ -123,12 +104,13 @@ void disk_queue_await(struct disk_worker *worker, const struct disk_job *job)
 
 void disk_queue_collect(struct disk_worker *worker)
 {
+    struct list finished;
+    list_init(&finished);
     uv_mutex_lock(&worker->mutex);
-    struct disk_jobs finished = worker->finished;
-    worker->finished = (struct disk_jobs){NULL, NULL};
+    list_splice(&finished, &worker->finished);
     uv_mutex_unlock(&worker->mutex);
-    struct disk_job *job;
-    while ((job = disk_jobs_pop(&finished)) != NULL) {
+    list_each (at, &finished) {
+        struct disk_job *job = container_of(at, struct disk_job, link);
         worker->jobs_open--;
         job->done(job);
     }

@@ -103,7 +103,7 @@ static void nothing_is_durable_before_its_sync(void **state)
     while (host.durable == 0) {
         struct fake_queue *log = &host.disk.queues[DISK_QUEUE_LOG];
         assert_int_equal(journal_durable(host.journal), 0);
-        assert_true(log->first != NULL || log->finished != NULL);
+        assert_true(!list_empty(&log->waiting) || !list_empty(&log->finished));
         assert_true(fake_step(&host.disk));
     }
     host_close(&host);

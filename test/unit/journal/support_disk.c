@@ -102,16 +102,13 @@ static enum status run(struct world *world, struct disk_job *job)
 
 static void submit(struct world *world, enum disk_queue queue, struct disk_job *job)
 {
-    struct fake_queue *q = &disk_of(world)->queues[queue];
-    job->next = NULL;
-    *q->end = job;
-    q->end = &job->next;
+    list_push(&disk_of(world)->queues[queue].waiting, &job->link);
 }
 
 static void advance(struct fake_disk *disk, enum disk_queue queue)
 {
     struct fake_queue *q = &disk->queues[queue];
-    struct disk_job *job = q->first;
+    struct disk_job *job = container_of(q->waiting.next, struct disk_job, link);
     if (!q->half) {
         q->half = first_half(disk, job) == STATUS_OK;
         if (q->half)
@@ -120,20 +117,13 @@ static void advance(struct fake_disk *disk, enum disk_queue queue)
         q->half = false;
         second_half(disk, queue, job);
     }
-    q->first = job->next;
-    if (q->first == NULL)
-        q->end = &q->first;
-    job->next = NULL;
-    *q->finished_end = job;
-    q->finished_end = &job->next;
+    list_move(&q->finished, &job->link);
 }
 
 static void report(struct fake_disk *disk, struct fake_queue *q)
 {
-    struct disk_job *job = q->finished;
-    q->finished = job->next;
-    if (q->finished == NULL)
-        q->finished_end = &q->finished;
+    struct disk_job *job = container_of(q->finished.next, struct disk_job, link);
+    list_remove(&job->link);
     job->done(job);
     tell(disk, FAKE_REPORTED, NULL); /* the job may be gone */
 }
@@ -146,12 +136,12 @@ bool fake_step(struct fake_disk *disk)
         enum disk_queue queue = (enum disk_queue)(choice / 2);
         struct fake_queue *q = &disk->queues[queue];
         bool held = disk->hold_log && queue == DISK_QUEUE_LOG;
-        if (choice % 2 == 0 && q->first != NULL && !held) {
+        if (choice % 2 == 0 && !list_empty(&q->waiting) && !held) {
             disk->steps++;
             advance(disk, queue);
             return true;
         }
-        if (choice % 2 == 1 && q->finished != NULL) {
+        if (choice % 2 == 1 && !list_empty(&q->finished)) {
             report(disk, q);
             return true;
         }
@@ -171,8 +161,8 @@ static void process_begin(struct fake_disk *disk)
 {
     for (uint32_t i = 0; i < DISK_QUEUES; i++) {
         disk->queues[i] = (struct fake_queue){0};
-        disk->queues[i].end = &disk->queues[i].first;
-        disk->queues[i].finished_end = &disk->queues[i].finished;
+        list_init(&disk->queues[i].waiting);
+        list_init(&disk->queues[i].finished);
     }
     disk->die = 0;
     disk->dead = false;

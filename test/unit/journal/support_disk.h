@@ -10,11 +10,9 @@
 #include "sim/pool.h"
 
 struct fake_queue {
-    struct disk_job *first;
-    struct disk_job **end;
-    struct disk_job *finished; /* done, not reported */
-    struct disk_job **finished_end;
-    bool half; /* the first one has written and not yet synced */
+    struct list waiting;
+    struct list finished; /* done, not reported */
+    bool half;            /* the first one has written and not yet synced */
 };
 
 /* How far a job has come. */
