@@ -15,6 +15,16 @@ void *mem_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
     return result;
 }
 
+static void *ask_parent(struct mem *mem, void *at, size_t size_old, size_t size_new)
+{
+    return mem_resize(mem->parent, at, size_old, size_new);
+}
+
+struct mem mem_within(struct mem *parent)
+{
+    return (struct mem){.resize = ask_parent, .parent = parent};
+}
+
 void *mem_alloc(struct mem *mem, size_t size)
 {
     return mem_resize(mem, NULL, 0, size);

@@ -10,8 +10,12 @@
 struct mem {
     /* Like realloc: size 0 frees and returns NULL; NULL means that memory ran out. */
     void *(*resize)(struct mem *mem, void *at, size_t size_old, size_t size_new);
-    size_t used; /* bytes asked for and not yet freed */
+    size_t used;        /* bytes asked for and not yet freed */
+    struct mem *parent; /* of one that was made by mem_within */
 };
+
+/* An account of its own for a part of what `parent` gives. */
+struct mem mem_within(struct mem *parent);
 
 /* Never NULL. The memory is not cleared. */
 void *mem_alloc(struct mem *mem, size_t size);

@@ -15,13 +15,8 @@ void history_release(struct history *history)
 
 static struct history_chunk *history_add_chunk(struct history *history, const struct version *first)
 {
-    if (history->count == history->capacity) {
-        size_t capacity = history->capacity == 0 ? 16 : history->capacity * 2;
-        history->chunks =
-            mem_resize(history->mem, history->chunks, history->capacity * sizeof *history->chunks,
-                       capacity * sizeof *history->chunks);
-        history->capacity = capacity;
-    }
+    history->chunks = mem_grow(history->mem, history->chunks, &history->capacity,
+                               history->count + 1, sizeof *history->chunks);
     struct history_chunk *chunk = mem_alloc(history->mem, sizeof *chunk);
     chunk->first_mod = first->mod;
     chunk->first_sub = first->sub;

@@ -20,7 +20,7 @@ struct history { /* all zero but `mem`: empty */
     struct mem *mem;
     struct history_chunk **chunks;
     size_t count; /* chunks */
-    size_t capacity;
+    uint32_t capacity;
 };
 
 /* A place before a version, or at the end. Chunks between places may be empty. */

@@ -6,8 +6,7 @@
 #define FINGERS 16u
 
 struct keyspace {
-    struct mem mem; /* counts what the keyspace takes; asks `parent` */
-    struct mem *parent;
+    struct mem mem; /* counts what the keyspace takes */
     struct tree rows;
     struct tree_finger *fingers; /* no part of the state: reading moves them too */
     uint64_t digest;             /* the sum of the rows' */
@@ -72,16 +71,10 @@ static void row_free(struct keyspace *keyspace, struct key *row)
     mem_free(&keyspace->mem, row, row_size((size_t)row->size + row->value_size));
 }
 
-static void *keyspace_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    return mem_resize(container_of(mem, struct keyspace, mem)->parent, at, size_old, size_new);
-}
-
 struct keyspace *keyspace_new(struct mem *mem)
 {
     struct keyspace *keyspace = mem_zero(mem, sizeof *keyspace);
-    keyspace->mem.resize = keyspace_resize;
-    keyspace->parent = mem;
+    keyspace->mem = mem_within(mem);
     tree_init(&keyspace->rows, &keyspace->mem);
     keyspace->fingers = mem_zero(mem, FINGERS * sizeof *keyspace->fingers);
     list_init(&keyspace->savers);
@@ -114,8 +107,8 @@ void keyspace_free(struct keyspace *keyspace)
         row_free(keyspace, tree_key(&at));
     tree_release(&keyspace->rows);
     ensure(keyspace->mem.used == 0);
-    mem_free(keyspace->parent, keyspace->fingers, FINGERS * sizeof *keyspace->fingers);
-    mem_free(keyspace->parent, keyspace, sizeof *keyspace);
+    mem_free(keyspace->mem.parent, keyspace->fingers, FINGERS * sizeof *keyspace->fingers);
+    mem_free(keyspace->mem.parent, keyspace, sizeof *keyspace);
 }
 
 /* --- Reading --------------------------------------------------------------------------------- */
@@ -282,12 +275,12 @@ bool keyspace_delete(struct keyspace *keyspace, struct bytes key)
 struct keyspace_saver *keyspace_save(struct keyspace *keyspace)
 {
     ensure(keyspace->saves < UINT32_MAX);
-    struct keyspace_saver *saver = mem_zero(keyspace->parent, sizeof *saver);
-    saver->mem = keyspace->parent;
+    struct keyspace_saver *saver = mem_zero(keyspace->mem.parent, sizeof *saver);
+    saver->mem = keyspace->mem.parent;
     saver->keyspace = keyspace;
     saver->number = ++keyspace->saves;
     saver->left = keyspace->rows.count;
-    buffer_init(&saver->last, keyspace->parent, KEYSPACE_ROW_MAX);
+    buffer_init(&saver->last, keyspace->mem.parent, KEYSPACE_ROW_MAX);
     list_push(&keyspace->savers, &saver->link);
     return saver;
 }

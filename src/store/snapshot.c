@@ -97,8 +97,8 @@ struct store_saver {
 struct store_saver *store_save(struct store *store)
 {
     ensure(!store->open);
-    struct store_saver *saver = mem_zero(store->parent, sizeof *saver);
-    saver->mem = store->parent;
+    struct store_saver *saver = mem_zero(store->mem.parent, sizeof *saver);
+    saver->mem = store->mem.parent;
     saver->store = store;
     saver->header = (struct store_begin){
         .revision = store->revision,
@@ -107,7 +107,7 @@ struct store_saver *store_save(struct store *store)
         .leases = store->leases_granted,
     };
     /* Leases are copied: they are few and small, and unlike versions they do go away. */
-    saver->leases = mem_alloc(store->parent, store->leases.count * sizeof *saver->leases);
+    saver->leases = mem_alloc(store->mem.parent, store->leases.count * sizeof *saver->leases);
     list_each (at, &store->leases_list)
         saver->leases[saver->leases_count++] = container_of(at, struct lease, link)->info;
     list_push(&store->savers, &saver->link);
@@ -231,9 +231,9 @@ struct store_loader {
 struct store_loader *store_load(struct store *store)
 {
     ensure(store->revision == 1 && store->history.count == 0 && store->leases.count == 0);
-    struct store_loader *loader = mem_zero(store->parent, sizeof *loader);
+    struct store_loader *loader = mem_zero(store->mem.parent, sizeof *loader);
     loader->store = store;
-    buffer_init(&loader->partial, store->parent, RECORD_MAX);
+    buffer_init(&loader->partial, store->mem.parent, RECORD_MAX);
     return loader;
 }
 
@@ -404,6 +404,6 @@ enum status store_load_end(struct store_loader *loader)
     struct store *store = loader->store;
     bool whole = !loader->failed && loader->last == RECORD_END && loader->partial.size == 0;
     buffer_release(&loader->partial);
-    mem_free(store->parent, loader, sizeof *loader);
+    mem_free(store->mem.parent, loader, sizeof *loader);
     return whole ? STATUS_OK : STATUS_INVALID;
 }

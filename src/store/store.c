@@ -6,17 +6,10 @@
 /* A deletion is a version with one word, and a place in the history. */
 #define DELETION_COST (sizeof(struct version) + sizeof(uint64_t) + sizeof(struct version *))
 
-static void *store_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    struct store *store = container_of(mem, struct store, mem);
-    return mem_resize(store->parent, at, size_old, size_new);
-}
-
 struct store *store_new(struct mem *mem)
 {
     struct store *store = mem_zero(mem, sizeof *store);
-    store->mem.resize = store_resize;
-    store->parent = mem;
+    store->mem = mem_within(mem);
     store->revision = 1;
     tree_init(&store->keys, &store->mem);
     store->history.mem = &store->mem;
@@ -51,7 +44,7 @@ void store_free(struct store *store)
     tree_release(&store->keys);
     watch_index_release(&store->watches);
     ensure(store->mem.used == 0);
-    mem_free(store->parent, store, sizeof *store);
+    mem_free(store->mem.parent, store, sizeof *store);
 }
 
 int64_t store_revision(const struct store *store)

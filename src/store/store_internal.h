@@ -29,8 +29,7 @@ struct compaction {
 };
 
 struct store {
-    struct mem mem; /* counts what the store takes; asks `parent` */
-    struct mem *parent;
+    struct mem mem; /* counts what the store takes */
     struct tree keys;
     struct history history;
     int64_t revision;

@@ -2,12 +2,9 @@
 
 static uint32_t capacity_of(const struct engine_config *config, uint32_t spare)
 {
-    if (spare < config->window_slots)
-        spare = config->window_slots;
-    if (spare < config->tail_slots)
-        spare = config->tail_slots;
+    uint64_t beyond = max_u64(spare, max_u64(config->window_slots, config->tail_slots));
     uint32_t capacity = 2;
-    while (capacity < (uint64_t)config->window_slots + spare)
+    while (capacity < config->window_slots + beyond)
         capacity *= 2;
     return capacity;
 }

@@ -1,4 +1,4 @@
-/* The array from slot to place in the log; see positions.h.
+/* The array from slot to place in the log; see log.h.
  *
  * Invariant: count spans from the first slot kept to the last one put, and stays within
  * POSITIONS_JUMP_MAX words of what was put. */
@@ -23,8 +23,7 @@ void positions_release(struct positions *positions)
 
 static void forget_slot(struct positions *positions, uint64_t slot)
 {
-    if (slot > positions->forgotten)
-        positions->forgotten = slot;
+    positions->forgotten = max_u64(positions->forgotten, slot);
 }
 
 /* Makes words up to the slot. Slots may be written out of order, so it may be at either end. */

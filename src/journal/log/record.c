@@ -1,4 +1,4 @@
-/* Encoding and checking of segment and record headers; see record.h.
+/* Encoding and checking of segment and record headers; see format.h.
  *
  * Invariant: decode accepts only what encode can have written; there is one encoding. */
 #include "journal/format.h"

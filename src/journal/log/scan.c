@@ -1,4 +1,4 @@
-/* Reading a log and finding its end; see scan.h for the rule it applies.
+/* Reading a log and finding its end; see format.h for the rule it applies.
  *
  * Invariant: a batch is handed out whole or not at all, and only when it continues the
  * chain of everything handed out before. */

@@ -1,4 +1,4 @@
-/* Encoding and checking the parts of a snapshot; see snapshot_format.h.
+/* Encoding and checking the parts of a snapshot; see format.h.
  *
  * Invariant: nothing is handed out of a block whose check does not hold. */
 #include "journal/format.h"

@@ -60,7 +60,7 @@ static void engine_make(struct replica *r)
                                    .lease_drift = LEASE_DRIFT,
                                    .lease_reads = c->lease_reads,
                                    .local_reads = c->local_reads,
-                                   .seed = r->world->ops->random(r->world)};
+                                   .seed = replica_random(r)};
     r->ops = engine_of(r, &r->era);
     config.direct_acks = r->era.direct_acks && r->ops->direct_acks;
     if (config.direct_acks && config.local_reads)

@@ -17,8 +17,7 @@ struct task {
 
 struct locks {
     struct replica *replica;
-    struct mem mem; /* counts, and asks `parent` */
-    struct mem *parent;
+    struct mem mem; /* counts what the locks take */
     uint64_t bytes_max;
     struct wakeup wakeup;
     struct arena scratch; /* of one task */

@@ -10,18 +10,12 @@
 #define TASK_WORK 32u
 #define TURN_WORK 8192u
 
-static void *counted_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    return mem_resize(container_of(mem, struct locks, mem)->parent, at, size_old, size_new);
-}
-
 struct locks *locks_new(struct replica *replica, struct mem *mem, uint64_t bytes_max,
                         struct wakeup wakeup)
 {
     struct locks *locks = mem_alloc(mem, sizeof *locks);
     *locks = (struct locks){.replica = replica,
-                            .mem.resize = counted_resize,
-                            .parent = mem,
+                            .mem = mem_within(mem),
                             .bytes_max = bytes_max,
                             .wakeup = wakeup,
                             .seed = replica_random(replica)};
@@ -42,7 +36,7 @@ void locks_free(struct locks *locks)
     heap_release(&locks->timers);
     arena_release(&locks->scratch);
     ensure(locks->mem.used == 0);
-    mem_free(locks->parent, locks, sizeof *locks);
+    mem_free(locks->mem.parent, locks, sizeof *locks);
 }
 
 const struct locks_counts *locks_counts(const struct locks *locks)

@@ -37,7 +37,7 @@ void lessor_init(struct replica *r)
     heap_init(&l->due, r->mem);
     list_init(&l->asks);
     /* Unlike any number of an earlier life, whose answers may still be on their way. */
-    l->ask_next = r->world->ops->random(r->world) | 1;
+    l->ask_next = replica_random(r) | 1;
 }
 
 /* Not in the office of an earlier life, which may have proposed the end of leases: such a command

@@ -56,7 +56,7 @@ struct blob *timekeeper_stamp(struct replica *r, struct blob *entry)
     uint64_t now = replica_now(r);
     observe(r, now);
     if (t->keeper == 0)
-        t->keeper = r->world->ops->random(r->world) | 1;
+        t->keeper = replica_random(r) | 1;
     if (t->tick.kind == REQUEST_NONE)
         t->used_ns = now;
     struct stamp stamp = {t->keeper, t->shift, (now - t->shift_ns) / MILLISECOND};

@@ -86,7 +86,7 @@ void catchup_from(struct replica *r, uint16_t from, uint64_t slot)
         return;
     /* Timers and heartbeats keep their order, so whoever is named first after a failure may always
      * be the one that cannot help. Chance lets the others have a turn. */
-    if (c->failed && r->world->ops->random(r->world) % 2 == 0)
+    if (c->failed && replica_random(r) % 2 == 0)
         return;
     c->failed = false;
     c->in_vain = from;

@@ -21,7 +21,7 @@ static void paxos_make(struct replica *r)
                                    .heartbeat_ns = r->config.heartbeat_ns,
                                    .election_ns = r->config.election_ns,
                                    .window_slots = 1,
-                                   .seed = r->world->ops->random(r->world)};
+                                   .seed = replica_random(r)};
     f->paxos_size = engine_paxos.size(&config);
     f->paxos = mem_zero(r->mem, f->paxos_size);
     engine_paxos.init(f->paxos, &config);

@@ -19,7 +19,7 @@ static uint64_t start_after(struct replica *r, uint64_t start)
 {
     uint64_t count = (start >> 32) + 1;
     ensure(count <= UINT32_MAX);
-    return count << 32 | (uint32_t)r->world->ops->random(r->world);
+    return count << 32 | (uint32_t)replica_random(r);
 }
 
 /* --- Lives ----------------------------------------------------------------------------------- */

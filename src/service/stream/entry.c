@@ -39,14 +39,6 @@ void stream_id_text(struct text *text, struct stream_id id)
     text_u64(text, id.seq);
 }
 
-static void read_exactly(struct reader *r, const char *expected)
-{
-    for (; *expected != '\0'; expected++) {
-        if (read_u8(r) != (uint8_t)*expected)
-            r->failed = true;
-    }
-}
-
 bool stream_id_parse(struct bytes text, uint64_t missing_seq, struct stream_id *ret_id)
 {
     struct reader r = reader_of(text);
@@ -77,11 +69,11 @@ struct stream_fields stream_fields_of(struct arena *arena, const struct bytes *s
 
 struct bytes stream_fields_read(struct reader *r)
 {
-    read_exactly(r, "$");
+    r->failed |= !read_if(r, "$");
     uint64_t size = read_digits(r, 10, UINT64_MAX);
-    read_exactly(r, "\r\n");
+    r->failed |= !read_if(r, "\r\n");
     struct bytes string = read_bytes(r, size);
-    read_exactly(r, "\r\n");
+    r->failed |= !read_if(r, "\r\n");
     return string;
 }
 

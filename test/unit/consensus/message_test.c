@@ -368,7 +368,7 @@ static void ballots_are_ordered_by_round_then_node_then_kind(void **state)
 static void effects_keep_order_heads_and_entries(void **state)
 {
     (void)state;
-    struct mem mem = {libc_resize, 0};
+    struct mem mem = {.resize = libc_resize};
     struct effects *fx = malloc(sizeof *fx);
     effects_init(fx, (struct lsn){41});
     struct blob *entry = blob_copy(&mem, bytes_text("value"));

@@ -36,7 +36,7 @@ static void the_window_is_what_a_plain_array_says(void **state)
     enum {
         SLOTS = 3000
     };
-    struct mem mem = {libc_resize, 0};
+    struct mem mem = {.resize = libc_resize};
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct prng prng = prng_seed(seed);
         uint32_t window_slots = 1u << prng_below(&prng, 6);
@@ -91,7 +91,7 @@ static void the_window_is_what_a_plain_array_says(void **state)
 static void the_highest_report_of_a_slot_wins(void **state)
 {
     (void)state;
-    struct mem mem = {libc_resize, 0};
+    struct mem mem = {.resize = libc_resize};
     struct ring ring;
     struct window *w = ring_new(&ring, 8, 4);
     struct blob *low = blob_copy(&mem, bytes_text("low"));
