@@ -227,22 +227,16 @@ static void monitor_judge(struct monitor *m, const struct monitor_question *ques
 {
     struct machine *machine = replica_machine(m->config.replica);
     struct view *view = &m->view;
-    uint32_t count;
-    const struct alarm *alarms = machine_alarms(machine, &count);
     observe(m);
     view_reports(m);
     view_addresses(m);
-    view->no_space = false;
+    view->no_space = machine_alarmed(machine, ALARM_NO_SPACE, 0);
     view->corrupt = 0;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         if (view->members[i].reported)
             view_lag(m, &view->members[i]);
-        for (uint32_t a = 0; a < count; a++) {
-            view->no_space |= alarms[a].kind == ALARM_NO_SPACE;
-            if (alarms[a].kind == ALARM_CORRUPT &&
-                alarms[a].member == view->configuration->members[i].id)
-                view->corrupt |= PLACE(i);
-        }
+        if (machine_alarmed(machine, ALARM_CORRUPT, view->configuration->members[i].id))
+            view->corrupt |= PLACE(i);
     }
     view->running = question->era == machine_era(machine)->number ? question->running : 0;
     view->wall_ms = m->config.world->ops->wall_ms(m->config.world);

@@ -89,7 +89,7 @@ static void find_able(struct judge *judge, member_set alive)
 
 static bool is_quorum(const struct judge *judge, member_set set)
 {
-    return quorum_phase1(judge->quorums, set) && quorum_phase2(judge->quorums, set);
+    return quorum_suffices(judge->quorums, set);
 }
 
 /* Could one of these be elected, and have values chosen, by those of them that it is linked with?

@@ -46,21 +46,16 @@ static member_set domain_of(const struct plan_world *world, const struct plan_la
     return set;
 }
 
-static bool go_on(const struct plan_layout *layout, member_set alive)
-{
-    return quorum_phase1(&layout->quorums, alive) && quorum_phase2(&layout->quorums, alive);
-}
-
 bool plan_survives_site(const struct plan_layout *layout, uint32_t site)
 {
-    return go_on(layout, everybody(layout) & ~at_site(layout, site));
+    return quorum_suffices(&layout->quorums, everybody(layout) & ~at_site(layout, site));
 }
 
 /* Whichever `more` of the candidates fail besides. */
 static bool go_on_without(const struct plan_layout *layout, member_set alive, member_set candidates,
                           int more)
 {
-    bool all = go_on(layout, alive);
+    bool all = quorum_suffices(&layout->quorums, alive);
     for (member_set left = candidates; all && more > 0 && left != 0; left &= left - 1)
         all = go_on_without(layout, alive & ~(left & -left), left & (left - 1), more - 1);
     return all;
@@ -104,7 +99,8 @@ double plan_standstill(const struct plan_world *world, const struct plan_layout 
     for (member_set alive = 0; alive <= all; alive++) {
         /* Mencius needs a phase 1 to go on without any owner. */
         bool led = (alive >> layout->leader & 1) && layout->engine->owner == NULL;
-        if (led ? !quorum_phase2(&layout->quorums, alive) : !go_on(layout, alive))
+        if (led ? !quorum_phase2(&layout->quorums, alive)
+                : !quorum_suffices(&layout->quorums, alive))
             still += chances[alive];
     }
     double gap = plan_failover(world, layout, true);

@@ -178,6 +178,11 @@ bool quorum_phase2(const struct quorum_system *system, uint64_t set)
     return quorum_holds(system, system->phase2, set);
 }
 
+bool quorum_suffices(const struct quorum_system *system, uint64_t set)
+{
+    return quorum_phase1(system, set) && quorum_phase2(system, set);
+}
+
 static bool survives(const struct quorum_system *system, uint64_t up, uint64_t may_fail,
                      uint32_t failures)
 {

@@ -56,6 +56,8 @@ struct quorum_system quorum_placed(const struct quorum_system *system, const uin
 uint64_t quorum_voters(const struct quorum_system *system);
 bool quorum_phase1(const struct quorum_system *system, uint64_t set);
 bool quorum_phase2(const struct quorum_system *system, uint64_t set);
+/* Both: these can elect a leader and choose by themselves. */
+bool quorum_suffices(const struct quorum_system *system, uint64_t set);
 /* Is a Q2 left, whichever `failures` voters fail? Tries each choice of them, so they must be few.
  */
 bool quorum_survives(const struct quorum_system *system, uint32_t failures);

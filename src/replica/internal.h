@@ -139,8 +139,6 @@ void replica_listen(struct replica *r);
 /* Does more wait for this member's disk than it should? Then it proposes nothing, and drops what
  * others send, as a link could lose it: they send again. */
 bool replica_disk_lags(const struct replica *r);
-/* Is that alarm raised for the member with this id; 0: for any? */
-bool replica_alarmed(const struct replica *r, enum alarm_kind kind, uint64_t member);
 /* Why nothing can be asked of this member now; OK if it can. */
 enum status replica_serving(const struct replica *r);
 

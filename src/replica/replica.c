@@ -64,17 +64,6 @@ static void diverge(struct replica *r)
     r->retire_ns = replica_now(r) + 2 * r->config.heartbeat_ns;
 }
 
-bool replica_alarmed(const struct replica *r, enum alarm_kind kind, uint64_t member)
-{
-    uint32_t count;
-    const struct alarm *alarms = machine_alarms(r->machine, &count);
-    for (uint32_t i = 0; i < count; i++) {
-        if (alarms[i].kind == kind && (member == 0 || alarms[i].member == member))
-            return true;
-    }
-    return false;
-}
-
 enum status replica_serving(const struct replica *r)
 {
     if (r->diverged)

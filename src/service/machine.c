@@ -111,7 +111,7 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
         refusal = authorize_command(&authority, &command);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    if (cluster_alarmed(&machine->cluster, ALARM_NO_SPACE) && command_cost(&command) > 0)
+    if (machine_alarmed(machine, ALARM_NO_SPACE, 0) && command_cost(&command) > 0)
         return REFUSAL_NO_SPACE;
     return command_type(command.kind)->apply(machine, &command);
 }
@@ -293,6 +293,16 @@ const struct alarm *machine_alarms(const struct machine *machine, uint32_t *ret_
 {
     *ret_count = machine->cluster.alarms_count;
     return machine->cluster.alarms;
+}
+
+bool machine_alarmed(const struct machine *machine, enum alarm_kind kind, uint64_t member)
+{
+    const struct alarm *alarms = machine->cluster.alarms;
+    for (uint32_t i = 0; i < machine->cluster.alarms_count; i++) {
+        if (alarms[i].kind == kind && (member == 0 || alarms[i].member == member))
+            return true;
+    }
+    return false;
 }
 
 const struct command_member *machine_members(const struct machine *machine, uint32_t *ret_count)

@@ -147,6 +147,8 @@ struct alarm {
 };
 /* Active alarms, ordered; borrowed until the next apply. */
 const struct alarm *machine_alarms(const struct machine *machine, uint32_t *ret_count);
+/* Is that alarm raised for the member with this id; 0: for any? */
+bool machine_alarmed(const struct machine *machine, enum alarm_kind kind, uint64_t member);
 /* Published members, ordered by id; borrowed until the next apply. */
 const struct command_member *machine_members(const struct machine *machine, uint32_t *ret_count);
 /* The one that the log is in behind the last slot applied. */

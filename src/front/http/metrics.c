@@ -76,14 +76,8 @@ static void write_members(const struct replica_status *status, struct machine *m
 
 static void write_alarms(struct machine *machine, struct buffer *out)
 {
-    uint32_t count;
-    const struct alarm *alarms = machine_alarms(machine, &count);
-    bool full = false;
-    bool corrupt = false;
-    for (uint32_t i = 0; i < count; i++) {
-        full |= alarms[i].kind == ALARM_NO_SPACE;
-        corrupt |= alarms[i].kind == ALARM_CORRUPT;
-    }
+    bool full = machine_alarmed(machine, ALARM_NO_SPACE, 0);
+    bool corrupt = machine_alarmed(machine, ALARM_CORRUPT, 0);
     metric_head(out, METRIC_GAUGE, "synod_alarm", "Whether an alarm is raised in the cluster.");
     metric_sample(out, "synod_alarm", "alarm=\"NOSPACE\"", full);
     metric_sample(out, "synod_alarm", "alarm=\"CORRUPT\"", corrupt);

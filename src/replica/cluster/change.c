@@ -36,9 +36,8 @@ member_set change_heard(const struct replica *r, const struct configuration *con
 /* Could those that are heard go on in that form, without these? */
 static bool survives(const struct replica *r, const struct era *next, member_set but)
 {
-    const struct quorum_system *quorums = &next->configuration.quorums;
     member_set up = change_heard(r, &next->configuration) & ~but;
-    return quorum_phase1(quorums, up) && quorum_phase2(quorums, up);
+    return quorum_suffices(&next->configuration.quorums, up);
 }
 
 /* Who leads is the first to know that the era is over, and goes on leading, unless it leaves. */

@@ -313,8 +313,7 @@ void members_on_unknown(void *owner, uint16_t node)
         m->strangers_ns = replica_now(r);
     m->strangers |= (member_set)1 << place;
     if (replica_now(r) - m->strangers_ns >= STRANGER_NS &&
-        quorum_phase1(&r->era.configuration.quorums, m->strangers) &&
-        quorum_phase2(&r->era.configuration.quorums, m->strangers))
+        quorum_suffices(&r->era.configuration.quorums, m->strangers))
         leave(r);
 }
 

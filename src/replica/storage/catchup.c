@@ -269,7 +269,7 @@ static void serve_without_log(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
     /* Started again, a member may not know that it has diverged; the alarm does. */
-    bool suspect = replica_alarmed(r, ALARM_CORRUPT, members_id(r, r->self));
+    bool suspect = machine_alarmed(r->machine, ALARM_CORRUPT, members_id(r, r->self));
     const struct snapshot_info *has = &r->snapshot;
     if (has->slot < slot)
         snapshots_demand(r);

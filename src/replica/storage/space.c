@@ -50,7 +50,8 @@ static void on_fresh(struct request *request, enum status status, const struct r
 {
     struct replica *r = container_of(request, struct replica, space.request);
     (void)result;
-    if (status != STATUS_OK || !is_full(r, r->space.cost) || replica_alarmed(r, ALARM_NO_SPACE, 0))
+    if (status != STATUS_OK || !is_full(r, r->space.cost) ||
+        machine_alarmed(r->machine, ALARM_NO_SPACE, 0))
         return;
     struct command command = {
         .kind = COMMAND_ALARM,
@@ -129,7 +130,7 @@ bool space_for(struct replica *r, uint64_t cost)
         return false;
     if (!is_full(r, cost))
         return true;
-    if (r->space.request.kind == REQUEST_NONE && !replica_alarmed(r, ALARM_NO_SPACE, 0) &&
+    if (r->space.request.kind == REQUEST_NONE && !machine_alarmed(r->machine, ALARM_NO_SPACE, 0) &&
         !store_compacting(machine_store(r->machine))) {
         r->space.cost = cost;
         request_init(&r->space.request, on_fresh);

@@ -34,7 +34,7 @@ static bool enough_remember(const struct configuration *configuration, member_se
 {
     const struct quorum_system *quorums = &configuration->quorums;
     *ret_at_once = quorum_meets_in(quorums, configuration->count, whole);
-    return *ret_at_once || (quorum_phase1(quorums, whole) && quorum_phase2(quorums, whole));
+    return *ret_at_once || quorum_suffices(quorums, whole);
 }
 
 bool recall_possible(const struct configuration *configuration, const struct greeting *greetings)

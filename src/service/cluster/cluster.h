@@ -21,7 +21,6 @@ struct cluster {
 };
 
 void cluster_release(struct machine *machine);
-bool cluster_alarmed(const struct cluster *cluster, enum alarm_kind kind);
 /* It and the era, in the machine's record of a snapshot. */
 void code_cluster(struct codec *c, struct machine *machine, uint16_t format);
 

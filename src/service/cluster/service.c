@@ -215,15 +215,6 @@ static enum refusal apply_alarm(struct machine *machine, const struct command *c
     return REFUSAL_NONE;
 }
 
-bool cluster_alarmed(const struct cluster *cluster, enum alarm_kind kind)
-{
-    for (uint32_t i = 0; i < cluster->alarms_count; i++) {
-        if (cluster->alarms[i].kind == kind)
-            return true;
-    }
-    return false;
-}
-
 /* --- Digests ---------------------------------------------------------------------------------- */
 
 static void code_statement(struct codec *c, struct statement *statement)
