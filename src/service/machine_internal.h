@@ -2,9 +2,24 @@
 #ifndef SYNOD_SERVICE_MACHINE_INTERNAL_H
 #define SYNOD_SERVICE_MACHINE_INTERNAL_H
 
-#include "service/cluster/cluster.h"
-#include "service/kv/operation.h"
 #include "service/service.h"
+
+/* Statements of a member that are kept; more than one, for members do not state in step. */
+#define STATEMENTS_PER_MEMBER 4u
+#define STATEMENTS_MAX 256u
+
+/* What the machine knows of its members: who they are, which alarms are raised, who keeps
+ * the leases, and what digest each has stated. Plain sorted arrays: there are few of everything. */
+struct cluster {
+    struct command_member *members; /* by id; the bytes of each are one copy */
+    uint32_t members_count;
+    struct alarm *alarms; /* by member, then kind */
+    uint32_t alarms_count;
+    struct command_lessor lessor;
+    uint64_t term;                               /* the highest round of any lessor */
+    struct statement statements[STATEMENTS_MAX]; /* oldest first */
+    uint32_t statements_count;
+};
 
 /* How far the batches of a member have been applied. */
 struct session {
@@ -98,5 +113,38 @@ struct session *machine_session_open(struct machine *machine, uint16_t origin);
 void *array_insert(struct mem *mem, void *array, uint32_t *count, uint32_t at, const void *item,
                    size_t size);
 void *array_erase(struct mem *mem, void *array, uint32_t *count, void *item, size_t size);
+
+/* cluster/service.c */
+void cluster_release(struct machine *machine);
+/* The cluster and the era, in the machine's record of a snapshot. */
+void code_cluster(struct codec *c, struct machine *machine, uint16_t format);
+
+/* Operations on keys: PUT, DELETE, RANGE and TXN, which a transaction may hold. These are their
+ * entries in the table (service.h), also for services whose commands carry a transaction. */
+
+/* The operations of both branches, as one list. */
+static inline uint32_t txn_size(const struct txn *txn)
+{
+    return txn->success_count + txn->failure_count;
+}
+
+static inline const struct command *txn_at(const struct txn *txn, uint32_t i)
+{
+    return i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+}
+
+/* By command->kind, which is set and is not among the bytes. */
+void code_operation(struct codec *c, struct command *command);
+/* `depth`: how many transactions are around it. */
+void code_txn(struct codec *c, struct txn *txn, uint32_t depth);
+enum refusal operation_check(const struct command *command, uint32_t ops_max, uint32_t depth);
+/* Of a TXN that was checked: too many operations in all, or a key that is written twice. Too slow
+ * to be asked again when it is applied. */
+enum refusal operation_admit(const struct command *command);
+uint64_t operation_cost(const struct command *commands, uint32_t count);
+/* Carries out one that was checked, in a revision of its own, and fills in the zeroed result. A put
+ * has passed store_put_check. A transaction that is refused has changed nothing. */
+enum refusal operation_apply(struct machine *machine, const struct command *command,
+                             struct result *result);
 
 #endif

@@ -17,7 +17,7 @@ struct command_type {
     /* What follows the kind, both ways. Reading fills a zeroed command, and fails for bytes that
      * writing does not make. NULL: nothing follows. */
     void (*code)(struct codec *c, struct command *command);
-    /* The operation on keys (kv/operation.h) that it is or carries, made in `room` if need be; or
+    /* The operation on keys (kv/) that it is or carries, made in `room` if need be; or
      * NULL. That is checked first, and its cost is added. */
     const struct command *(*operation)(const struct command *command, struct command *room);
     /* What is refused whatever the state. Asked before proposing, and again when applying, for the
