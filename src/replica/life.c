@@ -121,7 +121,10 @@ enum status replica_open(const struct replica_config *config, struct text *error
     bool earlier = status == STATUS_MISMATCH && identity->log != 0;
     if (identity->members_count == 1 || config->alone || (status != STATUS_CORRUPT && !earlier))
         return status;
-    replica_log(*ret_replica, LOG_ERROR, error->data + before);
+    replica_log(*ret_replica, LOG_ERROR,
+                earlier ? "the log is not the one that this member's identity names: it is set "
+                          "aside, and the member learns from the others"
+                        : error->data + before);
     replica_close(*ret_replica);
     *ret_replica = NULL;
     text_cut(error, before);
