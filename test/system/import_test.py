@@ -116,6 +116,8 @@ def backup(run, check, target, ours):
     ours.create("/held", ephemeral=True)
     wanted = dump(ours, "/top")
     tool(run, run.binary, "snapshot", "save", "tree.db", "--endpoints", target.member.endpoint)
+    said, nodes = tool(run, run.binary, "snapshot", "verify", "tree.db"), len(wanted) + len(dump(ours, "/zookeeper")) + 1
+    check("verify counts the root and what lasts below it", f", {nodes} znodes" in said, f"{nodes}: {said}")
     ours.create("/lost")
     session = ours.client_id
     target.kill()

@@ -23,6 +23,7 @@ struct restored {
     uint64_t keys;
     uint64_t leases;
     uint32_t users;
+    uint64_t znodes;
 };
 
 /* Makes the directory, which may be there if it is empty, and chooses the identity's generation.

@@ -208,10 +208,11 @@ static enum exit_code restore(const struct database *database, const struct opti
     }
     if (change.bump > 0 && !change.mark_compacted)
         fputs("Without --mark-compacted, clients that watch are not told to read anew.\n", stderr);
-    printf("%s has %" PRIu64 " keys and %" PRIu64 " leases of revision %" PRId64
-           ". Start its member:\n"
-           "synod serve --name %s --data-dir %s ...\n",
-           directory, restored.keys, restored.leases, restored.revision,
+    printf("%s has %" PRIu64 " keys and %" PRIu64 " leases of revision %" PRId64, directory,
+           restored.keys, restored.leases, restored.revision);
+    if (restored.znodes > 0)
+        printf(", and %" PRIu64 " znodes", restored.znodes);
+    printf(". Start its member:\nsynod serve --name %s --data-dir %s ...\n",
            options_string(options, "name"), directory);
     return EXIT_CODE_OK;
 }
@@ -243,8 +244,11 @@ static enum exit_code with_file(const struct options *options)
     if (!restore_try(&database, &error, &found))
         return complain(path, why);
     printf("%s can be restored: revision %" PRId64 ", %" PRIu64 " keys, %" PRIu64
-           " leases, %" PRIu32 " users\n",
+           " leases, %" PRIu32 " users",
            path, found.revision, found.keys, found.leases, found.users);
+    if (found.znodes > 0)
+        printf(", %" PRIu64 " znodes", found.znodes);
+    putchar('\n');
     return EXIT_CODE_OK;
 }
 

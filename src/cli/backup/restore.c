@@ -83,8 +83,9 @@ static struct machine *machine_of(const struct database *database,
     if (good) {
         machine_apply(machine, FIRST_SLOT, BYTES_EMPTY);
         const struct store *store = machine_store(machine);
-        *ret_found = (struct restored){store_revision(store), store_keys(store),
-                                       store_leases(store), machine_users(machine)->users_count};
+        *ret_found =
+            (struct restored){store_revision(store), store_keys(store), store_leases(store),
+                              machine_users(machine)->users_count, znode_totals(machine).nodes};
         return machine;
     }
     machine_free(machine);
