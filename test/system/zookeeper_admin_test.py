@@ -104,7 +104,7 @@ def observer(run, check, ensemble):
     check("an observer, in TLS", client.exists("/held") and monitor(server)["server_state"] == "observer")
     listed = cluster.wait_until("it is listed", lambda: re.findall(r"server\.(\d+)=.*:observer", word(server.port, "conf")))
     check.equal("its number", listed, ["0"])
-    check("what has no effect is logged", '"extendedTypesEnabled"' in Path(f"{server.data}.log").read_text())
+    check("what has no effect is logged", 'on synod","settings":"extendedTypesEnabled"' in Path(f"{server.data}.log").read_text())
     cluster.wait_until("a warning of its open API", lambda: re.search(
         rf"past the ACLs.*0\.0\.0\.0:{election}", Path(f"{server.data}.log").read_text()))
     check("but none on 127.0.0.1", "past the ACLs" not in Path(f"{ensemble.servers[0].data}.log").read_text())
@@ -132,7 +132,8 @@ def refusals(run, check):
             "tickTime=soon": "expected a number", "maxClientCnxns=-4": "max-client-connections", "server.2=[::1": "HOST:PORT:PORT",
             "server.1=a:1:2": "server.2: myid names", "dataDir=none\nserver.1=a:1:2": "none/myid: No such file",
             "server.2=0.0.0.0:1:2": "quorumListenOnAllIPs", "requireClientAuthScheme=sasl": "no SASL", "x" * 5000: "too long",
-            "secureClientPort=1\nssl.keyStore.location=a.jks": "PEM", "sslQuorum=true": "--peer-cert-file"}.items():
+            "secureClientPort=1\nssl.keyStore.location=a.jks": "PEM", "sslQuorum=true": "--peer-cert-file",
+            "DigestAuthenticationProvider.digestAlg=SHA-256": "SHA1"}.items():
         Path(run.folder, "bad.cfg").write_text(f"dataDir=.\nclientPort=1\n{line}")
         said = tool(run, run.binary, "serve", "--zoo-cfg", "bad.cfg", fails=True)
         check(f"refused: {remedy}", remedy in said, said)

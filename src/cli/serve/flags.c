@@ -328,7 +328,9 @@ void serve_warn_unused(struct server *s)
     char name[256];
     if (s->ignored.size > 0)
         serve_warn(s, "settings", s->ignored.data,
-                   "these settings have no effect on synod (beside --config-file no flag has)");
+                   strstr(s->ignored.data, "--") != NULL
+                       ? "these settings have no effect on synod (beside --config-file no flag has)"
+                       : "these settings have no effect on synod");
     for (const struct option *flag = serve_flags_unused; flag->name != NULL; flag++) {
         const char *usual =
             flag->preset != NULL ? flag->preset : ""; /* what a member does anyway */

@@ -290,6 +290,9 @@ static void refuse_guards(struct zoo_cfg *z)
                 fail(z, at->key, refused[i][1]);
         }
     }
+    const char *key = "DigestAuthenticationProvider.digestAlg";
+    if (strcasecmp(get(z, key, "SHA1"), "SHA1") != 0)
+        fail(z, key, "digests are always SHA1: give ACLs and superDigest such ones, and remove it");
 }
 
 /* `keys` and `flags` are how the names begin. */
