@@ -17,7 +17,7 @@ import jute
 import zookeeper_real
 
 # Verb, path, data, and a mode, a version or rights. Every read sets a watch. A multi creates a numbered child,
-# checks the version and sets the data.
+# checks the version and sets the data. No watch sees /t/mortal go: in ZooKeeper that event races with the connection's end.
 SCRIPT = [line.split() for line in """
 exists /t - 0; get /t - 0; create /t/a x 0; create /t root 0; create /t again 0; get /t - 0; children /t - 0
 set /t one 1; set /t one 0; set /t two -1; create /t/s- a 2; create /t/s- b 3; create /t/plain c 0; children /t - 0
@@ -28,7 +28,7 @@ delete /t/plain - -1; create /t/own x 0; setacl /t/own auth 31; setacl /t/own no
 setacl /t/own auth 31; getacl /t/own - 0; setacl /t/own auth 1; getacl /t/own - 0; set /t/own y -1
 create /t/own/child x 0; setacl /t/own world 31; create /t/blind x 0; get /t/blind - 0; setacl /t/blind world 2
 set /t/blind y 0; exists /t/blind - 0; children /t/blind - 0; delete /zookeeper/quota - -1
-exists /t/last - 0; create /t/last finished 1; get /t/last - 0
+create /t/mortal x 1; exists /t/last - 0; create /t/last finished 0; get /t/last - 0
 """.strip().replace("\n", ";").split(";")]
 # zkCli has no multi, but it has what the others lack.
 ZKCLI_ONLY = """create /u; addWatch /u; create -c /u/box; create -t 900000 /u/box/ttl x; create -e /u/e; getEphemerals /u
@@ -74,7 +74,7 @@ def transcript(run, client, port):
     process.stdin.write(("\n".join(lines) + "\n").encode())
     cluster.wait_until(f"the end of {output}", lambda: "finished" in (text := output.read_text()) and "/last" in str(re.findall(EVENT, text)))
     process.send_signal(signal.SIGSTOP)
-    cluster.wait_until("its session expires", lambda: observer("exists", "/t/last", False).error, pause=0.1)
+    cluster.wait_until("its session expires", lambda: observer("exists", "/t/mortal", False).error, pause=0.1)
     left = observer("exists", "/t", False).fields[0]
     process.send_signal(signal.SIGCONT)
     cluster.wait_until(f"{output} says so", lambda: "Expired" in output.read_text())
