@@ -7,7 +7,7 @@
 static const char *value_at(struct command *c, uint32_t at)
 {
     if (c->count == at + 1 && strlen(c->words[at]) + sizeof "''" <= HOST_VALUE_MAX)
-        return c->words[at];
+        return take(c, at);
     wrong(c, "it ends with a value: one short word");
     return "";
 }

@@ -12,12 +12,12 @@
 #define SETTLE_MAX 20000
 
 /* The value of "name=value" among the words, or NULL. */
-static const char *option(const struct command *c, const char *name)
+static const char *option(struct command *c, const char *name)
 {
     size_t size = strlen(name);
     for (uint32_t i = 1; i < c->count; i++)
         if (strncmp(c->words[i], name, size) == 0 && c->words[i][size] == '=')
-            return c->words[i] + size + 1;
+            return take(c, i) + size + 1;
     return NULL;
 }
 
@@ -34,7 +34,7 @@ static uint64_t option_number(struct command *c, const char *name, uint64_t othe
 static uint64_t duration(struct command *c, uint32_t at)
 {
     char *end = NULL;
-    if (at >= c->count || c->words[at][0] != '+') {
+    if (take(c, at)[0] != '+') {
         wrong(c, "a duration like +150ms is missing");
         return 0;
     }
@@ -88,7 +88,7 @@ static bool do_cluster(struct command *c)
         snprintf(h->hidden[h->hidden_count++], sizeof h->hidden[0], "%s", hidden);
     h->config.window_slots = (uint32_t)option_number(c, "window", h->config.window_slots);
     h->config.tail_slots = (uint32_t)option_number(c, "tail", h->config.tail_slots);
-    h->config.direct_acks = ops->direct_acks && option_number(c, "direct-acks", 0) != 0;
+    h->config.direct_acks = option_number(c, "direct-acks", 0) != 0 && ops->direct_acks;
     h->config.seed = option_number(c, "seed", h->config.seed);
     h->config.lease_ns = option_number(c, "lease", 0) * MS;
     h->config.lease_reads = h->config.lease_ns > 0;
@@ -114,7 +114,7 @@ static bool do_hide(struct command *c)
     for (uint32_t i = 1; i < c->count; i++) {
         if (h->hidden_count == HOST_HIDDEN_MAX)
             return wrong(c, "too much is hidden");
-        snprintf(h->hidden[h->hidden_count++], sizeof h->hidden[0], "%s", c->words[i]);
+        snprintf(h->hidden[h->hidden_count++], sizeof h->hidden[0], "%s", take(c, i));
     }
     return true;
 }
@@ -283,7 +283,7 @@ static bool do_settle(struct command *c)
     bool all = true;
     for (uint32_t i = 1; i < c->count; i++) {
         uint64_t member;
-        if (!number_of(c->words[i], &member))
+        if (!number_of(take(c, i), &member))
             continue;
         included[node(c, i)] = true;
         all = false;
@@ -371,9 +371,10 @@ static bool do_sync(struct command *c)
 {
     struct host *h = host_of(c);
     uint16_t which = live(c, 1);
-    if (c->count != 3 || (strcmp(c->words[2], "on") != 0 && strcmp(c->words[2], "off") != 0))
+    bool off = strcmp(take(c, 2), "off") == 0;
+    if (!off && strcmp(take(c, 2), "on") != 0)
         return wrong(c, "sync N on|off");
-    h->members[which].manual = strcmp(c->words[2], "off") == 0;
+    h->members[which].manual = off;
     if (!h->members[which].manual &&
         h->members[which].host.durable < h->members[which].host.written)
         host_sync(h, which, h->members[which].host.written);
@@ -435,9 +436,9 @@ static bool do_peer(struct command *c)
 {
     uint16_t which = live(c, 1);
     uint16_t from = node(c, 2);
-    if (c->count != 4)
+    bool up = strcmp(take(c, 3), "up") == 0;
+    if (!up && strcmp(take(c, 3), "down") != 0)
         return wrong(c, "peer N M up|down");
-    bool up = strcmp(c->words[3], "up") == 0;
     if (c->wrong == NULL)
         host_step(host_of(c), which, (struct input){.kind = INPUT_PEER, .from = from, .up = up});
     return true;
@@ -662,6 +663,8 @@ const char *command_run(struct host **host, struct stage *stage, const char *lin
             c.quiet = true;
         else if (c.count < WORDS_MAX)
             c.words[c.count++] = word;
+        else
+            return "too many words for one command";
     }
     if (c.count == 0)
         return NULL;
@@ -675,5 +678,10 @@ const char *command_run(struct host **host, struct stage *stage, const char *lin
     }
     bool done = dispatch(&c, commands);
     ensure(done || c.wrong != NULL);
+    for (uint32_t i = 1; c.wrong == NULL && i < c.count; i++)
+        if (!c.taken[i])
+            return story_text(stage->story,
+                              "\"%s\" means nothing here: see lab/transcript/README.md",
+                              c.words[i]);
     return c.wrong;
 }

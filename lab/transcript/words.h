@@ -14,6 +14,7 @@ struct command {
     struct stage *stage;
     char *words[WORDS_MAX];
     uint32_t count;
+    bool taken[WORDS_MAX]; /* the command has made something of this word */
     bool quiet;
     const char *wrong; /* why it cannot be done */
 };
@@ -30,6 +31,21 @@ static inline struct host *host_of(const struct command *c)
     return *c->host;
 }
 
+/* "" if there is none. A word that nobody takes makes the command an error. */
+static inline const char *take(struct command *c, uint32_t at)
+{
+    if (at >= c->count)
+        return "";
+    c->taken[at] = true;
+    return c->words[at];
+}
+
+static inline void take_rest(struct command *c, uint32_t at)
+{
+    while (at < c->count)
+        take(c, at++);
+}
+
 static inline bool number_of(const char *word, uint64_t *ret)
 {
     char *end;
@@ -40,7 +56,7 @@ static inline bool number_of(const char *word, uint64_t *ret)
 static inline uint64_t number(struct command *c, uint32_t at)
 {
     uint64_t value = 0;
-    if (at >= c->count || !number_of(c->words[at], &value))
+    if (!number_of(take(c, at), &value))
         wrong(c, "a number is missing");
     return value;
 }
@@ -67,6 +83,7 @@ static inline struct host_message **named_message(struct command *c)
     uint16_t to = node(c, 2);
     if (c->wrong != NULL)
         return NULL;
+    take_rest(c, 3);
     struct host_message **at = host_find(host_of(c), from, to, c->words + 3, c->count - 3);
     if (at == NULL)
         wrong(c, "no such message is under way");
