@@ -177,6 +177,12 @@ def barrier_command(s):
     s.ask("/synod/v1/barrier/arrive", name=b64("anew"), party=b64("old"), parties=2, phase=1, wait_ms=-1)
     s.check.equal("barrier: open forgets who has arrived", [s.synod(f"barrier {words}")[0] for words in (
         "show anew", "open anew", "show anew", "arrive anew --parties 2 --wait 200ms")], [0, 0, 3, 75])
+    for words in ("close config", "close config -- echo ran", "open config"):
+        s.synod("put config precious")
+        s.check.equal(f"barrier: {words} leaves an ordinary key alone",
+                      (s.synod(f"barrier {words}"), "precious" in s.synod("get config")[1]), ((2, ""), True))
+    s.check.equal("barrier: close keeps phases, and may be repeated", [s.synod(f"barrier {words}")[0] for words in (
+        "close both", "arrive both --parties 2 --phase 2", "close twice", "close twice")], [2, 0, 0, 0])
 
 
 def bench_command(s):

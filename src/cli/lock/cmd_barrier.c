@@ -28,6 +28,7 @@ static const struct options_spec spec = {
         "shut for as long as that runs, and our death opens it. Only the last close counts, so\n"
         "commands that may overlap need a lock instead. open also sets a barrier with\n"
         "phases back to the first. show tells the phase and who has arrived.\n"
+        "close and open leave an ordinary key with a value alone, and exit with 2.\n"
         "Exit codes: 0 passed, COMMAND's if it failed; 75 --wait is over, 76 the lease was lost,\n"
         "1 refused, 2 usage, 3 nothing to show, 4 cannot connect, 5 no answer to close or open.\n",
     .examples = "  ./map 7 && synod barrier arrive job42 --parties 16 --as shard7 && ./reduce 7\n"
@@ -132,6 +133,23 @@ static enum exit_code set_open(struct session *session, const struct options *op
     return code;
 }
 
+/* Looks first, against a mistaken NAME: close would overwrite its value, and open delete it. */
+static enum exit_code change(struct session *session, const struct options *options, bool open)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = name_of(options);
+    enum exit_code code = session_try(session, &rpc_range, &request.base);
+    session_explain(session, &rpc_put, code); /* "nothing was written", not "read" */
+    if (code != EXIT_CODE_OK)
+        return code;
+    const Etcdserverpb__RangeResponse *read = session_response(session);
+    struct bytes value = read->n_kvs == 0 ? bytes_text("") : bytes_pb(read->kvs[0]->value);
+    if (value.size != 0 && !(open && barrier_phase_of(value) != 0))
+        return usage_error(options, "that key holds a value: take another NAME, or delete the key");
+    return options->arguments_count > 2 ? claim_run(session, options, close_meanwhile)
+                                        : set_open(session, options, open);
+}
+
 static enum exit_code run(struct session *session, const struct options *options)
 {
     const char *verb = options->arguments[0];
@@ -141,13 +159,10 @@ static enum exit_code run(struct session *session, const struct options *options
                                                  : usage_error(options, "arrive needs --parties");
     if (options_given(options, "parties") || options_given(options, "phase"))
         return usage_error(options, "only arrive takes --parties and --phase");
-    if (strcmp(verb, "close") == 0)
-        return command ? claim_run(session, options, close_meanwhile)
-                       : set_open(session, options, false);
+    if (strcmp(verb, "close") == 0 || (strcmp(verb, "open") == 0 && !command))
+        return change(session, options, strcmp(verb, "open") == 0);
     if (command)
         return usage_error(options, "only arrive and close take a COMMAND");
-    if (strcmp(verb, "open") == 0)
-        return set_open(session, options, true);
     if (strcmp(verb, "wait") == 0)
         return claim_run(session, options, await_opening);
     if (strcmp(verb, "show") == 0)
