@@ -33,6 +33,7 @@ struct real_world_config {
     const struct world_events *events;
     uint32_t message_bytes_max; /* head and entry of one message; 0: the default above */
     uint32_t queue_bytes_max;   /* unsent bytes kept for one peer; 0: the default above */
+    uint64_t strangers_max;     /* at the members' port at once; 0: as many as it has places */
 };
 
 struct real_world;

@@ -7,7 +7,7 @@
  - memory: members that may use little, each in a control group of its own, are filled by many clients
    until they refuse, killed, and started again (needs root and control groups, else it says so).
  - descriptors: more idle clients than a member may have open files. It refuses the last of them and says
-   so, and its log goes on to new files.
+   so, and its log goes on to new files. It does so too among silent strangers at the members' port.
 """
 import os
 import re
@@ -219,11 +219,29 @@ def descriptors(run, check):
     run.server = [run.binary, "serve"]
 
 
+def strangers(run, check):
+    run.server = ["prlimit", "--nofile=64:64", run.binary, "serve"]
+    made = run.cluster(name="strangers").start()
+    for member in made.members:  # the clients of this test are connected first
+        refusal(member.api.Txn, puts("first", 1000000))
+    silent = [socket.create_connection(("127.0.0.1", m.peer_port), 10) for m in made.members for _ in range(80)]
+    silent += filter(None, [idle_client(m) for m in made.members for _ in range(20)])
+    wrote = [refusal(made.members[i % 3].api.Txn, puts(f"{i}", 1000000)) for i in range(40)]
+    check.equal("among silent strangers and idle clients the log goes on to new files", set(wrote), {None})
+    check.equal("and nobody takes its disk for full",
+                [m.name for m in made.members if "disk is full" in m.log_tail(1 << 20)], [])
+    for stranger in silent:
+        stranger.close()
+    made.stop()
+    run.server = [run.binary, "serve"]
+
+
 def test(run):
     check = cluster.Checks()
     quota(run, check)
     memory(run, check)
     descriptors(run, check)
+    strangers(run, check)
     check.finish()
 
 

@@ -180,6 +180,9 @@ static void open_monitor(struct server *s)
                                                        .metrics_url = count > 0 ? urls[0] : ""});
 }
 
+/* Where few files may be open, strangers at the members' port must leave the log its share. */
+#define DESCRIPTORS_A_STRANGER 16
+
 static bool start(struct server *s)
 {
     struct real_world_config config = {.loop = &s->loop, .mem = mem_system(), .events = &s->events};
@@ -190,6 +193,7 @@ static bool start(struct server *s)
         flag_is(s, "data-dir", "") ? named : options_string(s->options, "data-dir");
     if (!read_log_flags(s, &config) || !serve_fronts_prepare(s, &config) || !check_flags(s))
         return false;
+    config.strangers_max = raise_descriptor_limit() / DESCRIPTORS_A_STRANGER;
     panic_hook_install(config.log_format);
     make_parents(s->directory);
     bool forced = false;

@@ -334,13 +334,16 @@ static void incoming_timer(uv_timer_t *timer)
  * that makes room: silent ones keep nobody out. */
 static void incoming_make_room(struct real_world *real)
 {
+    struct incoming *oldest = NULL;
+    uint32_t strangers = 0;
     list_each (link, &real->incoming) {
         struct incoming *incoming = container_of(link, struct incoming, link);
-        if (incoming->peer == NULL) {
-            incoming_refuse(incoming, "too many connections");
-            return;
-        }
+        if (incoming->peer == NULL && strangers++ == 0)
+            oldest = incoming;
     }
+    bool crowded = real->config.strangers_max != 0 && strangers > real->config.strangers_max;
+    if (oldest != NULL && (crowded || real->incoming_count > INCOMING_MAX))
+        incoming_refuse(oldest, "too many connections");
 }
 
 static const struct net_events incoming_events = {.room = incoming_room,
@@ -368,8 +371,7 @@ void incoming_accept(struct real_world *real, struct listener *listener)
         incoming_close(incoming, NULL);
         return;
     }
-    if (real->incoming_count > INCOMING_MAX)
-        incoming_make_room(real);
+    incoming_make_room(real);
     peer_tune_socket(&incoming->stream);
     uv_timer_start(&incoming->timer, incoming_timer, INCOMING_PATIENCE_MS, 0);
 }
