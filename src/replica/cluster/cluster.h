@@ -26,9 +26,9 @@ extern const char level_unknown[];
 /* May what came with this level be proposed, now or behind an era that has it? If not, `why`
  * says who is in the way. */
 bool level_known(const struct replica *r, uint16_t level, struct text *why);
-/* Before a command is proposed: lets the cluster have the level that it needs. False: some member
- * does not know it. */
-bool level_reach(struct replica *r, uint16_t level);
+/* Before a command is proposed: lets the cluster have the level that it needs. UNSUPPORTED: some
+ * member does not know it. BUSY: this one has not heard yet what they know. */
+enum status level_reach(struct replica *r, uint16_t level);
 /* The log has passed to a level of which this program knows nothing: true, and the member ends. */
 bool level_surpassed(struct replica *r);
 /* A member has sent something of which this program knows nothing. */

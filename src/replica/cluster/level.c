@@ -40,21 +40,33 @@ static void complain(struct replica *r, const char *what)
         replica_log(r, LOG_WARN, what);
 }
 
-bool level_reach(struct replica *r, uint16_t level)
+/* A member that is new, or has lost its disk, may not have been greeted by all yet. */
+static bool will_be_told(const struct replica *r)
+{
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        if (!knows(r, i, 1))
+            return !standing_votes(r);
+    }
+    return false;
+}
+
+enum status level_reach(struct replica *r, uint16_t level)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
     if (level <= machine_era(r->machine)->level)
-        return true;
+        return STATUS_OK;
     if (!level_known(r, level, &why)) {
+        if (will_be_told(r))
+            return STATUS_BUSY;
         complain(r, line);
-        return false;
+        return STATUS_UNSUPPORTED;
     }
     /* By an era, which is refused if another came first: nobody gets a vote in between. */
     struct era next = *machine_era(r->machine);
     next.level = level;
     change_propose(r, NULL, &next, NULL);
-    return true;
+    return STATUS_OK;
 }
 
 bool level_surpassed(struct replica *r)

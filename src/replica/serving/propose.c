@@ -200,16 +200,17 @@ static enum status submit_at(struct replica *r, uint16_t level, struct request *
                              const struct command *commands, uint32_t count)
 {
     struct proposals *p = &r->proposals;
-    if (!level_reach(r, level))
-        return STATUS_UNSUPPORTED;
-    enum status status = open_add(r, requests, commands, count, p->entry_usual);
+    enum status status = level_reach(r, level);
+    if (status == STATUS_OK)
+        status = open_add(r, requests, commands, count, p->entry_usual);
     /* Only a write of keys may be larger: other services count on the usual size when they answer.
      */
     bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
     if (status != STATUS_TOO_LARGE || !of_keys || p->entry_max == p->entry_usual)
         return status;
-    if (!level_reach(r, ERA_LEVEL_LARGE))
-        return STATUS_UNSUPPORTED;
+    status = level_reach(r, ERA_LEVEL_LARGE);
+    if (status != STATUS_OK)
+        return status;
     if (p->open_count > 0)
         close_batch(r); /* the level rises in an entry that an older member can still receive */
     return open_add(r, requests, commands, count, p->entry_max);

@@ -21,7 +21,7 @@ static void write_through(struct cluster *c, uint32_t member, uint32_t count)
 
 static enum status raise(struct cluster *c, uint32_t member)
 {
-    if (!level_reach(cluster_replica(c, member), NEW))
+    if (level_reach(cluster_replica(c, member), NEW) == STATUS_UNSUPPORTED)
         return STATUS_MISMATCH;
     cluster_run(c, 3 * SEC);
     return cluster_era(c, member)->level == NEW ? STATUS_OK : STATUS_BUSY;
@@ -102,6 +102,23 @@ static void nothing_new_is_said_by_who_does_not_know_the_voters(void **state)
     finish(c);
 }
 
+static void who_has_lost_its_disk_does_not_call_the_others_old(void **state)
+{
+    (void)state;
+    struct cluster *c = begin(3, 0);
+    cluster_crash(c, 2, false);
+    cluster_wipe(c, 2);
+    for (uint32_t i = 0; i < 2; i++)
+        cluster_cut(c, i, 2, true);
+    cluster_restart(c, 2);
+    cluster_run(c, SEC);
+    assert_int_equal(level_reach(cluster_replica(c, 2), OLD), STATUS_BUSY);
+    cluster_heal(c);
+    cluster_run(c, 3 * SEC);
+    assert_int_equal(level_reach(cluster_replica(c, 2), OLD), STATUS_OK);
+    finish(c);
+}
+
 /* Whoever goes back after that ends, and says why; with its own program it goes on. */
 static void go_back_too_late(uint64_t snapshot_slots)
 {
@@ -140,6 +157,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_new_is_said_before_every_voter_knows_it),
         cmocka_unit_test(nothing_new_is_said_by_who_does_not_know_the_voters),
+        cmocka_unit_test(who_has_lost_its_disk_does_not_call_the_others_old),
         cmocka_unit_test(who_knows_too_little_ends_where_the_log_says_so),
         cmocka_unit_test(who_knows_too_little_takes_no_snapshot),
     };
