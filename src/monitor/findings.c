@@ -199,6 +199,34 @@ static bool has_diverged(const struct view *view, uint32_t place)
     return member->reported && (member->report.diverged || (view->corrupt & PLACE(place)));
 }
 
+/* The log compares states only every few hundred slots, which a quiet cluster may never reach; but
+ * there members stand at the same slot. Who agrees with most is not blamed. */
+static void find_difference(const struct view *view, uint32_t place,
+                            struct cluster_verdict *verdict)
+{
+    const struct report *own = &view->members[place].report;
+    member_set others = 0;
+    int agreeing = 0;
+    for (uint32_t i = 0; i < view->configuration->count && own->digest != 0; i++) {
+        const struct report *other = &view->members[i].report;
+        if (!view->members[i].reported || other->slot != own->slot || other->digest == 0 ||
+            has_diverged(view, i))
+            continue;
+        agreeing += other->digest == own->digest ? 1 : -1;
+        others |= other->digest == own->digest ? 0 : PLACE(i);
+    }
+    if (!view->members[place].reported || others == 0 || agreeing > 0)
+        return;
+    verdict->differing |= PLACE(place);
+    add(verdict, "differs", PLACE(place),
+        "%s has another state than %s: too many disks were lost or put back at once, or a "
+        "machine is faulty\n"
+        "It may hold acknowledged writes that they lack: keep `synod snapshot save FILE` from "
+        "each side. Then stop the side that you give up, and start it with an empty "
+        "directory, " TO_JOIN ".",
+        view->members[place].name, view_names(view, others, " and ").text);
+}
+
 static void find_state(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
 {
     const struct view_member *member = &view->members[place];
@@ -282,6 +310,8 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
                 "Stop it, set its data directory aside, and start it with an empty one, " TO_JOIN
                 "; then `synod alarm disarm`.",
                 view->members[i].name);
+        else
+            find_difference(view, i, verdict);
     }
     if (view->no_space)
         find_quota(view, verdict);

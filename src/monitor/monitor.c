@@ -92,6 +92,7 @@ static void observe(struct monitor *m)
     own->term = status->term;
     own->slot = status->slot_applied;
     own->revision = (uint64_t)store_revision(machine_store(machine));
+    own->digest = machine_digest(machine) >> 16;
     own->votes = status->votes;
     own->diverged = status->diverged;
     own->disk_full = status->journal.full;

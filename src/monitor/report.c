@@ -14,6 +14,7 @@ static const struct {
     {FIGURE(sync_median_us)}, {FIGURE(sync_p99_us)},    {FIGURE(writes)},
     {FIGURE(write_p99_us)},   {FIGURE(stalled_ms)},     {FIGURE(store_bytes)},
     {FIGURE(quota_bytes)},    {FIGURE(uptime_s)},       {FIGURE(state_age_ms)},
+    {FIGURE(digest)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

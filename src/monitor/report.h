@@ -27,6 +27,7 @@ struct report {
     uint64_t quota_bytes;
     uint64_t uptime_s;
     uint64_t state_age_ms; /* rounded up; 0: unknown (replica_age) */
+    uint64_t digest;       /* 48 bits of the machine's, at `slot`; 0: not told */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -255,6 +255,7 @@ void verdict_reach(const struct view *view, struct cluster_verdict *ret_verdict)
     find_able(&judge, ret_verdict->alive);
     ret_verdict->leader = find_leader(&judge);
     verdict_find(view, ret_verdict);
+    judge.sound &= ~ret_verdict->differing;
 
     if (ret_verdict->leader >= 0 && !is_stalled(&judge, ret_verdict->leader)) {
         const char *first = ret_verdict->findings[0].text;

@@ -169,6 +169,23 @@ static void divergence_is_said_before_silence(void **state)
     assert_string_equal(headline(), "Degraded: m3 has diverged, no further failure is safe");
 }
 
+static void states_that_differ_at_one_slot_are_not_healthy(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.members[0].report.digest = view.members[2].report.digest = 7;
+    assert_string_equal(headline(), "Healthy: one more failure is safe"); /* m2 does not tell */
+    view.members[1].report.digest = 8;
+    assert_string_equal(
+        headline(), "Degraded: m2 has another state than m1 and m3, no further failure is safe");
+    assert_int_equal(verdict.findings_count, 1);
+    view.members[0].report.slot = 1; /* now nobody can tell which side is right */
+    assert_non_null(strstr(headline(), "Degraded: m2 has another state than m3"));
+    assert_int_equal(verdict.findings_count, 2);
+    view.members[2].report.slot = 1;
+    assert_string_equal(headline(), "Healthy: one more failure is safe");
+}
+
 /* On its first flags, a member that began alone would make a second cluster. */
 static void a_member_without_data_is_told_to_join(void **state)
 {
@@ -241,6 +258,7 @@ int main(void)
         cmocka_unit_test(links_count_as_members_do),
         cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
+        cmocka_unit_test(states_that_differ_at_one_slot_are_not_healthy),
         cmocka_unit_test(divergence_is_said_before_silence),
         cmocka_unit_test(a_member_without_data_is_told_to_join),
         cmocka_unit_test(advice_to_compact_says_what_is_lost),
