@@ -101,9 +101,10 @@ def engines(run, _):
 
 def locks(run, _):
     system = systems.start(run, "synod")
-    table = printed(run, "locks", "synod bench lock", "--endpoints", system.endpoints)
+    tables = [printed(run, name, f"synod bench lock --waiters {waiters}", "--endpoints", system.endpoints)
+              for name, waiters in (("locks", 2), ("long-line", 10000))]
     system.stop()
-    return [table]
+    return tables
 
 
 def store(run, _):
