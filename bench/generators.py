@@ -112,6 +112,6 @@ def h2load(run, system, url, load, seconds, body=None):
     good = int(re.search(r"status codes: (\d+) 2xx", out).group(1))
     if good == 0 or " 0 4xx, 0 5xx" not in out:
         raise cluster.Failure(f"h2load {url}: {out}")
-    members, client = spent.per_request(done)
+    members, client = spent.per_request(done * (seconds + WARMUP_S) / seconds)  # it counts none of the warm-up
     return {"per_second": float(re.search(r", ([\d.]+) req/s", out).group(1)), "cpu_us": members,
             "client_us": client}
