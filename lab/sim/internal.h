@@ -112,6 +112,7 @@ struct sim_member {
     uint64_t backup_life;      /* made in this life, or behind it; 0: none */
     bool halted;               /* it said that its disk is damaged, and ended for good */
     bool healed;               /* one of the quorum that must make progress */
+    uint64_t batches_before;   /* of its own that were applied by then */
     struct sim_event *waiting; /* events that came while it was paused, in order */
     uint32_t waiting_count;
     uint32_t waiting_capacity;

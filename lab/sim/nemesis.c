@@ -359,6 +359,7 @@ static void phase_set(struct sim *sim, enum phase phase)
 static void heal(struct sim *sim, struct sim_member *m)
 {
     m->healed = true;
+    m->batches_before = m->state == MEMBER_UP ? m->replica->counts.batches : 0;
     m->disk_slow_until = m->disk_full_until = 0;
     member_resume(m);
     if (m->state == MEMBER_DOWN)
@@ -513,6 +514,17 @@ static void explain(struct sim *sim, const char *what)
     sim->over = true; /* also where nobody may object */
 }
 
+/* Over a far link that still loses messages a write can take longer than any request may wait. Then
+ * it is enough that the member's writes are applied: more batches than it can have had under way.
+ */
+static bool writes_late(const struct sim *sim, const struct sim_member *m,
+                        const struct sim_member *leader)
+{
+    return !leader->healed && sim->options.loss > 0 &&
+           sim->now - sim->nemesis.since > sim->options.liveness_ns / 2 &&
+           m->replica->counts.batches > m->batches_before + UINT64_C(2) * BATCHES_INFLIGHT_MAX;
+}
+
 /* A healed member without a way to the leader or back, whom others of the quorum reach, and who
  * serves them. Its clients have to go to those others; it must keep up all the same. One that only
  * learns may take somebody for the leader who is not any more: nobody else tells it. */
@@ -525,7 +537,8 @@ static bool excused(struct sim *sim, const struct sim_member *m)
         const struct sim_member *leader = &sim->members[i];
         if ((followed != NODE_NONE && followed != i + 1) || !member_works(leader) ||
             leader->replica->role != ROLE_LEADER ||
-            (!sim->links[i][m->place].cut && !sim->links[m->place][i].cut))
+            (!sim->links[i][m->place].cut && !sim->links[m->place][i].cut &&
+             !writes_late(sim, m, leader)))
             continue;
         for (uint32_t k = 0; k < sim->options.members; k++) {
             const struct sim_member *other = &sim->members[k];
