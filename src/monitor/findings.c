@@ -111,8 +111,7 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
         add(verdict, "down", PLACE(place),
             "%s is silent%s: its machine is up, but the process is not running\n"
             "Start %s as always; if its log does not say why it stopped, it was killed. If its "
-            "data directory is "
-            "lost, it needs " TO_JOIN ".",
+            "data directory is lost, it needs " TO_JOIN ".",
             name, since, name);
     else if (member->trouble == LINK_MUTE ||
              (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))

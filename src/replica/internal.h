@@ -61,8 +61,9 @@ struct replica {
     bool started;
     bool failed; /* or halted, or retired: it does nothing any more */
     bool diverged;
-    uint64_t retire_ns; /* when one that has diverged falls silent */
     bool ready_told;
+    bool store_work;    /* compaction has more to do */
+    uint64_t retire_ns; /* when one that has diverged falls silent */
     struct journal *journal;
     struct machine *machine;
     struct snapshot_mark mark;     /* the engine's, of the slot that was applied last */
@@ -101,7 +102,6 @@ struct replica {
     struct waiting waiting;       /* waiting.c */
     struct znodes *znodes;
     uint64_t digest_slot; /* last digest point that was stated */
-    bool store_work;      /* compaction has more to do */
 
     struct request publish; /* makes this member's name and addresses known */
     void *stop_owner;

@@ -399,7 +399,7 @@ static uint32_t setting_named(const char *name)
         {"dead", SETTING_DEAD},
         {"max_pending", SETTING_MAX_PENDING},
     };
-    for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
+    for (size_t i = 0; i < COUNT_OF(settings); i++) {
         if (strcmp(name, settings[i].field) == 0)
             return settings[i].setting;
     }
