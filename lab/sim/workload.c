@@ -397,8 +397,7 @@ void workload_start(struct workload *w)
     }
     watches_start(w);
     for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
-        if (workload_parts[i] != NULL)
-            w->parts[i] = workload_parts[i]->start(w);
+        w->parts[i] = workload_parts[i]->start(w);
     }
 }
 

@@ -127,7 +127,7 @@ struct workload_part {
 extern const struct workload_part stream_part;
 extern const struct workload_part znode_part;
 
-#define WORKLOAD_PARTS_MAX 4u
+#define WORKLOAD_PARTS_MAX 3u
 extern const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX];
 
 struct workload {

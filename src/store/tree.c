@@ -544,6 +544,7 @@ void tree_remove_at(struct tree *tree, const struct tree_path *path)
 
 /* --- Ranks and cursors ------------------------------------------------------------------------ */
 
+/* NOLINTBEGIN(clang-analyzer-core.*): it does not know that all leaves are at the tree's depth */
 uint64_t tree_rank(const struct tree *tree, struct bytes key)
 {
     struct tree_path path;
@@ -560,6 +561,7 @@ uint64_t tree_rank(const struct tree *tree, struct bytes key)
     const struct tree_step *last = &path.steps[tree->depth - 1];
     return rank + (uint64_t)__builtin_popcountll(last->node->live & bits_below(last->index));
 }
+/* NOLINTEND(clang-analyzer-core.*) */
 
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key)
 {

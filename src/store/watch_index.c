@@ -156,7 +156,7 @@ static void node_renew(struct watcher *at)
         const struct watcher *child = at->node.child[side];
         struct key_range range =
             at->node.furthest != NULL ? watch_range(at->node.furthest) : (struct key_range){0};
-        if (!key_range_endless(&range) && reaches(child, range.end))
+        if (child != NULL && !key_range_endless(&range) && reaches(child, range.end))
             at->node.furthest = child->node.furthest;
     }
 }

@@ -46,7 +46,9 @@ static void value_clear(struct option_value *value)
         free(value->parts[i]);
     free(value->parts);
     free(value->copy);
-    *value = (struct option_value){.option = value->option};
+    const struct option *option = value->option;
+    memset(value, 0, sizeof *value);
+    value->option = option;
 }
 
 static bool bool_parse(const char *text, bool *ret_bool)

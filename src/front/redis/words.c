@@ -44,8 +44,8 @@ bool redis_allowed(struct redis_request *request, enum refusal refusal)
         [REFUSAL_STREAM_FULL] = no_memory,
         [REFUSAL_TOO_LARGE] = too_large,
         [REFUSAL_TOO_MANY_OPS] =
-            "ERR a command may name 4096 ids or channels, or 256 streams; a stream may have 16384 "
-            "groups, and with many, DELREF and ACKED must come fewer at a time",
+            ("ERR a command may name 4096 ids or channels, or 256 streams; a stream may have 16384 "
+             "groups, and with many, DELREF and ACKED must come fewer at a time"),
         [REFUSAL_NO_STREAM] = redis_no_key,
         [REFUSAL_GROUP_EXISTS] = "BUSYGROUP Consumer Group name already exists",
         [REFUSAL_IDS_EXHAUSTED] =

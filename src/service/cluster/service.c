@@ -45,6 +45,7 @@ static void code_urls(struct codec *c, struct bytes *urls, uint32_t *count)
 
 static void code_published(struct codec *c, struct command_member *member)
 {
+    ensure(member != NULL);
     code_u64(c, &member->id);
     code_sized(c, &member->name);
     code_urls(c, member->peer_urls, &member->peer_urls_count);

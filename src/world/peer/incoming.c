@@ -308,7 +308,8 @@ static void incoming_read(struct net_stream *stream, struct bytes bytes)
         incoming->peer->counters.heard_ns = real_world_now();
     if (bytes.data == incoming->real->receive) {
         incoming_take(incoming, bytes);
-    } else {
+    } else { /* only a member's large messages are read in place */
+        ensure(incoming->peer != NULL);
         incoming->peer->counters.bytes_received += bytes.size;
         frame_decoder_filled(&incoming->decoder, bytes.size);
         incoming_decode(incoming, BYTES_EMPTY);

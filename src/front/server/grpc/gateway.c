@@ -163,7 +163,7 @@ static bool read_body(struct bytes body, const ProtobufCMessageDescriptor *type,
     uint8_t head[FRAMING_HEAD_SIZE] = {0};
     size_t messages = 0;
     while (true) {
-        json_error_t where;
+        json_error_t where = {0};
         while (body.size > 0 && strchr(" \t\r\n", body.data[0]) != NULL && body.data[0] != 0)
             body = bytes_of(body.data + 1, body.size - 1);
         if (body.size == 0 && (messages > 0 || several))

@@ -43,7 +43,7 @@ bool base64_decode(struct bytes text, struct buffer *bytes)
         return false;
     for (size_t i = 0; i < text.size; i++) {
         uint8_t letter = text.data[i];
-        if (!isalnum(letter) && memchr("-_+/", letter, 4) == NULL)
+        if (!isalnum(letter) && (letter == 0 || strchr("-_+/", letter) == NULL))
             return false;
         at[i] = letter == '-' ? '+' : letter == '_' ? '/' : letter;
     }
