@@ -141,6 +141,15 @@ uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_
     return 0;
 }
 
+uint64_t machine_incarnation(const struct machine *machine, uint16_t origin)
+{
+    for (uint32_t i = 0; i < machine->sessions_count; i++) {
+        if (machine->sessions[i].origin == origin)
+            return machine->sessions[i].incarnation;
+    }
+    return 0;
+}
+
 /* Do the commands fill the entry exactly? */
 static bool batch_framed(struct reader r, uint32_t count)
 {

@@ -128,6 +128,8 @@ uint64_t machine_keyspaces_size(const struct machine *machine);
 bool machine_needs_time(const struct machine *machine);
 /* The sequence of the last batch applied of that origin and incarnation; 0: none. */
 uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_t incarnation);
+/* The latest start of that member of which a batch was applied; 0: none. */
+uint64_t machine_incarnation(const struct machine *machine, uint16_t origin);
 /* Reads what a transaction reads on the current state, and leaves out what it writes; the result
  * lives in the arena. READS_TOO_MUCH if that takes more than `budget` (store_range_within). */
 void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,

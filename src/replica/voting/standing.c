@@ -481,6 +481,11 @@ void standing_tick(struct replica *r, uint64_t now)
     struct greetings *g = &r->greetings;
     if (now >= g->quiet_ns)
         r->metadata.lease_ns = r->config.lease_ns;
+    /* The log remembers starts too, when all who met them have left. Under a lower number every
+     * batch of this member would pass for a duplicate. */
+    uint64_t logged = machine_incarnation(r->machine, r->self);
+    if (logged > r->metadata.start && !r->config.alone)
+        lose(r, -1, logged);
     found(r);
     founding_tick(r);
     recover_vote(r);
