@@ -6,8 +6,8 @@
 #ifndef SYNOD_FRONT_SERVER_CONNECTION_H
 #define SYNOD_FRONT_SERVER_CONNECTION_H
 
+#include "front/grpc/encoding.h"
 #include "front/server/front.h"
-#include "front/server/grpc/encoding.h"
 #include "net/net.h"
 
 struct front_socket {

@@ -1,8 +1,8 @@
 /* All sockets of an I/O thread read into one buffer and gather what they write in one buffer; only
  * what the system did not take at once is copied into the stream's own. So an idle connection costs
  * its structures and nothing else. */
+#include "front/grpc/gateway.h"
 #include "front/server/call.h"
-#include "front/server/grpc/gateway.h"
 
 #define HANDSHAKE_MS 5000  /* from connecting, or a request's first byte, to its header's end */
 #define IDLE_HTTP_MS 60000 /* HTTP/1.1 between requests */

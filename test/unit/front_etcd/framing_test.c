@@ -1,5 +1,5 @@
 /* gRPC's framing, percent-encoding and timeouts. */
-#include "front/server/grpc/encoding.h"
+#include "front/grpc/encoding.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 

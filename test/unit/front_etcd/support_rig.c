@@ -3,7 +3,7 @@
 #include "front_etcd/support_rig.h"
 #include "test.h"
 
-#include "front/server/grpc/encoding.h"
+#include "front/grpc/encoding.h"
 
 #include <stdlib.h>
 #include <string.h>

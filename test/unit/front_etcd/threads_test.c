@@ -2,7 +2,7 @@
  * stream, break off and come back, while the core does its work. What the answers are is tested
  * elsewhere (every other test of this front runs with messages as well); here it is that nothing is
  * lost or mixed up between threads, and that all of it ends. ThreadSanitizer looks on. */
-#include "front/server/grpc/encoding.h"
+#include "front/grpc/encoding.h"
 #include "front_etcd/support_rig.h"
 #include "test.h"
 

@@ -5,8 +5,8 @@
  * Invariant: a token is only taken if it names our method. So none can choose a weaker one. */
 #include "front/server/users/token.h"
 
+#include "front/grpc/encoding.h"
 #include "front/http/http.h"
-#include "front/server/grpc/encoding.h"
 #include "net/pem.h"
 
 #include <openssl/bio.h>

@@ -2,11 +2,11 @@
  * a stream like any other, so permissions, limits and errors are those of gRPC. Only the encoding
  * differs, and gateway.c translates it on the stream's I/O thread for every transport:
  * gateway_http1.c (HTTP/1.1 and WebSocket) and gateway_http2.c. */
-#ifndef SYNOD_FRONT_SERVER_GRPC_GATEWAY_H
-#define SYNOD_FRONT_SERVER_GRPC_GATEWAY_H
+#ifndef SYNOD_FRONT_GRPC_GATEWAY_H
+#define SYNOD_FRONT_GRPC_GATEWAY_H
 
+#include "front/grpc/json_text.h"
 #include "front/server/connection.h"
-#include "front/server/grpc/json_text.h"
 
 #define PINGS_BURST 1000U /* the allowance of a connection, which response data renews */
 

@@ -1,6 +1,6 @@
 /* How messages are written: in frames, as protobuf, as JSON. Nothing here knows a connection. */
-#ifndef SYNOD_FRONT_SERVER_GRPC_ENCODING_H
-#define SYNOD_FRONT_SERVER_GRPC_ENCODING_H
+#ifndef SYNOD_FRONT_GRPC_ENCODING_H
+#define SYNOD_FRONT_GRPC_ENCODING_H
 
 #include "base/base.h"
 

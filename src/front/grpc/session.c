@@ -1,7 +1,7 @@
 /* The glue between nghttp2 and the calls: its callbacks, what a session may cost, and the two ways
  * that bytes go through it. */
+#include "front/grpc/gateway.h"
 #include "front/server/call.h"
-#include "front/server/grpc/gateway.h"
 
 #define CALLS_MAX 262144U
 #define SUBJECT_MAX 1024

@@ -1,6 +1,6 @@
 /* The JSON gateway over HTTP/1.1, and over a WebSocket as etcd's proxy has it: the client's
  * messages are the request body, and each line of the response is a text message. */
-#include "front/server/grpc/gateway.h"
+#include "front/grpc/gateway.h"
 
 #include <openssl/evp.h>
 #include <openssl/sha.h>

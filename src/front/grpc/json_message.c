@@ -1,7 +1,7 @@
 /* No message is ever unfolded: JSON becomes the encoded form at once, and back. */
+#include "front/grpc/encoding.h"
+#include "front/grpc/json_text.h"
 #include "front/http/http.h"
-#include "front/server/grpc/encoding.h"
-#include "front/server/grpc/json_text.h"
 
 #include "front/server/users/token.h"
 

@@ -1,8 +1,8 @@
 /* Streams: headers in, messages in, and where a stream begins and ends. What goes out is in
  * stream_output.c. A unary call costs one block from a free list and one buffer for its answer; its
  * request is usually read where it arrived. */
+#include "front/grpc/gateway.h"
 #include "front/server/call.h"
-#include "front/server/grpc/gateway.h"
 
 #include <openssl/crypto.h>
 

@@ -1,5 +1,5 @@
 /* gRPC's framing, its percent-encoding and its way to write a duration; and reading protobuf. */
-#include "front/server/grpc/encoding.h"
+#include "front/grpc/encoding.h"
 
 #define ZLIB_CONST
 #include <zlib.h>

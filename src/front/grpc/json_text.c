@@ -1,6 +1,6 @@
 /* Jansson rejects integers above 2^63 - 1 and rounds numbers with a fraction or an exponent to
  * doubles. Such numbers are therefore rewritten before it sees them. */
-#include "front/server/grpc/json_text.h"
+#include "front/grpc/json_text.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* JSON calls, whatever their transport: routes, the origin check, request text in, response text
  * out. */
-#include "front/server/grpc/gateway.h"
+#include "front/grpc/gateway.h"
 
 #include <strings.h>
 

@@ -1,6 +1,6 @@
 /* Streams: messages out, and the end with its code. */
+#include "front/grpc/gateway.h"
 #include "front/server/call.h"
-#include "front/server/grpc/gateway.h"
 
 #define FIELD(name_, value_, size_)                                                                \
     ((nghttp2_nv){(uint8_t *)(uintptr_t)(name_), (uint8_t *)(uintptr_t)(value_),                   \

@@ -1,7 +1,7 @@
 /* HTTP/2 requests other than gRPC. They are routed like those of HTTP/1.1: to the JSON gateway, or
  * to the pages. */
+#include "front/grpc/gateway.h"
 #include "front/server/call.h"
-#include "front/server/grpc/gateway.h"
 
 #define RESPONSE_STALL_MS 60000
 

@@ -1,7 +1,7 @@
 /* JSON request text: finding where an object ends, and reading numbers by protobuf's JSON mapping.
  */
-#ifndef SYNOD_FRONT_SERVER_GRPC_JSON_TEXT_H
-#define SYNOD_FRONT_SERVER_GRPC_JSON_TEXT_H
+#ifndef SYNOD_FRONT_GRPC_JSON_TEXT_H
+#define SYNOD_FRONT_GRPC_JSON_TEXT_H
 
 #include "base/base.h"
 
