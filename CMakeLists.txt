@@ -143,6 +143,8 @@ synod_module(cli src/cli synod_terminal synod_client synod_plan synod_front_zook
 target_link_libraries(synod_cli PUBLIC PkgConfig::YAML resolv) # for --config-file and --discovery-srv
 # For ZooKeeper's compressed snapshots. Snappy is C++; with its archives, a member does not load the C++ runtime.
 target_link_libraries(synod_cli PUBLIC PkgConfig::ZLIB -l:libsnappy.a -l:libstdc++.a)
+file(GLOB_RECURSE member_sources CONFIGURE_DEPENDS src/member/*.c)
+target_sources(synod_cli PRIVATE ${member_sources})
 add_executable(synod src/cli/main.c)
 target_link_libraries(synod PRIVATE synod_cli)
 

@@ -1,5 +1,5 @@
 /* Any file is refused, or read as the WAL of a restore with this member among its members. */
-#include "cli/backup/etcd_wal.h"
+#include "member/offline/etcd_wal.h"
 
 static void read_wal(struct bytes wal)
 {

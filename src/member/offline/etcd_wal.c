@@ -5,7 +5,7 @@
  * member in the order of IDs, hard state, and a snapshot of the last change. etcd appends to them
  * before it votes or applies anything, so a WAL that ends there proves that the database is whole.
  */
-#include "cli/backup/etcd_wal.h"
+#include "member/offline/etcd_wal.h"
 
 #include <jansson.h>
 

@@ -1,5 +1,5 @@
 /* See target.h. */
-#include "cli/backup/target.h"
+#include "member/offline/target.h"
 
 #include <dirent.h>
 #include <errno.h>

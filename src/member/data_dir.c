@@ -6,8 +6,8 @@
 #include "cli/serve/data_dir.h"
 
 #include "cli/backup/backup.h"
-#include "cli/backup/etcd_wal.h"
-#include "cli/backup/target.h"
+#include "member/offline/etcd_wal.h"
+#include "member/offline/target.h"
 #include "cli/serve/feature_gates.h"
 #include "consensus/engine.h"
 

@@ -5,7 +5,7 @@
  * Invariant: the identity is written last, and no member starts without it (target.h). */
 #include "cli/backup/backup.h"
 
-#include "cli/backup/target.h"
+#include "member/offline/target.h"
 #include "cli/serve/serve.h"
 #include "journal/journal.h"
 
