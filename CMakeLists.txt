@@ -135,16 +135,15 @@ if(SYNOD_KERBEROS AND GSSAPI_FOUND) # only the headers: the library is loaded at
     target_compile_definitions(synod_front_zookeeper PRIVATE HAVE_KERBEROS)
     target_compile_options(synod_front_zookeeper PRIVATE ${GSSAPI_CFLAGS})
 endif()
+synod_module(member src/member synod_front_zookeeper synod_front_redis synod_front_etcd synod_world)
 synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/
 target_include_directories(synod_client PUBLIC include)
 
 synod_module(terminal src/terminal synod_base)
-synod_module(cli src/cli synod_terminal synod_client synod_plan synod_front_zookeeper synod_front_redis synod_front_etcd synod_world)
+synod_module(cli src/cli synod_terminal synod_client synod_plan synod_member)
 target_link_libraries(synod_cli PUBLIC PkgConfig::YAML resolv) # for --config-file and --discovery-srv
 # For ZooKeeper's compressed snapshots. Snappy is C++; with its archives, a member does not load the C++ runtime.
 target_link_libraries(synod_cli PUBLIC PkgConfig::ZLIB -l:libsnappy.a -l:libstdc++.a)
-file(GLOB_RECURSE member_sources CONFIGURE_DEPENDS src/member/*.c)
-target_sources(synod_cli PRIVATE ${member_sources})
 add_executable(synod src/cli/main.c)
 target_link_libraries(synod PRIVATE synod_cli)
 

@@ -4,11 +4,7 @@
 #include "base/unicode.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 char **cli_arguments;
 
@@ -67,31 +63,6 @@ bool read_text(const char *path, const char *command, uint8_t **ret_data, size_t
     *ret_size = bom_skip(file).size;
     memmove(*ret_data, *ret_data + file.size - *ret_size, *ret_size + 1);
     return true;
-}
-
-bool file_map(const char *path, struct bytes *ret_bytes)
-{
-    struct stat found;
-    *ret_bytes = BYTES_EMPTY;
-    int file = open(path, O_RDONLY | O_CLOEXEC);
-    bool read = file >= 0 && fstat(file, &found) == 0;
-    if (read && found.st_size > 0) {
-        void *at = mmap(NULL, (size_t)found.st_size, PROT_READ, MAP_PRIVATE, file, 0);
-        read = at != MAP_FAILED;
-        if (read)
-            *ret_bytes = bytes_of(at, (size_t)found.st_size);
-    }
-    int error = errno;
-    if (file >= 0)
-        close(file);
-    errno = error;
-    return read;
-}
-
-void file_unmap(struct bytes bytes)
-{
-    if (bytes.size > 0)
-        munmap((void *)(uintptr_t)bytes.data, bytes.size);
 }
 
 bool lease_parse(const char *text, int64_t *ret_id)

@@ -29,9 +29,6 @@ int command_run(const struct subcommand *command, int argc, char **argv);
 bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);
 /* The same for a text file: without its byte order mark. UTF-16 is an error. */
 bool read_text(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);
-/* A file's bytes, mapped for reading. False, and errno says why. An empty file has no bytes. */
-bool file_map(const char *path, struct bytes *ret_bytes);
-void file_unmap(struct bytes bytes);
 
 /* A lease's id: hexadecimal, with or without 0x. */
 bool lease_parse(const char *text, int64_t *ret_id);

@@ -1,15 +1,13 @@
-/* See data_dir.h.
+/* Checks the data directory before the member reads it, and imports a restore made by etcdutl.
  *
  * Invariant: etcd's files, below "member", are only read. They are imported only while the
  * directory holds no member of Synod, and a member starts beside them only if they are the ones
  * that it has imported. */
-#include "cli/serve/data_dir.h"
+#include "member/internal.h"
 
-#include "cli/backup/backup.h"
 #include "member/offline/etcd_wal.h"
 #include "member/offline/target.h"
-#include "cli/serve/feature_gates.h"
-#include "consensus/engine.h"
+#include "world/file_map.h"
 
 #include <limits.h>
 
@@ -19,8 +17,6 @@
 /* Holds the size and modification time of the imported database. */
 #define IMPORT_RECORD "imported-from-etcd"
 #define RECORD_SIZE_MAX 64
-
-static struct restored imported; /* revision 0: this start has imported nothing */
 
 static bool map_in(const char *directory, const char *name, struct bytes *ret_bytes)
 {
@@ -40,26 +36,26 @@ static void stamp_database(const char *directory, char ret_stamp[RECORD_SIZE_MAX
 }
 
 /* A new restore may have been moved in, or etcd may have run here since the import. */
-static bool check_imported(struct server *s)
+static bool check_imported(struct local_member *m)
 {
     char stamp[RECORD_SIZE_MAX];
     struct bytes record;
-    stamp_database(s->directory, stamp);
-    bool same = map_in(s->directory, IMPORT_RECORD, &record) && bytes_is(record, stamp);
+    stamp_database(m->config.directory, stamp);
+    bool same = map_in(m->config.directory, IMPORT_RECORD, &record) && bytes_is(record, stamp);
     file_unmap(record);
     return same ||
            text_fail(
-               &s->error,
+               &m->error,
                "%s holds Synod's data, and in \"member\" etcd's data that was not imported or "
                "has changed since. To keep Synod's data, move \"member\" away. To use etcd's, "
                "move everything else away",
-               s->directory);
+               m->config.directory);
 }
 
-static bool refuse_used(struct server *s)
+static bool refuse_used(struct local_member *m)
 {
     return text_fail(
-        &s->error,
+        &m->error,
         "%s holds etcd's data, and is not the unused result of etcdutl snapshot restore, so its "
         "database may lack writes that are in its WAL. To migrate: 1. stop the clients, and run "
         "etcdctl snapshot save FILE against the running etcd; 2. stop etcd; 3. for each member, "
@@ -67,7 +63,7 @@ static bool refuse_used(struct server *s)
         "synod snapshot restore FILE with its --name, --initial-cluster, "
         "--initial-advertise-peer-urls and a new --data-dir; 4. start the members on the new "
         "directories. If etcd cannot run, restore its " ETCD_DATABASE " with --skip-hash-check",
-        s->directory);
+        m->config.directory);
 }
 
 static int is_wal_file(const struct dirent *entry)
@@ -76,26 +72,26 @@ static int is_wal_file(const struct dirent *entry)
     return dot != NULL && strcmp(dot, ".wal") == 0;
 }
 
-static bool cannot_read(struct server *s, const char *directory, const char *name)
+static bool cannot_read(struct local_member *m, const char *directory, const char *name)
 {
     if (errno == ENOENT)
-        return refuse_used(s);
-    return text_fail(&s->error, "cannot read etcd's %s/%s: %s; it must be readable by user %u",
+        return refuse_used(m);
+    return text_fail(&m->error, "cannot read etcd's %s/%s: %s; it must be readable by user %u",
                      directory, name, strerror(errno), geteuid());
 }
 
 /* As in etcd, the members come from the restore, and --initial-cluster does not count. */
-static bool read_identity(struct server *s, struct identity *identity)
+static bool read_identity(struct local_member *m, struct identity *identity)
 {
     char directory[PATH_MAX];
     struct dirent **entries = NULL;
     struct bytes wal;
-    if (flag_is(s, "wal-dir", ""))
-        snprintf(directory, sizeof directory, "%s/" ETCD_WAL, s->directory);
+    if (m->config.etcd_wal_directory == NULL)
+        snprintf(directory, sizeof directory, "%s/" ETCD_WAL, m->config.directory);
     else
-        snprintf(directory, sizeof directory, "%s", options_string(s->options, "wal-dir"));
+        snprintf(directory, sizeof directory, "%s", m->config.etcd_wal_directory);
     if (!map_in(directory, FIRST_WAL_FILE, &wal))
-        return cannot_read(s, directory, FIRST_WAL_FILE);
+        return cannot_read(m, directory, FIRST_WAL_FILE);
     int files = scandir(directory, &entries, is_wal_file, NULL);
     for (int i = 0; i < files; i++)
         free(entries[i]);
@@ -104,90 +100,91 @@ static bool read_identity(struct server *s, struct identity *identity)
     file_unmap(wal);
     if (status == STATUS_TOO_LARGE)
         return text_fail(
-            &s->error,
+            &m->error,
             "the cluster restored in %s has too many members or peer URLs, or too long "
             "a name or URL: restore it with a shorter --initial-cluster",
-            s->directory);
+            m->config.directory);
     if (status != STATUS_OK)
-        return refuse_used(s);
+        return refuse_used(m);
     identity->era = 1;
     identity->founders = identity->members_count;
-    identity->engine = engine_by_name(options_string(s->options, "engine"))->id;
+    identity->engine = bootstrap_engine(&m->config.bootstrap);
     return true;
 }
 
-static bool import(struct server *s)
+static bool import(struct local_member *m)
 {
-    static struct identity identity;
+    struct identity identity;
     char stamp[RECORD_SIZE_MAX];
     char line[512];
     struct text why = text_of(line, sizeof line);
-    struct database_change change = {.lease_checkpoints = serve_lease_checkpoints(s)};
+    struct database_change change = {.lease_checkpoints = m->config.checkpoint_ns > 0};
     struct database database;
     struct bytes bytes;
-    stamp_database(s->directory, stamp);
-    if (!read_identity(s, &identity))
+    stamp_database(m->config.directory, stamp);
+    if (!read_identity(m, &identity))
         return false;
-    if (!map_in(s->directory, ETCD_DATABASE, &bytes))
-        return cannot_read(s, s->directory, ETCD_DATABASE);
-    bool good = database_open(bytes, true, &why, &database) == STATUS_OK &&
-                database_sum_content(&database, &why) == STATUS_OK &&
-                target_write(s->directory, IMPORT_RECORD, stamp, &why) &&
-                restore_in_place(&database, &change, s->directory, &identity, &why, &imported);
+    if (!map_in(m->config.directory, ETCD_DATABASE, &bytes))
+        return cannot_read(m, m->config.directory, ETCD_DATABASE);
+    bool good =
+        database_open(bytes, true, &why, &database) == STATUS_OK &&
+        database_sum_content(&database, &why) == STATUS_OK &&
+        target_write(m->config.directory, IMPORT_RECORD, stamp, &why) &&
+        restore_in_place(&database, &change, m->config.directory, &identity, &why, &m->imported);
     file_unmap(bytes);
-    return good ||
-           text_fail(&s->error, "cannot import %s/" ETCD_DATABASE ": %s", s->directory, line);
+    return good || text_fail(&m->error, "cannot import %s/" ETCD_DATABASE ": %s",
+                             m->config.directory, line);
 }
 
-bool data_dir_prepare(struct server *s)
+bool data_dir_prepare(struct local_member *m)
 {
-    const char *directory = s->directory;
+    const char *directory = m->config.directory;
     char path[2 * PATH_MAX];
     target_make_parents(directory);
     snprintf(path, sizeof path, "%s/member", directory);
     if (target_has(directory, "member") && access(path, X_OK) != 0)
-        return cannot_read(s, directory, "member");
+        return cannot_read(m, directory, "member");
     if (target_has(directory, ETCD_DATABASE) || target_has(directory, ETCD_WAL)) {
         bool has_member = target_has(directory, "identity") || target_has(directory, "log");
-        return has_member && !target_is_interrupted(directory) ? check_imported(s) : import(s);
+        return has_member && !target_is_interrupted(directory) ? check_imported(m) : import(m);
     }
     return true;
 }
 
-bool data_dir_opened(struct server *s)
+bool data_dir_check(struct local_member *m)
 {
     struct stat found;
-    if (target_is_interrupted(s->directory))
-        return text_fail(&s->error,
+    if (target_is_interrupted(m->config.directory))
+        return text_fail(&m->error,
                          "the restore into %s did not finish: run synod snapshot restore again",
-                         s->directory);
-    if (target_has(s->directory, "identity"))
-        target_finish(s->directory);
-    if (imported.revision > 0) {
+                         m->config.directory);
+    if (target_has(m->config.directory, "identity"))
+        target_finish(m->config.directory);
+    if (m->imported.revision > 0) {
         char line[128];
         struct text fields = text_of(line, sizeof line);
-        log_field_u64(&fields, "revision", (uint64_t)imported.revision);
-        log_field_u64(&fields, "keys", imported.keys);
-        serve_log(
-            s, LOG_INFO,
+        log_field_u64(&fields, "revision", (uint64_t)m->imported.revision);
+        log_field_u64(&fields, "keys", m->imported.keys);
+        member_log(
+            m, LOG_INFO,
             "imported the snapshot that etcdutl restored; \"member\" in the data directory is "
             "no longer used and can be removed",
             line);
     }
-    if (stat(s->directory, &found) != 0)
+    if (stat(m->config.directory, &found) != 0)
         return true;
     if (found.st_uid != geteuid())
-        serve_warn(s, "data-dir", s->directory,
-                   "the data directory belongs to another user, who can replace its files but "
-                   "cannot open those that this member creates; chown it, unless it is a volume");
+        member_warn(m, "data-dir", m->config.directory,
+                    "the data directory belongs to another user, who can replace its files but "
+                    "cannot open those that this member creates; chown it, unless it is a volume");
     if ((found.st_mode & 022) != 0)
-        serve_warn(
-            s, "data-dir", s->directory,
+        member_warn(
+            m, "data-dir", m->config.directory,
             "other users of this machine can change the data directory: chmod 700 keeps them "
             "out");
     else if ((found.st_mode & 077) != 0)
-        serve_warn(s, "data-dir", s->directory,
-                   "other users of this machine can look into the data directory: chmod 700 keeps "
-                   "them out");
+        member_warn(m, "data-dir", m->config.directory,
+                    "other users of this machine can look into the data directory: chmod 700 keeps "
+                    "them out");
     return true;
 }

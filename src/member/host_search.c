@@ -2,9 +2,10 @@
  *
  * Container ensembles write that line so, and only the other members' files name this host. The
  * cluster ID is derived from all peer URLs, so the member asks the others for its URL before it
- * bootstraps, and answers the same question for them. It stores the URL and executes itself again.
+ * bootstraps, and answers the same question for them. It stores the URL and is opened again.
  * A wrong answer cannot split a cluster: it gives another cluster ID, which the others refuse. */
-#include "cli/serve/serve.h"
+#include "member/internal.h"
+
 #include "replica/small_file.h"
 
 #define ASK_MS 2000
@@ -12,7 +13,7 @@
 #define COMPLAINT_ROUNDS 50
 
 struct search {
-    struct server *server;
+    struct local_member *member;
     struct identity listed; /* from --initial-cluster */
     uv_work_t work;
     bool done;
@@ -35,19 +36,18 @@ static bool on_question(void *owner, struct bytes question, struct buffer *answe
 
 static bool ask(struct search *search, const char *peer)
 {
-    const struct server *s = search->server;
+    const struct local_member *m = search->member;
     char question[IDENTITY_NAME_MAX + 1];
     char line[400];
     struct text ignored = text_of(line, sizeof line);
     struct net_address address;
-    snprintf(question, sizeof question, "%c%s", QUESTION_BY_NAME,
-             options_string(s->options, "name"));
+    snprintf(question, sizeof question, "%c%s", QUESTION_BY_NAME, m->config.bootstrap.name);
     struct buffer reply;
     buffer_init(&reply, mem_system(), sizeof search->url);
-    bool found = link_ask(peer, s->connect_tls, bytes_text(question), ASK_MS, &reply, &ignored) ==
-                     STATUS_OK &&
-                 bytes_to_string(buffer_bytes(&reply), search->url, sizeof search->url) &&
-                 net_address_parse(search->url, &address) == NULL;
+    bool found =
+        link_ask(peer, m->dial_tls, bytes_text(question), ASK_MS, &reply, &ignored) == STATUS_OK &&
+        bytes_to_string(buffer_bytes(&reply), search->url, sizeof search->url) &&
+        net_address_parse(search->url, &address) == NULL;
     buffer_release(&reply);
     return found;
 }
@@ -71,36 +71,31 @@ static void round_done(uv_work_t *work, int status)
     ((struct search *)work->data)->done = true;
 }
 
-bool serve_zoo_host_find(struct server *s)
+bool host_search(struct local_member *m)
 {
-    static struct search search;
-    if (!s->zoo_host_unknown)
-        return true;
-    search.server = s;
+    struct search search = {.member = m};
     search.work.data = &search;
-    s->events = (struct world_events){.owner = &search, .on_question = on_question};
-    uv_timer_stop(&s->tls_timer); /* no certificate is reloaded under the other thread */
-    if (!bootstrap_identity(s->options, 1, &search.listed, &s->error))
+    m->events = (struct world_events){.owner = &search, .on_question = on_question};
+    uv_timer_stop(&m->tls_timer); /* no certificate is reloaded under the other thread */
+    if (!bootstrap_identity(&m->config.bootstrap, &search.listed, &m->error))
         return false;
-    real_world_set_self(s->real, identity_link(&search.listed), search.listed.self);
-    if (real_world_start_links(s->real, &s->error) != STATUS_OK)
+    real_world_set_self(m->real, identity_link(&search.listed), search.listed.self);
+    if (real_world_start_links(m->real, &m->error) != STATUS_OK)
         return false;
     for (uint32_t round = 0; search.url[0] == '\0'; round++) {
         if (round % COMPLAINT_ROUNDS == 0)
-            serve_log(s, LOG_INFO,
-                      "this member's server line in zoo.cfg has a wildcard address; waiting for "
-                      "another member to tell it its host name",
-                      "");
+            member_log(m, LOG_INFO,
+                       "this member's server line in zoo.cfg has a wildcard address; waiting for "
+                       "another member to tell it its host name",
+                       "");
         search.done = false;
-        uv_queue_work(&s->loop, &search.work, ask_round, round_done);
+        uv_queue_work(m->config.loop, &search.work, ask_round, round_done);
         while (!search.done)
-            uv_run(&s->loop, UV_RUN_ONCE);
+            uv_run(m->config.loop, UV_RUN_ONCE);
     }
-    struct small_file file = {ZOO_HOST_FILE, .contents = bytes_text(search.url)};
-    enum status status = small_file_write(real_world_world(s->real), mem_system(), &file);
-    if (status != STATUS_OK)
-        return text_fail(&s->error, "cannot write \"" ZOO_HOST_FILE "\" in the data directory: %s",
-                         status_text(status));
-    (void)rejoin_restart(s);
-    return false;
+    struct small_file file = {m->config.peer_url_file, .contents = bytes_text(search.url)};
+    enum status status = small_file_write(real_world_world(m->real), mem_system(), &file);
+    return status == STATUS_OK ||
+           text_fail(&m->error, "cannot write \"%s\" in the data directory: %s", file.name,
+                     status_text(status));
 }

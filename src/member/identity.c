@@ -1,24 +1,15 @@
-/* Who this member is: by its disk, by the flags, or by what the others know.
+/* Establishes the member's identity: from its disk, from the bootstrap settings, or from its peers.
  *
- * Invariant: the members of one cluster, started
- * with the same --initial-cluster and token, compute the same ids and the same node numbers,
- * whatever the order in which their lists are written. */
-#include "cli/serve/default_host.h"
-#include "cli/serve/peer_urls.h"
-#include "cli/serve/stand_in.h"
+ * Invariant: members started with the same initial cluster and token compute the same IDs and node
+ * numbers, in whatever order their lists are written. */
+#include "member/internal.h"
 
 #include <ctype.h>
 #include <openssl/sha.h>
 
 #define ANSWER_MAX ((size_t)64 * 1024)
 #define TRY_MS 500
-#define TRIES_EXISTING 20 /* of a cluster that must be there */
-
-bool address_parse(const char *url, struct net_address *ret_address, struct text *error)
-{
-    const char *problem = net_address_parse(url, ret_address);
-    return problem == NULL || text_fail(error, "bad URL \"%s\": %s", url, problem);
-}
+#define TRIES_EXISTING 20 /* when joining an existing cluster */
 
 static int compare_urls(const void *a, const void *b)
 {
@@ -32,7 +23,7 @@ static bool check_name(const char *name, struct text *error)
                      IDENTITY_NAME_MAX - 1);
 }
 
-/* Adds one NAME=URL; a name may come again with another URL. */
+/* Adds one NAME=URL; a name may be repeated with another URL. */
 static bool add_url(struct identity *identity, const char *name, const char *written,
                     struct text *error)
 {
@@ -139,31 +130,33 @@ static const struct identity_member *self_of(const struct identity *identity)
     return identity_member(identity, identity->self);
 }
 
-/* The cluster in this list; if it is empty, a cluster of one at the advertised URLs. */
-static bool identity_from_list(const struct options *options, const char *cluster, uint64_t disk,
-                               struct identity *ret_identity, struct text *error)
+uint16_t bootstrap_engine(const struct member_bootstrap *bootstrap)
 {
-    const char *name = options_string(options, "name");
-    const char *token = options_string(options, "initial-cluster-token");
-    const struct engine_ops *engine = engine_by_name(options_string(options, "engine"));
+    const struct engine_ops *engine =
+        engine_by_name(bootstrap->engine != NULL ? bootstrap->engine : ENGINE_DEFAULT);
+    ensure(engine != NULL);
+    return engine->id;
+}
+
+/* The cluster in this list; for NULL, a cluster of one at the advertised URLs. */
+static bool identity_from_list(const struct member_bootstrap *bootstrap, const char *cluster,
+                               uint64_t disk, struct identity *ret_identity, struct text *error)
+{
+    const char *name = bootstrap->name;
+    const char *token = bootstrap->token;
     memset(ret_identity, 0, sizeof *ret_identity);
-    ensure(engine != NULL); /* the flag takes no other name */
     if (strlen(token) > 512)
         return text_fail(error, "--initial-cluster-token is longer than 512 bytes");
-    size_t urls_count;
-    const char *const *urls = options_list(options, "initial-advertise-peer-urls", &urls_count);
-    bool good = true;
-    if (cluster[0] != '\0')
-        good = parse_cluster(ret_identity, cluster, error);
-    for (size_t i = 0; good && cluster[0] == '\0' && i < urls_count; i++)
-        good = add_url(ret_identity, name, urls[i], error);
+    bool good = cluster == NULL || parse_cluster(ret_identity, cluster, error);
+    for (size_t i = 0; good && cluster == NULL && i < bootstrap->peer_urls.count; i++)
+        good = add_url(ret_identity, name, bootstrap->peer_urls.of[i], error);
     if (!good)
         return false;
     assign_ids(ret_identity, token);
     ret_identity->disk = disk;
     ret_identity->era = 1;
     ret_identity->founders = ret_identity->members_count;
-    ret_identity->engine = engine->id;
+    ret_identity->engine = bootstrap_engine(bootstrap);
     for (uint32_t i = 0; i < ret_identity->members_count; i++) {
         if (strcmp(ret_identity->members[i].name, name) == 0) {
             ret_identity->self = ret_identity->members[i].node;
@@ -176,17 +169,16 @@ static bool identity_from_list(const struct options *options, const char *cluste
                      name);
 }
 
-bool bootstrap_identity(const struct options *options, uint64_t disk, struct identity *ret_identity,
+bool bootstrap_identity(const struct member_bootstrap *bootstrap, struct identity *ret_identity,
                         struct text *error)
 {
-    return identity_from_list(options, options_string(options, "initial-cluster"), disk,
-                              ret_identity, error) &&
-           peer_urls_check(options, self_of(ret_identity), NULL, error);
+    return identity_from_list(bootstrap, bootstrap->cluster, 1, ret_identity, error) &&
+           peer_urls_check(bootstrap->peer_urls, self_of(ret_identity), NULL, error);
 }
 
-/* --- What the others know --------------------------------------------------------------------- */
+/* --- Asking the peers ------------------------------------------------------------------------- */
 
-void serve_adopt_identity(struct identity *own, const struct identity *received)
+void identity_adopt(struct identity *own, const struct identity *received)
 {
     char name[IDENTITY_NAME_MAX];
     uint64_t disk = own->disk;
@@ -205,13 +197,13 @@ enum answer {
     ANSWER_URL_DROPPED, /* by a release that cannot store a URL of this length */
 };
 
-static enum answer ask_member(const struct server *s, const char *url, const char *own,
+static enum answer ask_member(const struct local_member *m, const char *url, const char *own,
                               uint32_t timeout_ms, struct text *why, struct identity *ret_found)
 {
     struct buffer answer;
     buffer_init(&answer, mem_system(), ANSWER_MAX);
     text_cut(why, 0);
-    enum status status = link_ask(url, s->connect_tls, bytes_text(own), timeout_ms, &answer, why);
+    enum status status = link_ask(url, m->dial_tls, bytes_text(own), timeout_ms, &answer, why);
     if (status == STATUS_OK)
         status = identity_decode(buffer_bytes(&answer), ret_found);
     buffer_release(&answer);
@@ -223,12 +215,12 @@ static enum answer ask_member(const struct server *s, const char *url, const cha
     return ANSWER_URL_DROPPED;
 }
 
-/* `why`: what the last one said. With a long URL all are asked, because each must be able to dial
- * it. */
-static enum answer ask_others(const struct server *s, struct identity *wanted, const char *own,
-                              uint32_t timeout_ms, struct text *why)
+/* `why` gets the last peer's answer. With a long URL all peers are asked, because each must be able
+ * to dial it. */
+static enum answer ask_others(const struct local_member *m, struct identity *wanted,
+                              const char *own, uint32_t timeout_ms, struct text *why)
 {
-    static struct identity found[2];
+    struct identity found[2];
     bool asks_all = strlen(own) >= IDENTITY_V4_URL_MAX;
     bool known = false;
     for (uint32_t i = 0; i < wanted->members_count && (!known || asks_all); i++) {
@@ -237,154 +229,146 @@ static enum answer ask_others(const struct server *s, struct identity *wanted, c
         if (other->node == wanted->self)
             continue;
         for (uint32_t u = 0; answer == ANSWER_NONE && u < other->peer_urls_count; u++)
-            answer = ask_member(s, other->peer_urls[u], own, timeout_ms, why, &found[known]);
+            answer = ask_member(m, other->peer_urls[u], own, timeout_ms, why, &found[known]);
         if (answer == ANSWER_URL_DROPPED)
             return answer;
         known |= answer == ANSWER_KNOWN;
     }
     if (known)
-        serve_adopt_identity(wanted, &found[0]);
+        identity_adopt(wanted, &found[0]);
     return known ? ANSWER_KNOWN : ANSWER_NONE;
 }
 
-/* A member without a directory asks the others who it is: one that was added to a running cluster,
- * or one of its first members that has lost its disk since others came and went. */
-static bool join_cluster(struct server *s, struct identity *wanted)
+/* A member with an empty directory asks its peers for its identity. It may have been added to a
+ * running cluster, or be an initial member that lost its disk after a reconfiguration. */
+static bool join_cluster(struct local_member *m, struct identity *wanted)
 {
     char line[2 * IDENTITY_URL_MAX];
     struct text why = text_of(line, sizeof line);
     const char *own = self_of(wanted)->peer_urls[0];
-    bool exists = flag_is(s, "initial-cluster-state", "existing");
-    if (exists && s->connect_tls == NULL && strncmp(own, "https://", 8) == 0)
-        return text_fail(&s->error, "an https address needs --peer-cert-file and --peer-key-file: "
+    bool exists = m->config.bootstrap.join;
+    if (exists && m->dial_tls == NULL && strncmp(own, "https://", 8) == 0)
+        return text_fail(&m->error, "an https address needs --peer-cert-file and --peer-key-file: "
                                     "give this member the flags for TLS that the others have");
     struct spellings spellings = {.count = 1};
     memcpy(spellings.urls[0], own, IDENTITY_URL_MAX);
     if (exists)
-        peer_urls_spellings(s->options, self_of(wanted), &spellings);
+        peer_urls_spellings(m->config.bootstrap.peer_urls, self_of(wanted), &spellings);
     for (uint32_t tries = 0; tries < TRIES_EXISTING; tries++) {
         /* Connecting, TLS and the question take several round trips: up to 5 s for a slow link. */
         uint32_t timeout_ms = TRY_MS * (1 + tries / 2);
         enum answer answer =
-            ask_others(s, wanted, spellings.urls[tries % spellings.count], timeout_ms, &why);
+            ask_others(m, wanted, spellings.urls[tries % spellings.count], timeout_ms, &why);
         if (answer == ANSWER_URL_DROPPED)
-            return text_fail(&s->error,
+            return text_fail(&m->error,
                              "the member at %s runs a release that cannot dial a peer URL of more "
                              "than %d bytes: upgrade all members first, or use a shorter URL",
                              line, IDENTITY_V4_URL_MAX - 1);
-        if (answer == ANSWER_KNOWN || !exists) /* then it begins with the others */
+        if (answer == ANSWER_KNOWN || !exists) /* if unknown, it bootstraps with the others */
             return true;
         uv_sleep(TRY_MS);
     }
-    return text_fail(&s->error,
+    return text_fail(&m->error,
                      "--initial-cluster-state existing: no member of --initial-cluster knows %s as "
                      "one of the cluster: add it there first (synod member add), and give the "
                      "addresses of members that run; the last answer: %s",
                      own, why.size > 0 ? line : "none");
 }
 
-/* Members that never had data, and need not be waited for when the cluster is made. */
-static bool read_absent(struct server *s)
+/* Initial members that never had data, and that bootstrap does not wait for. */
+static bool read_absent(struct local_member *m)
 {
-    size_t count;
-    const char *const *names = options_list(s->options, "initial-cluster-without", &count);
-    for (size_t i = 0; i < count; i++) {
-        uint32_t place = 0;
-        while (place < s->identity.members_count &&
-               !identity_same_name(s->identity.members[place].name, names[i]))
-            place++;
-        if (place == s->identity.members_count ||
-            s->identity.members[place].node == s->identity.self)
-            return text_fail(&s->error,
+    const char *const *names = m->config.bootstrap.absent.of;
+    for (size_t i = 0; i < m->config.bootstrap.absent.count; i++) {
+        uint32_t index = 0;
+        while (index < m->identity.members_count &&
+               !identity_same_name(m->identity.members[index].name, names[i]))
+            index++;
+        if (index == m->identity.members_count ||
+            m->identity.members[index].node == m->identity.self)
+            return text_fail(&m->error,
                              "--initial-cluster-without %s: there is no other member of that name "
                              "in the cluster",
                              names[i]);
-        s->absent |= (member_set)1 << place;
+        m->absent |= (member_set)1 << index;
     }
     return true;
 }
 
 /* A member that exists needs no valid --initial-cluster, so what can be parsed of it is used. */
-static void read_seeds(struct server *s)
+static void read_seeds(struct local_member *m)
 {
-    static struct identity listed;
+    struct identity listed = {0};
     char line[256];
     struct text ignored = text_of(line, sizeof line);
-    (void)parse_cluster(&listed, options_string(s->options, "initial-cluster"), &ignored);
+    if (m->config.bootstrap.cluster != NULL)
+        (void)parse_cluster(&listed, m->config.bootstrap.cluster, &ignored);
     for (uint32_t i = 0; i < listed.members_count; i++)
-        s->seeds[s->seeds_count++] = listed.members[i].peer_urls[0];
+        m->seeds[m->seeds_count++] =
+            arena_string(&m->arena, bytes_text(listed.members[i].peer_urls[0]));
 }
 
-/* NULL: the member keeps its stored name. */
-static const char *given_name(const struct server *s)
-{
-    const char *name = options_string(s->options, "name");
-    return options_given(s->options, "name") && name[0] != '\0' ? name : NULL;
-}
-
-/* The member that the flags describe; no members if they do not, and `flaw` says why. For a
+/* The member that the settings describe; no members if they do not, and `flaw` says why. For a
  * `stored` identity it only serves to recognize another member's directory, so an outdated
  * --initial-cluster or an unavailable name service is no obstacle. */
-static void read_wanted(const struct server *s, bool stored, struct identity *ret_wanted,
+static void read_wanted(struct local_member *m, bool stored, struct identity *ret_wanted,
                         struct text *flaw)
 {
-    struct world *world = real_world_world(s->real);
+    struct world *world = real_world_world(m->real);
     uint64_t disk = world->ops->random(world) | 1;
-    const char *cluster = options_string(s->options, "initial-cluster");
-    bool good = identity_from_list(s->options, cluster, disk, ret_wanted, flaw);
+    const struct member_bootstrap *bootstrap = &m->config.bootstrap;
+    bool good = identity_from_list(bootstrap, bootstrap->cluster, disk, ret_wanted, flaw);
     if (!stored)
-        good = good && peer_urls_check(s->options, self_of(ret_wanted), s, flaw);
-    else if (!good && given_name(s) != NULL)
-        good = identity_from_list(s->options, "", disk, ret_wanted, flaw);
+        good = good && peer_urls_check(bootstrap->peer_urls, self_of(ret_wanted), m, flaw);
+    else if (!good && bootstrap->rename)
+        good = identity_from_list(bootstrap, NULL, disk, ret_wanted, flaw);
     if (!good)
         ret_wanted->members_count = 0;
 }
 
-static bool take_name(struct server *s)
+static bool take_name(struct local_member *m)
 {
-    const char *name = given_name(s);
-    if (name == NULL)
+    const char *name = m->config.bootstrap.name;
+    if (!m->config.bootstrap.rename)
         return true;
-    if (!serve_setting(check_name(name, &s->error)))
+    if (!check_setting(m, check_name(name, &m->error)))
         return false;
-    if (!identity_same_name(self_of(&s->identity)->name, name))
-        serve_warn(s, "previous-name", self_of(&s->identity)->name,
-                   "--name differs from the name in the data directory; renaming this member");
-    return identity_rename(real_world_world(s->real), mem_system(), &s->identity, name,
-                           &s->error) == STATUS_OK;
+    if (!identity_same_name(self_of(&m->identity)->name, name))
+        member_warn(m, "previous-name", self_of(&m->identity)->name,
+                    "--name differs from the name in the data directory; renaming this member");
+    return identity_rename(real_world_world(m->real), mem_system(), &m->identity, name,
+                           &m->error) == STATUS_OK;
 }
 
-/* The flags give a new member its identity, and an existing one its name and addresses to try. */
-bool serve_find_identity(struct server *s)
+bool identity_establish(struct local_member *m)
 {
-    static struct identity wanted;
-    struct world *world = real_world_world(s->real);
+    struct member_config *c = &m->config;
+    struct identity wanted;
+    struct world *world = real_world_world(m->real);
     char line[4096];
     struct text flaw = text_of(line, sizeof line);
-    enum status loaded = identity_load(world, &flaw, &s->identity);
+    enum status loaded = identity_load(world, &flaw, &m->identity);
     bool fresh = loaded == STATUS_NOT_FOUND;
-    if (fresh && !serve_discover(s->options, &s->error))
+    if (fresh && c->on_bootstrap != NULL && !c->on_bootstrap(c->owner, &c->bootstrap, &m->error))
         return false;
-    if (fresh)
-        default_host_for_peers(s->options);
     text_cut(&flaw, 0);
-    read_wanted(s, loaded == STATUS_OK, &wanted, &flaw);
-    if (wanted.members_count > 1 && fresh && !join_cluster(s, &wanted))
+    read_wanted(m, loaded == STATUS_OK, &wanted, &flaw);
+    if (wanted.members_count > 1 && fresh && !join_cluster(m, &wanted))
         return false;
-    enum status status = identity_open(world, mem_system(), &wanted, 0, &s->error, &s->identity);
+    enum status status = identity_open(world, mem_system(), &wanted, 0, &m->error, &m->identity);
     if (status == STATUS_NOT_FOUND) {
-        (void)serve_setting(wanted.members_count > 0);
-        text_cut(&s->error, 0);
-        text_add(&s->error, line);
+        (void)check_setting(m, wanted.members_count > 0);
+        text_cut(&m->error, 0);
+        text_add(&m->error, line);
     }
-    if (status != STATUS_OK || !take_name(s))
+    if (status != STATUS_OK || !take_name(m))
         return false;
-    const struct engine_ops *engine = engine_by_id(s->identity.engine);
-    if (options_given(s->options, "engine") && engine != NULL &&
-        !flag_is(s, "engine", engine->name))
-        serve_warn(
-            s, "began-with", engine->name,
+    const struct engine_ops *engine = engine_by_id(m->identity.engine);
+    if (c->bootstrap.engine != NULL && engine != NULL &&
+        engine->id != bootstrap_engine(&c->bootstrap))
+        member_warn(
+            m, "began-with", engine->name,
             "--engine has no effect: the cluster exists; synod member engine shows and changes it");
-    read_seeds(s);
-    return serve_setting(read_absent(s));
+    read_seeds(m);
+    return check_setting(m, read_absent(m));
 }

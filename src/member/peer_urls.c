@@ -1,6 +1,5 @@
 /* Compares peer URLs after name resolution. Equal URLs never need the name service. */
-#include "cli/serve/peer_urls.h"
-#include "cli/serve/stand_in.h"
+#include "member/internal.h"
 
 #include <strings.h>
 
@@ -8,6 +7,12 @@
 /* In Kubernetes a pod's DNS record appears some seconds after the pod has started. */
 #define RESOLVE_NS (30 * SECOND)
 #define RETRY_MS 1000
+
+bool address_parse(const char *url, struct net_address *ret_address, struct text *error)
+{
+    const char *problem = net_address_parse(url, ret_address);
+    return problem == NULL || text_fail(error, "bad URL \"%s\": %s", url, problem);
+}
 
 enum url_match peer_address_match(const struct net_address *a, const struct net_address *b)
 {
@@ -30,23 +35,18 @@ enum url_match peer_address_match(const struct net_address *a, const struct net_
     return URLS_DIFFER;
 }
 
-struct url_list {
-    const char *const *urls;
-    size_t count;
-};
-
-static enum url_match find(const char *url, struct url_list list)
+static enum url_match find(const char *url, struct string_list list)
 {
     struct net_address wanted;
     struct net_address other;
     enum url_match best = URLS_DIFFER;
     for (size_t i = 0; i < list.count; i++) {
-        if (strcmp(url, list.urls[i]) == 0)
+        if (strcmp(url, list.of[i]) == 0)
             return URLS_MATCH;
     }
     for (size_t i = 0; i < list.count && best != URLS_MATCH; i++) {
         if (net_address_parse(url, &wanted) != NULL ||
-            net_address_parse(list.urls[i], &other) != NULL)
+            net_address_parse(list.of[i], &other) != NULL)
             continue;
         enum url_match match = peer_address_match(&wanted, &other);
         best = match > best ? match : best;
@@ -55,11 +55,11 @@ static enum url_match find(const char *url, struct url_list list)
 }
 
 /* Every URL of each list must be in the other. `ret_url` is the first that is not. */
-static enum url_match compare(const struct url_list lists[2], const char **ret_url)
+static enum url_match compare(const struct string_list lists[2], const char **ret_url)
 {
     for (size_t side = 0; side < 2; side++) {
         for (size_t i = 0; i < lists[side].count; i++) {
-            *ret_url = lists[side].urls[i];
+            *ret_url = lists[side].of[i];
             enum url_match match = find(*ret_url, lists[1 - side]);
             if (match != URLS_MATCH)
                 return match;
@@ -68,15 +68,15 @@ static enum url_match compare(const struct url_list lists[2], const char **ret_u
     return URLS_MATCH;
 }
 
-bool peer_urls_check(const struct options *options, const struct identity_member *self,
-                     const struct server *s, struct text *error)
+bool peer_urls_check(struct string_list advertised, const struct identity_member *self,
+                     struct local_member *m, struct text *error)
 {
     const char *listed[IDENTITY_URLS_MAX];
-    struct url_list lists[2] = {[1] = {listed, self->peer_urls_count}};
+    struct string_list lists[2] = {advertised, {listed, self->peer_urls_count}};
     struct net_address address;
-    lists[0].urls = options_list(options, ADVERTISED, &lists[0].count);
-    for (size_t i = 0; i < lists[0].count; i++) {
-        if (!address_parse(lists[0].urls[i], &address, error))
+
+    for (size_t i = 0; i < advertised.count; i++) {
+        if (!address_parse(advertised.of[i], &address, error))
             return text_fail(error, " (" ADVERTISED ")");
     }
     for (uint32_t u = 0; u < self->peer_urls_count; u++)
@@ -84,15 +84,16 @@ bool peer_urls_check(const struct options *options, const struct identity_member
     const char *url = "";
     uint64_t deadline = uv_hrtime() + RESOLVE_NS;
     enum url_match match = compare(lists, &url);
-    if (match == URLS_UNRESOLVED && s != NULL)
-        serve_warn(s, "url", url,
-                   "cannot compare --" ADVERTISED " with --initial-cluster until their host names "
-                   "resolve; retrying for 30 s");
+    if (match == URLS_UNRESOLVED && m != NULL)
+        member_warn(m, "url", url,
+                    "cannot compare --" ADVERTISED " with --initial-cluster until their host names "
+                    "resolve; retrying for 30 s");
     while (match == URLS_UNRESOLVED && uv_hrtime() < deadline) {
         uv_sleep(RETRY_MS);
         match = compare(lists, &url);
     }
-    (void)serve_resource(match != URLS_UNRESOLVED);
+    if (m != NULL)
+        (void)check_resource(m, match != URLS_UNRESOLVED);
     return match == URLS_MATCH ||
            text_fail(error,
                      "--initial-cluster has other URLs for %s than --" ADVERTISED
@@ -132,16 +133,15 @@ static void add_resolved(struct spellings *spellings, const char *url)
     }
 }
 
-void peer_urls_spellings(const struct options *options, const struct identity_member *self,
+void peer_urls_spellings(struct string_list advertised, const struct identity_member *self,
                          struct spellings *ret_spellings)
 {
-    size_t count;
-    const char *const *advertised = options_list(options, ADVERTISED, &count);
+
     ret_spellings->count = 0;
     for (uint32_t u = 0; u < self->peer_urls_count; u++)
         add_spelling(ret_spellings, self->peer_urls[u]);
-    for (size_t i = 0; i < count; i++)
-        add_spelling(ret_spellings, advertised[i]);
+    for (size_t i = 0; i < advertised.count; i++)
+        add_spelling(ret_spellings, advertised.of[i]);
     for (uint32_t i = 0, written = ret_spellings->count; i < written; i++)
         add_resolved(ret_spellings, ret_spellings->urls[i]);
 }

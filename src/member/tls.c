@@ -1,19 +1,20 @@
-/* TLS as etcd's flags have it: the same ones for clients and, under other names, for members.
+/* TLS for clients and for peers: checks the settings, loads or generates the certificates, and
+ * warns before they expire.
  *
- * Invariant: a flag that restricts who is let in is never without effect in silence. */
-#include "cli/serve/serve.h"
-#include "cli/serve/stand_in.h"
+ * Invariant: a setting that restricts access either has that effect, or causes a warning or an
+ * error. */
+#include "member/internal.h"
 
 #include <time.h>
 
-#define LOOK_MS 2000 /* so often the files are looked at, whether anybody connects or not */
+#define CHECK_MS 2000 /* between checks of the files, even without new connections */
 #define DAY_S ((int64_t)24 * 60 * 60)
 #define HOSTS_MAX 16
-#define SOON_DAYS 30 /* a certificate that ends within these is worth a word each day */
+#define SOON_DAYS 30 /* before expiry, a warning is logged daily */
 
-/* What the flags of one kind are called. */
+/* The names of the flags for one side, for messages. */
 struct flags {
-    const char *whom;
+    const char *side_name;
     const char *listen;
     const char *certificate;
     const char *key;
@@ -25,7 +26,7 @@ struct flags {
     const char *automatic;
 };
 
-static const struct flags client_flags = {.whom = "client",
+static const struct flags client_flags = {.side_name = "client",
                                           .listen = "listen-client-urls",
                                           .names = "client-cert-allowed-cn",
                                           .certificate = "cert-file",
@@ -35,7 +36,7 @@ static const struct flags client_flags = {.whom = "client",
                                           .revoked = "client-crl-file",
                                           .hosts = "client-cert-allowed-hostname",
                                           .automatic = "auto-tls"};
-static const struct flags peer_flags = {.whom = "peer",
+static const struct flags peer_flags = {.side_name = "peer",
                                         .listen = "listen-peer-urls",
                                         .certificate = "peer-cert-file",
                                         .key = "peer-key-file",
@@ -46,7 +47,7 @@ static const struct flags peer_flags = {.whom = "peer",
                                         .hosts = "peer-cert-allowed-hostname",
                                         .automatic = "peer-auto-tls"};
 
-/* --- The log ----------------------------------------------------------------------------------*/
+/* --- Renewal ----------------------------------------------------------------------------------*/
 
 static void on_renewed(void *owner, const char *certificate, const char *problem)
 {
@@ -55,13 +56,14 @@ static void on_renewed(void *owner, const char *certificate, const char *problem
     log_field_text(&fields, "certificate", certificate);
     if (problem != NULL)
         log_field_text(&fields, "reason", problem);
-    serve_log(owner, problem == NULL ? LOG_INFO : LOG_WARN,
-              problem == NULL ? "read certificates anew"
-                              : "cannot read certificates anew; the old ones stay in use",
-              line);
+    member_log(owner, problem == NULL ? LOG_INFO : LOG_WARN,
+               problem == NULL ? "read certificates anew"
+                               : "cannot read certificates anew; the old ones stay in use",
+               line);
 }
 
-static void warn_of_end(const struct server *s, struct tls_side *side, const char *whom)
+static void warn_of_expiry(const struct local_member *m, struct tls_side *side,
+                           const char *side_name)
 {
     if (side->accept == NULL)
         return;
@@ -70,34 +72,34 @@ static void warn_of_end(const struct server *s, struct tls_side *side, const cha
     char line[256];
     struct text fields = text_of(line, sizeof line);
     int64_t days = left / DAY_S + (left > 0 ? 1 : -1);
-    if (days > SOON_DAYS || days == side->days_told)
+    if (days > SOON_DAYS || days == side->days_warned)
         return;
-    side->days_told = days;
-    log_field_text(&fields, "for", whom);
+    side->days_warned = days;
+    log_field_text(&fields, "for", side_name);
     text_print(&fields, ",\"days-left\":%" PRId64, left / DAY_S);
-    serve_log(s, left > 0 ? LOG_WARN : LOG_ERROR,
-              left > 0
-                  ? "a certificate ends soon, or its authority: put a new one in its place; it is "
-                    "noticed without a restart"
-                  : "a certificate has ended, and is refused by others: put a new one in its place",
-              line);
+    member_log(
+        m, left > 0 ? LOG_WARN : LOG_ERROR,
+        left > 0 ? "a certificate ends soon, or its authority: put a new one in its place; it is "
+                   "noticed without a restart"
+                 : "a certificate has ended, and is refused by others: put a new one in its place",
+        line);
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_check(uv_timer_t *timer)
 {
-    struct server *s = container_of(timer, struct server, tls_timer);
-    warn_of_end(s, &s->clients_tls, "clients");
-    warn_of_end(s, &s->members_tls, "members");
+    struct local_member *m = timer->data;
+    warn_of_expiry(m, &m->client_tls, "clients");
+    warn_of_expiry(m, &m->peer_tls, "members");
 }
 
-/* --- Certificates of our own making -----------------------------------------------------------*/
+/* --- Self-signed certificates -----------------------------------------------------------------*/
 
-static bool is_lasting(const struct tls_side *own)
+static bool is_valid_for_long(const struct tls_side *own)
 {
     const struct net_tls_config config = {
         .accepts = true, .certificate = own->certificate, .key = own->key};
-    char room[512];
-    struct text ignored = text_of(room, sizeof room);
+    char buffer[512];
+    struct text ignored = text_of(buffer, sizeof buffer);
     struct net_tls *found;
     if (net_tls_open(&config, &ignored, &found) != STATUS_OK)
         return false;
@@ -106,116 +108,102 @@ static bool is_lasting(const struct tls_side *own)
     return lasting;
 }
 
-/* In the data directory where etcd has them. One that is there stays while it lasts: people may
- * have copied it. */
-static bool make_own(struct server *s, const struct flags *flags, struct tls_side *own)
+/* Stored where etcd stores them. An existing certificate is kept until it nears expiry, because
+ * clients may have a copy. */
+static bool self_sign(struct local_member *m, const struct flags *flags, struct tls_side *own)
 {
-    snprintf(own->key, sizeof own->key, "%s/fixtures", s->directory);
-    (void)mkdir(own->key, 0700); /* if it cannot be made, writing says so */
-    snprintf(own->key, sizeof own->key, "%s/fixtures/%s", s->directory, flags->whom);
+    snprintf(own->key, sizeof own->key, "%s/fixtures", m->config.directory);
+    (void)mkdir(own->key, 0700); /* a failure shows when the file is written */
+    snprintf(own->key, sizeof own->key, "%s/fixtures/%s", m->config.directory, flags->side_name);
     (void)mkdir(own->key, 0700);
-    snprintf(own->key, sizeof own->key, "%s/fixtures/%s/key.pem", s->directory, flags->whom);
-    snprintf(own->certificate, sizeof own->certificate, "%s/fixtures/%s/cert.pem", s->directory,
-             flags->whom);
-    if (is_lasting(own))
+    snprintf(own->key, sizeof own->key, "%s/fixtures/%s/key.pem", m->config.directory,
+             flags->side_name);
+    snprintf(own->certificate, sizeof own->certificate, "%s/fixtures/%s/cert.pem",
+             m->config.directory, flags->side_name);
+    if (is_valid_for_long(own))
         return true;
 
     struct net_address addresses[HOSTS_MAX];
     const char *hosts[HOSTS_MAX];
-    size_t listed;
+
     size_t count = 0;
-    const char *const *urls = options_list(s->options, flags->listen, &listed);
-    for (size_t i = 0; i < listed && count < HOSTS_MAX; i++) {
-        if (net_address_parse(urls[i], &addresses[count]) != NULL)
+    struct string_list urls = m->config.listen[flags == &peer_flags ? LISTEN_PEER : LISTEN_CLIENT];
+    for (size_t i = 0; i < urls.count && count < HOSTS_MAX; i++) {
+        if (net_address_parse(urls.of[i], &addresses[count]) != NULL)
             continue;
         hosts[count] = addresses[count].local ? "localhost" : addresses[count].host;
         count++;
     }
-    unsigned years = (unsigned)options_number(s->options, "self-signed-cert-validity");
-    return net_tls_make(own->certificate, own->key, hosts, count, years * 365, &s->error) ==
+    unsigned years = m->config.self_signed_years;
+    return net_tls_make(own->certificate, own->key, hosts, count, years * 365, &m->error) ==
            STATUS_OK;
 }
 
-/* --- What the flags say -----------------------------------------------------------------------*/
+/* --- Settings ---------------------------------------------------------------------------------*/
 
 /* `serves_tls`: a listener of this kind uses TLS. Otherwise the flags only cause a warning. */
-static bool check(struct server *s, const struct flags *flags, const struct net_tls_config *config,
-                  bool serves_tls)
+static bool check(struct local_member *m, const struct flags *flags,
+                  const struct net_tls_config *config, bool serves_tls)
 {
     bool restricted = config->names_count + config->hosts_count > 0 || config->revoked != NULL;
     if ((config->certificate == NULL) != (config->key == NULL))
-        return text_fail(&s->error, "--%s and --%s belong together", flags->certificate,
+        return text_fail(&m->error, "--%s and --%s belong together", flags->certificate,
                          flags->key);
     if (config->names_count > 0 && config->hosts_count > 0)
-        return text_fail(&s->error, "--%s and --%s exclude each other", flags->names, flags->hosts);
+        return text_fail(&m->error, "--%s and --%s exclude each other", flags->names, flags->hosts);
     if (!serves_tls)
         return true;
     if (flags == &peer_flags && config->trusts_all && config->asks)
         return text_fail(
-            &s->error,
+            &m->error,
             "--%s makes certificates that nobody can check: use --peer-cert-file with the "
             "flags that check them",
             flags->automatic);
     if (restricted && !config->asks)
-        return text_fail(&s->error,
+        return text_fail(&m->error,
                          "--%s is needed: else nobody is asked for the certificate "
                          "that other flags make demands on",
                          flags->asks);
     if (config->asks && config->certificate == NULL)
-        return text_fail(&s->error, "--%s is needed where others must have certificates",
+        return text_fail(&m->error, "--%s is needed where others must have certificates",
                          flags->certificate);
     return true;
 }
 
 /* Returns whether any listener of this kind uses TLS. A plaintext one is no error even if
  * certificates are required: that is how a running cluster moves to TLS. */
-static bool inspect_listeners(struct server *s, const struct flags *flags, bool asks)
+static bool inspect_listeners(struct local_member *m, const struct flags *flags, bool asks)
 {
-    static const struct {
-        const struct flags *kind;
-        const char *flag;
-        const char *scheme;
-        bool serves_data;
-    } listeners[] = {
-        {&peer_flags, "listen-peer-urls", "http", true},
-        {&client_flags, "listen-client-urls", "http", true},
-        {&client_flags, "listen-client-http-urls", "http", true},
-        {&client_flags, "listen-redis-urls", "redis", true},
-        {&client_flags, "listen-zookeeper-urls", "zk", true},
-        {&client_flags, "listen-zookeeper-admin-urls", "http", false},
-        {&client_flags, "listen-metrics-urls", "http", false},
-    };
     bool serves_tls = false;
-    for (size_t k = 0; k < COUNT_OF(listeners); k++) {
-        size_t count;
-        const char *const *urls = options_list(s->options, listeners[k].flag, &count);
-        for (size_t i = 0; listeners[k].kind == flags && i < count; i++) {
+    for (size_t k = 0; k < LISTEN_KINDS; k++) {
+        struct string_list urls = m->config.listen[k];
+        for (size_t i = 0; (k == LISTEN_PEER) == (flags == &peer_flags) && i < urls.count; i++) {
             struct net_address address;
-            if (net_address_parse_as(urls[i], listeners[k].scheme, &address) != NULL)
+            if (net_address_parse_as(urls.of[i], listener_types[k].scheme, &address) != NULL)
                 continue;
             serves_tls = serves_tls || address.tls;
-            if (asks && listeners[k].serves_data && !address.tls)
-                serve_warn(s, listeners[k].flag, urls[i],
-                           "nobody is asked for a certificate at an address without TLS");
+            if (asks && listener_types[k].serves_data && !address.tls)
+                member_warn(m, listener_types[k].flag, urls.of[i],
+                            "nobody is asked for a certificate at an address without TLS");
         }
     }
     return serves_tls;
 }
 
-static void warn_of_idle_flags(struct server *s, const struct flags *flags,
-                               const struct net_tls_config *config)
+static void warn_of_idle_flags(struct local_member *m, const struct flags *flags,
+                               const struct member_tls *tls)
 {
     const struct {
         const char *name;
         bool set;
     } all[] = {
-        {flags->certificate, options_file(s->options, flags->certificate) != NULL},
-        {flags->automatic, options_bool(s->options, flags->automatic)},
-        {flags->trusted, config->trusted != NULL},
-        {flags->asks, options_bool(s->options, flags->asks)},
-        {flags->revoked, config->revoked != NULL},
-        {flags->names, config->names_count > 0},
-        {flags->hosts, config->hosts_count > 0},
+        {flags->certificate, tls->certificate != NULL},
+        {flags->automatic, tls->automatic},
+        {flags->trusted, tls->trusted != NULL},
+        {flags->asks, tls->client_auth},
+        {flags->revoked, tls->revoked != NULL},
+        {flags->names, tls->allowed_names.count > 0},
+        {flags->hosts, tls->allowed_hosts.count > 0},
     };
     char names[256];
     char message[256];
@@ -227,27 +215,28 @@ static void warn_of_idle_flags(struct server *s, const struct flags *flags,
     snprintf(message, sizeof message,
              "these certificate flags protect no listener, because no %s URL uses TLS; use "
              "https:// in --%s",
-             flags->whom, flags->listen);
+             flags->side_name, flags->listen);
     if (list.size > 0)
-        serve_warn(s, "flags", names, message);
+        member_warn(m, "flags", names, message);
 }
 
 /* In etcd only --client-cert-auth makes a certificate's common name a user. In Synod
- * --trusted-ca-file does too, unless that flag is explicitly false or Synod runs as etcd. */
-static void choose_user_names(struct server *s, struct net_tls_config *config, bool serves_tls)
+ * --trusted-ca-file does too, unless `ignores_name` is set. */
+static void choose_user_names(struct local_member *m, struct net_tls_config *config,
+                              bool serves_tls)
 {
-    if (config->trusted == NULL || options_bool(s->options, client_flags.asks))
+    if (config->trusted == NULL || m->config.client_tls.client_auth)
         return;
-    config->ignores_name = options_given(s->options, client_flags.asks) || serve_runs_as_etcd();
+    config->ignores_name = m->config.client_tls.ignores_name;
     if (serves_tls && !config->ignores_name)
-        serve_warn(s, client_flags.trusted, config->trusted,
-                   "--trusted-ca-file implies --client-cert-auth, unlike in etcd: a certificate "
-                   "with CN=root acts as the user root without a password; set --client-cert-auth "
-                   "to confirm this, or --client-cert-auth=false to require passwords");
+        member_warn(m, client_flags.trusted, config->trusted,
+                    "--trusted-ca-file implies --client-cert-auth, unlike in etcd: a certificate "
+                    "with CN=root acts as the user root without a password; set --client-cert-auth "
+                    "to confirm this, or --client-cert-auth=false to require passwords");
 }
 
 /* Tries the versions and cipher suites without any file, to tell their errors from a file's. */
-static bool check_protocol(struct server *s, const struct net_tls_config *config)
+static bool check_protocol(struct local_member *m, const struct net_tls_config *config)
 {
     struct net_tls_config bare = {.version_min = config->version_min,
                                   .version_max = config->version_max,
@@ -255,82 +244,86 @@ static bool check_protocol(struct server *s, const struct net_tls_config *config
                                   .suites_count = config->suites_count,
                                   .trusts_all = true};
     struct net_tls *tls = NULL;
-    bool valid = config->certificate == NULL || net_tls_open(&bare, &s->error, &tls) == STATUS_OK;
+    bool valid = config->certificate == NULL || net_tls_open(&bare, &m->error, &tls) == STATUS_OK;
     net_tls_close(tls);
     return valid;
 }
 
-/* False: they are wrong. Where they ask for no TLS there is no certificate in `ret_config`. */
-static bool read_flags(struct server *s, const struct flags *flags, struct tls_side *own,
-                       struct net_tls_config *ret_config)
+/* Without TLS, `ret_config` has no certificate. */
+static bool configure(struct local_member *m, const struct flags *flags,
+                      const struct member_tls *tls, struct tls_side *own,
+                      struct net_tls_config *ret_config)
 {
-    const struct options *options = s->options;
     *ret_config = (struct net_tls_config){
         .accepts = true,
         .http1_only = flags == &peer_flags,
-        .certificate = options_file(options, flags->certificate),
-        .key = options_file(options, flags->key),
-        .trusted = options_file(options, flags->trusted),
-        .revoked = options_file(options, flags->revoked),
-        .key_password = own->key_password,
-        .trusted_password = own->trusted_password,
-        .version_min = options_string(options, "tls-min-version"),
-        .version_max = options_string(options, "tls-max-version"),
-        .owner = s,
+        .certificate = tls->certificate,
+        .key = tls->key,
+        .trusted = tls->trusted,
+        .revoked = tls->revoked,
+        .key_password = tls->key_password,
+        .trusted_password = tls->trusted_password,
+        .asks = tls->client_auth || tls->trusted != NULL,
+        .names = tls->allowed_names.of,
+        .names_count = tls->allowed_names.count,
+        .hosts = tls->allowed_hosts.of,
+        .hosts_count = tls->allowed_hosts.count,
+        .suites = m->config.cipher_suites.of,
+        .suites_count = m->config.cipher_suites.count,
+        .version_min = m->config.tls_version_min,
+        .version_max = m->config.tls_version_max,
+        .owner = m,
         .on_renewed = on_renewed,
     };
-    ret_config->asks = options_bool(options, flags->asks) || ret_config->trusted != NULL;
-    ret_config->suites = options_list(options, "cipher-suites", &ret_config->suites_count);
-    ret_config->hosts = options_list(options, flags->hosts, &ret_config->hosts_count);
-    ret_config->names = options_list(options, flags->names, &ret_config->names_count);
-    if (ret_config->certificate == NULL && options_bool(options, flags->automatic)) {
-        if (!make_own(s, flags, own))
+    if (tls->certificate == NULL && tls->automatic) {
+        if (!self_sign(m, flags, own))
             return false;
         ret_config->certificate = own->certificate;
         ret_config->key = own->key;
         ret_config->trusts_all = true;
     }
-    bool serves_tls = inspect_listeners(s, flags, ret_config->asks);
+    bool serves_tls = inspect_listeners(m, flags, ret_config->asks);
     if (!serves_tls)
-        warn_of_idle_flags(s, flags, ret_config);
+        warn_of_idle_flags(m, flags, tls);
     if (flags == &client_flags)
-        choose_user_names(s, ret_config, serves_tls);
-    return serve_setting(check(s, flags, ret_config, serves_tls) && check_protocol(s, ret_config));
+        choose_user_names(m, ret_config, serves_tls);
+    return check_setting(m,
+                         check(m, flags, ret_config, serves_tls) && check_protocol(m, ret_config));
 }
 
-/* Members come to each other, so each has to show who it is in both directions. */
-static bool open_members(struct server *s, const struct net_tls_config *accept)
+/* A member both accepts and dials peer connections, and presents a certificate in both roles. */
+static bool open_peers(struct local_member *m, const struct net_tls_config *accept)
 {
     struct net_tls_config connect = *accept;
-    const char *certificate = options_file(s->options, "peer-client-cert-file");
+    const char *certificate = m->config.dial_certificate;
     connect.accepts = false;
-    connect.on_renewed = NULL; /* of the same files the other one tells */
+    connect.on_renewed = NULL; /* the accepting side reports the same files */
     if (certificate != NULL) {
         connect.certificate = certificate;
-        connect.key = options_file(s->options, "peer-client-key-file");
+        connect.key = m->config.dial_key;
         connect.on_renewed = on_renewed;
     }
     if (connect.key == NULL)
-        return serve_setting(text_fail(&s->error, "--peer-client-key-file is missing"));
-    return net_tls_open(accept, &s->error, &s->members_tls.accept) == STATUS_OK &&
-           net_tls_open(&connect, &s->error, &s->connect_tls) == STATUS_OK;
+        return check_setting(m, text_fail(&m->error, "--peer-client-key-file is missing"));
+    return net_tls_open(accept, &m->error, &m->peer_tls.accept) == STATUS_OK &&
+           net_tls_open(&connect, &m->error, &m->dial_tls) == STATUS_OK;
 }
 
-bool serve_tls_open(struct server *s)
+bool tls_open(struct local_member *m)
 {
     struct net_tls_config clients;
-    struct net_tls_config members;
-    if (!read_flags(s, &client_flags, &s->clients_tls, &clients) ||
-        !read_flags(s, &peer_flags, &s->members_tls, &members))
+    struct net_tls_config peers;
+    if (!configure(m, &client_flags, &m->config.client_tls, &m->client_tls, &clients) ||
+        !configure(m, &peer_flags, &m->config.peer_tls, &m->peer_tls, &peers))
         return false;
     if (clients.certificate != NULL &&
-        net_tls_open(&clients, &s->error, &s->clients_tls.accept) != STATUS_OK)
+        net_tls_open(&clients, &m->error, &m->client_tls.accept) != STATUS_OK)
         return false;
-    if (members.certificate != NULL && !open_members(s, &members))
+    if (peers.certificate != NULL && !open_peers(m, &peers))
         return false;
-    real_world_set_tls(s->real, s->members_tls.accept, s->connect_tls);
-    uv_timer_init(&s->loop, &s->tls_timer);
-    uv_timer_start(&s->tls_timer, on_look, 0, LOOK_MS);
-    uv_unref((uv_handle_t *)&s->tls_timer);
+    real_world_set_tls(m->real, m->peer_tls.accept, m->dial_tls);
+
+    uv_timer_start(&m->tls_timer, on_check, 0, CHECK_MS);
+    uv_unref((uv_handle_t *)&m->tls_timer);
     return true;
 }

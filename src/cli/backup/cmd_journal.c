@@ -1,10 +1,5 @@
-/* synod journal: reads the log and the snapshots in a data directory, without a running member.
- *
- * Invariant: nothing is changed, created or locked. So it may also look at a running
- * member's directory; what is being written meanwhile then looks like a torn end. */
+/* synod journal: prints or verifies the log and the snapshots in a data directory. */
 #include "cli/backup/backup.h"
-#include "journal/files.h"
-#include "journal/format.h"
 
 static const struct option flags[] = {
     {"json", OPTION_BOOL, .group = "Flags", .help = "JSON: one value a line"},
@@ -29,58 +24,19 @@ static const struct options_spec spec = {
     .tables = {flags},
 };
 
-struct inspection {
-    const char *directory;
-    struct scan scan;
+struct output {
     bool dump;
     bool json;
-    bool failed;
-    char error[1024];
-    uint64_t segments;
-    uint64_t snapshots;
-    uint64_t snapshot_slot; /* of the newest one */
-    uint64_t floor;         /* the log was trimmed up to this slot */
 };
-
-static void complain(struct inspection *inspection, const char *path, const char *why)
-{
-    inspection->failed = true;
-    snprintf(inspection->error, sizeof inspection->error, "%.900s: %s", path, why);
-}
-
-/* Shows each file of directory/sub with this suffix, in order of their numbers, until something has
- * failed. `look` returns NULL, or what is wrong with it. */
-static void each_file(struct inspection *inspection, const char *sub, const char *suffix,
-                      const char *(*look)(struct inspection *, uint64_t number, struct bytes))
-{
-    char path[2 * PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", inspection->directory, sub);
-    struct dirent **entries = NULL;
-    int count = scandir(path, &entries, NULL, alphasort);
-    for (int i = 0; i < count; i++) {
-        uint64_t number;
-        struct bytes file;
-        if (!inspection->failed && name_number(entries[i]->d_name, suffix, &number)) {
-            snprintf(path, sizeof path, "%s/%s/%s", inspection->directory, sub, entries[i]->d_name);
-            const char *flaw =
-                file_map(path, &file) ? look(inspection, number, file) : strerror(errno);
-            if (flaw != NULL)
-                complain(inspection, path, flaw);
-            file_unmap(file);
-        }
-        free(entries[i]);
-    }
-    free(entries);
-}
 
 static void print_record(void *owner, const struct scan_record *record)
 {
-    const struct inspection *inspection = owner;
+    const struct output *output = owner;
     const struct record_header *header = &record->header;
-    if (!inspection->dump)
+    if (!output->dump)
         return;
     bool located = header->flags & RECORD_LOCATED;
-    if (!inspection->json) {
+    if (!output->json) {
         printf("%10" PRIu64 "  %6" PRIu64 ":%-9" PRIu64 " type %-3u era %-4" PRIu32
                " slot %-10" PRIu64 " %s head %zu entry %zu%s\n",
                header->lsn, record->segment, record->offset, header->type, header->era,
@@ -102,60 +58,15 @@ static void print_record(void *owner, const struct scan_record *record)
     json_end(&json);
 }
 
-/* The scan says by itself what is wrong. */
-static const char *inspect_segment(struct inspection *inspection, uint64_t number,
-                                   struct bytes file)
-{
-    struct segment_header header;
-    inspection->failed = scan_segment(&inspection->scan, number, file, &header) != STATUS_OK;
-    inspection->segments++;
-    return NULL;
-}
-
-static const char *inspect_snapshot(struct inspection *inspection, uint64_t slot,
-                                    struct bytes bytes)
-{
-    struct snapshot_check check = {0};
-    inspection->snapshots++;
-    inspection->snapshot_slot = slot;
-    if (bytes.size == 0)
-        return "empty";
-    for (size_t used = 1; used > 0;) {
-        struct bytes content;
-        enum status status = snapshot_check_take(&check, bytes, &used, &content);
-        if (status != STATUS_OK)
-            return status_text(status);
-        bytes = bytes_of(bytes.data + used, bytes.size - used);
-    }
-    if (check.expected != SNAPSHOT_PART_END)
-        return "ends too early";
-    return check.header.slot == slot ? NULL : "was renamed: its header disagrees";
-}
-
-static const char *inspect_floor(struct inspection *inspection, uint64_t slot, struct bytes file)
-{
-    (void)file;
-    inspection->floor = slot;
-    return NULL;
-}
-
-static void inspect_snapshots(struct inspection *inspection)
-{
-    each_file(inspection, "log", ".floor", inspect_floor);
-    each_file(inspection, "snap", ".snap", inspect_snapshot);
-    if (!inspection->failed && inspection->floor > inspection->snapshot_slot)
-        complain(inspection, inspection->directory,
-                 "the log was trimmed, and the snapshot of what went is gone");
-}
-
 static const char *end_text(const struct scan *scan)
 {
     return scan->ended && scan->end == SCAN_END_TORN ? "torn" : "clean";
 }
 
-static void print_verdict(const struct inspection *inspection, const struct scan *scan)
+static void print_verdict(const struct inspection *inspection, bool as_json)
 {
-    if (!inspection->json) {
+    const struct scan *scan = &inspection->scan;
+    if (!as_json) {
         if (!inspection->failed)
             print_safely(stdout,
                          "whole: %" PRIu64 " segments, %" PRIu64 " records in %" PRIu64
@@ -180,38 +91,26 @@ static void print_verdict(const struct inspection *inspection, const struct scan
     json_end(&json);
 }
 
-static enum exit_code inspect(struct inspection *inspection)
-{
-    struct text error = text_of(inspection->error, sizeof inspection->error);
-    struct scan *scan = &inspection->scan;
-    scan_init(scan, inspection, print_record, &error);
-    scan->any_identity = true;
-    each_file(inspection, "log", ".log", inspect_segment);
-    if (inspection->segments == 0 && !inspection->failed) {
-        print_safely(stderr, "synod journal: there is no log in %s\n", inspection->directory);
-        return EXIT_CODE_NOTHING;
-    }
-    if (!inspection->failed)
-        inspection->failed = scan_finish(scan) != STATUS_OK;
-    if (!inspection->failed && !inspection->dump)
-        inspect_snapshots(inspection);
-    if (!inspection->dump)
-        print_verdict(inspection, scan);
-    if (inspection->failed)
-        print_safely(stderr, "synod journal: %s\n", inspection->error);
-    return inspection->failed ? EXIT_CODE_FAILED : EXIT_CODE_OK;
-}
-
 static enum exit_code run_journal(struct options *options)
 {
-    struct inspection inspection = {
-        .directory = options->arguments[1],
-        .dump = strcmp(options->arguments[0], "dump") == 0,
-        .json = options_bool(options, "json"),
-    };
-    if (inspection.dump || strcmp(options->arguments[0], "verify") == 0)
-        return inspect(&inspection);
-    return usage_error(options, "\"%s\" is neither dump nor verify", options->arguments[0]);
+    const char *verb = options->arguments[0];
+    struct output output = {strcmp(verb, "dump") == 0, options_bool(options, "json")};
+    struct inspection inspection = {.directory = options->arguments[1],
+                                    .check_snapshots = !output.dump,
+                                    .owner = &output,
+                                    .on_record = print_record};
+    if (!output.dump && strcmp(verb, "verify") != 0)
+        return usage_error(options, "\"%s\" is neither dump nor verify", verb);
+    inspect_directory(&inspection);
+    if (inspection.segments == 0 && !inspection.failed) {
+        print_safely(stderr, "synod journal: there is no log in %s\n", inspection.directory);
+        return EXIT_CODE_NOTHING;
+    }
+    if (!output.dump)
+        print_verdict(&inspection, output.json);
+    if (inspection.failed)
+        print_safely(stderr, "synod journal: %s\n", inspection.error);
+    return inspection.failed ? EXIT_CODE_FAILED : EXIT_CODE_OK;
 }
 
 const struct subcommand cmd_journal = {&spec, .run = run_journal};

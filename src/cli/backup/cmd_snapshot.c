@@ -1,7 +1,6 @@
 /* synod snapshot: saves the whole database of one member to a file, looks at such a file, and makes
  * a member's directory of it. */
 #include "cli/backup/backup.h"
-#include "cli/serve/serve.h"
 #include "consensus/engine.h"
 
 static const struct option flags[] = {
@@ -206,7 +205,13 @@ static enum exit_code restore(const struct database *database, const struct opti
     snprintf(named, sizeof named, "%s.etcd", options_string(options, "name"));
     if (directory[0] == '\0')
         directory = named;
-    if (!bootstrap_identity(options, 1, &identity, &error))
+    struct member_bootstrap bootstrap = {.name = options_string(options, "name"),
+                                         .cluster = options_file(options, "initial-cluster"),
+                                         .token = options_string(options, "initial-cluster-token"),
+                                         .engine = options_string(options, "engine")};
+    bootstrap.peer_urls.of =
+        options_list(options, "initial-advertise-peer-urls", &bootstrap.peer_urls.count);
+    if (!bootstrap_identity(&bootstrap, &identity, &error))
         return usage_error(options, "%s", why);
     if (!restore_directory(database, &change, directory, &identity, &error, &restored)) {
         print_safely(stderr, "synod snapshot: %s\n", why);

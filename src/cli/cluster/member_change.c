@@ -2,7 +2,7 @@
  * that it leaves, which says what the cluster survives from now on. */
 #include "cli/cluster/cluster.h"
 
-#include "cli/serve/serve.h"
+#include "member/member.h"
 
 #include "synod.pb-c.h"
 

@@ -4,6 +4,7 @@
 #include "cli/import/decompress.h"
 #include "cli/import/image.h"
 #include "cli/import/import.h"
+#include "world/file_map.h"
 
 #include <dirent.h>
 #include <errno.h>

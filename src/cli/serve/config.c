@@ -210,7 +210,7 @@ static bool has_another_document(yaml_parser_t *parser)
     return found;
 }
 
-static bool read_file(struct server *s)
+static bool read_file(struct serve *s)
 {
     struct reading r = {.options = s->options, .ignored = &s->ignored, .error = &s->error};
     r.path = options_string(s->options, "config-file");
@@ -218,7 +218,7 @@ static bool read_file(struct server *s)
     if (r.path[0] == '\0')
         return true;
     FILE *file = fopen(r.path, "re");
-    if (!serve_resource(file != NULL))
+    if (!serve_resource(s, file != NULL))
         return text_fail(r.error, "cannot read --config-file %s: %s", r.path, strerror(errno));
     if (!yaml_parser_initialize(&parser))
         panic("out of memory");
@@ -240,7 +240,7 @@ static bool read_file(struct server *s)
     return good;
 }
 
-bool serve_config_read(struct server *s)
+bool serve_config_read(struct serve *s)
 {
     if (!read_file(s))
         return false;

@@ -3,7 +3,7 @@
  *
  * Invariant: it goes on with all records or not at all. Members that saw different parts of them
  * would make different clusters. */
-#include "cli/serve/peer_urls.h"
+#include "cli/serve/serve.h"
 
 #include <resolv.h>
 #include <strings.h>

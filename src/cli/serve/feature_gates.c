@@ -26,7 +26,7 @@ static bool gate_parse(const char *text, struct gate *ret_gate)
 }
 
 /* The last occurrence of a gate counts, and overrides etcd 3.5's flag. */
-static bool gate_is_on(const struct server *s, const char *name, const char *flag)
+static bool gate_is_on(const struct serve *s, const char *name, const char *flag)
 {
     bool on = options_bool(s->options, flag);
     size_t count;
@@ -39,12 +39,12 @@ static bool gate_is_on(const struct server *s, const char *name, const char *fla
     return on;
 }
 
-bool serve_lease_checkpoints(const struct server *s)
+bool serve_lease_checkpoints(const struct serve *s)
 {
     return gate_is_on(s, "LeaseCheckpoint", "experimental-enable-lease-checkpoint");
 }
 
-void serve_feature_gates_warn(const struct server *s)
+void serve_feature_gates_warn(struct serve *s)
 {
     size_t count;
     const char *const *gates = options_list(s->options, "feature-gates", &count);

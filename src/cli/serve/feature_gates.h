@@ -5,8 +5,8 @@
 #include "cli/serve/serve.h"
 
 /* Whether a gate or etcd 3.5's flag turns lease checkpoints on. */
-bool serve_lease_checkpoints(const struct server *s);
+bool serve_lease_checkpoints(const struct serve *s);
 /* Warns of every gate that is malformed or has no effect. */
-void serve_feature_gates_warn(const struct server *s);
+void serve_feature_gates_warn(struct serve *s);
 
 #endif

@@ -5,8 +5,6 @@
 #include "consensus/engine.h"
 #include "plan/plan.h"
 
-#include "front/zookeeper/front.h"
-
 #define TIMEOUT_NS_MIN (100 * MILLISECOND)
 #define TIMEOUT_NS_MAX (INT32_MAX * MILLISECOND)
 
@@ -361,12 +359,12 @@ const struct option serve_flags_unused[] = {
     {.name = NULL},
 };
 
-bool flag_is(const struct server *s, const char *flag, const char *value)
+bool flag_is(const struct serve *s, const char *flag, const char *value)
 {
     return strcmp(options_text(s->options, flag), value) == 0;
 }
 
-void serve_warn_unused(struct server *s)
+void serve_warn_unused(struct serve *s)
 {
     char name[256];
     serve_values_warn(s);

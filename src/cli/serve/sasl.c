@@ -12,7 +12,7 @@
 #define JAAS_PROPERTY "java.security.auth.login.config"
 #define VALUE_MAX 4096
 
-static const char *property_or(const struct server *s, const char *name, const char *otherwise)
+static const char *property_or(const struct serve *s, const char *name, const char *otherwise)
 {
     const char *value = serve_zoo_property(s, name);
     return value != NULL && *value != '\0' ? value : otherwise;
@@ -37,7 +37,7 @@ static bool has_mechanism(const struct zookeeper_sasl *sasl)
 
 /* --- The JAAS file --------------------------------------------------------------------------- */
 
-static const char *variable_of(const struct server *s, const char *name)
+static const char *variable_of(const struct serve *s, const char *name)
 {
     if (strcmp(name, "/") == 0 || strcmp(name, "file.separator") == 0)
         return "/";
@@ -45,7 +45,7 @@ static const char *variable_of(const struct server *s, const char *name)
 }
 
 /* Replaces each ${property}, as Java does. The error does not name it: it may be in a password. */
-static bool expand(struct server *s, struct jaas_option *option)
+static bool expand(struct serve *s, struct jaas_option *option)
 {
     char buffer[VALUE_MAX + 1];
     struct text value = text_of(buffer, sizeof buffer);
@@ -77,7 +77,7 @@ static const char *option_of(const struct jaas_module *module, const char *name)
     return NULL;
 }
 
-static bool open_kerberos(struct server *s, const struct jaas_module *module)
+static bool open_kerberos(struct serve *s, const struct jaas_module *module)
 {
     const char *principal = option_of(module, "principal");
     const char *keytab = option_of(module, "keyTab");
@@ -86,15 +86,15 @@ static bool open_kerberos(struct server *s, const struct jaas_module *module)
     if (principal == NULL || use_keytab == NULL || strcasecmp(use_keytab, "true") != 0)
         return text_fail(&s->error, "Krb5LoginModule needs useKeyTab=true, keyTab=\"FILE\" and "
                                     "principal=\"zookeeper/HOST@REALM\"");
-    if (configuration != NULL && (!serve_resource(access(configuration, R_OK) == 0) ||
+    if (configuration != NULL && (!serve_resource(s, access(configuration, R_OK) == 0) ||
                                   setenv("KRB5_CONFIG", configuration, 1) != 0))
         return text_fail(&s->error, "cannot read java.security.krb5.conf %s: %s", configuration,
                          strerror(errno));
     return serve_resource(
-        kerberos_open(s->sasl, principal, keytab != NULL ? path_of(keytab) : NULL, &s->error));
+        s, kerberos_open(s->sasl, principal, keytab != NULL ? path_of(keytab) : NULL, &s->error));
 }
 
-static void add_users(struct server *s, const struct jaas_module *module)
+static void add_users(struct serve *s, const struct jaas_module *module)
 {
     struct zookeeper_sasl *sasl = s->sasl;
     const char *super_password = property_or(s, "SASLAuthenticationProvider.superPassword", NULL);
@@ -110,7 +110,7 @@ static void add_users(struct server *s, const struct jaas_module *module)
 }
 
 /* As in ZooKeeper, a Kerberos module selects GSSAPI, and any other module DIGEST-MD5. */
-static bool open_mechanism(struct server *s, const struct jaas_section *section)
+static bool open_mechanism(struct serve *s, const struct jaas_section *section)
 {
     for (size_t i = 0; i < section->modules_count; i++) {
         struct jaas_module *module = &section->modules[i];
@@ -125,10 +125,10 @@ static bool open_mechanism(struct server *s, const struct jaas_section *section)
     return section->modules_count == 0 || digest_md5_open(s->sasl, &s->error);
 }
 
-static bool parse_file(struct server *s, const char *path, struct jaas_section *ret_section)
+static bool parse_file(struct serve *s, const char *path, struct jaas_section *ret_section)
 {
     FILE *file = fopen(path, "re");
-    if (!serve_resource(file != NULL))
+    if (!serve_resource(s, file != NULL))
         return text_fail(&s->error, "%s", strerror(errno));
     uint8_t *contents = mem_alloc(mem_system(), JAAS_FILE_MAX + 1);
     size_t size = fread(contents, 1, JAAS_FILE_MAX + 1, file);
@@ -141,7 +141,7 @@ static bool parse_file(struct server *s, const char *path, struct jaas_section *
     return parsed;
 }
 
-static bool read_jaas(struct server *s)
+static bool read_jaas(struct serve *s)
 {
     const char *location = property_or(s, JAAS_PROPERTY, NULL);
     struct jaas_section section = {0};
@@ -159,7 +159,7 @@ static bool read_jaas(struct server *s)
 /* --- Properties ------------------------------------------------------------------------------ */
 
 /* superUser[.SUFFIX] and authProvider.SUFFIX. Other providers are reported as unused. */
-static void read_families(struct server *s)
+static void read_families(struct serve *s)
 {
     struct zookeeper_sasl *sasl = s->sasl;
     const struct property *setting;
@@ -176,7 +176,7 @@ static void read_families(struct server *s)
     }
 }
 
-static bool read_required_schemes(struct server *s)
+static bool read_required_schemes(struct serve *s)
 {
     static const char *const names[] = {"sasl", "digest", "x509", "ip"}; /* enum sasl_scheme */
     if (serve_zoo_is_on(s, "sessionRequireClientSASLAuth")) {
@@ -204,7 +204,7 @@ static bool read_required_schemes(struct server *s)
            text_fail(&s->error, "enforce.auth.enabled needs enforce.auth.schemes, such as sasl");
 }
 
-static bool read_settings(struct server *s)
+static bool read_settings(struct serve *s)
 {
     struct zookeeper_sasl *sasl = s->sasl;
     sasl->allow_failed = serve_zoo_is_on(s, "allowSaslFailedClients");
@@ -225,7 +225,7 @@ static bool read_settings(struct server *s)
     return true;
 }
 
-bool serve_sasl_read(struct server *s)
+bool serve_sasl_read(struct serve *s)
 {
     s->sasl = zookeeper_sasl_new(mem_system());
     if (read_settings(s))
@@ -235,7 +235,7 @@ bool serve_sasl_read(struct server *s)
     return false;
 }
 
-void serve_sasl_report(const struct server *s)
+void serve_sasl_report(struct serve *s)
 {
     if (s->sasl == NULL)
         return;

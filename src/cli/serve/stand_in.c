@@ -3,13 +3,9 @@
 
 #include "cli/cli.h"
 #include "cli/serve/serve.h"
-#include "front/etcd/etcd.h"
 #include "world/log_outputs.h"
 
 #include <sys/utsname.h>
-
-static bool setting_is_malformed;
-static bool resource_is_missing;
 
 bool serve_runs_as_etcd(void)
 {
@@ -21,7 +17,7 @@ bool serve_runs_as_etcd(void)
 
 void serve_print_version(void)
 {
-    printf("etcd Version: %s\n", ETCD_API_VERSION);
+    printf("etcd Version: %s\n", member_etcd_version);
     if (!serve_runs_as_etcd()) {
         printf("synod %s\n", SYNOD_VERSION);
         return;
@@ -35,9 +31,9 @@ void serve_print_version(void)
            architecture);
 }
 
-void serve_open_log_outputs(const struct server *s, bool json)
+void serve_open_log_outputs(const struct serve *s)
 {
-    struct log log = {.fd = STDERR_FILENO, .format = json ? LOG_JSON : LOG_CONSOLE};
+    struct log log = {.fd = STDERR_FILENO, .format = s->log.format};
     size_t count;
     const char *const *names = options_list(s->options, "log-outputs", &count);
     for (size_t i = 0; i < count; i++) {
@@ -54,22 +50,9 @@ void serve_open_log_outputs(const struct server *s, bool json)
     }
 }
 
-bool serve_setting(bool valid)
+enum exit_code serve_start_failed(const struct serve *s)
 {
-    setting_is_malformed |= !valid;
-    return valid;
-}
-
-bool serve_resource(bool available)
-{
-    resource_is_missing |= !available;
-    return available;
-}
-
-enum exit_code serve_start_failed(const struct server *s)
-{
-    bool logged =
-        s->real != NULL || serve_runs_as_etcd() || options_given(s->options, "log-outputs");
+    bool logged = s->logging || serve_runs_as_etcd() || options_given(s->options, "log-outputs");
     if (logged) {
         char line[2 * LOG_LINE_MAX];
         struct text fields = text_of(line, sizeof line);
@@ -79,8 +62,7 @@ enum exit_code serve_start_failed(const struct server *s)
     if (!logged || !log_reaches_stderr())
         print_safely(stderr, "synod serve: %s\n", s->error.data);
     const char *strict = getenv("SYNOD_STRICT_EXIT_CODE");
-    return setting_is_malformed && !resource_is_missing && strict != NULL &&
-                   strcmp(strict, "1") == 0
+    return s->outcome == MEMBER_BAD_SETTING && strict != NULL && strcmp(strict, "1") == 0
                ? EXIT_CODE_USAGE
                : EXIT_CODE_FAILED;
 }

@@ -161,7 +161,7 @@ void serve_values_normalize(struct options *options)
     }
 }
 
-static void warn_if_adjusted(const struct server *s, const struct option *flag)
+static void warn_if_adjusted(struct serve *s, const struct option *flag)
 {
     char room[256];
     struct text message = text_of(room, sizeof room);
@@ -176,7 +176,7 @@ static void warn_if_adjusted(const struct server *s, const struct option *flag)
     serve_warn(s, "flag", flag->name, room);
 }
 
-void serve_values_warn(const struct server *s)
+void serve_values_warn(struct serve *s)
 {
     for (const struct option *flag = serve_flags; flag->name != NULL; flag++)
         warn_if_adjusted(s, flag);

@@ -7,6 +7,6 @@
 
 void serve_values_normalize(struct options *options);
 /* Logs each value that does not have the effect that it suggests. */
-void serve_values_warn(const struct server *s);
+void serve_values_warn(struct serve *s);
 
 #endif

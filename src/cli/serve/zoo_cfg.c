@@ -9,13 +9,14 @@
 
 #include <errno.h>
 
+#define PEER_URL_FILE "peer-url"
 #define TICK_MS "3000" /* ZooKeeper's default */
 #define RESOLVE_TRIES                                                                              \
     30 /* a second apart: a pod's name appears in DNS after the pod has started                    \
         */
 
 struct zoo_cfg {
-    struct server *server;
+    struct serve *serve;
     struct options *options;
     struct text *error; /* the first; nothing is set after it */
     struct properties settings;
@@ -79,7 +80,7 @@ static bool read_file(struct zoo_cfg *z, const char *path, struct bytes *ret_con
 static void read_settings(struct zoo_cfg *z, const char *path)
 {
     struct bytes file = BYTES_EMPTY;
-    const char *problem = serve_resource(read_file(z, path, &file))
+    const char *problem = serve_resource(z->serve, read_file(z, path, &file))
                               ? properties_parse(&z->settings, file)
                               : strerror(errno);
     if (problem != NULL)
@@ -137,14 +138,14 @@ static const char *get(struct zoo_cfg *z, const char *key, const char *otherwise
     return found != NULL ? found->value : otherwise;
 }
 
-const char *serve_zoo_property(const struct server *s, const char *name)
+const char *serve_zoo_property(const struct serve *s, const char *name)
 {
     if (strncmp(name, "zookeeper.", 10) == 0)
         name += 10;
     return s->zoo_cfg != NULL ? get(s->zoo_cfg, name, NULL) : NULL;
 }
 
-const struct property *serve_zoo_setting(const struct server *s, size_t index)
+const struct property *serve_zoo_setting(const struct serve *s, size_t index)
 {
     const struct zoo_cfg *z = s->zoo_cfg;
     return z != NULL && index < z->settings.count ? &z->settings.of[index] : NULL;
@@ -162,13 +163,13 @@ static bool is_on(struct zoo_cfg *z, const char *key)
     return on;
 }
 
-bool serve_zoo_is_on(const struct server *s, const char *name)
+bool serve_zoo_is_on(const struct serve *s, const char *name)
 {
     return s->zoo_cfg != NULL && is_on(s->zoo_cfg, name);
 }
 
 /* 0.2 ignored it as a JVM option, and an upgrade must not turn ACLs off. */
-bool serve_zoo_skips_acls(const struct server *s)
+bool serve_zoo_skips_acls(const struct serve *s)
 {
     const struct property *at;
     for (size_t i = 0; (at = serve_zoo_setting(s, i)) != NULL; i++) {
@@ -231,7 +232,8 @@ static bool resolve(struct zoo_cfg *z, const struct net_address *address,
             print_safely(stderr, "synod serve: waiting for %s to resolve\n", address->host);
         uv_sleep(1000);
     }
-    (void)serve_resource(z->error->size > 0); /* unless an earlier error is the one reported */
+    (void)serve_resource(z->serve,
+                         z->error->size > 0); /* unless an earlier error is the one reported */
     return false;
 }
 
@@ -363,15 +365,16 @@ static const char *read_myid(struct zoo_cfg *z, const char *path)
     return NULL;
 }
 
-/* The host name that the other members know this one by, once zoo_host.c has stored it. */
+/* The host name that the other members know this one by, once the member has stored it. */
 static const char *stored_host(struct zoo_cfg *z, const char *otherwise)
 {
-    const char *path = made(z, "%s/" ZOO_HOST_FILE, options_string(z->options, "data-dir"));
+    const char *path = made(z, "%s/" PEER_URL_FILE, options_string(z->options, "data-dir"));
     struct net_address address;
     struct bytes file;
     if (!read_file(z, path, &file)) {
-        z->server->zoo_host_unknown = errno == ENOENT;
-        if (errno != ENOENT)
+        if (errno == ENOENT)
+            z->serve->config.peer_url_file = PEER_URL_FILE;
+        else
             fail(z, path, strerror(errno));
         return otherwise;
     }
@@ -409,7 +412,7 @@ static void take_members(struct zoo_cfg *z)
     /* With one line, ZooKeeper runs standalone and needs no myid. */
     if (!found && count == 1 && strcasecmp(get(z, "standaloneEnabled", ""), "false") != 0)
         return;
-    if (!serve_resource(problem == NULL)) /* it may still be provisioned */
+    if (!serve_resource(z->serve, problem == NULL)) /* it may still be provisioned */
         fail(z, myid, problem);
     if (!found)
         fail(z, made(z, "server.%" PRId64, own), "myid names this line, and it is missing");
@@ -487,7 +490,7 @@ static void take_store(struct zoo_cfg *z, const char *store, const char *flag)
 
 static void take_tls(struct zoo_cfg *z, bool quorum)
 {
-    struct tls_side *side = quorum ? &z->server->members_tls : &z->server->clients_tls;
+    struct member_tls *side = quorum ? &z->serve->config.peer_tls : &z->serve->config.client_tls;
     const char *keys = quorum ? "ssl.quorum.keyStore" : "ssl.keyStore";
     const char *trusted = quorum ? "ssl.quorum.trustStore" : "ssl.trustStore";
     const char *mode = get(z, quorum ? "ssl.quorum.clientAuth" : "ssl.clientAuth", "");
@@ -583,12 +586,12 @@ static void take_directory(struct zoo_cfg *z)
              "without");
 }
 
-bool serve_zoo_cfg_read(struct server *s)
+bool serve_zoo_cfg_read(struct serve *s)
 {
     if (!options_given(s->options, "zoo-cfg"))
         return true;
     struct zoo_cfg *z = s->zoo_cfg = mem_zero(mem_system(), sizeof *z);
-    z->server = s;
+    z->serve = s;
     z->options = s->options;
     z->error = &s->error;
     z->adjusted = "";
@@ -607,7 +610,7 @@ bool serve_zoo_cfg_read(struct server *s)
     return s->error.size == 0;
 }
 
-void serve_zoo_cfg_report(struct server *s)
+void serve_zoo_cfg_report(struct serve *s)
 {
     const struct zoo_cfg *z = s->zoo_cfg;
     if (z == NULL)

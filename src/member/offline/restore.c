@@ -1,44 +1,14 @@
-/* The state of a backup as a member's directory: an identity, an empty log, and a snapshot of the
- * slot behind which the first era begins. So a member that is started on it is new, and has its
- * state all the same; founding the cluster goes as always.
+/* Writes a backup as a member's directory: an identity, an empty log, and a snapshot of the slot
+ * after which the first configuration begins. The member is new although it has state, and
+ * bootstraps its cluster as usual.
  *
  * Invariant: the identity is written last, and no member starts without it (target.h). */
-#include "cli/backup/backup.h"
+#include "member/internal.h"
 
-#include "member/offline/target.h"
-#include "cli/serve/serve.h"
 #include "journal/journal.h"
+#include "member/offline/target.h"
 
 #define FIRST_SLOT 1u
-
-bool offline_open(struct offline *offline, const char *directory, struct text *error)
-{
-    struct real_world_config config = {.loop = &offline->loop,
-                                       .mem = mem_system(),
-                                       .root = directory,
-                                       .events = &offline->events,
-                                       .log_level = LOG_ERROR,
-                                       .log_format = LOG_CONSOLE};
-    (void)raise_descriptor_limit(); /* each segment of the log is held open */
-    uv_loop_init(&offline->loop);
-    return real_world_open(&config, error, &offline->real) == STATUS_OK;
-}
-
-static void on_drained(void *replica)
-{
-    replica_close(replica);
-}
-
-void offline_close(struct offline *offline)
-{
-    if (offline->replica != NULL)
-        replica_halt(offline->replica);
-    if (offline->real != NULL)
-        real_world_close(offline->real, on_drained, NULL, offline->replica);
-    while (uv_run(&offline->loop, UV_RUN_DEFAULT) != 0)
-        continue;
-    uv_loop_close(&offline->loop);
-}
 
 struct writing {
     struct offline offline;
@@ -51,7 +21,7 @@ static bool fail(struct text *error, const char *what, const char *why)
     return text_fail(error, "%s: %s", what, why);
 }
 
-/* Of the slot behind which the era begins. */
+/* The state machine at FIRST_SLOT; NULL on failure. */
 static struct machine *machine_of(const struct database *database,
                                   const struct database_change *change, const struct era *era,
                                   struct text *error, struct restored *ret_found)

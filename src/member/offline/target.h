@@ -4,8 +4,8 @@
  * Invariant: the file "restoring" is durable before any data is written, and the file "identity" is
  * written last. The first without the second means an interrupted restore: no member starts there,
  * and the next restore discards what it finds. */
-#ifndef SYNOD_CLI_BACKUP_TARGET_H
-#define SYNOD_CLI_BACKUP_TARGET_H
+#ifndef SYNOD_MEMBER_OFFLINE_TARGET_H
+#define SYNOD_MEMBER_OFFLINE_TARGET_H
 
 #include "base/base.h"
 

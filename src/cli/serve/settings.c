@@ -1,0 +1,342 @@
+/* Turns the options into a member_config. By now they include --config-file and --zoo-cfg. Checks
+ * the syntax of values and how they combine; the member checks addresses and files. */
+#include "cli/serve/feature_gates.h"
+#include "cli/serve/serve.h"
+#include "cli/serve/stand_in.h"
+
+#include <strings.h>
+
+#define STALENESS_NS_MIN 10000000 /* below, a member would do little but poll the leader */
+#define DIGEST_HASH_SIZE 28u
+#define TOKEN_TTL_S 300
+#define HOURS_MAX 1000000
+
+static struct string_list list_of(const struct options *o, const char *flag)
+{
+    struct string_list list;
+    list.of = options_list(o, flag, &list.count);
+    return list;
+}
+
+bool serve_log_settings_read(struct serve *s)
+{
+    struct member_config *config = &s->config;
+    static const char *const levels[] = {"debug",  "info",  "warn", "error",
+                                         "dpanic", "panic", "fatal"};
+    size_t level = 0;
+    while (level < COUNT_OF(levels) && !flag_is(s, "log-level", levels[level]))
+        level++;
+    config->log_level = level < LOG_ERROR ? (enum log_level)level : LOG_ERROR;
+    if (level == COUNT_OF(levels))
+        return text_fail(&s->error, "--log-level must be debug, info, warn or error");
+    if (config->log_level > LOG_INFO && !flag_is(s, "audit-log", "none"))
+        return text_fail(&s->error,
+                         "--audit-log needs --log-level info or debug, or its lines are left out");
+    if (!flag_is(s, "log-format", "json") && !flag_is(s, "log-format", "console"))
+        return text_fail(&s->error, "--log-format must be json or console");
+    config->log_format = flag_is(s, "log-format", "json") ? LOG_JSON : LOG_CONSOLE;
+    return true;
+}
+
+static bool check_timing(struct serve *s)
+{
+    int64_t heartbeat = options_number(s->options, "heartbeat-interval");
+    int64_t election = options_number(s->options, "election-timeout");
+    int64_t staleness = options_duration_ns(s->options, "max-staleness");
+    if (election > 50000)
+        return text_fail(&s->error, "--election-timeout must be at most 50000 ms");
+    if (election < 5 * heartbeat)
+        return text_fail(&s->error,
+                         "--election-timeout must be at least 5 times --heartbeat-interval");
+    if (options_given(s->options, "read-lease") &&
+        options_duration_ns(s->options, "read-lease") > election * 1000000)
+        return text_fail(&s->error, "--read-lease must be at most --election-timeout");
+    if (staleness > 0 && staleness < STALENESS_NS_MIN)
+        return text_fail(&s->error, "--max-staleness must be at least 10ms, or 0 for any age");
+    return true;
+}
+
+struct member_bootstrap serve_bootstrap_settings(const struct options *options)
+{
+    const char *name = options_string(options, "name");
+    return (struct member_bootstrap){
+        .name = name,
+        .rename = options_given(options, "name") && name[0] != '\0',
+        .cluster = options_file(options, "initial-cluster"),
+        .token = options_string(options, "initial-cluster-token"),
+        .engine = options_given(options, "engine") ? options_string(options, "engine") : NULL,
+        .peer_urls = list_of(options, "initial-advertise-peer-urls"),
+        .absent = list_of(options, "initial-cluster-without"),
+        .join = strcmp(options_text(options, "initial-cluster-state"), "existing") == 0,
+        .ranked = options_number(options, "initial-rank") != RANK_USUAL,
+        .rank = (uint8_t)options_number(options, "initial-rank"),
+    };
+}
+
+static void read_replica(struct serve *s)
+{
+    const struct options *o = s->options;
+    struct member_config *c = &s->config;
+    snprintf(s->default_directory, sizeof s->default_directory, "%s.etcd",
+             options_string(o, "name"));
+    c->directory =
+        flag_is(s, "data-dir", "") ? s->default_directory : options_string(o, "data-dir");
+    c->etcd_wal_directory = options_file(o, "wal-dir");
+    c->directory_moved = options_bool(o, "data-dir-moved");
+    c->force_new_cluster = options_bool(o, "force-new-cluster");
+    c->bootstrap = serve_bootstrap_settings(o);
+    c->heartbeat_ns = (uint64_t)options_number(o, "heartbeat-interval") * MILLISECOND;
+    c->election_ns = (uint64_t)options_number(o, "election-timeout") * MILLISECOND;
+    c->lease_ns = (uint64_t)options_duration_ns(o, "read-lease");
+    c->lease_reads = !flag_is(s, "read-mode", "quorum");
+    c->local_reads = flag_is(s, "read-mode", "local");
+    if (serve_lease_checkpoints(s))
+        c->checkpoint_ns = (uint64_t)options_duration_ns(o, "lease-checkpoint-interval");
+    c->checkpoint_consent = options_given(o, "lease-checkpoint-interval");
+    c->staleness_ns = (uint64_t)options_duration_ns(o, "max-staleness");
+    c->uncertainty_ms =
+        (uint16_t)((options_duration_ns(o, "clock-uncertainty") + 999999) / 1000000);
+    c->learners_max = (uint32_t)options_number(o, "max-learners");
+    c->snapshot_slots = (uint64_t)options_number(o, "snapshot-count");
+    c->quota_bytes = options_number(o, "quota-backend-bytes");
+}
+
+static bool read_fronts(struct serve *s)
+{
+    const struct options *o = s->options;
+    struct member_config *c = &s->config;
+    c->listen[LISTEN_CLIENT] = list_of(o, "listen-client-urls");
+    c->listen[LISTEN_REDIS] = list_of(o, "listen-redis-urls");
+    c->listen[LISTEN_ZOOKEEPER] = list_of(o, "listen-zookeeper-urls");
+    c->listen[LISTEN_ZOOKEEPER_ADMIN] = list_of(o, "listen-zookeeper-admin-urls");
+    c->listen[LISTEN_CLIENT_HTTP] = list_of(o, "listen-client-http-urls");
+    c->listen[LISTEN_METRICS] = list_of(o, "listen-metrics-urls");
+    c->listen[LISTEN_PEER] = list_of(o, "listen-peer-urls");
+    c->client_urls = list_of(o, "advertise-client-urls");
+    c->dashboard_hosts = list_of(o, "host-whitelist");
+    c->request_bytes_max = (uint64_t)options_number(o, "max-request-bytes");
+    c->txn_ops_max = (uint32_t)options_number(o, "max-txn-ops");
+    c->streams_max = (uint32_t)options_number(o, "max-concurrent-streams");
+    c->progress_interval_ns = (uint64_t)options_duration_ns(o, "watch-progress-notify-interval");
+    c->front_threads = (uint32_t)options_number(o, "front-threads");
+    c->no_gateway = !options_bool(o, "enable-grpc-gateway");
+    c->audit = flag_is(s, "audit-log", "none")  ? MEMBER_AUDIT_NONE
+               : flag_is(s, "audit-log", "all") ? MEMBER_AUDIT_ALL
+                                                : MEMBER_AUDIT_ADMIN;
+    c->bcrypt_cost = (uint32_t)options_number(o, "bcrypt-cost");
+    c->token_ttl_s = (uint64_t)options_number(o, "auth-token-ttl");
+    if (options_given(o, "listen-client-urls") &&
+        options_source(o, "listen-client-urls") != OPTION_FROM_CALLER &&
+        !options_given(o, "advertise-client-urls"))
+        return text_fail(&s->error,
+                         "--advertise-client-urls is required when --listen-client-urls is set "
+                         "explicitly");
+    return true;
+}
+
+/* The passwords have come from zoo.cfg. */
+static void read_tls(struct serve *s)
+{
+    const struct options *o = s->options;
+    struct member_config *c = &s->config;
+    c->client_tls.certificate = options_file(o, "cert-file");
+    c->client_tls.key = options_file(o, "key-file");
+    c->client_tls.trusted = options_file(o, "trusted-ca-file");
+    c->client_tls.revoked = options_file(o, "client-crl-file");
+    c->client_tls.allowed_names = list_of(o, "client-cert-allowed-cn");
+    c->client_tls.allowed_hosts = list_of(o, "client-cert-allowed-hostname");
+    c->client_tls.client_auth = options_bool(o, "client-cert-auth");
+    c->client_tls.ignores_name = options_given(o, "client-cert-auth") || serve_runs_as_etcd();
+    c->client_tls.automatic = options_bool(o, "auto-tls");
+    c->peer_tls.certificate = options_file(o, "peer-cert-file");
+    c->peer_tls.key = options_file(o, "peer-key-file");
+    c->peer_tls.trusted = options_file(o, "peer-trusted-ca-file");
+    c->peer_tls.revoked = options_file(o, "peer-crl-file");
+    c->peer_tls.allowed_names = list_of(o, "peer-cert-allowed-cn");
+    c->peer_tls.allowed_hosts = list_of(o, "peer-cert-allowed-hostname");
+    c->peer_tls.client_auth = options_bool(o, "peer-client-cert-auth");
+    c->peer_tls.automatic = options_bool(o, "peer-auto-tls");
+    c->dial_certificate = options_file(o, "peer-client-cert-file");
+    c->dial_key = options_file(o, "peer-client-key-file");
+    c->tls_version_min = options_string(o, "tls-min-version");
+    c->tls_version_max = options_string(o, "tls-max-version");
+    c->cipher_suites = list_of(o, "cipher-suites");
+    c->self_signed_years = (unsigned)options_number(o, "self-signed-cert-validity");
+}
+
+/* --- ZooKeeper -------------------------------------------------------------------------------- */
+
+static const char *problem_of(const struct options *o, const struct zookeeper_config *config)
+{
+    const char *hash = strchr(options_string(o, "zookeeper-super-digest"), ':');
+    struct net_address address;
+    char url[2 * NET_HOST_MAX];
+    snprintf(url, sizeof url, "http://%s", options_string(o, "advertise-zookeeper-address"));
+    if (config->advertised.size > 0 && net_address_parse(url, &address) != NULL)
+        return "--advertise-zookeeper-address takes HOST:PORT, as 10.0.0.1:2181";
+    if (config->timeout_ms_min > config->timeout_ms_max)
+        return "--zookeeper-min-session-timeout must be at most --zookeeper-max-session-timeout";
+    if (config->super_digest.size > 0 && (hash == NULL || strlen(hash + 1) != DIGEST_HASH_SIZE))
+        return "--zookeeper-super-digest takes USER:HASH; this prints the hash: printf "
+               "USER:PASSWORD | openssl sha1 -binary | base64";
+    return NULL;
+}
+
+static uint32_t milliseconds(const struct options *o, const char *flag)
+{
+    return (uint32_t)((uint64_t)options_duration_ns(o, flag) / MILLISECOND);
+}
+
+static bool read_zookeeper(struct serve *s)
+{
+    const struct options *o = s->options;
+    const char *standalone = serve_zoo_property(s, "standaloneEnabled");
+    struct zookeeper_config config = {
+        .directory = options_string(o, "data-dir"),
+        .id = (uint64_t)options_number(o, "zookeeper-id"),
+        .advertised = bytes_text(options_string(o, "advertise-zookeeper-address")),
+        .timeout_ms_min = milliseconds(o, "zookeeper-min-session-timeout"),
+        .timeout_ms_max = milliseconds(o, "zookeeper-max-session-timeout"),
+        .packet_bytes_max = (uint32_t)options_number(o, "zookeeper-max-packet-bytes"),
+        .host_connections_max = (uint32_t)options_number(o, "zookeeper-max-client-connections"),
+        .super_digest = bytes_text(options_string(o, "zookeeper-super-digest")),
+        .super_x509 = bytes_text(options_string(o, "zookeeper-super-x509")),
+        .linearizable = strcmp(options_string(o, "zookeeper-reads"), "linearizable") == 0,
+        .read_only = options_bool(o, "zookeeper-read-only"),
+        .reconfig = options_bool(o, "zookeeper-reconfig"),
+        .hard_quotas = options_bool(o, "zookeeper-enforce-quota"),
+        .skip_acls = serve_zoo_skips_acls(s),
+        .never_standalone = standalone != NULL && strcasecmp(standalone, "false") == 0,
+        .command_path = serve_zoo_property(s, "admin.commandURL"),
+    };
+    const char *problem = problem_of(o, &config);
+    size_t listeners = s->config.listen[LISTEN_ZOOKEEPER].count;
+    config.words = options_list(o, "zookeeper-words", &config.words_count);
+    if (listeners == 0 && options_given(o, "listen-zookeeper-admin-urls"))
+        problem = "--listen-zookeeper-admin-urls needs --listen-zookeeper-urls";
+    if (problem == NULL && listeners > 0) {
+        if (!serve_sasl_read(s))
+            return false;
+        config.sasl = s->sasl;
+        s->config.zookeeper = config;
+    }
+    return problem == NULL || text_fail(&s->error, "%s", problem);
+}
+
+/* --- Compaction ------------------------------------------------------------------------------- */
+
+/* Hours as a plain number, or a duration; milliseconds. */
+static int64_t retention_ms(const char *text)
+{
+    int64_t hours;
+    int64_t ns;
+    if (number_parse(text, &hours))
+        return hours < 0 ? -1 : (int64_t)min_u64((uint64_t)hours, HOURS_MAX) * 3600 * 1000;
+    if (!duration_parse(text, &ns))
+        return -1;
+    return ns > 0 ? (ns - 1) / 1000000 + 1 : 0;
+}
+
+/* etcd reads a duration as a number of revisions: one for each nanosecond. */
+static bool read_revisions(struct serve *s, const char *text, int64_t *ret_keep)
+{
+    if (number_parse(text, ret_keep))
+        return *ret_keep >= 0;
+    if (!duration_parse(text, ret_keep))
+        return false;
+    if (*ret_keep > 0)
+        serve_warn(s, "auto-compaction-retention", text,
+                   "in revision mode, each nanosecond of this duration counts as a revision, so "
+                   "history may never be compacted; give a number of revisions, or use "
+                   "--auto-compaction-mode periodic");
+    else
+        *ret_keep = 0;
+    return true;
+}
+
+static bool read_compaction(struct serve *s)
+{
+
+    const char *retention = options_string(s->options, "auto-compaction-retention");
+    bool by_revision = flag_is(s, "auto-compaction-mode", "revision");
+    int64_t ms = retention_ms(retention);
+    if (!by_revision && !flag_is(s, "auto-compaction-mode", "periodic"))
+        return text_fail(&s->error, "--auto-compaction-mode must be periodic or revision");
+    if (by_revision && !read_revisions(s, retention, &s->config.history_revisions))
+        return text_fail(&s->error,
+                         "--auto-compaction-retention must be a number of revisions in this mode");
+    if (!by_revision && ms < 0)
+        return text_fail(&s->error,
+                         "--auto-compaction-retention must be hours or a duration, as in 8 or 30m");
+    if (!by_revision)
+        s->config.history_ms = (uint64_t)ms;
+    return true;
+}
+
+/* --- Tokens ----------------------------------------------------------------------------------- */
+
+/* One NAME=VALUE of --auth-token jwt. As in etcd, an empty value is the default, and an unknown
+ * name is only reported. */
+static bool read_jwt_option(struct serve *s, char *option, struct member_jwt *config)
+{
+    static const char *const names[] = {"sign-method", "priv-key", "pub-key"};
+    const char **texts[] = {&config->method, &config->private_file, &config->public_file};
+    char *value = option + strspn(option, " ");
+    const char *name = strsep(&value, "=");
+    int64_t ttl_ns;
+    size_t i = 0;
+    while (i < COUNT_OF(names) && strcmp(name, names[i]) != 0)
+        i++;
+    if (value == NULL || (i < COUNT_OF(names) && *texts[i] != NULL))
+        return false;
+    if (value[0] == '\0')
+        return true;
+    if (i < COUNT_OF(names))
+        *texts[i] = value;
+    else if (strcmp(name, "ttl") != 0)
+        serve_warn(s, "option", name, "ignoring an unknown option of --auth-token");
+    else if (!duration_parse(value, &ttl_ns))
+        return false;
+    else if (ttl_ns > 0)
+        config->ttl_s = max_u64((uint64_t)ttl_ns / SECOND, 1);
+    return true;
+}
+
+/* --auth-token, as in etcd: a type, then comma-separated options. Simple tokens have none. */
+static bool read_tokens(struct serve *s)
+{
+    struct member_jwt config = {.ttl_s = TOKEN_TTL_S};
+    char *rest = s->auth_token;
+    bool fits = bytes_to_string(bytes_text(options_string(s->options, "auth-token")), rest,
+                                sizeof s->auth_token);
+    const char *type = strsep(&rest, ",");
+    if (fits && (type[0] == '\0' || strcmp(type, "simple") == 0)) {
+        if (!flag_is(s, "auth-token", "simple"))
+            serve_warn(s, "flag", "auth-token", "using simple tokens, which have no options");
+        return true;
+    }
+    if (!fits || strcmp(type, "jwt") != 0 || rest == NULL)
+        return text_fail(
+            &s->error,
+            "--auth-token must be simple, or jwt,sign-method=RS256,priv-key=FILE and so on");
+    while (rest != NULL) {
+        char *option = strsep(&rest, ",");
+        if (!read_jwt_option(s, option, &config))
+            return text_fail(&s->error,
+                             "--auth-token: \"%s\" has no valid value, or comes twice; the options "
+                             "are sign-method=RS256, priv-key=FILE, pub-key=FILE and ttl=5m",
+                             option);
+    }
+    if (config.method == NULL)
+        return text_fail(&s->error, "--auth-token jwt needs sign-method=RS256, or another");
+    s->config.jwt = config;
+    return true;
+}
+
+bool serve_settings_read(struct serve *s)
+{
+    read_replica(s);
+    read_tls(s);
+    return read_fronts(s) && read_zookeeper(s) && check_timing(s) && read_compaction(s) &&
+           read_tokens(s);
+}

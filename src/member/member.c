@@ -1,0 +1,285 @@
+/* Opens the parts of a member in order, and closes them in the opposite order.
+ *
+ * Invariants: nothing listens for clients before recovery has succeeded, and nothing is freed while
+ * a part that is still open could call it. */
+#include "member/internal.h"
+
+#include "monitor/monitor.h"
+
+/* With few descriptors, unauthenticated connections to the peer port must leave enough for the
+ * journal. */
+#define DESCRIPTORS_PER_UNKNOWN_PEER 16
+
+void member_log(const struct local_member *m, enum log_level level, const char *message,
+                const char *fields)
+{
+    real_world_log(m->real, level, "member", message, fields);
+}
+
+void member_warn(const struct local_member *m, const char *key, const char *value,
+                 const char *message)
+{
+    char line[2 * LOG_LINE_MAX]; /* the log omits a field that is too long */
+    struct text fields = text_of(line, sizeof line);
+    log_field_text(&fields, key, value);
+    member_log(m, LOG_WARN, message, line);
+}
+
+/* --- Stopping --------------------------------------------------------------------------------- */
+
+static void release(void *owner)
+{
+    struct local_member *m = owner;
+    ensure(m->references > 0);
+    if (--m->references > 0)
+        return;
+    enum member_outcome outcome = m->next_identity == NULL ? MEMBER_OK
+                                  : m->error.size == 0     ? MEMBER_RESTART
+                                                           : MEMBER_FAILED;
+    if (m->config.on_stopped != NULL)
+        m->config.on_stopped(m->config.owner, outcome, m->error.data);
+    if (m->next_identity != NULL)
+        mem_free(mem_system(), m->next_identity, sizeof *m->next_identity);
+    arena_release(&m->arena);
+    mem_free(mem_system(), m, sizeof *m);
+}
+
+static void on_handle_closed(uv_handle_t *handle)
+{
+    release(handle->data);
+}
+
+static void on_world_drained(void *owner)
+{
+    struct local_member *m = owner;
+    replica_close(m->replica);
+    if (m->next_identity != NULL && identity_write(real_world_world(m->real), mem_system(),
+                                                   m->next_identity, &m->error) != STATUS_OK)
+        member_warn(m, "error", m->error.data, "cannot store the new identity");
+    net_tls_close(m->client_tls.accept);
+    net_tls_close(m->peer_tls.accept);
+    net_tls_close(m->dial_tls);
+}
+
+/* After a failed start, any of the parts may be missing. */
+static void on_fronts_closed(void *owner)
+{
+    struct local_member *m = owner;
+    if (m->monitor != NULL)
+        monitor_close(m->monitor);
+    if (m->compactor.busy)
+        replica_cancel(&m->compactor.request);
+    uv_close((uv_handle_t *)&m->compactor.timer, on_handle_closed);
+    uv_close((uv_handle_t *)&m->tls_timer, on_handle_closed);
+    uv_close((uv_handle_t *)&m->stop_request, on_handle_closed);
+    fronts_free(m);
+    if (m->replica != NULL)
+        replica_halt(m->replica);
+    if (m->real != NULL) {
+        m->references++;
+        real_world_close(m->real, on_world_drained, release, m);
+    }
+}
+
+static void on_replica_stopped(void *owner)
+{
+    fronts_close(owner, on_fronts_closed);
+}
+
+void member_stop(struct local_member *member)
+{
+    if (member->stopping)
+        return;
+    member->stopping = true;
+    if (member->config.on_stopping != NULL)
+        member->config.on_stopping(member->config.owner);
+    fronts_drain(member);
+    replica_stop(member->replica, member, on_replica_stopped);
+}
+
+static void on_stop_request(uv_async_t *handle)
+{
+    member_stop(handle->data);
+}
+
+/* --- The replica's callbacks ------------------------------------------------------------------ */
+
+static void on_fatal(void *owner, const char *reason)
+{
+    const struct local_member *m = owner;
+    m->config.on_fatal(m->config.owner, reason);
+    panic("on_fatal has returned");
+}
+
+static void on_ready(void *owner)
+{
+    struct local_member *m = owner;
+    if (m->config.on_ready != NULL)
+        m->config.on_ready(m->config.owner);
+    fronts_ready(m);
+}
+
+static void on_removed(void *owner)
+{
+    struct local_member *m = owner;
+    member_log(m, LOG_WARN,
+               "the member has been permanently removed from the cluster, and ends; its data "
+               "directory is of no use any more",
+               "");
+    if (!m->stopping)
+        uv_async_send(&m->stop_request);
+}
+
+/* A replacement member was given the identity of its predecessor. The identity is part of every
+ * link and of every file of the log, so the member stops, stores its own identity, and asks to be
+ * opened again. The next start sets the old log aside. */
+static void on_replaced(void *owner, const struct identity *identity)
+{
+    struct local_member *m = owner;
+    if (m->next_identity != NULL || m->stopping)
+        return;
+    member_log(m, LOG_WARN,
+               "this member joined with the identity of a removed member that had the same "
+               "address; restarting with its own identity",
+               "");
+    m->next_identity = mem_alloc(mem_system(), sizeof *m->next_identity);
+    *m->next_identity = m->identity;
+    identity_adopt(m->next_identity, identity);
+    uv_async_send(&m->stop_request);
+}
+
+/* --- Opening ---------------------------------------------------------------------------------- */
+
+static bool open_world(struct local_member *m)
+{
+    const struct member_config *c = &m->config;
+    struct real_world_config world = {
+        .loop = c->loop,
+        .mem = mem_system(),
+        .root = c->directory,
+        .events = &m->events,
+        .log_level = c->log_level,
+        .log_format = c->log_format,
+        .strangers_max = raise_descriptor_limit() / DESCRIPTORS_PER_UNKNOWN_PEER,
+    };
+    bool forced = false;
+    if (!check_setting(m, fronts_prepare(m, &world)) || !data_dir_prepare(m) ||
+        (c->force_new_cluster && !recovery_force(c->directory, &forced, &m->error)) ||
+        real_world_open(&world, &m->error, &m->real) != STATUS_OK)
+        return false;
+    if (forced)
+        member_log(m, LOG_WARN,
+                   "the other members were given up, and cannot come back; take "
+                   "--force-new-cluster away, and add new ones",
+                   "");
+    if (c->on_locked != NULL)
+        c->on_locked(c->owner);
+    if (!data_dir_check(m))
+        return false;
+    limits_choose(m);
+    return tls_open(m);
+}
+
+static bool open_replica(struct local_member *m)
+{
+    const struct member_config *c = &m->config;
+    struct replica_config config = {
+        .world = real_world_world(m->real),
+        .mem = mem_system(),
+        .identity = &m->identity,
+        .client_urls = c->client_urls.of,
+        .client_urls_count = (uint32_t)c->client_urls.count,
+        .ranked = c->bootstrap.ranked,
+        .rank = c->bootstrap.rank,
+        .heartbeat_ns = c->heartbeat_ns,
+        .election_ns = c->election_ns,
+        .lease_ns = c->lease_ns,
+        .lease_reads = c->lease_reads,
+        .local_reads = c->local_reads,
+        .checkpoint_ns = c->checkpoint_ns,
+        .checkpoint_consent = c->checkpoint_consent,
+        .staleness_ns = c->staleness_ns,
+        .uncertainty_ms = c->uncertainty_ms,
+        .learners_max = c->learners_max,
+        .quota_bytes = m->quota_bytes,
+        .absent = m->absent,
+        .moved = c->directory_moved,
+        .seeds = m->seeds,
+        .seeds_count = m->seeds_count,
+        .peer_url = c->bootstrap.peer_urls.count > 0 ? c->bootstrap.peer_urls.of[0] : NULL,
+        .snapshot_slots = c->snapshot_slots,
+        .owner = m,
+        .on_fatal = on_fatal,
+        .on_ready = on_ready,
+        .on_removed = on_removed,
+        .on_replaced = on_replaced,
+    };
+    real_world_set_self(m->real, identity_link(&m->identity), m->identity.self);
+    if (replica_open(&config, &m->error, &m->replica) != STATUS_OK)
+        return false;
+    m->events = replica_events(m->replica);
+    return true;
+}
+
+static void open_monitor(struct local_member *m)
+{
+    struct string_list urls = m->config.listen[LISTEN_METRICS];
+    m->monitor =
+        monitor_open(&(struct monitor_config){.loop = m->config.loop,
+                                              .world = real_world_world(m->real),
+                                              .replica = m->replica,
+                                              .mem = mem_system(),
+                                              .directory = m->config.directory,
+                                              .metrics_url = urls.count > 0 ? urls.of[0] : ""});
+}
+
+static enum member_outcome start(struct local_member *m)
+{
+    if (!open_world(m))
+        return MEMBER_FAILED;
+    if (m->config.peer_url_file != NULL)
+        return host_search(m) ? MEMBER_RESTART : MEMBER_FAILED;
+    if (!identity_establish(m) || !open_replica(m))
+        return MEMBER_FAILED;
+    open_monitor(m);
+    compactor_start(m);
+    if (!fronts_open(m) || real_world_start_links(m->real, &m->error) != STATUS_OK)
+        return MEMBER_FAILED;
+    replica_start(m->replica);
+    return MEMBER_OK;
+}
+
+static struct local_member *member_new(const struct member_config *config)
+{
+    struct local_member *m = mem_zero(mem_system(), sizeof *m);
+    m->config = *config;
+    m->error = text_of(m->error_buffer, sizeof m->error_buffer);
+    arena_init(&m->arena, mem_system());
+    uv_async_init(config->loop, &m->stop_request, on_stop_request);
+    uv_timer_init(config->loop, &m->tls_timer);
+    uv_timer_init(config->loop, &m->compactor.timer);
+    m->stop_request.data = m->tls_timer.data = m->compactor.timer.data = m;
+    m->references = 3;
+    return m;
+}
+
+enum member_outcome member_open(const struct member_config *config, struct text *error,
+                                struct local_member **ret_member)
+{
+    ensure(config->loop != NULL && config->directory != NULL && config->on_fatal != NULL);
+    ensure(config->heartbeat_ns > 0 && config->election_ns > config->heartbeat_ns);
+    struct local_member *m = member_new(config);
+    enum member_outcome outcome = start(m);
+    *ret_member = outcome == MEMBER_OK ? m : NULL;
+    if (outcome == MEMBER_OK)
+        return MEMBER_OK;
+    if (m->bad_setting && !m->missing_resource)
+        outcome = MEMBER_BAD_SETTING;
+    text_add(error, m->error.data);
+    m->stopping = true;
+    m->config.on_stopped = NULL;
+    if (m->real != NULL)
+        real_world_stop(m->real);
+    fronts_close(m, on_fronts_closed);
+    return outcome;
+}
