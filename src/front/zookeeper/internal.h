@@ -7,7 +7,7 @@
  *     auth.c      who the client is
  *     sasl.c      SASL requests; sasl.h lists the mechanisms
  *     servers.c   /zookeeper/config, and reconfig
- *     admin.c     four-letter words, the admin server's commands, metrics
+ *     admin/      four-letter words, the admin server's commands, metrics
  *     admin_http.c  the admin server's connections
  *
  * The front keeps no requests (README.md). What an answer needs is in its tag; a packet
@@ -196,7 +196,7 @@ bool zk_take_reconfig(struct zk_packet *packet);
 /* Where the others reach a member. False: not by TCP, or it is no member. Uses front->arena. */
 bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address);
 
-/* admin.c */
+/* admin/commands.c, admin/metrics.c */
 /* Does a connection's input begin with a four-letter word? Then it is answered, and closed. */
 bool zk_take_word(struct zk_client *client, struct bytes input);
 void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, struct buffer *out);
