@@ -180,11 +180,9 @@ bool data_dir_check(struct local_member *m)
     if ((found.st_mode & 022) != 0)
         member_warn(
             m, "data-dir", m->config.directory,
-            "other users of this machine can change the data directory: chmod 700 keeps them "
-            "out");
+            "other users of this machine can write to the data directory; run chmod 700 on it");
     else if ((found.st_mode & 077) != 0)
         member_warn(m, "data-dir", m->config.directory,
-                    "other users of this machine can look into the data directory: chmod 700 keeps "
-                    "them out");
+                    "other users of this machine can read the data directory; run chmod 700 on it");
     return true;
 }

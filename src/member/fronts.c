@@ -42,7 +42,10 @@ static bool add_listeners(struct local_member *m, enum listener_kind kind,
         if (!parse_listener(m, kind, urls.of[i], &address))
             return false;
         if (m->listeners_count == LISTEN_MAX)
-            return text_fail(&m->error, "too many URLs in one list");
+            return text_fail(
+                &m->error,
+                "too many URLs in --%s: the limit for all client listeners together is %d",
+                listener_types[kind].flag, LISTEN_MAX);
         m->listener_protocols[m->listeners_count] = protocol;
         m->listener_urls[m->listeners_count++] = urls.of[i];
     }
@@ -57,7 +60,9 @@ static bool check_advertised(struct local_member *m)
         if (!address_parse(urls.of[i], &address, &m->error))
             return text_fail(&m->error, " (advertise-client-urls)");
     }
-    return urls.count <= LISTEN_MAX || text_fail(&m->error, "too many URLs in one list");
+    return urls.count <= LISTEN_MAX ||
+           text_fail(&m->error, "too many URLs in --advertise-client-urls: the limit is %d",
+                     LISTEN_MAX);
 }
 
 bool fronts_prepare(struct local_member *m, struct real_world_config *world)
@@ -74,7 +79,8 @@ bool fronts_prepare(struct local_member *m, struct real_world_config *world)
         !check_advertised(m))
         return false;
     if (listen[LISTEN_PEER].count > REAL_WORLD_LISTEN_MAX)
-        return text_fail(&m->error, "too many --listen-peer-urls");
+        return text_fail(&m->error, "too many --listen-peer-urls: the limit is %d",
+                         REAL_WORLD_LISTEN_MAX);
     for (size_t i = 0; i < listen[LISTEN_PEER].count; i++) {
         if (!parse_listener(m, LISTEN_PEER, listen[LISTEN_PEER].of[i],
                             &world->listen[world->listen_count++]))
@@ -171,11 +177,10 @@ void fronts_ready(struct local_member *m)
 {
     const char *url = exposed_url(&m->config);
     if (m->zookeeper != NULL && url != NULL && !machine_users(replica_machine(m->replica))->enabled)
-        member_warn(
-            m, "address", url,
-            "whoever reaches Synod's own API gets past the ACLs of all znodes: keep clients "
-            "from this port, set --listen-client-urls to 127.0.0.1 or to https with "
-            "--client-cert-auth, or enable users (synod user --help)");
+        member_warn(m, "address", url,
+                    "clients of this address bypass all ZooKeeper ACLs: block access to the port, "
+                    "set --listen-client-urls to 127.0.0.1 or to https with --client-cert-auth, or "
+                    "enable authentication (synod auth --help)");
     if (!m->stopping)
         zookeeper_front_start(m->zookeeper, m->front);
     for (uint32_t i = 0; i < m->listeners_count; i++) {

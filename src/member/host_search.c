@@ -85,8 +85,8 @@ bool host_search(struct local_member *m)
     for (uint32_t round = 0; search.url[0] == '\0'; round++) {
         if (round % COMPLAINT_ROUNDS == 0)
             member_log(m, LOG_INFO,
-                       "this member's server line in zoo.cfg has a wildcard address; waiting for "
-                       "another member to tell it its host name",
+                       "this member's server line in zoo.cfg has a wildcard address; waiting to "
+                       "learn its host name from another member",
                        "");
         search.done = false;
         uv_queue_work(m->config.loop, &search.work, ask_round, round_done);

@@ -248,8 +248,9 @@ static bool join_cluster(struct local_member *m, struct identity *wanted)
     const char *own = self_of(wanted)->peer_urls[0];
     bool exists = m->config.bootstrap.join;
     if (exists && m->dial_tls == NULL && strncmp(own, "https://", 8) == 0)
-        return text_fail(&m->error, "an https address needs --peer-cert-file and --peer-key-file: "
-                                    "give this member the flags for TLS that the others have");
+        return text_fail(&m->error,
+                         "an https peer URL needs --peer-cert-file and --peer-key-file: give this "
+                         "member the same peer TLS flags as the other members");
     struct spellings spellings = {.count = 1};
     memcpy(spellings.urls[0], own, IDENTITY_URL_MAX);
     if (exists)
@@ -269,9 +270,9 @@ static bool join_cluster(struct local_member *m, struct identity *wanted)
         uv_sleep(TRY_MS);
     }
     return text_fail(&m->error,
-                     "--initial-cluster-state existing: no member of --initial-cluster knows %s as "
-                     "one of the cluster: add it there first (synod member add), and give the "
-                     "addresses of members that run; the last answer: %s",
+                     "--initial-cluster-state existing: no member in --initial-cluster confirms "
+                     "that %s belongs to the cluster. Run synod member add first, and list running "
+                     "members in --initial-cluster. The last answer was: %s",
                      own, why.size > 0 ? line : "none");
 }
 
@@ -366,9 +367,9 @@ bool identity_establish(struct local_member *m)
     const struct engine_ops *engine = engine_by_id(m->identity.engine);
     if (c->bootstrap.engine != NULL && engine != NULL &&
         engine->id != bootstrap_engine(&c->bootstrap))
-        member_warn(
-            m, "began-with", engine->name,
-            "--engine has no effect: the cluster exists; synod member engine shows and changes it");
+        member_warn(m, "began-with", engine->name,
+                    "--engine has no effect on an existing cluster; use synod member engine to "
+                    "show or change the engine");
     read_seeds(m);
     return check_setting(m, read_absent(m));
 }

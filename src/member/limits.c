@@ -54,13 +54,15 @@ void limits_choose(struct local_member *m)
     log_field_u64(&fields, "descriptors", descriptors);
     log_field_u64(&fields, "connections", m->connections);
     if (m->quota_bytes > memory / QUOTA_PART)
-        warning = "the quota is more than a quarter of the memory: a full store may not fit, and "
-                  "then this member ends and cannot start";
+        warning =
+            "the quota is more than a quarter of the memory: with a full store, this member may "
+            "run out of memory and fail to restart; lower --quota-backend-bytes or add RAM";
     else if (m->connections < CONNECTIONS_MAX / 16)
-        warning = "few files may be open: most of them are kept for the log, and few clients can "
-                  "be served; raise the limit (ulimit -n, or LimitNOFILE of systemd)";
+        warning = "the limit on open files is low and the log reserves most of them, so few "
+                  "clients can connect; raise it (ulimit -n, or LimitNOFILE in systemd)";
     member_log(m, warning == NULL ? LOG_INFO : LOG_WARN,
-               warning == NULL ? "what this member may take of its machine" : warning, line);
+               warning == NULL ? "resource limits" : warning, line);
     if (request > m->request_bytes)
-        member_log(m, LOG_WARN, "--max-request-bytes counts as 32 MiB: no write can be larger", "");
+        member_log(m, LOG_WARN,
+                   "--max-request-bytes exceeds the maximum size of a write; using 32 MiB", "");
 }

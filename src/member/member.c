@@ -123,8 +123,8 @@ static void on_removed(void *owner)
 {
     struct local_member *m = owner;
     member_log(m, LOG_WARN,
-               "the member has been permanently removed from the cluster, and ends; its data "
-               "directory is of no use any more",
+               "the member has been permanently removed from the cluster; shutting down. Its data "
+               "directory can be deleted",
                "");
     if (!m->stopping)
         uv_async_send(&m->stop_request);
@@ -169,8 +169,8 @@ static bool open_world(struct local_member *m)
         return false;
     if (forced)
         member_log(m, LOG_WARN,
-                   "the other members were given up, and cannot come back; take "
-                   "--force-new-cluster away, and add new ones",
+                   "removed all other members permanently; remove --force-new-cluster before the "
+                   "next start, and add new members",
                    "");
     if (c->on_locked != NULL)
         c->on_locked(c->owner);

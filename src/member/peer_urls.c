@@ -96,8 +96,8 @@ bool peer_urls_check(struct string_list advertised, const struct identity_member
         (void)check_resource(m, match != URLS_UNRESOLVED);
     return match == URLS_MATCH ||
            text_fail(error,
-                     "--initial-cluster has other URLs for %s than --" ADVERTISED
-                     ": make them the same; %s is in only one of them%s",
+                     "--initial-cluster and --" ADVERTISED
+                     " must have the same URLs for %s, but %s is in only one of them%s",
                      self->name, url,
                      match == URLS_UNRESOLVED ? ", and a host name did not resolve in 30 s" : "");
 }

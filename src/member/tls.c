@@ -57,8 +57,8 @@ static void on_renewed(void *owner, const char *certificate, const char *problem
     if (problem != NULL)
         log_field_text(&fields, "reason", problem);
     member_log(owner, problem == NULL ? LOG_INFO : LOG_WARN,
-               problem == NULL ? "read certificates anew"
-                               : "cannot read certificates anew; the old ones stay in use",
+               problem == NULL ? "reloaded certificates"
+                               : "cannot reload certificates; the previous ones remain in use",
                line);
 }
 
@@ -77,12 +77,12 @@ static void warn_of_expiry(const struct local_member *m, struct tls_side *side,
     side->days_warned = days;
     log_field_text(&fields, "for", side_name);
     text_print(&fields, ",\"days-left\":%" PRId64, left / DAY_S);
-    member_log(
-        m, left > 0 ? LOG_WARN : LOG_ERROR,
-        left > 0 ? "a certificate ends soon, or its authority: put a new one in its place; it is "
-                   "noticed without a restart"
-                 : "a certificate has ended, and is refused by others: put a new one in its place",
-        line);
+    member_log(m, left > 0 ? LOG_WARN : LOG_ERROR,
+               left > 0
+                   ? "a certificate or its CA expires soon; replace the file, and the member "
+                     "reloads it without a restart"
+                   : "a certificate has expired, so TLS connections are rejected; replace the file",
+               line);
 }
 
 static void on_check(uv_timer_t *timer)
@@ -147,25 +147,25 @@ static bool check(struct local_member *m, const struct flags *flags,
 {
     bool restricted = config->names_count + config->hosts_count > 0 || config->revoked != NULL;
     if ((config->certificate == NULL) != (config->key == NULL))
-        return text_fail(&m->error, "--%s and --%s belong together", flags->certificate,
+        return text_fail(&m->error, "--%s and --%s must be set together", flags->certificate,
                          flags->key);
     if (config->names_count > 0 && config->hosts_count > 0)
-        return text_fail(&m->error, "--%s and --%s exclude each other", flags->names, flags->hosts);
+        return text_fail(&m->error, "--%s and --%s are mutually exclusive", flags->names,
+                         flags->hosts);
     if (!serves_tls)
         return true;
     if (flags == &peer_flags && config->trusts_all && config->asks)
-        return text_fail(
-            &m->error,
-            "--%s makes certificates that nobody can check: use --peer-cert-file with the "
-            "flags that check them",
-            flags->automatic);
+        return text_fail(&m->error,
+                         "--%s generates certificates that cannot be verified: to authenticate "
+                         "peers, use --peer-cert-file instead",
+                         flags->automatic);
     if (restricted && !config->asks)
         return text_fail(&m->error,
-                         "--%s is needed: else nobody is asked for the certificate "
-                         "that other flags make demands on",
+                         "--%s is required: without it no certificate is requested, so the allowed "
+                         "names and the CRL have no effect",
                          flags->asks);
     if (config->asks && config->certificate == NULL)
-        return text_fail(&m->error, "--%s is needed where others must have certificates",
+        return text_fail(&m->error, "--%s is required to request client certificates",
                          flags->certificate);
     return true;
 }
@@ -184,7 +184,8 @@ static bool inspect_listeners(struct local_member *m, const struct flags *flags,
             serves_tls = serves_tls || address.tls;
             if (asks && listener_types[k].serves_data && !address.tls)
                 member_warn(m, listener_types[k].flag, urls.of[i],
-                            "nobody is asked for a certificate at an address without TLS");
+                            "this listener does not use TLS, so it accepts connections without a "
+                            "certificate");
         }
     }
     return serves_tls;
@@ -304,7 +305,8 @@ static bool open_peers(struct local_member *m, const struct net_tls_config *acce
         connect.on_renewed = on_renewed;
     }
     if (connect.key == NULL)
-        return check_setting(m, text_fail(&m->error, "--peer-client-key-file is missing"));
+        return check_setting(
+            m, text_fail(&m->error, "--peer-client-cert-file needs --peer-client-key-file"));
     return net_tls_open(accept, &m->error, &m->peer_tls.accept) == STATUS_OK &&
            net_tls_open(&connect, &m->error, &m->dial_tls) == STATUS_OK;
 }

@@ -167,7 +167,7 @@ def resolution(run, check):
     made = run.cluster(size=1, spare=1, name="resolution")
     m1, m2 = made.machines
     late = f"http://late.test:{m1.peer_port}"
-    check("another IP address is refused", "has other URLs for m1" in refusal(m1, f"--initial-cluster=m1=http://127.0.0.2:{m1.peer_port}"))
+    check("another IP address is refused", "must have the same URLs for m1" in refusal(m1, f"--initial-cluster=m1=http://127.0.0.2:{m1.peer_port}"))
     launch(m1, f"--initial-cluster= m1={late.replace('http', 'HTTP')} ,", f"--initial-advertise-peer-urls={m1.peer_url},{m1.peer_url}")
     cluster.wait_until("it waits for the name", lambda: says(m1, "until their host names resolve"))
     write("/etc/hosts", "127.0.0.1 late.test\n", "a")

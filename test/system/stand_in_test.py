@@ -191,7 +191,7 @@ def volumes(run, check):
     check("a second restore is refused", "is not empty" in execute(run, *restore)[1])
     made.start()
     check.equal("the restored volume serves", get(member), [b"saved"])
-    check("with warnings", all(words in read(member.log_path) for words in ("belongs to another user", "can change the data")))
+    check("with warnings", all(words in read(member.log_path) for words in ("belongs to another user", "can write to the data")))
     put(member, b"later")
     member.kill()
     must(run, "chmod", "-R", "g+rwXs", member.data)

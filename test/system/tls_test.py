@@ -207,7 +207,7 @@ def renewed(run, check, made, authority):
     check("the end of the authority counts too", cluster.wait_until(
         "90 days", lambda: 89 < (float(re.search(EXPIRY % "clients", cluster.http_get(
             member.client_url + "/metrics", 30)[1]).group(1)) - time.time()) / 86400 <= 90))
-    check("the log warns of the address without TLS", "nobody is asked for a certificate" in member.log_tail(10000))
+    check("the log warns of the address without TLS", "accepts connections without a certificate" in member.log_tail(10000))
 
 
 def impostor(run, check, authority, foreign):
@@ -270,7 +270,7 @@ def automatic(run, check):
     check("and are not believed unless one says so",
           status == 4 and "its certificate is refused" in output, f"{status}: {output}")
     made.stop()
-    for flags, why in ((["--peer-auto-tls", "--peer-client-cert-auth"], "nobody can check"),
+    for flags, why in ((["--peer-auto-tls", "--peer-client-cert-auth"], "cannot be verified"),
                        (["--audit-log=all", "--log-level=warn"], "--audit-log needs")):
         status, output = command(run, *run.server, *made.members[0].flags(), *flags)
         check(f"{' with '.join(flags)} is refused", status in (1, 2) and why in output, f"{status}: {output}")

@@ -106,8 +106,8 @@ def observer(run, check, ensemble):
     check.equal("its number", listed, ["0"])
     check("what has no effect is logged", 'on synod","settings":"extendedTypesEnabled"' in Path(f"{server.data}.log").read_text())
     cluster.wait_until("a warning of its open API", lambda: re.search(
-        rf"past the ACLs.*0\.0\.0\.0:{election}", Path(f"{server.data}.log").read_text()))
-    check("but none on 127.0.0.1", "past the ACLs" not in Path(f"{ensemble.servers[0].data}.log").read_text())
+        rf"bypass all ZooKeeper ACLs.*0\.0\.0\.0:{election}", Path(f"{server.data}.log").read_text()))
+    check("but none on 127.0.0.1", "bypass all ZooKeeper ACLs" not in Path(f"{ensemble.servers[0].data}.log").read_text())
 
 
 def mute_connections(run, check):
@@ -130,7 +130,7 @@ def refusals(run, check):
     for line, remedy in {
             "dataDir=old": "synod import zookeeper", "clientPort=": "clientPort: it is missing", "clientPort=99999": "clientPort: 0.0.0.0:99999",
             "tickTime=soon": "expected a number", "server.2=[::1": "HOST:PORT:PORT",
-            "server.1=a:1:2\nstandaloneEnabled=false": "server.2: myid names",
+            "server.1=a:1:2\nstandaloneEnabled=false": "server.2: this line is missing",
             "dataDir=none\nserver.1=a:1:2\nserver.2=b:1:2": "none/myid: No such file",
             "quorum.auth.enableSasl=true": "sslQuorum", "x" * (1 << 20): "larger than 1 MiB",
             "secureClientPort=1\nssl.keyStore.location=a.p12": "ssl.trustStore.location", "sslQuorum=true": "--peer-cert-file",
@@ -163,7 +163,7 @@ def test(run):
         observer(run, check, ensemble)
         for arguments in ("user add root:secret", "user grant-role root root", "auth enable"):
             tool(run, "etcdctl", *arguments.split(), "--endpoints", server.endpoint, "--command-timeout=60s", "--dial-timeout=60s")
-        check("with users, paths are kept back", "users" in word(server.port, "dump") and "users" in command(server, "wchc")["error"])
+        check("with users, paths are kept back", "authentication" in word(server.port, "dump") and "authentication" in command(server, "wchc")["error"])
         refusals(run, check)
         mute_connections(run, check)
     check.finish()

@@ -11,10 +11,9 @@ static const struct options_spec serve_spec = {
     .command = "serve",
     .summary = "run one member of a cluster",
     .description =
-        "Takes etcd's flags and ETCD_* variables. A cluster of three, each on its own machine:\n"
-        "every member gets the same --initial-cluster and its own --name and addresses. On "
-        "SIGTERM\n"
-        "or SIGINT it hands over the leadership, stops, and dies by the same signal.",
+        "Accepts etcd's flags and ETCD_* variables. To start a cluster, give every member the "
+        "same\n--initial-cluster, and its own --name and URLs. On SIGTERM or SIGINT the member "
+        "transfers\nleadership, shuts down, and terminates with the same signal.",
     .examples = "  synod serve --data-dir /var/lib/synod\n"
                 "  synod serve --zoo-cfg /etc/zookeeper/conf/zoo.cfg\n"
                 "  synod serve --name m1 --data-dir m1 \\\n"
@@ -94,7 +93,7 @@ static void on_fatal(void *owner, const char *what)
     struct text fields = text_of(line, sizeof line);
     (void)owner;
     log_field_text(&fields, "reason", what);
-    log_fatal("cli/serve", "cannot go on; stopping at once", line);
+    log_fatal("cli/serve", "fatal error; stopping immediately", line);
     _exit(1);
 }
 

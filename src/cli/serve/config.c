@@ -233,7 +233,7 @@ static bool read_file(struct serve *s)
             ignore(&r, "", "(all after ---)");
     } else {
         complain(&r, parser.problem_mark,
-                 "this is no YAML:", parser.problem != NULL ? parser.problem : "out of memory");
+                 "invalid YAML:", parser.problem != NULL ? parser.problem : "out of memory");
     }
     yaml_parser_delete(&parser);
     fclose(file);

@@ -60,10 +60,10 @@ static bool add_record(struct discovery *d, bool tls, const char *host, unsigned
     struct net_address address;
     snprintf(url, sizeof url, "%s://%s:%u", tls ? "https" : "http", host, port);
     if (strchr(host, ',') != NULL || net_address_parse(url, &address) != NULL)
-        return complain(d->error, url, " is in a record, but is no address");
+        return complain(d->error, url, " in an SRV record is not a valid address");
     if (tls && !is_credible(d, host))
         return complain(d->error, host,
-                        " is outside the domain: that needs --peer-trusted-ca-file");
+                        " is outside the domain, which requires --peer-trusted-ca-file");
     if (is_own(d->options, &address)) {
         text_print(&d->cluster, "%s=%s,", options_string(d->options, "name"), url);
         text_print(&d->own, "%s,", url);
@@ -116,14 +116,12 @@ bool serve_discover(struct options *options, struct text *error)
     if (options_text(options, "discovery")[0] != '\0' ||
         options_text(options, "discovery-endpoints")[0] != '\0' ||
         options_text(options, "discovery-token")[0] != '\0')
-        return text_fail(error,
-                         "members cannot find each other through a discovery service: name them "
-                         "with --initial-cluster, or in DNS with --discovery-srv");
+        return text_fail(error, "discovery services are not supported: list the members in "
+                                "--initial-cluster, or in DNS with --discovery-srv");
     if (d.domain[0] == '\0')
         return true;
     if (options_string(options, "initial-cluster")[0] != '\0')
-        return complain(error, "--initial-cluster",
-                        " names the members too: give only one of them");
+        return complain(error, "--initial-cluster", " is set too: use only one of the two flags");
     if (!look_up(&d, true) || !look_up(&d, false))
         return false;
     if (d.cluster.size == 0)

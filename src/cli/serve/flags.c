@@ -30,227 +30,244 @@ const struct option serve_flags[] = {
     {"name", OPTION_STRING, .group = "Member", .preset = "default", .hint = "NAME",
      .help = "this member's name, as in --initial-cluster"},
     {"config-file", OPTION_STRING, .hint = "FILE", .rules = OPTION_OVERRIDE,
-     .help = "etcd's file of settings, in YAML; then no other flag or variable counts"},
-    {"version", OPTION_BOOL, .env = "",
-     .help = "print the version of etcd that is spoken, and synod's own"},
+     .help = "etcd's YAML configuration file; all other flags and variables are then ignored"},
+    {"version", OPTION_BOOL, .env = "", .help = "print the etcd API version and Synod's version"},
     {"data-dir", OPTION_STRING, .hint = "DIR",
-     .help = "where it keeps its log and snapshots (default NAME.etcd); mode 0700"},
+     .help = "directory for the log and snapshots (default NAME.etcd); created with mode 0700 if "
+             "it is missing"},
     {"data-dir-moved", OPTION_BOOL,
-     .help = "vote from a copied data directory without confirmation by the other voters. For one "
-             "start, and only if the copy is this member's latest state"},
+     .help = "vote from a copied data directory without confirmation by the other voters. Use it "
+             "for one start, and only if the copy is this member's latest state"},
     {"listen-client-urls", OPTION_LIST, .preset = "http://localhost:2379", .hint = "URL,...",
-     .help = "addresses to take clients on"},
+     .help = "URLs to listen on for clients; the host 0.0.0.0 means all IPv4 and IPv6 addresses"},
     {"listen-client-http-urls", OPTION_LIST, .hint = "URL,...",
-     .help = "further addresses, for clients that speak JSON, health checks and metrics"},
+     .help = "additional URLs for the JSON gateway, health checks and metrics"},
     {"advertise-client-urls", OPTION_LIST, .preset = "http://localhost:2379", .hint = "URL,...",
-     .help = "client addresses to tell others; required with --listen-client-urls"},
+     .help = "client URLs to advertise to the cluster and to clients; required with "
+             "--listen-client-urls"},
     {"listen-peer-urls", OPTION_LIST, .preset = "http://localhost:2380", .hint = "URL,...",
-     .help = "addresses to take other members on"},
+     .help = "URLs to listen on for peers"},
     {"listen-redis-urls", OPTION_LIST, .hint = "URL,...",
-     .help = "further addresses for Redis's clients, as redis://127.0.0.1:6379 (rediss:// for "
-             "TLS); they are served at the client addresses too"},
+     .help = "additional URLs for Redis clients, such as redis://127.0.0.1:6379 (rediss:// for "
+             "TLS); --listen-client-urls accepts Redis clients too"},
     {"listen-metrics-urls", OPTION_LIST, .hint = "URL,...",
-     .help = "further addresses for health checks, metrics, and the dashboard without keys and "
-             "actions"},
+     .help = "additional URLs for health checks, metrics, and a dashboard that shows no keys and "
+             "has no actions"},
     {"host-whitelist", OPTION_LIST, .hint = "HOST,...",
-     .help = "further host names under which the dashboard may show keys and act; other clients "
-             "are not restricted"},
+     .help = "additional host names under which the dashboard may show keys and make changes; "
+             "other clients are not restricted"},
     {"snapshot-count", OPTION_NUMBER, .preset = "0", .maximum = INT64_MAX, .hint = "N",
      .rules = OPTION_CLAMP,
-     .help = "take a snapshot after N slots, once the log has also grown by half of the last "
-             "snapshot's size (0: 100000 slots)"},
+     .help = "take a snapshot after N log entries, once the log has also grown by half of the last "
+             "snapshot's size (0: 100000 entries)"},
     {"quota-backend-bytes", OPTION_NUMBER, .preset = "0", .hint = "BYTES", .rules = OPTION_UNITS,
-     .help = "refuse writes when the store takes more (0: a quarter of the memory, 2 GiB at most; "
-             "negative: 64 GiB)"},
+     .help = "reject writes when the store exceeds this size (0: a quarter of the memory, at most "
+             "2 GiB; negative: 64 GiB)"},
 
-    {"initial-cluster", OPTION_STRING,
-     .group = "Bootstrap (ignored once the data directory exists)", .hint = "NAME=URL,...",
-     .help = "the peer addresses of all members (default NAME=<initial-advertise-peer-urls>); an "
-             "existing member still tries them when it cannot reach its cluster"},
+    {"initial-cluster", OPTION_STRING, .group = "Bootstrap", .hint = "NAME=URL,...",
+     .help = "peer URLs of all initial members (default NAME=<initial-advertise-peer-urls>). An "
+             "existing member uses them only to find its cluster when it cannot reach it"},
     {"discovery-srv", OPTION_STRING, .hint = "DOMAIN",
-     .help = "instead, read them from the SRV records _etcd-server._tcp.DOMAIN and "
-             "_etcd-server-ssl._tcp.DOMAIN"},
+     .help = "for a new member, read the initial cluster from the SRV records "
+             "_etcd-server._tcp.DOMAIN and _etcd-server-ssl._tcp.DOMAIN"},
     {"discovery-srv-name", OPTION_STRING, .hint = "NAME",
-     .help = "for several clusters in a domain: _etcd-server-NAME._tcp.DOMAIN"},
+     .help = "use _etcd-server-NAME._tcp.DOMAIN, for several clusters in one domain"},
     {"initial-advertise-peer-urls", OPTION_LIST, .preset = "http://localhost:2380",
-     .hint = "URL,...", .help = "this member's peer addresses, as the others reach it"},
+     .hint = "URL,...", .help = "peer URLs at which the other members reach this one"},
     {"initial-cluster-token", OPTION_STRING, .preset = "etcd-cluster", .hint = "TEXT",
-     .help = "makes the ids of this cluster its own"},
+     .help = "distinguishes a new cluster from others with the same peer URLs; the member and "
+             "cluster IDs are derived from it"},
     {"initial-cluster-state", OPTION_STRING, .preset = "new", .hint = "STATE",
      .choice = cluster_state_choice,
-     .help = "whether --initial-cluster is to be made, or is there and has added this member "
-             "(synod member add)"},
+     .help = "whether a new member bootstraps a cluster, or joins an existing one after synod "
+             "member add"},
     {"initial-cluster-without", OPTION_LIST, .hint = "NAME,...",
-     .help = "a cluster is made when all its members are there, and empty; these are not waited "
-             "for. Only for members that never had data: what they had is lost"},
+     .help = "initial members that bootstrap does not wait for (by default it waits for all). Name "
+             "only members that never had data: any data that they had is lost"},
     {"force-new-cluster", OPTION_BOOL,
-     .help = "the other members are lost for good: go on without them, as after synod recover. For "
-             "one start"},
+     .help = "disaster recovery: permanently remove all other members, as synod recover does. Use "
+             "it for one start"},
     {"initial-rank", OPTION_NUMBER, .preset = "1", .maximum = UINT8_MAX, .hint = "N",
-     .help = "of the members that can lead one of the highest rank does; with 0 this one is a "
-             "witness, which leads only if nobody else can. Later: synod member rank"},
+     .help = "a new member's leadership priority: the available member with the highest rank "
+             "leads. 0 makes it a witness, which leads only if no other member can. Change it "
+             "later with synod member rank"},
     {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .env = "SYNOD_ENGINE", .hint = "NAME",
-     .choice = engine_choice, .help = "the consensus algorithm of a new cluster"},
+     .choice = engine_choice, .help = "consensus algorithm of a new cluster"},
 
-    {"cert-file", OPTION_STRING, .group = "TLS towards clients", .hint = "FILE",
-     .help = "the certificate that clients see at https:// addresses; read anew when it changes, "
-             "as the other files are"},
-    {"key-file", OPTION_STRING, .hint = "FILE", .help = "its key, without a passphrase"},
+    {"cert-file", OPTION_STRING, .group = "Client TLS", .hint = "FILE",
+     .help = "server certificate for https:// client URLs; all TLS files are reloaded when they "
+             "change"},
+    {"key-file", OPTION_STRING, .hint = "FILE",
+     .help = "private key of that certificate, without a passphrase"},
     {"client-cert-auth", OPTION_BOOL,
      .help = "require a client certificate from a trusted CA; its common name is the user"},
     {"trusted-ca-file", OPTION_STRING, .hint = "FILE",
      .help = "trusted CAs (default: the system's); requires client certificates, and implies "
              "--client-cert-auth unless that is false"},
-    {"client-crl-file", OPTION_STRING, .hint = "FILE", .help = "certificates that were revoked"},
+    {"client-crl-file", OPTION_STRING, .hint = "FILE", .help = "certificate revocation list (CRL)"},
     {"client-cert-allowed-hostname", OPTION_LIST, .hint = "HOST,...",
-     .help = "only certificates for one of these hosts"},
+     .help = "accept only certificates that are valid for one of these host names"},
     {"client-cert-allowed-cn", OPTION_LIST, .hint = "NAME,...",
-     .help = "only certificates with one of these common names"},
+     .help = "accept only certificates with one of these common names"},
     {"auto-tls", OPTION_BOOL,
-     .help = "without --cert-file: make a certificate that nobody can check"},
+     .help =
+         "generate a self-signed certificate if --cert-file is not set; clients cannot verify it"},
 
-    {"peer-cert-file", OPTION_STRING, .group = "TLS towards members", .hint = "FILE",
-     .help = "this member's certificate towards the others"},
-    {"peer-key-file", OPTION_STRING, .hint = "FILE", .help = "its key, without a passphrase"},
+    {"peer-cert-file", OPTION_STRING, .group = "Peer TLS", .hint = "FILE",
+     .help = "certificate for peer connections"},
+    {"peer-key-file", OPTION_STRING, .hint = "FILE",
+     .help = "private key of that certificate, without a passphrase"},
     {"peer-client-cert-auth", OPTION_BOOL,
-     .help = "who connects as a member must have a certificate of a trusted authority"},
+     .help = "require peers to present a certificate from a trusted CA"},
     {"peer-trusted-ca-file", OPTION_STRING, .hint = "FILE",
-     .help = "the authorities that are trusted (default: the system's); implies "
-             "--peer-client-cert-auth"},
-    {"peer-crl-file", OPTION_STRING, .hint = "FILE", .help = "certificates that were revoked"},
+     .help = "trusted CAs for peers (default: the system's); implies --peer-client-cert-auth"},
+    {"peer-crl-file", OPTION_STRING, .hint = "FILE", .help = "certificate revocation list (CRL)"},
     {"peer-cert-allowed-cn", OPTION_LIST, .hint = "NAME,...",
-     .help = "only certificates with one of these common names"},
+     .help = "accept only certificates with one of these common names"},
     {"peer-cert-allowed-hostname", OPTION_LIST, .hint = "HOST,...",
-     .help = "only certificates for one of these hosts"},
+     .help = "accept only certificates that are valid for one of these host names"},
     {"peer-client-cert-file", OPTION_STRING, .hint = "FILE",
-     .help = "another certificate for the connections that this member makes"},
-    {"peer-client-key-file", OPTION_STRING, .hint = "FILE", .help = "its key"},
+     .help = "separate certificate for outgoing peer connections"},
+    {"peer-client-key-file", OPTION_STRING, .hint = "FILE",
+     .help = "private key of that certificate"},
     {"peer-auto-tls", OPTION_BOOL,
-     .help = "without --peer-cert-file: make a certificate that nobody can check"},
+     .help = "generate a self-signed certificate if --peer-cert-file is not set; peers are then "
+             "not authenticated"},
 
-    {"tls-min-version", OPTION_STRING, .group = "TLS in general", .preset = "TLS1.2",
-     .hint = "VERSION", .help = "TLS1.2 or TLS1.3"},
-    {"tls-max-version", OPTION_STRING, .hint = "VERSION", .help = "the same (default: the newest)"},
+    {"tls-min-version", OPTION_STRING, .group = "TLS versions and ciphers", .preset = "TLS1.2",
+     .hint = "VERSION", .help = "minimum TLS version: TLS1.2 or TLS1.3"},
+    {"tls-max-version", OPTION_STRING, .hint = "VERSION",
+     .help = "maximum TLS version: TLS1.2 or TLS1.3 (default: the newest)"},
     {"cipher-suites", OPTION_LIST, .hint = "NAME,...",
-     .help = "only these, as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 (default: good ones)"},
+     .help = "allowed cipher suites, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 (default: a "
+             "secure set)"},
     {"self-signed-cert-validity", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = 100,
      .hint = "YEARS", .rules = OPTION_CLAMP,
-     .help = "how long certificates last that a member makes"},
+     .help = "validity of the certificates that --auto-tls and --peer-auto-tls generate"},
 
     {"heartbeat-interval", OPTION_NUMBER, .group = "Timing", .preset = "100", .minimum = 1,
      .maximum = 10000, .hint = "MS", .help = "milliseconds between heartbeats"},
     {"election-timeout", OPTION_NUMBER, .preset = "1000", .minimum = 5, .maximum = INT32_MAX,
      .hint = "MS",
-     .help = "milliseconds of silence after which a leader is replaced; at least 5 heartbeats"},
+     .help = "milliseconds without a heartbeat before a new leader is elected; at least 5 times "
+             "--heartbeat-interval"},
     {"read-mode", OPTION_STRING, .preset = "quorum", .hint = "MODE", .choice = plan_read_mode,
-     .help = "how this member makes sure that reads are not stale: quorum, the leader asks one for "
-             "all reads of a moment; lease, it asks for --read-lease in advance, during which "
-             "nobody else can lead; or local, the same, and as a follower this member reads by a "
-             "share of that lease, while writes wait until it has heard of them"},
+     .help = "how this member keeps reads linearizable. quorum: the leader confirms each batch of "
+             "reads with a quorum. lease: the leader holds a lease (--read-lease), during which no "
+             "other member can lead. local: as lease, and this member also reads locally as a "
+             "follower, so every write waits for it"},
     {"read-lease", OPTION_DURATION, .preset = "100ms", .minimum = INT64_C(10000000),
      .maximum = INT64_C(50000000000), .hint = "DURATION",
-     .help =
-         "how long such a lease lasts, the same for all members: four round trips between them or "
-         "more, and the election timeout at most; replacing a dead leader may take so much longer"},
+     .help = "duration of a read lease; use the same on all members. Choose at least 4 round trips "
+             "between members, and at most --election-timeout. Failover can take this much longer"},
     {"feature-gates", OPTION_LIST, .hint = "NAME=BOOL",
      .help = "etcd's feature gates. LeaseCheckpoint=true keeps the remaining time of leases across "
              "leader changes and restarts, and rules out a rollback to 0.2.0"},
     {"lease-checkpoint-interval", OPTION_DURATION, .preset = "1m", .minimum = INT64_C(100000000),
      .maximum = INT64_C(86400000000000), .hint = "DURATION",
-     .help = "with LeaseCheckpoint, how often the remaining time of an idle lease is logged; "
-             "required to turn checkpoints on in an existing cluster"},
+     .help = "with LeaseCheckpoint, how often the remaining time of an idle lease is logged, from "
+             "100ms to 24h; required to enable checkpoints in an existing cluster"},
     {"experimental-enable-lease-checkpoint", OPTION_BOOL, .help = NULL},
     {"experimental-enable-lease-checkpoint-persist", OPTION_BOOL, .help = NULL},
     {"max-staleness", OPTION_DURATION, .preset = "0s", .maximum = INT64_C(86400000000000),
      .hint = "DURATION",
-     .help = "answer serializable reads only with what this member knows to be no older than that "
-             "(0: however old it is); at least two round trips to the leader"},
+     .help = "serve serializable reads only from state known to be at most this old (0: no limit); "
+             "choose at least 2 round trips to the leader"},
     {"clock-uncertainty", OPTION_DURATION, .preset = "0s", .maximum = INT64_C(60000000000),
      .hint = "DURATION",
-     .help = "how far this machine's clock may be from the true time, for the moments of revisions "
-             "and --commit-wait (0: as the kernel estimates it; 250ms if nobody synchronises it)"},
+     .help = "maximum error of this machine's clock, for commit timestamps and --commit-wait (0: "
+             "the kernel's estimate, or 250ms if the clock is not synchronized)"},
 
     {"max-learners", OPTION_NUMBER, .group = "Limits", .alias = "experimental-max-learners",
      .preset = "1", .minimum = 1, .maximum = 16, .hint = "N", .rules = OPTION_CLAMP,
      .help =
-         "members that only learn, at once (synod member add --learner); the same for all members"},
+         "maximum number of learners (synod member add --learner); use the same on all members"},
     {"max-txn-ops", OPTION_NUMBER, .preset = "128", .minimum = 1, .maximum = 100000, .hint = "N",
-     .rules = OPTION_CLAMP, .help = "operations in a transaction"},
+     .rules = OPTION_CLAMP, .help = "maximum number of operations in a transaction"},
     {"enable-grpc-gateway", OPTION_BOOL, .preset = "true",
      .help = "serve the JSON gateway at /v3/"},
     {"max-request-bytes", OPTION_NUMBER, .preset = "1572864", .minimum = 1, .maximum = INT64_MAX,
      .hint = "BYTES", .rules = OPTION_CLAMP | OPTION_UNITS,
-     .help = "size of a write; more than 32 MiB count as that"},
+     .help = "maximum size of a write request; larger values than 32 MiB are reduced to 32 MiB"},
     {"max-concurrent-streams", OPTION_NUMBER, .preset = "65536", .minimum = 1,
      .maximum = UINT32_MAX, .hint = "N", .rules = OPTION_CLAMP,
-     .help = "calls at once on a connection"},
+     .help = "maximum number of concurrent requests on one client connection"},
     {"front-threads", OPTION_NUMBER, .preset = "0", .maximum = 64, .hint = "N",
-     .help = "threads that carry clients' connections, besides the one that does all the rest; for "
-             "machines with processors to spare"},
+     .help = "additional threads for client connections (0: the main thread handles them); useful "
+             "with spare CPU cores"},
     {"watch-progress-notify-interval", OPTION_DURATION,
      .alias = "experimental-watch-progress-notify-interval", .preset = "10m",
      .minimum = INT64_C(100000000), .maximum = INT64_MAX, .hint = "DURATION", .rules = OPTION_CLAMP,
-     .help = "between progress notices to idle watches"},
+     .help = "interval of progress notifications to idle watches"},
 
-    {"auth-token", OPTION_STRING, .group = "Users", .preset = "simple", .hint = "TOKEN",
-     .help = "what a client gets for its password: simple, a token that this cluster alone "
-             "understands; or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m"},
+    {"auth-token", OPTION_STRING, .group = "Authentication", .preset = "simple", .hint = "TOKEN",
+     .help = "token type: simple (valid only in this cluster), or "
+             "jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m"},
     {"auth-token-ttl", OPTION_NUMBER, .preset = "300", .minimum = 1, .maximum = INT32_MAX,
      .hint = "SECONDS", .rules = OPTION_CLAMP,
-     .help = "a simple token that is not used for so long has to be asked for again"},
+     .help = "a simple token expires after this many seconds without use"},
     {"audit-log", OPTION_STRING, .preset = "none", .hint = "CHANGES", .choice = audit_choice,
-     .help = "note in the log who has changed what: none; admin, all but keys and leases; or all"},
+     .help = "log changes and the users who made them. admin covers all changes except those to "
+             "keys and leases"},
     {"bcrypt-cost", OPTION_NUMBER, .preset = "10", .minimum = 4, .maximum = 31, .hint = "N",
-     .rules = OPTION_RESET, .help = "work that a new password's hash takes: one more doubles it"},
+     .rules = OPTION_RESET,
+     .help = "bcrypt cost of new password hashes; each increment doubles the work"},
 
     {"auto-compaction-retention", OPTION_STRING, .group = "Compaction", .preset = "0",
      .hint = "N|DURATION",
-     .help = "keep so much history (0: all): hours or a duration, or revisions, by mode"},
+     .help = "history that automatic compaction keeps (0: all): hours or a duration in periodic "
+             "mode, a number of revisions in revision mode"},
     {"auto-compaction-mode", OPTION_STRING, .preset = "periodic", .hint = "MODE",
      .help = "periodic or revision"},
 
-    {"log-level", OPTION_STRING, .group = "Log", .preset = "info", .hint = "LEVEL",
+    {"log-level", OPTION_STRING, .group = "Logging", .preset = "info", .hint = "LEVEL",
      .help = "debug, info, warn or error"},
     {"log-format", OPTION_STRING, .preset = "json", .hint = "FORMAT", .help = "json or console"},
     {"log-outputs", OPTION_LIST, .hint = "OUTPUT,...",
      .help = "stderr (the default), stdout, systemd/journal, or files to append to; at most 8"},
 
-    {"listen-zookeeper-urls", OPTION_LIST, .group = "ZooKeeper's clients", .hint = "URL,...",
-     .help = "addresses to take them on, as zk://127.0.0.1:2181 (zks:// for TLS)"},
-    {"zoo-cfg", OPTION_STRING, .hint = "FILE",
-     .help = "ZooKeeper's zoo.cfg: it and myid stand for the flags that are not given"},
-    {"listen-zookeeper-admin-urls", OPTION_LIST, .hint = "URL,...",
+    {"listen-zookeeper-urls", OPTION_LIST, .group = "ZooKeeper clients", .hint = "URL,...",
      .help =
-         "addresses for the admin server's /commands, which show sessions and paths to anybody"},
+         "URLs to listen on for ZooKeeper clients, such as zk://127.0.0.1:2181 (zks:// for TLS)"},
+    {"zoo-cfg", OPTION_STRING, .hint = "FILE",
+     .help = "read ZooKeeper's zoo.cfg and myid; flags take precedence over them"},
+    {"listen-zookeeper-admin-urls", OPTION_LIST, .hint = "URL,...",
+     .help = "URLs for the admin server's /commands, which show sessions and paths without "
+             "authentication"},
     {"zookeeper-words", OPTION_LIST, .hint = "WORD,...",
-     .help = "four-letter words to answer beside srvr, as ruok,mntr; * for all"},
+     .help = "four-letter words to allow in addition to srvr, such as ruok,mntr; * allows all"},
     {"advertise-zookeeper-address", OPTION_STRING, .hint = "HOST:PORT",
-     .help = "this member's address in /zookeeper/config, which Curator follows; give it to all "
-             "members or to none"},
+     .help = "this member's address in /zookeeper/config, which Curator follows; set it on all "
+             "members or on none"},
     {"zookeeper-id", OPTION_NUMBER, .preset = "-1", .minimum = -1, .maximum = INT64_MAX,
-     .hint = "N", .help = "its number there, as in ZooKeeper's myid (-1: the cluster chooses)"},
+     .hint = "N",
+     .help =
+         "this member's server ID in /zookeeper/config, as in myid (-1: the cluster chooses one)"},
     {"zookeeper-reads", OPTION_STRING, .preset = "local", .choice = reads_choice, .hint = "MODE",
-     .help = "whether reads may lag behind other clients' writes, as in ZooKeeper, or never do"},
+     .help = "local reads may lag behind other clients' writes, as in ZooKeeper; linearizable "
+             "reads never do"},
     {"zookeeper-min-session-timeout", OPTION_DURATION, .preset = "4s", .minimum = TIMEOUT_NS_MIN,
-     .maximum = TIMEOUT_NS_MAX, .help = "a session that asks for less gets this"},
+     .maximum = TIMEOUT_NS_MAX,
+     .help = "minimum session timeout; a client that requests less gets this value"},
     {"zookeeper-max-session-timeout", OPTION_DURATION, .preset = "40s", .minimum = TIMEOUT_NS_MIN,
-     .maximum = TIMEOUT_NS_MAX, .help = "a session that asks for more gets this"},
+     .maximum = TIMEOUT_NS_MAX,
+     .help = "maximum session timeout; a client that requests more gets this value"},
     {"zookeeper-max-packet-bytes", OPTION_NUMBER, .preset = "1048575", .minimum = 1024,
      .maximum = ZOOKEEPER_PACKET_BYTES_MAX, .hint = "BYTES",
-     .help = "size of a request, as jute.maxbuffer"},
+     .help = "maximum size of a request, like jute.maxbuffer"},
     {"zookeeper-max-client-connections", OPTION_NUMBER, .preset = "0", .maximum = INT32_MAX,
-     .hint = "N", .help = "connections from one address (0: any number)"},
+     .hint = "N", .help = "maximum number of connections from one IP address (0: no limit)"},
     {"zookeeper-super-digest", OPTION_STRING, .hint = "USER:HASH",
-     .help = "a digest identity that no ACL keeps out"},
+     .help = "digest identity of a super user, which bypasses all ACLs"},
     {"zookeeper-super-x509", OPTION_STRING, .hint = "SUBJECT",
-     .help = "the same for a client certificate, as CN=admin,O=example"},
+     .help = "certificate subject of a super user, such as CN=admin,O=example"},
     {"zookeeper-read-only", OPTION_BOOL,
      .help = "without a quorum, serve reads to clients that allow it"},
     {"zookeeper-reconfig", OPTION_BOOL,
-     .help = "let those who may write /zookeeper/config add and remove members"},
+     .help = "allow clients with write permission on /zookeeper/config to add and remove members"},
     {"zookeeper-enforce-quota", OPTION_BOOL,
-     .help =
-         "refuse writes beyond a hard limit in /zookeeper/quota, and log those beyond a soft one"},
+     .help = "reject writes that exceed a hard limit in /zookeeper/quota, and log those that "
+             "exceed a soft limit"},
     {.name = NULL},
 };
 
@@ -371,7 +388,8 @@ void serve_warn_unused(struct serve *s)
     if (s->ignored.size > 0)
         serve_warn(s, "settings", s->ignored.data,
                    strstr(s->ignored.data, "--") != NULL
-                       ? "these settings have no effect on synod (beside --config-file no flag has)"
+                       ? "these settings have no effect on synod (with --config-file, all flags "
+                         "are ignored)"
                        : "these settings have no effect on synod");
     for (const struct option *flag = serve_flags_unused; flag->name != NULL; flag++) {
         const char *usual =

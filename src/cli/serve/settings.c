@@ -30,8 +30,8 @@ bool serve_log_settings_read(struct serve *s)
     if (level == COUNT_OF(levels))
         return text_fail(&s->error, "--log-level must be debug, info, warn or error");
     if (config->log_level > LOG_INFO && !flag_is(s, "audit-log", "none"))
-        return text_fail(&s->error,
-                         "--audit-log needs --log-level info or debug, or its lines are left out");
+        return text_fail(&s->error, "--audit-log needs --log-level info or debug, because its "
+                                    "lines are logged at level info");
     if (!flag_is(s, "log-format", "json") && !flag_is(s, "log-format", "console"))
         return text_fail(&s->error, "--log-format must be json or console");
     config->log_format = flag_is(s, "log-format", "json") ? LOG_JSON : LOG_CONSOLE;
@@ -52,7 +52,7 @@ static bool check_timing(struct serve *s)
         options_duration_ns(s->options, "read-lease") > election * 1000000)
         return text_fail(&s->error, "--read-lease must be at most --election-timeout");
     if (staleness > 0 && staleness < STALENESS_NS_MIN)
-        return text_fail(&s->error, "--max-staleness must be at least 10ms, or 0 for any age");
+        return text_fail(&s->error, "--max-staleness must be at least 10ms, or 0 for no limit");
     return true;
 }
 
@@ -173,7 +173,7 @@ static const char *problem_of(const struct options *o, const struct zookeeper_co
     char url[2 * NET_HOST_MAX];
     snprintf(url, sizeof url, "http://%s", options_string(o, "advertise-zookeeper-address"));
     if (config->advertised.size > 0 && net_address_parse(url, &address) != NULL)
-        return "--advertise-zookeeper-address takes HOST:PORT, as 10.0.0.1:2181";
+        return "--advertise-zookeeper-address takes HOST:PORT, such as 10.0.0.1:2181";
     if (config->timeout_ms_min > config->timeout_ms_max)
         return "--zookeeper-min-session-timeout must be at most --zookeeper-max-session-timeout";
     if (config->super_digest.size > 0 && (hash == NULL || strlen(hash + 1) != DIGEST_HASH_SIZE))
@@ -266,8 +266,8 @@ static bool read_compaction(struct serve *s)
         return text_fail(&s->error,
                          "--auto-compaction-retention must be a number of revisions in this mode");
     if (!by_revision && ms < 0)
-        return text_fail(&s->error,
-                         "--auto-compaction-retention must be hours or a duration, as in 8 or 30m");
+        return text_fail(
+            &s->error, "--auto-compaction-retention must be hours or a duration, such as 8 or 30m");
     if (!by_revision)
         s->config.history_ms = (uint64_t)ms;
     return true;
@@ -316,19 +316,19 @@ static bool read_tokens(struct serve *s)
         return true;
     }
     if (!fits || strcmp(type, "jwt") != 0 || rest == NULL)
-        return text_fail(
-            &s->error,
-            "--auth-token must be simple, or jwt,sign-method=RS256,priv-key=FILE and so on");
+        return text_fail(&s->error, "--auth-token must be simple, or jwt with options, such as "
+                                    "jwt,sign-method=RS256,priv-key=FILE");
     while (rest != NULL) {
         char *option = strsep(&rest, ",");
         if (!read_jwt_option(s, option, &config))
             return text_fail(&s->error,
-                             "--auth-token: \"%s\" has no valid value, or comes twice; the options "
+                             "--auth-token: \"%s\" has no valid value, or is repeated; the options "
                              "are sign-method=RS256, priv-key=FILE, pub-key=FILE and ttl=5m",
                              option);
     }
     if (config.method == NULL)
-        return text_fail(&s->error, "--auth-token jwt needs sign-method=RS256, or another");
+        return text_fail(&s->error,
+                         "--auth-token jwt needs sign-method, such as sign-method=RS256");
     s->config.jwt = config;
     return true;
 }

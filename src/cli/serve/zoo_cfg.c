@@ -263,7 +263,7 @@ static const char *listener(struct zoo_cfg *z, const char *scheme, const char *h
     const char *problem = net_address_parse(made(z, "http://%s", place), &address);
     if (problem != NULL || !resolve(z, &address, found)) {
         fail(z, made(z, "%s%s", key_with(z, problem != NULL ? port : host), place),
-             problem != NULL ? problem : "this name has no address");
+             problem != NULL ? problem : "cannot resolve this host name");
         return "";
     }
     (void)uv_ip_name((struct sockaddr *)found, address.host, sizeof address.host);
@@ -380,7 +380,7 @@ static const char *stored_host(struct zoo_cfg *z, const char *otherwise)
     }
     char *url = arena_string(&z->settings.arena, file);
     if (net_address_parse(url, &address) != NULL || address.local) {
-        fail(z, path, "it is damaged: remove it");
+        fail(z, path, "the file is damaged: remove it");
         return otherwise;
     }
     url = strstr(url, "://") + 3;
@@ -415,7 +415,7 @@ static void take_members(struct zoo_cfg *z)
     if (!serve_resource(z->serve, problem == NULL)) /* it may still be provisioned */
         fail(z, myid, problem);
     if (!found)
-        fail(z, made(z, "server.%" PRId64, own), "myid names this line, and it is missing");
+        fail(z, made(z, "server.%" PRId64, own), "this line is missing, but myid refers to it");
     for (const struct property *at = z->settings.of; at < end; at++) {
         if (!server_number(z, at->key, &number))
             continue;
@@ -459,7 +459,9 @@ static void refuse_guards(struct zoo_cfg *z)
     }
     const char *key = "DigestAuthenticationProvider.digestAlg";
     if (strcasecmp(get(z, key, "SHA1"), "SHA1") != 0)
-        fail(z, key, "digests are always SHA1: give ACLs and superDigest such ones, and remove it");
+        fail(z, key,
+             "only SHA1 is supported: use SHA1 digests in ACLs and superDigest, and remove this "
+             "setting");
 }
 
 /* `store` is a prefix such as ssl.keyStore. The file in passwordPath takes precedence. */
@@ -581,9 +583,9 @@ static void take_directory(struct zoo_cfg *z)
         access(options_string(z->options, "data-dir"), F_OK) != 0 &&
         !options_given(z->options, "listen-zookeeper-urls"))
         fail(z, theirs,
-             "ZooKeeper's data is there, and clients would find an empty tree: start with "
-             "--listen-zookeeper-urls at another port, run synod import zookeeper, and start again "
-             "without");
+             "this directory holds ZooKeeper's data, so clients would find an empty tree: start "
+             "with --listen-zookeeper-urls on another port, run synod import zookeeper, and "
+             "restart without that flag");
 }
 
 bool serve_zoo_cfg_read(struct serve *s)

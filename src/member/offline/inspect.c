@@ -63,8 +63,9 @@ static const char *inspect_snapshot(struct inspection *inspection, uint64_t slot
         bytes = bytes_of(bytes.data + used, bytes.size - used);
     }
     if (check.expected != SNAPSHOT_PART_END)
-        return "ends too early";
-    return check.header.slot == slot ? NULL : "was renamed: its header disagrees";
+        return "the file is truncated";
+    return check.header.slot == slot ? NULL
+                                     : "the file's name does not match the slot in its header";
 }
 
 static const char *inspect_floor(struct inspection *inspection, uint64_t slot, struct bytes file)
@@ -80,7 +81,7 @@ static void inspect_snapshots(struct inspection *inspection)
     each_file(inspection, "snap", ".snap", inspect_snapshot);
     if (!inspection->failed && inspection->floor > inspection->snapshot_slot)
         complain(inspection, inspection->directory,
-                 "the log was trimmed, and the snapshot of what went is gone");
+                 "the log was trimmed, but the snapshot that covers the trimmed part is missing");
 }
 
 void inspect_directory(struct inspection *inspection)

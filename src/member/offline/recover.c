@@ -46,7 +46,8 @@ static void on_input(void *owner, const struct input *input)
 
 static void on_removed(void *owner)
 {
-    fail(owner, "this member was removed from the cluster: recover from another one's directory");
+    fail(owner,
+         "this member was removed from the cluster: recover from another member's data directory");
 }
 
 static void on_ready(void *owner);
@@ -100,7 +101,7 @@ struct recovery *recovery_open(const char *directory, struct text *error)
 {
     struct stat found;
     if (!stat_identity(directory, &found))
-        text_print(error, "%s is no member's data directory: there is no file \"identity\"",
+        text_print(error, "%s is not a member's data directory: it has no file \"identity\"",
                    directory);
     else if (found.st_uid != geteuid()) /* the member could not open the new files */
         text_print(error,
@@ -170,8 +171,8 @@ static void on_alone(struct request *request, enum status status, const struct r
 {
     struct recovery *recovery = container_of(request, struct recovery, request);
     if (status != STATUS_OK || result->refusal != REFUSAL_NONE) {
-        fail(recovery, status != STATUS_OK ? status_text(status)
-                                           : "this member is not in its cluster any more");
+        fail(recovery,
+             status != STATUS_OK ? status_text(status) : "this member is no longer in its cluster");
         return;
     }
     request_init(request, on_read);
@@ -218,10 +219,9 @@ bool recovery_force(const char *directory, bool *ret_done, struct text *error)
     bool good = recovery != NULL;
     bool needed = good && members_of(recovery)->count > 1;
     if (needed && was_recovered(recovery))
-        good = text_fail(
-            error,
-            "--force-new-cluster: this member has gone on without the others before, and is not "
-            "alone any more: take the flag away; to give these up as well: synod recover");
+        good = text_fail(error,
+                         "--force-new-cluster: this member was recovered before and has new peers: "
+                         "remove the flag, or run synod recover to remove those peers too");
     else if (needed)
         good = *ret_done = recovery_run(recovery);
     recovery_close(recovery);

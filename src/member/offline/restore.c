@@ -75,7 +75,7 @@ static bool write_member(struct writing *writing, struct machine *machine,
         uv_run(&writing->offline.loop, UV_RUN_DEFAULT);
     machine_save_end(writing->saver);
     if (writing->status != STATUS_OK)
-        return fail(error, "the state cannot be written", status_text(writing->status));
+        return fail(error, "cannot write the snapshot", status_text(writing->status));
     identity->disk = world->ops->random(world) | 1;
     return identity_open(world, mem_system(), identity, 0, error, &made) == STATUS_OK;
 }

@@ -52,7 +52,7 @@ static bool is_dot(const char *name)
 static bool not_empty(const char *directory, const char *name, struct text *error)
 {
     return text_fail(error,
-                     "%s: is not empty (it has \"%s\"): empty it, or choose another --data-dir",
+                     "%s is not empty (it contains \"%s\"): empty it, or choose another --data-dir",
                      directory, name);
 }
 

@@ -38,11 +38,13 @@ static const struct zk_command {
 
     {"get_trace_mask", "gtmk", .instead = "Synod has no trace mask: see --audit-log"},
     {"set_trace_mask", "stmk", .instead = "Synod has no trace mask: see --audit-log"},
-    {"hash", "hash", .instead = "Members compare their digests themselves: see synod status"},
-    {"initial_configuration", "icfg", .instead = "Synod does not keep it: see configuration"},
-    {"last_snapshot", "lsnp", .instead = "Snapshots go by slot, not by zxid: see /metrics"},
+    {"hash", "hash",
+     .instead = "Members compare their state hashes automatically: see synod status"},
+    {"initial_configuration", "icfg",
+     .instead = "Synod does not keep the initial configuration: see configuration"},
+    {"last_snapshot", "lsnp", .instead = "Synod's snapshots have no zxid: see /metrics"},
     {"observer_connection_stat_reset", "orst", .instead = "Observers' counters are never reset"},
-    {"system_properties", "sysp", .instead = "Synod runs on no JVM: see environment"},
+    {"system_properties", "sysp", .instead = "Synod does not run on a JVM: see environment"},
     {"snapshot", "snap", .instead = "Use synod snapshot save"},
     {"restore", "rest", .instead = "Use synod snapshot restore"},
     {.name = NULL},
@@ -63,7 +65,7 @@ static const char *objection(struct zk_front *front, const struct zk_command *co
     if (command->instead != NULL)
         return command->instead;
     if (command->secret && machine_users(zk_machine(front))->enabled)
-        return "Sessions and paths are not shown while the cluster's users are enabled";
+        return "Sessions and paths are not shown while authentication is enabled";
     return command->always || zk_mode(front) != NULL ? NULL : NOT_SERVING;
 }
 

@@ -7,7 +7,8 @@ void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, st
     struct zk_front *front = container_of(protocol, struct zk_front, protocol);
     front->carrier = carrier;
     json_t *report = zk_report_monitor(front);
-    metric_gauge(out, "zk_up", "Whether it takes ZooKeeper's clients.", zk_mode(front) != NULL);
+    metric_gauge(out, "zk_up", "Whether this member serves ZooKeeper clients.",
+                 zk_mode(front) != NULL);
     for (void *at = json_object_iter(report); at != NULL; at = json_object_iter_next(report, at)) {
         const json_t *value = json_object_iter_value(at);
         char name[64];

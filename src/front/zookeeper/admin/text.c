@@ -98,7 +98,7 @@ void zk_print_dump(struct buffer *out, json_t *report)
     json_t *owners = json_object_get(report, "session_id_to_ephemeral_paths");
     buffer_text(out, "SessionTracker dump:\n");
     put_lists(out, json_object_get(report, "expiry_time_to_session_ids"),
-              " ms on the log's clock, these expire:");
+              " ms on the log's clock, these sessions expire:");
     buffer_print(out, "ephemeral nodes dump:\nSessions with Ephemerals (%zu):\n",
                  json_object_size(owners));
     put_lists(out, owners, ":");
