@@ -163,8 +163,8 @@ def refusals(run, check, path):
         file.seek(5000)
         file.write(bytes([byte[0] ^ 1]))
     said = tool(run, run.binary, "snapshot", "restore", path, "--data-dir", "nothing", fails=True)
-    check("a damaged backup is refused", "its checksum is another one" in said, said)
-    for cut, why in ((1, "not whole"), (31, "has no checksum")):
+    check("a damaged backup is refused", "its checksum does not match" in said, said)
+    for cut, why in ((1, "damaged or truncated"), (31, "has no checksum")):
         os.truncate(path, os.path.getsize(path) - cut)
         said = tool(run, run.binary, "snapshot", "verify", path, fails=True)
         check("also when its end is cut off", why in said, said)

@@ -106,12 +106,12 @@ def moves(run, check, source, made):
 def refuses(run, check, source, made):
     def refused(what, result, status, words):
         check(what, result[0] == status and words in result[1], str(result))
-    refused("a cluster is not its own source", Import(run, made.members[0], made).end(), 2, "same cluster id")
+    refused("a cluster is not its own source", Import(run, made.members[0], made).end(), 2, "same cluster ID")
     running = Import(run, source, made).following()
     put(made.members[0], [b"stray"], b"ours")
     put(source, [b"stray"], b"theirs")
     refused("another writer ends it", running.end(), 1, "let nobody else write")
-    refused("one value that differs is found", Import(run, source, made, "--once").end(), 1, "the two sides differ")
+    refused("one value that differs is found", Import(run, source, made, "--once").end(), 1, "the clusters differ")
 
 
 def far_behind(run, check):

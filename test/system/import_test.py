@@ -79,7 +79,7 @@ def live(run, check, source, theirs):
                          ("--source-user does not apply to a running", [*command, "--source-user=ann:secret"]),
                          ("--grace does not apply to a running", [*command, "--grace=1s"]),
                          ("--digest does not apply to ZooKeeper's files", [*target.importer, ".", "--digest=a:b"]),
-                         ("--log-dir does not apply to an etcd", [run.binary, "import", "127.0.0.1:1", "--log-dir=."]),
+                         ("--log-dir does not apply to etcd", [run.binary, "import", "127.0.0.1:1", "--log-dir=."]),
                          ("client port", [*target.importer, "127.0.0.1:1"])):
         said = tool(run, *wrong, fails=True)
         check(f"refused: {words}", words in said, said)

@@ -45,7 +45,7 @@ def demonstration(run, check):
     check("the table of processes fits 80 columns", len(table) <= 80, table)
     watch = run.spawn([run.binary, "status", "--watch", "--endpoints", f"127.0.0.1:{port}"], stdout=subprocess.PIPE).stdout.fileno()
     appears(check, watch, HEALTHY)
-    enter("kill 4", "no such member")
+    enter("kill 4", "Unknown command or member")
     enter("cut 1,", "two different ones")
     enter("kill 3\x7f1", "Degraded: m1 is silent")
     appears(check, watch, "Degraded: m1 is silent")  # though that was its only endpoint

@@ -10,8 +10,11 @@
 #include <unistd.h>
 
 /* cmd_snapshot.c */
-/* From the first of --endpoints that answers. The file has its name only when it is whole and
- * on the disk. Says what went wrong, and shows progress on a terminal. */
+/* For a count and its noun: "%" PRIu64 " key%s". */
+#define COUNTED(count) (count), (count) == 1 ? "" : "s"
+
+/* Downloads from the first endpoint that responds. The file gets its name only when it is complete
+ * and synced. Prints errors, and progress on a terminal. */
 enum exit_code snapshot_save(const struct options *options, const char *path, uint64_t *ret_size);
 
 #endif

@@ -11,22 +11,23 @@
 
 static const struct option flags[] = {
     {"every", OPTION_DURATION, .group = "Backups", .preset = "0", .maximum = SECOND * 86400 * 366,
-     .help = "go on, and make one that often; 0: make one, and end"},
+     .help = "keep running, and take a backup at this interval; 0: take one and exit"},
     {"keep", OPTION_NUMBER, .preset = "24", .minimum = 1, .maximum = 1000000, .hint = "N",
-     .help = "so many of the newest; older ones in DIR are deleted"},
+     .help = "number of backups to keep; older ones in DIR are deleted"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "backup",
-    .summary = "save the database again and again, and keep the newest files",
+    .summary = "take verified backups periodically, and keep the newest",
     .arguments = "DIR",
-    .description = "Each is tried out when it is written: it is read back and restored in memory. "
-                   "When one\n"
-                   "fails it says so and tries again at the next time; the older ones stay.\n"
-                   "The files are those of synod snapshot save: synod snapshot restore, or etcd's "
-                   "tools,\n"
-                   "make a cluster of them.\n" SESSION_EXIT_HELP,
+    .description =
+        "Each backup is verified by reading it back and restoring it in memory. If a backup "
+        "fails,\n"
+        "the command reports it, keeps the older files, and tries again after the next interval.\n"
+        "The files have the format of synod snapshot save. Restore them with synod snapshot "
+        "restore\n"
+        "or with etcd's tools.\n" SESSION_EXIT_HELP,
     .examples = "  synod backup --every 1h --keep 24 /backup\n"
                 "  synod backup /backup --endpoints 10.0.0.2:2379,10.0.0.3:2379\n",
     .arguments_min = 1,
@@ -87,14 +88,14 @@ static enum exit_code make(const struct options *options)
     gmtime_r(&now, &parts);
     strftime(name, sizeof name, NAME_FORMAT, &parts);
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
-        return usage_error(options, "DIR is too long a name");
+        return usage_error(options, "the path DIR is too long");
     enum exit_code code = snapshot_save(options, path, &size);
     if (code != EXIT_CODE_OK)
         return code;
     if (!restorable(path, &found))
         return EXIT_CODE_FAILED;
-    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " keys\n", path,
-                 format_size(size).text, found.revision, found.keys);
+    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s\n", path,
+                 format_size(size).text, found.revision, COUNTED(found.keys));
     fflush(stdout);
     forget(directory, options_number(options, "keep"));
     return EXIT_CODE_OK;

@@ -2,21 +2,21 @@
 #include "cli/backup/backup.h"
 
 static const struct option flags[] = {
-    {"json", OPTION_BOOL, .group = "Flags", .help = "JSON: one value a line"},
+    {"json", OPTION_BOOL, .group = "Flags", .help = "print one JSON object per line"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "journal",
-    .summary = "read a member's log on disk",
+    .summary = "dump or verify a member's log on disk",
     .arguments = "dump|verify DIR",
-    .description = "dump prints one line for every record of the log in the data directory DIR.\n"
-                   "verify checks every record of the log and every block of its snapshots.\n"
-                   "Both change nothing. A torn end is not an error: power cuts leave them, and\n"
-                   "nothing in it was ever acknowledged.\n"
+    .description = "dump prints one line for each record of the log in the data directory DIR.\n"
+                   "verify checks every record of the log and every block of the snapshots.\n"
+                   "Neither changes any file. A torn end of the log is not an error: a power "
+                   "failure can leave\n"
+                   "one, and it contains no acknowledged write.\n"
                    "\n"
-                   "Exit code: 0 all is well; 1 damaged or unreadable; 2 wrong command line;\n"
-                   "3 there is no log in DIR.\n",
+                   "Exit codes: 0 intact, 1 damaged or unreadable, 2 usage, 3 no log in DIR.\n",
     .examples = "  synod journal verify /var/lib/synod\n"
                 "  synod journal dump /var/lib/synod --json | jq .slot\n",
     .arguments_min = 2,
@@ -69,10 +69,11 @@ static void print_verdict(const struct inspection *inspection, bool as_json)
     if (!as_json) {
         if (!inspection->failed)
             print_safely(stdout,
-                         "whole: %" PRIu64 " segments, %" PRIu64 " records in %" PRIu64
-                         " batches up to number %" PRIu64 ", %s end, %" PRIu64 " snapshots\n",
-                         inspection->segments, scan->records, scan->batches, scan->lsn_next - 1,
-                         end_text(scan), inspection->snapshots);
+                         "whole: %" PRIu64 " segment%s, %" PRIu64 " record%s in %" PRIu64
+                         " batch%s up to number %" PRIu64 ", %s end, %" PRIu64 " snapshot%s\n",
+                         COUNTED(inspection->segments), COUNTED(scan->records), scan->batches,
+                         scan->batches == 1 ? "" : "es", scan->lsn_next - 1, end_text(scan),
+                         COUNTED(inspection->snapshots));
         return;
     }
     struct json json = json_begin();
@@ -100,7 +101,7 @@ static enum exit_code run_journal(struct options *options)
                                     .owner = &output,
                                     .on_record = print_record};
     if (!output.dump && strcmp(verb, "verify") != 0)
-        return usage_error(options, "\"%s\" is neither dump nor verify", verb);
+        return usage_error(options, "unknown action \"%s\": use dump or verify", verb);
     inspect_directory(&inspection);
     if (inspection.segments == 0 && !inspection.failed) {
         print_safely(stderr, "synod journal: there is no log in %s\n", inspection.directory);

@@ -2,24 +2,24 @@
 #include "cli/backup/backup.h"
 
 static const struct option flags[] = {
-    {"force", OPTION_BOOL, .group = "Flags", .help = "do it without asking; for scripts"},
+    {"force", OPTION_BOOL, .group = "Flags", .help = "do not ask for confirmation"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "recover",
-    .summary = "go on with one member when the others are lost for good",
+    .summary = "disaster recovery: continue with one member after losing the quorum",
     .arguments = "DIR",
     .description =
-        "For a cluster of which so many members are lost that the rest decides nothing any more.\n"
-        "DIR is the data directory of one that is left, and does not run. It becomes a cluster of\n"
-        "its own, to which you then add new members. It says first what may be lost, and asks.\n"
-        "Copy the directory before; doc/operations/quorum-lost.md has the whole way.\n"
+        "Use this when a cluster has permanently lost its quorum. DIR is the data directory of a\n"
+        "surviving member, which must be stopped. That member becomes a cluster of one, to which "
+        "you\n"
+        "then add new members. The command shows what may be lost, and asks for confirmation.\n"
+        "Copy the directory first. doc/operations/quorum-lost.md describes the whole procedure.\n"
         "\n"
-        "While more than half of the members can be started again, start them instead: then\n"
-        "nothing is lost.\n"
+        "If a majority of the members can be restarted, restart them instead: that loses no data.\n"
         "\n"
-        "Exit code: 0 done; 1 it went wrong, or you said no; 2 wrong command line.\n",
+        "Exit codes: 0 done, 1 failed or not confirmed, 2 usage.\n",
     .examples = "  synod recover /var/lib/synod\n",
     .arguments_min = 1,
     .arguments_max = 1,
@@ -32,43 +32,47 @@ static void describe_data(const struct recovery_report *report)
     time_t seconds = (time_t)(report->newest_ms / 1000);
     struct tm parts;
     if (report->newest_ms != 0 && gmtime_r(&seconds, &parts) != NULL)
-        strftime(when, sizeof when, ", the newest of %Y-%m-%d %H:%M:%S UTC", &parts);
-    printf("has       the log up to entry %" PRIu64 "%s\n", report->slot_proposed, when);
+        strftime(when, sizeof when, ", last written %Y-%m-%d %H:%M:%S UTC", &parts);
+    printf("log       up to entry %" PRIu64 "%s\n", report->slot_proposed, when);
     if (report->slot_proposed > report->slot_applied)
-        printf("          It does not know whether entry %" PRIu64
-               " and what follows were decided: they will count.\n",
+        printf("          Entries from %" PRIu64
+               " on are not known to be committed. Recovery commits them.\n",
                report->slot_applied + 1);
     if (!report->votes)
-        printf("          It had no vote, so it may lack much: rather take a member that had "
-               "one.\n");
+        printf("          This member was not a voter, so its log may be far behind. Prefer a "
+               "voter.\n");
 }
 
 static void describe(const struct recovery_report *report)
 {
-    print_safely(stdout, "member    %.*s, %016" PRIx64 " of the cluster %016" PRIx64 "\n",
+    print_safely(stdout, "member    %.*s, ID %016" PRIx64 ", in cluster %016" PRIx64 "\n",
                  (int)report->self.name.size, (const char *)report->self.name.data, report->self.id,
                  report->cluster);
     describe_data(report);
     for (uint32_t i = 0; i < report->others_count; i++) {
         const struct recovery_member *other = &report->others[i];
-        print_safely(stdout, "gives up  %.*s, %016" PRIx64 ", %.*s\n", (int)other->name.size,
+        print_safely(stdout, "removes   %.*s, ID %016" PRIx64 ", %.*s\n", (int)other->name.size,
                      (const char *)other->name.data, other->id, (int)other->peer_url.size,
                      (const char *)other->peer_url.data);
     }
-    printf("\nWrites that were acknowledged and never reached this member are lost, and "
-           "nobody can tell from\nhere which. The members that are given up cannot come back: "
-           "their data directories are of no\nuse any more. If one of them can still be "
-           "read, look what it has before you go on.\n");
+    printf(
+        "\n"
+        "Acknowledged writes that never reached this member will be lost, and cannot be "
+        "identified\n"
+        "from here. The removed members can never rejoin with their data directories. If one of\n"
+        "those directories is still readable, check whether its log is longer before you "
+        "continue.\n");
 }
 
 static bool confirmed(void)
 {
     char answer[16] = "";
     if (isatty(STDIN_FILENO) != 1) {
-        fprintf(stderr, "synod recover: there is nobody to ask: --force does it without\n");
+        fprintf(stderr,
+                "synod recover: cannot ask for confirmation without a terminal: use --force\n");
         return false;
     }
-    printf("\nType yes to go on: ");
+    printf("\nType yes to continue: ");
     fflush(stdout);
     return fgets(answer, sizeof answer, stdin) != NULL && strcmp(answer, "yes\n") == 0;
 }
@@ -80,7 +84,7 @@ static bool recover(struct recovery *recovery, bool force)
     recovery_describe(recovery, &report);
     (void)bytes_to_string(report.self.name, name, sizeof name);
     if (report.alone) {
-        print_safely(stdout, "%s is alone in its cluster already: start it\n", name);
+        print_safely(stdout, "%s is already the only member of its cluster: start it\n", name);
         return true;
     }
     describe(&report);
@@ -88,8 +92,9 @@ static bool recover(struct recovery *recovery, bool force)
         return false;
     print_safely(
         stdout,
-        "\n%s is a cluster of its own now. Start it as before; then add new members, one after "
-        "the other:\nsynod member add\n",
+        "\n"
+        "%s is now a cluster of one. Start it as before, then add new members one at a time:\n"
+        "synod member add\n",
         name);
     return true;
 }

@@ -4,46 +4,47 @@
 #include "consensus/engine.h"
 
 static const struct option flags[] = {
-    {"data-dir", OPTION_STRING, .group = "Restoring", .hint = "DIR",
-     .help = "the directory to make (default NAME.etcd)"},
+    {"data-dir", OPTION_STRING, .group = "Restore", .hint = "DIR",
+     .help = "data directory to create (default NAME.etcd)"},
     {"name", OPTION_STRING, .preset = "default", .hint = "NAME",
      .help = "the member's name, as in --initial-cluster"},
     {"initial-cluster", OPTION_STRING, .preset = "default=http://localhost:2380",
-     .hint = "NAME=URL,...", .help = "all members of the new cluster"},
+     .hint = "NAME=URL,...", .help = "peer URLs of all members of the new cluster"},
     {"initial-cluster-token", OPTION_STRING, .preset = "etcd-cluster", .hint = "TOKEN",
-     .help = "tells clusters apart that have the same addresses"},
+     .help = "distinguishes clusters that have the same peer URLs"},
     {"initial-advertise-peer-urls", OPTION_LIST, .preset = "http://localhost:2380",
-     .hint = "URL,...", .help = "the member's addresses, as in --initial-cluster"},
+     .hint = "URL,...", .help = "the member's peer URLs, as in --initial-cluster"},
     {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .choice = engine_choice,
-     .help = "with which the new cluster begins"},
+     .help = "consensus algorithm of the new cluster"},
     {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_C(1) << 60, .hint = "N",
-     .help = "raise the revision by so much, so that clients do not take old for new"},
+     .help = "add N to the revision, so that clients never see it decrease"},
     {"mark-compacted", OPTION_BOOL,
-     .help = "let all history count as compacted, so that whoever watches reads anew"},
+     .help = "mark all history as compacted, so that watchers must read the keys again"},
     {"lease-checkpoints", OPTION_BOOL,
      .help = "keep the remaining time of leases instead of their full TTL; rules out a rollback to "
              "0.2.0"},
-    {"skip-hash-check", OPTION_BOOL, .help = "take a file whose checksum is wrong or missing"},
+    {"skip-hash-check", OPTION_BOOL, .help = "accept a file whose checksum is wrong or missing"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "snapshot",
-    .summary = "save the whole database to a file, look at it, restore it",
+    .summary = "save, inspect, verify or restore a backup of the database",
     .arguments = "save FILE | status FILE | verify FILE | restore FILE",
     .description =
-        "A snapshot is the database of an etcd, so it goes both ways: etcd's tools restore what\n"
-        "synod saved, and synod restores what etcd saved, or an etcd's own file, member/snap/db, "
-        "once\n"
-        "that etcd has stopped. Revisions and leases stay what they were.\n"
-        "save takes it from the first endpoint that answers. --timeout bounds the time without\n"
-        "progress.\n"
-        "status says what is in it; verify also tries whether it can be restored, in memory.\n"
-        "restore makes the data directory of one member. Do it for each member of the new cluster, "
-        "with\n"
-        "the same file, then start them with synod serve --data-dir. If clients go on that knew "
+        "Snapshots have etcd's format, and keep revisions and leases. etcd's tools can restore "
+        "Synod's\n"
+        "snapshots. Synod can restore etcd's, and the file member/snap/db of a stopped etcd.\n"
+        "  save     downloads a snapshot from the first endpoint that responds. --timeout limits "
         "the\n"
-        "cluster as it was later, add --bump-revision 1000000000 "
+        "           time without progress.\n"
+        "  status   prints the snapshot's revision, size and hash.\n"
+        "  verify   restores the snapshot in memory, to check it.\n"
+        "  restore  creates one member's data directory. Run it with the same file for each member "
+        "of\n"
+        "           the new cluster, then start them with synod serve --data-dir. If clients have "
+        "seen\n"
+        "           later revisions, add --bump-revision 1000000000 "
         "--mark-compacted.\n" SESSION_EXIT_HELP,
     .examples = "  synod snapshot save backup.db\n"
                 "  synod snapshot save /backup/$(date +%F).db --endpoints 10.0.0.2:2379\n"
@@ -77,7 +78,7 @@ static bool save_piece(struct saver *saver, struct bytes message)
     etcdserverpb__snapshot_response__free_unpacked(piece, NULL);
     if (uv_hrtime() > saver->show_ns) {
         saver->show_ns = uv_hrtime() + 100 * MILLISECOND;
-        fprintf(stderr, "\r%s saved, %s to go \033[K", format_size(saver->size).text,
+        fprintf(stderr, "\r%s saved, %s remaining \033[K", format_size(saver->size).text,
                 format_size(saver->left).text);
     }
     return saver->error == 0;
@@ -94,7 +95,7 @@ static enum exit_code receive(struct session *session, struct saver *saver)
         fprintf(stderr, "\r\033[K");
     enum exit_code code = saver->error != 0 ? EXIT_CODE_FAILED : session_report(session, reply);
     if (code == EXIT_CODE_OK && (reply->status != SYNOD_DONE || saver->left != 0)) {
-        fprintf(stderr, "synod %s: the snapshot ends too early\n", session->command);
+        fprintf(stderr, "synod %s: the server sent an incomplete snapshot\n", session->command);
         code = EXIT_CODE_FAILED;
     }
     synod_end(task);
@@ -105,7 +106,7 @@ static enum exit_code save_file(struct session *session, const char *path, uint6
 {
     char beside[4096];
     if ((size_t)snprintf(beside, sizeof beside, "%s.part", path) >= sizeof beside) {
-        print_safely(stderr, "synod %s: %s is too long a name\n", session->command, path);
+        print_safely(stderr, "synod %s: the path %s is too long\n", session->command, path);
         return EXIT_CODE_USAGE;
     }
     struct saver saver = {.show_ns = isatty(STDERR_FILENO) && !session->json ? 0 : UINT64_MAX};
@@ -186,7 +187,7 @@ static enum exit_code show_status(const char *path, const struct database *datab
                  "revision  %" PRId64 "\nentries   %" PRIu64 "\nsize      %s\nhash      %08" PRIx32
                  "\nchecksum  %s\n",
                  status.revision, status.pairs, format_size(status.size).text, status.hash,
-                 database->summed ? "right" : "none: cut short, or copied out of a data directory");
+                 database->summed ? "valid" : "none (truncated, or copied from a data directory)");
     return EXIT_CODE_OK;
 }
 
@@ -218,11 +219,11 @@ static enum exit_code restore(const struct database *database, const struct opti
         return EXIT_CODE_FAILED;
     }
     if (change.bump > 0 && !change.mark_compacted)
-        fputs("Without --mark-compacted, clients that watch are not told to read anew.\n", stderr);
-    print_safely(stdout, "%s has %" PRIu64 " keys and %" PRIu64 " leases of revision %" PRId64,
-                 directory, restored.keys, restored.leases, restored.revision);
+        fputs("Without --mark-compacted, watchers are not told to read the keys again.\n", stderr);
+    print_safely(stdout, "%s has %" PRIu64 " key%s and %" PRIu64 " lease%s at revision %" PRId64,
+                 directory, COUNTED(restored.keys), COUNTED(restored.leases), restored.revision);
     if (restored.znodes > 0)
-        printf(", and %" PRIu64 " znodes", restored.znodes);
+        printf(", and %" PRIu64 " znode%s", COUNTED(restored.znodes));
     print_safely(stdout, ". Start its member:\nsynod serve --name %s --data-dir %s ...\n",
                  options_string(options, "name"), directory);
     return EXIT_CODE_OK;
@@ -248,18 +249,19 @@ static enum exit_code with_file(const struct options *options)
     if (strcmp(verb, "status") == 0)
         return show_status(path, &database, options_bool(options, "json"));
     if (!database.summed && !unchecked)
-        return complain(path, "has no checksum: it was cut short, or is an etcd's own file, which "
-                              "needs --skip-hash-check");
+        return complain(path, "has no checksum, so it may be truncated. For a file copied from "
+                              "etcd's data directory, add --skip-hash-check");
     if (strcmp(verb, "restore") == 0)
         return restore(&database, options);
     if (!restore_try(&database, &error, &found))
         return complain(path, why);
     print_safely(stdout,
-                 "%s can be restored: revision %" PRId64 ", %" PRIu64 " keys, %" PRIu64
-                 " leases, %" PRIu32 " users",
-                 path, found.revision, found.keys, found.leases, found.users);
+                 "%s can be restored: revision %" PRId64 ", %" PRIu64 " key%s, %" PRIu64
+                 " lease%s, %" PRIu32 " user%s",
+                 path, found.revision, COUNTED(found.keys), COUNTED(found.leases),
+                 COUNTED(found.users));
     if (found.znodes > 0)
-        printf(", %" PRIu64 " znodes", found.znodes);
+        printf(", %" PRIu64 " znode%s", COUNTED(found.znodes));
     putchar('\n');
     return EXIT_CODE_OK;
 }
@@ -270,8 +272,10 @@ static enum exit_code run(struct options *options)
     const char *verb = options->arguments[0];
     if (strcmp(verb, "status") == 0 || strcmp(verb, "verify") == 0 || strcmp(verb, "restore") == 0)
         return with_file(options);
-    return strcmp(verb, "save") == 0 ? save(options)
-                                     : usage_error(options, "there is no \"snapshot %s\"", verb);
+    return strcmp(verb, "save") == 0
+               ? save(options)
+               : usage_error(options, "unknown action \"%s\": use save, status, verify or restore",
+                             verb);
 }
 
 const struct subcommand cmd_snapshot = {&spec, .run = run};

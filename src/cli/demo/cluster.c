@@ -87,7 +87,7 @@ static bool make_directory(struct demo *demo, const char *given)
                  temporary != NULL && temporary[0] != '\0' ? temporary : "/tmp");
         made = demo->directory_is_ours = mkdtemp(demo->directory) != NULL;
     }
-    return made || demo_fail(demo, "cannot make %s: %s", demo->directory, strerror(errno));
+    return made || demo_fail(demo, "cannot create %s: %s", demo->directory, strerror(errno));
 }
 
 static int remove_entry(const char *path, const struct stat *info, int kind, struct FTW *where)
@@ -117,7 +117,7 @@ static int local_listen(struct demo *demo, unsigned port)
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
     if (bind(fd, (const struct sockaddr *)&at, sizeof at) != 0 || listen(fd, SOMAXCONN) != 0)
         demo_fail(demo,
-                  "port %u of 127.0.0.1 is in use: stop what uses it or choose others with --port",
+                  "port %u of 127.0.0.1 is in use: free it, or choose other ports with --port",
                   port);
     return fd;
 }
@@ -214,10 +214,10 @@ static bool reap(struct demo *demo)
         if (!ended || m->killed || demo->playing)
             continue;
         if (WIFSIGNALED(status))
-            demo_say(demo, "%s was ended by signal %d; the others go on", m->name,
+            demo_say(demo, "%s was killed by signal %d; the other members keep running", m->name,
                      WTERMSIG(status));
         else
-            demo_say(demo, "%s ended with exit code %d; its log is %s/%s.log", m->name,
+            demo_say(demo, "%s exited with code %d; its log is %s/%s.log", m->name,
                      WEXITSTATUS(status), demo->directory, m->name);
     }
     return running;

@@ -12,18 +12,19 @@
 
 static const struct option flags[] = {
     {"members", OPTION_NUMBER, .group = "Cluster", .preset = "3", .minimum = 3,
-     .maximum = DEMO_MEMBERS_MAX, .help = "how many"},
+     .maximum = DEMO_MEMBERS_MAX, .help = "number of members"},
     {"port", OPTION_NUMBER, .preset = "2379", .minimum = 1, .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
-     .help = "the first of three ports for each member; member i serves clients on port + 2(i-1)"},
+     .help =
+         "first port to use; each member needs 3, and member i serves clients on port + 2(i-1)"},
     {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .hint = "NAME", .choice = engine_choice,
      .help = "consensus algorithm"},
     {"data-dir", OPTION_STRING, .hint = "DIR",
-     .help = "keep data and logs here; without it they are in a new directory under $TMPDIR that "
-             "is removed at the end"},
+     .help = "keep data and logs in this directory (default: a new one under $TMPDIR, removed on "
+             "exit)"},
     {"once", OPTION_BOOL, .group = "Output",
-     .help = "stop after the demonstration; exit 0 only if every step held"},
+     .help = "exit after the demonstration, with code 0 only if every step succeeded"},
     {"quiet", OPTION_BOOL, .help = "print failures only"},
-    {"json", OPTION_BOOL, .help = "print one JSON object with what was measured"},
+    {"json", OPTION_BOOL, .help = "print the measurements as one JSON object"},
     {.name = NULL},
 };
 
@@ -31,15 +32,17 @@ static const struct options_spec spec = {
     .command = "demo",
     .summary = "start a cluster on this machine, kill its leader, watch it recover",
     .description =
-        "Starts the members as processes of their own, writes and reads, ends the leader with\n"
-        "SIGKILL while it writes, measures how long writes stand still, starts the member again,\n"
-        "waits until it has caught up, and checks that no acknowledged write is missing. Then it\n"
-        "keeps the cluster running until Ctrl-C, shows its status, and takes commands:\n"
-        "  kill 1     end m1 with SIGKILL        cut 1,2   cut the link between m1 and m2\n"
-        "  freeze 2   stop m2 with SIGSTOP       cut 1>2   only from m1 to m2\n"
-        "  start 1    let m1 run again           cut 3     cut m3 off from all others\n"
-        "  quit       as Ctrl-C                  heal      undo every cut and freeze\n"
-        "Exit codes: 0 every step held, 1 a step failed (it is named), 2 usage.\n",
+        "Starts each member as a process, writes and reads, and kills the leader with SIGKILL "
+        "during a\n"
+        "write. It measures the failover time, restarts the member, waits for it to catch up, and\n"
+        "checks that no acknowledged write is missing. The cluster then runs until Ctrl-C, while "
+        "the\n"
+        "demo shows its status and accepts these commands:\n"
+        "  kill 1     kill m1 with SIGKILL       cut 1,2   cut the link between m1 and m2\n"
+        "  freeze 2   pause m2 with SIGSTOP      cut 1>2   cut it only from m1 to m2\n"
+        "  start 1    restart or resume m1       cut 3     isolate m3 from all other members\n"
+        "  quit       exit, like Ctrl-C          heal      undo every cut and freeze\n"
+        "Exit codes: 0 every step succeeded, 1 a step failed, 2 usage.\n",
     .examples = "  synod demo\n"
                 "  synod demo --once                         for scripts\n"
                 "  synod demo --members 5 --port 12379 --data-dir /tmp/five\n",
@@ -87,8 +90,8 @@ static void show_connect(const struct demo *demo)
     demo_say(demo, "  kill -9 %d", (int)demo->members[0].pid);
     demo_say(demo, "  %s get greeting", synod);
     demo_say(demo, "  %s watch greeting --rev 1\n", synod);
-    demo_say(demo, "etcdctl and other clients of etcd find it at the same endpoints.");
-    demo_say(demo, "The dashboard: http://127.0.0.1:%u/", demo->members[0].port);
+    demo_say(demo, "etcdctl and other etcd clients work with the same endpoints.");
+    demo_say(demo, "Dashboard: http://127.0.0.1:%u/", demo->members[0].port);
     demo_say(demo, "Logs and data: %s%s", demo->directory,
              demo->directory_is_ours ? " (removed at the end)" : "");
     demo_say(demo, "Ctrl-C stops all members.");
@@ -140,7 +143,7 @@ static bool write_and_read(struct demo *demo)
         return false;
     const Etcdserverpb__RangeResponse *found = demo_call(demo, follower, &rpc_range, &get.base);
     if (found == NULL || found->n_kvs != 1 || !bytes_is(bytes_pb(found->kvs[0]->value), VALUE))
-        return demo_fail(demo, "get through the follower %s did not give what was put",
+        return demo_fail(demo, "get through the follower %s did not return the value that was put",
                          follower->name);
     demo_done(demo, "put " KEY " = " VALUE " through the leader %s: revision %" PRId64,
               demo->leader->name, found->kvs[0]->mod_revision);

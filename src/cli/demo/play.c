@@ -64,7 +64,7 @@ static const char *cut(struct demo *demo, const struct demo_member *from, const 
         if (sign != '>')
             demo_link(demo, to, (size_t)(from - demo->members))->cut = true;
     }
-    return "Cut. The members notice within five seconds; heal mends it.";
+    return "Cut. The members notice within 5 s. Type heal to undo it.";
 }
 
 /* Returns the reply. */
@@ -79,7 +79,8 @@ static const char *obey(struct demo *demo, const char *line)
         heal(demo);
         demo->interrupted |= verb[0] == 'q';
         return verb[0] == 'q' ? ""
-                              : "No link is cut, and nobody frozen. Killed members wait for start.";
+                              : "All links are restored and no member is frozen. Use start to "
+                                "restart a killed member.";
     }
     struct demo_member *member = take_member(demo, &rest);
     if (member != NULL && strcmp(verb, "cut") == 0)
@@ -87,16 +88,16 @@ static const char *obey(struct demo *demo, const char *line)
     bool starts = strcmp(verb, "start") == 0;
     bool kills = strcmp(verb, "kill") == 0;
     if (member == NULL || *rest != '\0' || !(starts || kills || strcmp(verb, "freeze") == 0))
-        return "There is no such command, or no such member.";
+        return "Unknown command or member.";
     if (member->pid == 0 && !starts)
-        return "It is not running: start it first.";
+        return "That member is not running: start it first.";
     if (kills)
         demo_kill(member);
     freeze(member, !starts);
     if (starts)
-        return member->pid != 0 || demo_start(demo, member) ? "It runs." : demo->failure;
-    return kills ? "Killed with SIGKILL; start brings it back."
-                 : "Stopped with SIGSTOP; start or heal lets it go on.";
+        return member->pid != 0 || demo_start(demo, member) ? "Running." : demo->failure;
+    return kills ? "Killed with SIGKILL. Use start to restart it."
+                 : "Paused with SIGSTOP. Use start or heal to resume it.";
 }
 
 /* --- The terminal -----------------------------------------------------------------------------*/

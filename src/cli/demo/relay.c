@@ -113,6 +113,6 @@ void relay_run(const struct relay *relay, int listener, unsigned port)
     for (pthread_t thread;; pthread_detach(thread)) {
         intptr_t descriptor = accept(listener, NULL, NULL);
         if (descriptor < 0 || pthread_create(&thread, NULL, carry, (void *)descriptor) != 0)
-            panic("cannot take a connection between members");
+            panic("cannot accept a connection between members");
     }
 }

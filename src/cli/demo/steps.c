@@ -59,7 +59,7 @@ static void print_log(const struct demo *demo, const struct demo_member *member)
     fclose(file);
     const char *line =
         size == sizeof tail - 1 && strchr(tail, '\n') ? strchr(tail, '\n') + 1 : tail;
-    fprintf(stderr, "--- the end of %s\n%s", path, line);
+    fprintf(stderr, "--- last lines of %s\n%s", path, line);
 }
 
 static uint64_t memory_of(const struct demo_member *member)
@@ -88,7 +88,7 @@ static bool keep_waiting(struct demo *demo, uint64_t since_ns, const char *await
     for (struct demo_member *m = demo->members; m < demo->members + demo->count; m++) {
         bool died = m->pid == 0 && !m->killed;
         if (died)
-            demo_fail(demo, "%s ended by itself", m->name);
+            demo_fail(demo, "%s exited unexpectedly", m->name);
         if (died || late)
             print_log(demo, m);
     }
@@ -193,11 +193,10 @@ static bool check_writes(struct demo *demo, struct demo_member *member)
         if (page == NULL || i >= page->n_kvs ||
             !bytes_equal(bytes_pb(page->kvs[i]->key), bytes_pb(request.key)) ||
             !bytes_equal(bytes_pb(page->kvs[i]->value), bytes_pb(request.key)))
-            return demo_fail(demo, "number %" PRIu64 " of %s acknowledged writes is missing on %s",
+            return demo_fail(demo, "write %" PRIu64 " of %s acknowledged writes is missing on %s",
                              number, count.text, member->name);
     }
-    demo_done(demo, "all %s acknowledged writes are there, read from the copy of %s", count.text,
-              member->name);
+    demo_done(demo, "all %s acknowledged writes are present on %s", count.text, member->name);
     return true;
 }
 
@@ -218,7 +217,7 @@ bool step_start(struct demo *demo)
     if (!wait_for_leader(demo))
         return false;
     demo->leader_ms = ms_since(started);
-    demo_done(demo, "%s leads, %.0f ms after the start", demo->leader->name, demo->leader_ms);
+    demo_done(demo, "%s became the leader after %.0f ms", demo->leader->name, demo->leader_ms);
     return true;
 }
 
@@ -229,12 +228,12 @@ bool step_kill(struct demo *demo)
     struct demo_member *victim = demo->leader;
     size_t via = (size_t)(victim - demo->members) + 1;
     uint64_t started = uv_hrtime();
-    demo_remark(demo, "  writing one key after the other ...");
+    demo_remark(demo, "  writing keys sequentially ...");
     while (ms_since(started) < WRITE_BEFORE_MS)
         if (!write_next(demo, &via, NULL))
             return false;
     demo->writes_per_second = (double)demo->writes * 1000 / ms_since(started);
-    demo_done(demo, "writing one key after the other: %.0f a second", demo->writes_per_second);
+    demo_done(demo, "sequential writes: %.0f per second", demo->writes_per_second);
     demo_say(demo, "    kill -9 %d: the leader %s is gone", (int)victim->pid, victim->name);
     demo_remark(demo, "  waiting for writes to succeed again ...");
     for (int i = 0; i < ACKS_AFTER; i++) {
@@ -245,7 +244,8 @@ bool step_kill(struct demo *demo)
     }
     if (!wait_for_leader(demo))
         return false;
-    demo_done(demo, "writes stood still for %.0f ms; %s leads now, in term %" PRIu64,
+    demo_done(demo,
+              "writes resumed after %.0f ms; %s is the new leader, in term %" PRIu64 "" PRIu64,
               demo->outage_ms, demo->leader->name, demo->leader->term);
     return true;
 }
@@ -261,7 +261,7 @@ bool step_return(struct demo *demo)
         return false;
     demo_remark(demo, "  waiting for it to catch up ...");
     while (!agree_on_leader(demo) || !agree_on_hash(demo, &hash))
-        if (!keep_waiting(demo, started, "common state of all members"))
+        if (!keep_waiting(demo, started, "identical state on all members"))
             return false;
     demo->catch_up_ms = ms_since(started);
     demo_done(demo,

@@ -6,45 +6,47 @@
 
 static const struct option flags[] = {
     {"once", OPTION_BOOL, .group = "From a running etcd or ZooKeeper",
-     .help = "copy, and do not follow"},
-    {"source-cacert", OPTION_STRING, .hint = "FILE", .help = "as --cacert"},
-    {"source-cert", OPTION_STRING, .hint = "FILE", .help = "as --cert"},
-    {"source-key", OPTION_STRING, .hint = "FILE", .help = "as --key"},
+     .help = "copy once, without following later changes"},
+    {"source-cacert", OPTION_STRING, .hint = "FILE", .help = "like --cacert, for the source"},
+    {"source-cert", OPTION_STRING, .hint = "FILE", .help = "like --cert, for the source"},
+    {"source-key", OPTION_STRING, .hint = "FILE", .help = "like --key, for the source"},
     {"source-user", OPTION_STRING, .group = "From etcd", .env = "SYNOD_SOURCE_USER",
-     .hint = "NAME[:PASSWORD]", .help = "as --user; must be able to read all keys"},
+     .hint = "NAME[:PASSWORD]",
+     .help = "like --user, for the source; the user must be able to read all keys"},
     {"source-password", OPTION_STRING, .env = "SYNOD_SOURCE_PASSWORD", .hint = "TEXT",
-     .help = "as --password"},
+     .help = "like --password, for the source"},
     {"replace", OPTION_BOOL, .group = "From ZooKeeper",
-     .help = "first delete what the cluster has at PATH"},
+     .help = "delete this cluster's znodes at PATH first"},
     {"digest", OPTION_LIST, .env = "SYNOD_DIGEST", .hint = "USER:PASSWORD",
-     .help = "who we are at a running one; it takes READ and ADMIN to copy a node"},
-    {"log-dir", OPTION_STRING, .group = "From its files", .hint = "DIR",
-     .help = "its dataLogDir, if it has one; \"none\" takes a snapshot alone"},
+     .help = "digest credentials for a running ZooKeeper; copying a znode needs READ and ADMIN "
+             "permission"},
+    {"log-dir", OPTION_STRING, .group = "From ZooKeeper's files", .hint = "DIR",
+     .help = "ZooKeeper's dataLogDir, if it is set; \"none\" imports only a snapshot"},
     {"grace", OPTION_DURATION, .preset = "2m", .maximum = SECOND * 24 * 3600,
-     .help = "how long sessions wait for their clients; 0 leaves them behind"},
+     .help = "how long imported sessions wait for their clients; 0 imports no sessions"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "import",
-    .summary = "copy an etcd or a ZooKeeper into this cluster",
+    .summary = "migrate data from etcd or ZooKeeper into this cluster",
     .arguments = "ENDPOINTS | zookeeper SOURCE [PATH]",
     .description =
-        "From the etcd at ENDPOINTS: copies all keys with their revisions, versions and leases,\n"
-        "and follows the changes. Stop its clients, and press Ctrl-C (or send SIGTERM): it\n"
-        "compares both sides, and lets the leases run. This cluster must be new, or hold an\n"
-        "earlier state of the source: from an import, or from a backup, which also brings users.\n"
-        "\nFrom ZooKeeper:\n"
-        "Copies PATH (default /) and all below it, with data, ACLs, every field of Stat, and the\n"
-        "next sequence numbers. If SOURCE is the HOST:PORT of a running ZooKeeper, it then "
+        "From etcd: copies all keys with their revisions, versions and leases, then follows "
+        "changes.\n"
+        "To switch over, stop etcd's clients and press Ctrl-C (or send SIGTERM). The command then\n"
+        "compares both clusters and starts the lease timers. This cluster must be new, or hold an\n"
+        "earlier state of the source, from an import or a backup. Only a backup includes users.\n"
+        "\n"
+        "From ZooKeeper: copies PATH (default /) and its descendants, with data, ACLs, all Stat "
+        "fields\n"
+        "and sequence counters. If SOURCE is the HOST:PORT of a running ZooKeeper, the command "
         "follows\n"
-        "the changes until Ctrl-C or SIGTERM, compares everything once more, and ends. If SOURCE "
-        "is\n"
-        "the dataDir of a stopped one, it also brings what the protocol does not show: "
+        "changes until Ctrl-C or SIGTERM, compares everything again, and exits. If SOURCE is the\n"
+        "dataDir of a stopped ZooKeeper, it also copies what the protocol does not expose: "
         "containers,\n"
         "TTLs, and sessions with their ephemeral nodes.\n"
-        "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH, 4 cannot connect, 5 no answer in "
-        "time.\n",
+        "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH, 4 cannot connect, 5 timed out.\n",
     .examples = "  synod import 10.0.0.7:2379,10.0.0.8:2379 --endpoints 10.0.0.1:2379\n"
                 "  synod import zookeeper 10.0.0.7:2181 /kafka\n"
                 "  synod import zookeeper /var/lib/zookeeper --log-dir /var/lib/zookeeper-log\n",
@@ -86,23 +88,24 @@ static enum exit_code run(struct session *session, const struct options *options
         .state = "copying",
         .reported_ns = uv_hrtime()};
     if (import.etcd != (options->arguments_count == 1))
-        return usage_error(
-            options, "name an etcd's endpoints with commas between them, or \"zookeeper SOURCE\"");
+        return usage_error(options,
+                           "expected etcd's comma-separated endpoints, or \"zookeeper SOURCE\"");
     if (import.etcd && options_given(options, "replace"))
-        return usage_error(
-            options, "--replace is for ZooKeeper: revisions cannot go back, so take a new cluster");
+        return usage_error(options, "--replace applies only to ZooKeeper: revisions cannot "
+                                    "decrease, so import into a new cluster");
     bool files = !import.etcd && (strchr(source, ':') == NULL || access(source, F_OK) == 0);
     const char *misplaced = misplaced_flag(options, import.etcd, files);
     if (misplaced != NULL)
         return usage_error(
-            options, "--%s does not apply to %s: leave it out, or name another source", misplaced,
-            import.etcd ? "an etcd"
+            options, "--%s does not apply to %s: remove the flag, or use another source", misplaced,
+            import.etcd ? "etcd"
             : files     ? "ZooKeeper's files"
                         : "a running ZooKeeper");
     if (!znode_path_valid(import.path))
-        return usage_error(options, "PATH is like /kafka, without a slash at its end");
+        return usage_error(
+            options, "PATH must be an absolute path without a trailing slash, such as /kafka");
     if (options_given(options, "source-cert") != options_given(options, "source-key"))
-        return usage_error(options, "--source-cert and --source-key belong together");
+        return usage_error(options, "--source-cert and --source-key must be set together");
     arena_init(&import.arena, cli_mem());
     if (import.etcd)
         import_etcd(&import);

@@ -61,7 +61,7 @@ const char *decompress(struct bytes *file, struct buffer *out)
         return NULL;
     if (!(gzip ? read_gzip : read_snappy)(*file, out))
         return out->failed ? "is too large when decompressed"
-                           : "cannot be decompressed: it is damaged or cut short";
+                           : "cannot be decompressed: it is damaged or truncated";
     *file = buffer_bytes(out);
     return NULL;
 }

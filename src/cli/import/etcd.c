@@ -73,7 +73,8 @@ static void flush(struct copier *c)
     session_explain(import->session, &rpc_copy, code);
     if (code == EXIT_CODE_FAILED && c->bytes > BATCH_BYTES)
         import_fail(import, code,
-                    "revision %" PRId64 " may need members with --max-request-bytes %zu",
+                    "revision %" PRId64
+                    " may be too large: start the members with --max-request-bytes %zu",
                     request->upto, c->bytes);
     import->code = code;
     import->zxid = (uint64_t)request->upto;
@@ -248,8 +249,8 @@ static void copy_base(struct copier *c)
                     "the source did not answer a watch in time: raise --timeout");
     else if (good(c) && base.revision > 1 && base.last.size == 0)
         fprintf(stderr,
-                "synod import: the source shows no events at its revision %" PRId64
-                ", so a watch from there gets none here either\n",
+                "synod import: the source has no events at its revision %" PRId64
+                ", so a watch from that revision gets none in this cluster either\n",
                 base.revision);
     if (base.deletions > 0 && base.revision > 2)
         add_placeholders(&base);
@@ -348,7 +349,7 @@ static void catch_up(struct copier *c)
 {
     follow(c, revision_of(c, &c->source));
     if (c->request.upto < c->until)
-        import_fail(c->import, EXIT_CODE_FAILED, "interrupted; import again to go on");
+        import_fail(c->import, EXIT_CODE_FAILED, "interrupted; run the import again to resume");
 }
 
 /* --- The switch ------------------------------------------------------------------------------ */
@@ -378,12 +379,14 @@ static void compare(struct copier *c)
         import_progress(import);
     }
     if (a != NULL || b != NULL || ours.request.revision != c->request.upto)
-        import_fail(import, EXIT_CODE_FAILED, "the two sides differ, behind %" PRIu64 " equal keys",
+        import_fail(import, EXIT_CODE_FAILED,
+                    "the clusters differ; keys that matched before the first difference: %" PRIu64
+                    "",
                     import->read);
     if (import->code == EXIT_CODE_FAILED)
         fprintf(stderr,
-                "This cluster is not shown to be the source at revision %" PRId64
-                ". Import into a new one, and let nobody else write to it.\n",
+                "Cannot verify that this cluster equals the source at revision %" PRId64
+                ". Import into a new cluster that no other client writes to.\n",
                 c->request.upto);
     pages_release(&theirs);
     pages_release(&ours);
@@ -445,7 +448,8 @@ static void switch_over(struct copier *c)
     catch_up(c);
     if (import->written != written)
         import_fail(import, EXIT_CODE_FAILED,
-                    "the source is still written to: stop its clients, and import again to go on");
+                    "the source is still receiving writes: stop its clients, and run the import "
+                    "again to resume");
     grant_leases(c, import->session, false);
 }
 
@@ -463,8 +467,8 @@ void import_etcd(struct import *import)
     import->code = copying_same_cluster(&c.source, import->session, &same);
     if (same)
         import_fail(import, EXIT_CODE_USAGE,
-                    "both sides have the same cluster id: name the new cluster by --endpoints, or "
-                    "give it another --initial-cluster-token");
+                    "the source and the destination have the same cluster ID: set --endpoints to "
+                    "the new cluster, or create it with another --initial-cluster-token");
     c.request.after = c.request.upto = revision_of(&c, import->session);
     import->zxid = (uint64_t)c.request.upto;
     if (c.request.upto > 1)

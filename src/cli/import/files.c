@@ -94,7 +94,7 @@ static bool logs_cover(const struct files *f, struct row snapshot)
         if (zxid_of(&snapshot) == base || image_replayed(&f->image, zxid_of(&snapshot)))
             continue;
         print_safely(stderr,
-                     "synod import: %s: the logs do not contain the transactions up to it\n",
+                     "synod import: %s: the logs lack the transactions up to this snapshot\n",
                      path_of(&snapshot));
         return false;
     }
@@ -121,7 +121,7 @@ static bool is_copy(const struct files *f, const struct row *log)
 static const char *load_all(struct files *f)
 {
     static const char missing[] =
-        "transactions are missing: take another server's files, or start this ZooKeeper in its "
+        "transactions are missing: use another server's files, or run this ZooKeeper in its "
         "ensemble until it has written a new snapshot";
     struct row snapshot;
     struct row log;
@@ -133,12 +133,12 @@ static const char *load_all(struct files *f)
             break;
     }
     if (!more)
-        return "no whole file snapshot.ZXID: name ZooKeeper's dataDir";
+        return "no intact snapshot.ZXID file found: SOURCE must be ZooKeeper's dataDir";
     struct bytes zxid = bytes_of(snapshot.key.data, sizeof(uint64_t));
     bool logs = find_first_log(f, zxid, &log);
     if (!logs && strcmp(options_string(f->import->options, "log-dir"), "none") != 0)
-        return "no file log.ZXID: name ZooKeeper's dataLogDir with --log-dir (or \"none\", "
-               "if the snapshot is all that there is)";
+        return "no log.ZXID file found: set --log-dir to ZooKeeper's dataLogDir, or to \"none\" to "
+               "import only the snapshot";
     for (more = logs; more; more = keyspace_next(&log)) {
         if (!is_copy(f, &log) && !load(f, &log, image_log))
             return missing;
@@ -147,10 +147,11 @@ static const char *load_all(struct files *f)
         return missing;
     if (f->image.newest_in_snapshot <= f->image.zxid)
         return NULL;
-    print_safely(stderr,
-                 "synod import: %s: it was written during transactions up to 0x%" PRIx64
-                 ", which no log contains, and has only part of them\n",
-                 path_of(&snapshot), f->image.newest_in_snapshot);
+    print_safely(
+        stderr,
+        "synod import: %s: this snapshot contains only part of the transactions up to 0x%" PRIx64
+        ", and no log has the rest\n",
+        path_of(&snapshot), f->image.newest_in_snapshot);
     return logs ? missing : NULL;
 }
 

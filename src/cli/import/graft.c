@@ -42,13 +42,15 @@ void import_report(struct import *import, const char *state, const char *more)
         json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
         json_end(&json);
     } else if (import->etcd) {
-        printf("%-9s  %" PRIu64 " keys read, %" PRIu64 " written, %" PRIu64
+        printf("%-9s  %" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64
                " deleted; at revision %" PRIu64 "\n%s",
-               state, import->read, import->written, import->deleted, import->zxid, more);
+               state, import->read, import->read == 1 ? "" : "s", import->written, import->deleted,
+               import->zxid, more);
     } else {
-        printf("%-9s  %" PRIu64 " nodes written, %" PRIu64 " deleted, %" PRIu64
-               " sessions; source at zxid 0x%" PRIx64 "\n%s",
-               state, import->written, import->deleted, import->sessions_written, import->zxid,
+        printf("%-9s  %" PRIu64 " node%s written, %" PRIu64 " deleted, %" PRIu64
+               " session%s; source at zxid 0x%" PRIx64 "\n%s",
+               state, import->written, import->written == 1 ? "" : "s", import->deleted,
+               import->sessions_written, import->sessions_written == 1 ? "" : "s", import->zxid,
                more);
     }
     fflush(stdout);
@@ -110,10 +112,10 @@ void import_node(struct import *import, const struct znode_op *op)
 {
     Synod__V1__TreeNode *node = arena_alloc(&import->arena, sizeof *node);
     if (!znode_path_valid(op->path) || op->acl_count > ZNODE_ACL_MAX)
-        import_fail(
-            import, EXIT_CODE_FAILED,
-            "%.*s: a path has up to %u bytes and an ACL %u entries: change it at the source",
-            (int)op->path.size, (const char *)op->path.data, ZNODE_PATH_MAX, ZNODE_ACL_MAX);
+        import_fail(import, EXIT_CODE_FAILED,
+                    "%.*s: the limits are %u bytes per path and %u entries per ACL: change this "
+                    "node at the source",
+                    (int)op->path.size, (const char *)op->path.data, ZNODE_PATH_MAX, ZNODE_ACL_MAX);
     synod__v1__tree_node__init(node);
     node->path = copying_keep(&import->arena, op->path);
     node->gone = op->verb == ZNODE_PRUNE;
@@ -172,7 +174,7 @@ void import_prepare(struct import *import)
     while (occupied(import, import->path, replace)) {
         if (!replace)
             import_fail(import, EXIT_CODE_FAILED,
-                        "the cluster has nodes at %s already: --replace deletes them first",
+                        "this cluster already has nodes at %s: add --replace to delete them first",
                         (const char *)import->path.data);
     }
     import->top = import->path;

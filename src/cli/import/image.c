@@ -30,7 +30,7 @@ struct header {
     uint64_t time;
 };
 
-static const char damaged[] = "is damaged or cut short";
+static const char damaged[] = "is damaged or truncated";
 
 void image_init(struct image *image, struct mem *mem, uint64_t zxid)
 {
@@ -190,7 +190,7 @@ const char *image_snapshot(struct image *image, struct bytes file)
     static const char open[] = "\0\0\0\1\0\0\0\37\0\0\0\5world\0\0\0\6anyone";
     struct reader r = reader_of(file);
     if (!read_file_header(&r, "ZKSN"))
-        return "is no snapshot of ZooKeeper";
+        return "is not a ZooKeeper snapshot";
     for (uint32_t left = jute_read_count(&r, 1); left > 0; left--) {
         uint64_t id = jute_read_long(&r);
         put_session(image, id, (struct session_state){(uint32_t)jute_read_int(&r), 0});
@@ -375,7 +375,7 @@ const char *image_log(struct image *image, struct bytes file)
     struct reader r = reader_of(file);
     const char *problem = NULL;
     if (!only_zeros(r) && !read_file_header(&r, "ZKLG"))
-        return "is no transaction log of ZooKeeper";
+        return "is not a ZooKeeper transaction log";
     while (problem == NULL && !only_zeros(r)) {
         uint64_t sum = jute_read_long(&r);
         struct bytes record = jute_read_bytes(&r, NULL);

@@ -102,7 +102,7 @@ static int32_t source_answer(struct live *l, struct reader *ret_body)
         uint64_t zxid = jute_read_long(ret_body);
         int32_t error = jute_read_int(ret_body);
         if (ret_body->failed)
-            dial_give_up(&l->dial, "it does not answer as ZooKeeper does");
+            dial_give_up(&l->dial, "the server does not speak ZooKeeper's protocol");
         if ((int64_t)zxid > (int64_t)l->zxid)
             l->zxid = zxid;
         if (xid != JUTE_XID_EVENT)
@@ -155,7 +155,7 @@ static void source_connect(struct live *l)
         jute_bytes(out, scheme);
         jute_bytes(out, secret);
         if (source_answer(l, &answer) != ZNODE_OK)
-            dial_give_up(&l->dial, "it refuses --digest");
+            dial_give_up(&l->dial, "the server rejected --digest");
     }
 }
 
@@ -239,8 +239,8 @@ static void take_answers(struct live *l, struct bytes path)
         prune(l, path);
     } else if (error == ZNODE_NO_AUTH || is_masked(&op)) {
         import_fail(import, EXIT_CODE_FAILED,
-                    "%.*s: no right to read it with its ACL: give --digest of a user with READ and "
-                    "ADMIN there or of the super user, or import the source's files",
+                    "%.*s: no permission to read this node and its ACL: set --digest to the super "
+                    "user or to a user with READ and ADMIN, or import the source's files",
                     (int)path.size, (const char *)path.data);
     } else if (error != ZNODE_OK || stat.owner != 0 || answers[1].failed || answers[2].failed) {
         import_fail(import, EXIT_CODE_FAILED,
@@ -276,9 +276,10 @@ static void visit_some(struct live *l)
 
 static void fail_unreachable(struct live *l)
 {
-    import_fail(l->import, EXIT_CODE_UNREACHABLE,
-                "%s: %s: is it a directory, or the client port of a ZooKeeper that has a quorum?",
-                l->name, l->dial.why);
+    import_fail(
+        l->import, EXIT_CODE_UNREACHABLE,
+        "%s: %s: SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum",
+        l->name, l->dial.why);
 }
 
 /* True if nothing had changed. The sync brings the events, and keeps the session alive. */
@@ -307,7 +308,7 @@ static bool round_is_still(struct live *l)
             fail_unreachable(l);
             break;
         }
-        print_safely(stderr, "synod import: %s: %s; connecting again\n", l->name, l->dial.why);
+        print_safely(stderr, "synod import: %s: %s; reconnecting\n", l->name, l->dial.why);
         source_close(l);
         uv_sleep(10 * PAUSE_MS);
         uv_run(&l->import->session->client.loop, UV_RUN_NOWAIT);
@@ -351,7 +352,7 @@ static void copy(struct live *l)
     for (uint32_t i = 0; going(l) && !round_is_still(l); i++) {
         if (i == LAST_ROUNDS)
             import_fail(import, EXIT_CODE_FAILED,
-                        "the source is still written to, so the copy is not of one moment: stop "
+                        "the source is still receiving writes, so the copy is inconsistent: stop "
                         "its clients, and import again with --replace");
     }
 }

@@ -29,13 +29,13 @@ enum status database_open(struct bytes bytes, bool unchecked, struct text *error
     if (legacy)
         status = legacy_backup_open(bytes, ret_database, error);
     else if (status == STATUS_INVALID)
-        text_add(error, "is no backup: it does not begin like an etcd's database");
+        text_add(error, "is not a backup: it has no etcd database header");
     else if (status == STATUS_UNSUPPORTED)
-        text_add(error, "has a version of its format that is not known here");
+        text_add(error, "has an unsupported format version");
     else if (status != STATUS_OK)
-        text_add(error, "is damaged: its first pages are not as they were written");
+        text_add(error, "is damaged: its metadata pages are invalid");
     if (status == STATUS_OK && !intact && !unchecked) {
-        text_add(error, "is damaged or not whole: its checksum is another one");
+        text_add(error, "is damaged or truncated: its checksum does not match");
         status = STATUS_CORRUPT;
     }
     return status;
@@ -213,7 +213,7 @@ static enum status finish_restore(struct store *store, struct store_loader *load
             continue;
         return STATUS_OK;
     }
-    text_add(error, "has a history that no etcd writes: it is damaged");
+    text_add(error, "is damaged: its revision history is inconsistent");
     return STATUS_CORRUPT;
 }
 
@@ -257,7 +257,7 @@ enum status database_extras(const struct database *database, struct machine *mac
         continue;
     enum status status = machine_load_end(loader);
     if (status == STATUS_UNSUPPORTED)
-        text_add(error, "was written by a newer version of synod: restore it with that one");
+        text_add(error, "was written by a newer version of synod: restore it with that version");
     else if (status != STATUS_OK || pairs.failed)
         status = damaged(error, DATABASE_EXTRAS);
     return status;

@@ -375,7 +375,7 @@ static void a_damaged_database_is_refused(void **state)
     struct buffer file = snapshot_take(rig);
     file.data[file.size - 100] ^= 1;
     assert_int_equal(database_open(buffer_bytes(&file), false, &error, &database), STATUS_CORRUPT);
-    assert_string_equal(line, "is damaged or not whole: its checksum is another one");
+    assert_string_equal(line, "is damaged or truncated: its checksum does not match");
     buffer_release(&file);
     rig_close(rig);
 }
