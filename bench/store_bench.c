@@ -2,7 +2,7 @@
  * a key, save and load, ranges, watchers, compaction. Prints a line each; wall time beside the
  * processor's, because what memory costs for the first time is the kernel's doing. */
 #include "libc_mem.h"
-#include "service/service.h"
+#include "machine/service.h"
 
 #include <malloc.h>
 #include <stdio.h>

@@ -5,6 +5,7 @@
 #include "sim/internal.h"
 
 #include "replica/internal.h"
+#include "service/local/part.h"
 
 #include <stdio.h>
 
@@ -340,8 +341,6 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .lease_ns = o->lease_ns,
                                     .lease_reads = o->lease_reads || local,
                                     .local_reads = local,
-                                    .checkpoint_ns = o->checkpoint_ns,
-                                    .checkpoint_consent = true,
                                     .staleness_ns = o->staleness_ns,
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,
@@ -363,7 +362,12 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .on_fatal = on_fatal,
                                     .on_removed = on_removed,
                                     .on_ready = on_ready};
-    return replica_open(&config, error, &m->replica);
+    struct local_config local_config = {
+        .wait_bytes = 1u << 20, .checkpoint_ns = o->checkpoint_ns, .checkpoint_consent = true};
+    enum status status = replica_open(&config, error, &m->replica);
+    if (status == STATUS_OK)
+        local_parts_open(m->replica, &local_config);
+    return status;
 }
 
 /* A start that failed: because a disk job of it failed, because the disk is another member's or has

@@ -1,7 +1,7 @@
 /* The truth's state, its log of events, and the commands but for transactions. */
 #include "sim/oracle_truth.h"
 
-#include "service/service.h"
+#include "machine/service.h"
 #include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 #include "sim/stream/model.h"
@@ -230,16 +230,17 @@ static void lease_checkpoint(struct truth *t, struct truth_lease *lease, int64_t
 
 static void apply_by_lessor(struct truth *t, const struct command *command)
 {
-    if (command->expire.node != t->lessor || command->expire.round != t->lessor_round ||
-        command->expire.era != t->lessor_era)
+    if (EXPIRE_COMMAND(command)->node != t->lessor ||
+        EXPIRE_COMMAND(command)->round != t->lessor_round ||
+        EXPIRE_COMMAND(command)->era != t->lessor_era)
         return;
-    for (uint32_t i = 0; i < command->expire.count; i++) {
-        struct truth_lease *lease = truth_lease(t, command->expire.ids[i]);
+    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
+        struct truth_lease *lease = truth_lease(t, EXPIRE_COMMAND(command)->ids[i]);
         if (lease == NULL || lease->slot_ended != 0 ||
-            lease->generation != command->expire.generations[i])
+            lease->generation != EXPIRE_COMMAND(command)->generations[i])
             continue;
         if (command->kind == COMMAND_LEASE_CHECKPOINT)
-            lease_checkpoint(t, lease, command->expire.remaining[i]);
+            lease_checkpoint(t, lease, EXPIRE_COMMAND(command)->remaining[i]);
         else
             lease_end(t, lease->id, true);
     }
@@ -301,15 +302,15 @@ static void model_kv(struct truth *t, const struct command *command)
     else if (command->kind == COMMAND_TXN)
         truth_txn(t, &command->txn);
     else if (command->kind == COMMAND_COMPACT)
-        apply_compact(t, command->compact.revision);
+        apply_compact(t, COMPACT_COMMAND(command)->revision);
 }
 
 static void model_lease(struct truth *t, const struct command *command)
 {
     if (command->kind == COMMAND_LEASE_GRANT)
-        (void)lease_grant(t, command->lease.id, command->lease.ttl);
+        (void)lease_grant(t, LEASE_COMMAND(command)->id, LEASE_COMMAND(command)->ttl);
     else if (command->kind == COMMAND_LEASE_REVOKE)
-        lease_end(t, command->lease.id, false);
+        lease_end(t, LEASE_COMMAND(command)->id, false);
     else
         apply_by_lessor(t, command);
 }
@@ -341,7 +342,7 @@ static void model_cluster(struct truth *t, const struct command *command)
 
 /* A model for each service that simulated clients use. Bytes, checks and costs are taken from the
  * product's table; what a command does is written a second time, or nothing would be proved. */
-static void (*const models[SERVICES + 1])(struct truth *t, const struct command *command) = {
+static void (*const models[SERVICES_MAX])(struct truth *t, const struct command *command) = {
     [SERVICE_OF(COMMAND_PUT)] = model_kv,
     [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
     [SERVICE_OF(COMMAND_STREAM_ADD)] = stream_model_apply,

@@ -7,7 +7,12 @@
 #ifndef SYNOD_SIM_ORACLE_TRUTH_H
 #define SYNOD_SIM_ORACLE_TRUTH_H
 
-#include "service/service.h"
+#include "machine/service.h"
+#include "service/kv/local/lessor.h"
+#include "service/lock/keys.h"
+#include "service/stream/read.h"
+#include "service/users/command.h"
+#include "service/znode/read.h"
 
 /* One change of a key. Also the event that watchers of it see. */
 struct truth_version {

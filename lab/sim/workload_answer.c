@@ -74,9 +74,9 @@ static void check_written(struct ask *ask, const struct command *command,
         for (uint32_t i = 0; i < result->txn.count; i++)
             check_written(ask, &commands[i], &result->txn.operations[i], revision);
     } else if (command->kind == COMMAND_COMPACT &&
-               ask->workload->truth->compacted < command->compact.revision) {
+               ask->workload->truth->compacted < COMPACT_COMMAND(command)->revision) {
         workload_object(ask->workload, "answer", "an acknowledged compaction is not in the log",
-                        ask, command->compact.revision, ask->workload->truth->compacted);
+                        ask, COMPACT_COMMAND(command)->revision, ask->workload->truth->compacted);
     }
 }
 

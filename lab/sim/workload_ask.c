@@ -75,7 +75,7 @@ static struct history_op flat_op(struct workload *w, const struct command *comma
                                    .value = history_string(h, command->put.value),
                                    .lease = command->put.lease};
     if (command->kind == COMMAND_LEASE_REVOKE)
-        return (struct history_op){.kind = HISTORY_REVOKE, .lease = command->lease.id};
+        return (struct history_op){.kind = HISTORY_REVOKE, .lease = LEASE_COMMAND(command)->id};
     const struct key_range *range =
         command->kind == COMMAND_DELETE ? &command->delete.range : &command->range.range;
     struct history_op op = {.kind = HISTORY_DELETE, .key = history_string(h, range->key)};
@@ -382,7 +382,8 @@ static void ask_compact(struct workload *w, uint32_t client, uint32_t place)
     int64_t revision = store_revision(workload_store(w, place)) + 1;
     revision -= (int64_t)draw_between(w->prng, 0, draw_percent(w->prng, 50) ? 5 : 40);
     struct ask *ask = ask_new(w, ASK_COMPACT, client, place);
-    ask->command = (struct command){.kind = COMMAND_COMPACT, .compact = {.revision = revision}};
+    ask->command =
+        (struct command){.kind = COMMAND_COMPACT, .payload = COMPACT_PAYLOAD(.revision = revision)};
     ask_submit(ask);
 }
 
@@ -401,9 +402,9 @@ static void ask_users(struct workload *w, uint32_t client, uint32_t place)
     static const enum users_verb verbs[] = {USERS_ADD,    USERS_DELETE, USERS_GRANT,
                                             USERS_REVOKE, ROLES_ADD,    ROLES_DELETE};
     struct command command = {.kind = COMMAND_USERS};
-    command.users.verb = verbs[prng_below(w->prng, sizeof verbs / sizeof verbs[0])];
-    command.users.name = workload_key(w, (uint32_t)prng_below(w->prng, 3));
-    command.users.value = workload_key(w, (uint32_t)prng_below(w->prng, 3));
+    USERS_COMMAND(&command)->verb = verbs[prng_below(w->prng, sizeof verbs / sizeof verbs[0])];
+    USERS_COMMAND(&command)->name = workload_key(w, (uint32_t)prng_below(w->prng, 3));
+    USERS_COMMAND(&command)->value = workload_key(w, (uint32_t)prng_below(w->prng, 3));
     ask_simple(w, ASK_USERS, client, place, command);
 }
 
@@ -419,7 +420,7 @@ static void ask_chore(struct workload *w, uint32_t client, uint32_t place)
         ask_write(w, client, place, &command);
     } else if (c->chores == 1) {
         command = (struct command){.kind = COMMAND_COMPACT};
-        command.compact.revision = store_revision(workload_store(w, place));
+        COMPACT_COMMAND(&command)->revision = store_revision(workload_store(w, place));
         ask_simple(w, ASK_COMPACT, client, place, command);
     } else {
         command = (struct command){.kind = COMMAND_ALARM, .alarm = {.alarm = ALARM_NO_SPACE}};

@@ -140,9 +140,9 @@ static void lease_granted(struct ask *ask, struct known_lease *lease, const stru
     const struct truth_lease *truth = truth_lease(w->truth, lease->id);
     if (!current(ask, lease))
         return;
-    if (truth == NULL || truth->ttl != lease->ttl || result->lease.ttl != lease->ttl) {
+    if (truth == NULL || truth->ttl != lease->ttl || LEASE_RESULT(result)->ttl != lease->ttl) {
         workload_object(w, "answer", "an acknowledged lease is not in the log", ask, lease->id,
-                        result->lease.ttl);
+                        LEASE_RESULT(result)->ttl);
         return;
     }
     lease->granted = true;
@@ -205,9 +205,8 @@ static void on_renewed(struct request *request, enum status status, const struct
     struct ask *ask = container_of(request, struct ask, request);
     struct workload *w = ask->workload;
     struct known_lease *lease = known(w, ask->lease);
-    (void)result;
     if (lease_answered(ask, status, REFUSAL_NONE)) {
-        int64_t ttl = request->value.ttl;
+        int64_t ttl = LEASE_RESULT(result)->ttl;
         if (ttl <= 0 && w->clients[ask->client].held == lease->id)
             w->clients[ask->client].held = 0;
         if (ttl <= 0 && alive_since(ask, lease)) {
@@ -234,9 +233,8 @@ static void on_queried(struct request *request, enum status status, const struct
     struct ask *ask = container_of(request, struct ask, request);
     struct workload *w = ask->workload;
     struct known_lease *lease = known(w, ask->lease);
-    (void)result;
     if (lease_answered(ask, status, REFUSAL_NONE)) {
-        int64_t ttl = request->value.ttl;
+        int64_t ttl = LEASE_RESULT(result)->ttl;
         if (ttl < 0 && alive_since(ask, lease))
             workload_object(w, "lease", "a lease that lives is not known", ask, lease->id, ttl);
         else if (ttl >= 0 && gone_before(ask, lease))
@@ -273,14 +271,14 @@ static struct known_lease *lease_new(struct workload *w)
 
 static struct known_lease *lease_grant(struct workload *w, uint32_t client, uint32_t place)
 {
-    int64_t least = replica_lease_ttl_min(sim_replica(w->sim, place));
+    int64_t least = lease_ttl_min(sim_replica(w->sim, place));
     struct known_lease *lease = lease_new(w);
     lease->ttl = least + (int64_t)prng_below(w->prng, 4);
     struct ask *ask = ask_new(w, ASK_GRANT, client, place);
     ask->lease = lease->id;
     ask->epoch = lease->epoch;
     ask->command = (struct command){.kind = COMMAND_LEASE_GRANT,
-                                    .lease = {.id = lease->id, .ttl = lease->ttl}};
+                                    .payload = LEASE_PAYLOAD(.id = lease->id, .ttl = lease->ttl)};
     ask_submit(ask);
     return lease;
 }
@@ -323,7 +321,8 @@ static void lease_take_back(struct workload *w, uint32_t client, uint32_t place,
     struct ask *ask = lease_speak_new(w, ASK_REVOKE, client, place, lease);
     lease->revoking = true;
     lease->revocations++;
-    ask->command = (struct command){.kind = COMMAND_LEASE_REVOKE, .lease = {.id = lease->id}};
+    ask->command =
+        (struct command){.kind = COMMAND_LEASE_REVOKE, .payload = LEASE_PAYLOAD(.id = lease->id)};
     history_note(ask);
     ask_submit(ask);
 }
@@ -387,10 +386,10 @@ void lease_submit(struct ask *ask)
     struct replica *replica = sim_replica(ask->workload->sim, ask->place);
     if (ask->kind == ASK_RENEW) {
         request_init(&ask->request, on_renewed);
-        replica_lease_renew(replica, &ask->request, ask->lease);
+        lease_renew(replica, &ask->request, ask->lease);
     } else if (ask->kind == ASK_QUERY) {
         request_init(&ask->request, on_queried);
-        replica_lease_query(replica, &ask->request, ask->lease);
+        lease_query(replica, &ask->request, ask->lease);
     } else {
         request_init(&ask->request, on_lease_written);
         replica_submit(replica, &ask->request, &ask->command);

@@ -31,9 +31,6 @@
 #include "consensus/head.h"
 #include "quorum/quorum.h"
 
-#define TIME_NEVER UINT64_MAX
-#define NODE_NONE 0
-
 /* Types of log records that engines write; the host's own begin at RECORD_HOST. */
 enum record_type {
     RECORD_ENTRY = 1,  /* slot, head, entry: this value was accepted at this slot */

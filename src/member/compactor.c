@@ -5,6 +5,7 @@
  * Invariant: only history older than the retention is removed. A new leader starts without samples,
  * so history may live up to twice as long. */
 #include "member/internal.h"
+#include "service/kv/command.h"
 
 #define REVISION_INTERVAL_MS (5 * 60 * 1000)
 
@@ -32,7 +33,7 @@ static void on_tick(uv_timer_t *timer)
         memset(c->samples, 0, sizeof c->samples);
     if (!status.leading || c->busy || old <= 0 || old <= store_compacted(store))
         return;
-    command.compact.revision = old;
+    COMPACT_COMMAND(&command)->revision = old;
     request_init(&c->request, on_compacted);
     c->busy = true;
     replica_submit(m->replica, &c->request, &command);

@@ -5,6 +5,7 @@
 #include "member/internal.h"
 
 #include "monitor/monitor.h"
+#include "service/local/part.h"
 
 /* With few descriptors, unauthenticated connections to the peer port must leave enough for the
  * journal. */
@@ -196,8 +197,6 @@ static bool open_replica(struct local_member *m)
         .lease_ns = c->lease_ns,
         .lease_reads = c->lease_reads,
         .local_reads = c->local_reads,
-        .checkpoint_ns = c->checkpoint_ns,
-        .checkpoint_consent = c->checkpoint_consent,
         .staleness_ns = c->staleness_ns,
         .uncertainty_ms = c->uncertainty_ms,
         .learners_max = c->learners_max,
@@ -217,6 +216,10 @@ static bool open_replica(struct local_member *m)
     real_world_set_self(m->real, identity_link(&m->identity), m->identity.self);
     if (replica_open(&config, &m->error, &m->replica) != STATUS_OK)
         return false;
+    local_parts_open(m->replica,
+                     &(struct local_config){.wait_bytes = m->input_bytes / 4,
+                                            .checkpoint_ns = c->checkpoint_ns,
+                                            .checkpoint_consent = c->checkpoint_consent});
     m->events = replica_events(m->replica);
     return true;
 }

@@ -97,6 +97,7 @@ void quorum_text_members(uint64_t set, const char *const *names, const char *sep
  * system over them; a member's place in the array is its bit in every member set. */
 
 #define MEMBERS_MAX 32
+#define NODE_NONE 0 /* no member has this node number */
 /* Who leads hands over to a member of higher rank that has kept up. One of rank 0 is a witness: it
  * leads only if nobody else can. */
 #define RANK_USUAL 1

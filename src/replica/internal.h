@@ -3,12 +3,11 @@
 #ifndef SYNOD_REPLICA_INTERNAL_H
 #define SYNOD_REPLICA_INTERNAL_H
 
+#include "replica/attachment.h"
 #include "replica/cluster/cluster.h"
 #include "replica/serving/serving.h"
 #include "replica/storage/storage.h"
-#include "replica/stream/streams.h"
 #include "replica/voting/voting.h"
-#include "replica/znode/znodes.h"
 
 #define ENTRY_RECORD_OVERHEAD 256u /* what the engine writes beside the entry, at most */
 /* Members of one data center, virtual machines included: a hundredth is a thousand times what a
@@ -20,31 +19,10 @@
 #define RECORD_ERA (RECORD_HOST + 2)
 #define RECORD_FOUNDING (RECORD_HOST + 3)
 
-enum request_kind {
-    REQUEST_NONE,
-    REQUEST_WRITE,
-    REQUEST_READ,
-    REQUEST_RENEW,
-    REQUEST_QUERY,
-};
-
 struct contact {
     uint16_t node;  /* whose it is: places change with the era */
     uint64_t stamp; /* of its last report, by its own clock */
     struct replica_contact known;
-};
-
-struct waiting {
-    struct id_tree watches; /* by the hash of a name */
-    struct list touched;    /* watches whose stream has changed, or that nobody needs any more */
-    struct list lines;      /* all of them, */
-    struct list restless;   /* and those to be looked at in the next turn */
-    struct heap returns;    /* lines, by when a hold is over */
-    struct heap deadlines;  /* blocked waiters */
-    struct list patterns;   /* subscriptions */
-
-    uint64_t refresh_paid_ns;    /* when the rate limit has paid for all refreshes sent so far */
-    uint64_t refresh_resumes_ns; /* none is sent before this time */
 };
 
 struct replica {
@@ -52,6 +30,7 @@ struct replica {
     struct world *world;
     struct mem *mem;
     struct replica_observer observer;
+    struct replica_hooks hooks;
     uint16_t self;     /* its node number */
     struct era era;    /* that the engine is of */
     uint64_t alive_ns; /* when it was opened */
@@ -87,21 +66,20 @@ struct replica {
     struct members members;     /* members.c */
     struct discovery discovery; /* discovery.c */
     uint64_t level_complain_ns; /* level.c */
-    bool level_met_older;       /* this incarnation has met a member that lacks lease checkpoints */
-    bool level_warned;          /* that lease checkpoints stay off */
+    uint16_t level_lowest;      /* of the members that this incarnation has met; 0: none */
     struct contact contacts[MEMBERS_MAX];
-    struct changes changes;     /* change.c */
-    struct handover handover;   /* handover.c */
-    uint64_t rank_ns;           /* nothing is done for the sake of a rank before */
-    struct metadata metadata;   /* metadata.c, standing.c, legacy.c */
-    struct greetings greetings; /* standing.c */
-    struct origin origin;       /* origin.c */
-    struct founding founding;   /* founding.c */
-    uint64_t claimed;           /* the last record of the engine, or what was found at the start */
-    struct list gate;           /* gate.c */
-    struct proposals proposals; /* propose.c */
-    struct reads reads;         /* read.c */
-    struct lessor lessor;       /* lessor.c */
+    struct changes changes;      /* change.c */
+    struct handover handover;    /* handover.c */
+    uint64_t rank_ns;            /* nothing is done for the sake of a rank before */
+    struct metadata metadata;    /* metadata.c, standing.c, legacy.c */
+    struct greetings greetings;  /* standing.c */
+    struct origin origin;        /* origin.c */
+    struct founding founding;    /* founding.c */
+    uint64_t claimed;            /* the last record of the engine, or what was found at the start */
+    struct list gate;            /* gate.c */
+    struct proposals proposals;  /* propose.c */
+    struct reads reads;          /* read.c */
+    struct lessor_claims lessor; /* lessor.c */
     struct timekeeper timekeeper; /* timekeeper.c */
     struct catchup catchup;       /* catchup.c */
     struct download download;     /* download.c */
@@ -109,9 +87,7 @@ struct replica {
     uint64_t links_polled_ns;     /* links.c */
     struct snapshots snapshots;   /* snapshots.c */
     struct space space;           /* space.c */
-    struct waiting waiting;       /* waiting.c */
-    struct znodes *znodes;
-    uint64_t digest_slot; /* last digest point that was stated */
+    uint64_t digest_slot;         /* last digest point that was stated */
 
     struct request publish; /* makes this member's name and addresses known */
     void *stop_owner;
@@ -127,55 +103,36 @@ struct replica {
 void replica_step(struct replica *r, struct input input);
 /* Sends off what was collected. Called once a turn of the loop, and after the timer. */
 void replica_turn(void *owner);
-void replica_log(const struct replica *r, enum log_level level, const char *message);
 /* With members of a JSON object, each behind a comma. */
 void replica_log_with(const struct replica *r, enum log_level level, const char *message,
                       const char *format, ...) PRINTF_LIKE(4);
-/* Has the time `next_ns` come? Then it comes again after the pause. */
-bool time_for(uint64_t *next_ns, uint64_t now, uint64_t pause_ns);
 struct engine_status replica_engine(const struct replica *r);
 /* What the engine knows of that member; zeros if it is no peer. */
 struct engine_peer replica_peer(const struct replica *r, uint16_t node);
-/* When it will have been without a leader for so long; TIME_NEVER: it has one. */
-uint64_t replica_cut_off_at(const struct replica *r, uint64_t patience_ns);
 /* Appends a record of the host's own to the log; returns its lsn. */
 uint64_t replica_record(struct replica *r, uint8_t type, struct bytes head, struct blob *entry);
-/* Who takes proposals now; NODE_NONE: nobody. And is it this member? */
+/* Who takes proposals now; NODE_NONE: nobody. */
 uint16_t replica_proposer(const struct replica *r);
-bool replica_proposes(const struct replica *r);
 void replica_fail(struct replica *r, const char *what);
 /* Listens to the machine's results and leases: after boot and after a snapshot replaced it. */
 void replica_listen(struct replica *r);
 /* Does more wait for this member's disk than it should? Then it proposes nothing, and drops what
  * others send, as a link could lose it: they send again. */
 bool replica_disk_lags(const struct replica *r);
-/* Why nothing can be asked of this member now; OK if it can. */
-enum status replica_serving(const struct replica *r);
 
 /* life.c */
 /* As replica_halt, but it goes on telling how it is. */
 void replica_retire(struct replica *r);
 
 /* request.c */
-void request_finish(struct request *request, enum status status, const struct result *result);
 /* Done with OK, and a result that has only that. */
 void request_refuse(struct request *request, enum refusal refusal);
-/* A `done` for who need not know. */
-void request_ignore(struct request *request, enum status status, const struct result *result);
-/* Gives it its kind and its deadline. False: this member does not serve, and it was told so. */
-bool request_admit(struct replica *r, struct request *request, enum request_kind kind);
-/* Fails those whose deadline is not behind `until` (TIME_NEVER: all), oldest first; with STOPPED if
- * this member has. */
-void requests_fail(struct replica *r, struct list *requests, uint64_t until, enum status status);
-/* The earlier of `wake` and the first deadline. */
-uint64_t requests_wake(const struct list *requests, uint64_t wake);
 
 /* status.c */
 /* A report has come from the member at this place of the era. */
 void contact_on_report(struct replica *r, int place, const struct message *message);
 /* Who speaks for the cluster: its leader, and where the engine has none, the lessor of leases. */
 uint16_t replica_speaker(const struct replica *r);
-void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value);
 
 /* links.c */
 /* All zeros if there is no such peer. */
@@ -195,30 +152,8 @@ void gate_open(struct replica *r, uint64_t lsn_durable);
 void gate_clear(struct replica *r);
 void gate_init(struct replica *r);
 
-/* stream/waiting.c */
-void waiting_init(struct replica *r);
-/* Ends every wait, and frees all. No read and no write is under way any more. */
-void waiting_stop(struct replica *r);
-/* The machine's events; `owner` is the replica. */
-void waiting_on_stream(void *owner, struct bytes name);
-uint64_t waiting_on_broadcast(void *owner, struct bytes channel, struct bytes payload);
-/* Any stream may have changed: a snapshot has replaced the state. */
-void waiting_look_again(struct replica *r);
-/* For replica_cancel. */
-void waiting_cancel(struct waiter *waiter);
-void waiting_tick(struct replica *r, uint64_t now);
-uint64_t waiting_wake(const struct replica *r);
-
-/* znode/: nothing is there until the first client connects */
-/* The machine's events; `owner` is the replica. */
-void znodes_on_change(void *owner, const struct znode_change *change);
-void znodes_on_unseated(void *owner, uint64_t session, bool ended);
-/* Before a snapshot replaces the state: it has no single changes to tell to watches. The clients
- * come back, and find out by setting their watches again. */
-void znodes_close_all(struct replica *r);
-/* The same for good; frees all. */
-void znodes_stop(struct replica *r);
-void znodes_tick(struct replica *r, uint64_t now);
-uint64_t znodes_wake(const struct replica *r);
+/* attachment.c */
+/* Does nothing while the replica boots: nothing is attached yet. */
+void replica_notify(struct replica *r, enum replica_notice notice);
 
 #endif

@@ -101,9 +101,7 @@ static enum status open_once(const struct replica_config *config, struct text *e
     handover_init(r);
     proposals_init(r);
     reads_init(r);
-    lessor_init(r);
     timekeeper_init(r);
-    waiting_init(r);
     *ret_replica = r;
     enum status status = boot(r, error);
     r->booting = false;
@@ -169,6 +167,7 @@ void replica_start(struct replica *r)
         replica_fail(r, line);
         return;
     }
+    ensure(r->hooks.owner != NULL);
     r->started = true;
     r->leaderless_since = replica_now(r);
     standing_begin(r);
@@ -188,11 +187,10 @@ void replica_retire(struct replica *r)
     snapshots_cancel(r);
     catchup_release(r);
     reads_expire(r, TIME_NEVER);
-    lessor_stop(r);
     timekeeper_stop(r);
     propose_expire(r, TIME_NEVER);
-    waiting_stop(r);
-    znodes_stop(r);
+    if (r->hooks.owner != NULL)
+        r->hooks.stop(r->hooks.owner);
 }
 
 void replica_halt(struct replica *r)
@@ -206,6 +204,8 @@ void replica_close(struct replica *r)
     if (r == NULL)
         return;
     replica_halt(r);
+    if (r->hooks.owner != NULL)
+        r->hooks.close(r->hooks.owner);
     proposals_release(r);
     founding_release(r);
     gate_clear(r);
@@ -216,6 +216,5 @@ void replica_close(struct replica *r)
     effects_clear(r->effects);
     mem_free(r->mem, r->effects, sizeof *r->effects);
     machine_free(r->machine);
-    lessor_release(r);
     mem_free(r->mem, r, sizeof *r);
 }

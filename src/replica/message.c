@@ -29,6 +29,8 @@ static void code_message(struct codec *c, struct message *m)
     switch (m->kind) {
     case MESSAGE_ENGINE:
     case MESSAGE_FOUNDING:
+    case MESSAGE_LEASE_ASK:
+    case MESSAGE_LEASE_TELL:
         code_rest(c, &m->inner);
         break;
     case MESSAGE_FORWARD:
@@ -61,18 +63,6 @@ static void code_message(struct codec *c, struct message *m)
         code_u64(c, &m->id);
         code_u64(c, &m->slot);
         code_u64(c, &m->offset);
-        break;
-    case MESSAGE_LEASE_ASK:
-        code_u64(c, &m->id);
-        code_u64(c, (uint64_t *)&m->lease);
-        code_bool(c, &m->renew);
-        break;
-    case MESSAGE_LEASE_TELL:
-        code_u64(c, &m->id);
-        code_u64(c, (uint64_t *)&m->lease);
-        code_bool(c, &m->found);
-        code_u64(c, (uint64_t *)&m->ttl);
-        code_u64(c, (uint64_t *)&m->ttl_granted);
         break;
     case MESSAGE_GREET:
         code_greeting(c, m);

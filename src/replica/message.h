@@ -20,8 +20,8 @@ enum message_kind {
     MESSAGE_SNAPSHOT = 7,       /* id, slot, size: the log begins later; take this snapshot */
     MESSAGE_SNAPSHOT_READ = 8,  /* id, slot, offset */
     MESSAGE_SNAPSHOT_CHUNK = 9, /* id, slot, offset; payload: bytes of the file */
-    MESSAGE_LEASE_ASK = 10,     /* id, lease, renew */
-    MESSAGE_LEASE_TELL = 11,    /* id, lease, found, ttl, ttl_granted */
+    MESSAGE_LEASE_ASK = 10,     /* inner: a question to the lessor */
+    MESSAGE_LEASE_TELL = 11,    /* inner: its answer */
     /* Who its sender is and what it knows of the receiver: ask, standing, behind, disk, previous,
      * records, recall, met, voted, met_log, round, node, slot, level; inner: the disks that the
      * cluster began with, if it knows them. */
@@ -44,11 +44,6 @@ struct message {
     uint64_t echo; /* the last `id` that the receiver sent, plus the time since it came */
     uint64_t wall_ms;
     bool more;
-    bool renew;
-    bool found; /* the lessor answered; otherwise it is no lessor: ask again */
-    int64_t lease;
-    int64_t ttl;
-    int64_t ttl_granted;
     bool ask;          /* for an answer of the same kind */
     uint8_t standing;  /* the replica's, */
     bool behind;       /* but it still lacks what the others had when it got its vote back */

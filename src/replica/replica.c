@@ -134,7 +134,7 @@ static void state_digest(struct replica *r, uint64_t slot, uint64_t digest)
         return;
     r->digest_slot = slot;
     uint64_t id = members_id(r, r->self);
-    propose_internal(r, &(struct command){COMMAND_DIGEST, .digest = {id, slot, digest}});
+    replica_propose(r, &(struct command){COMMAND_DIGEST, .digest = {id, slot, digest}});
 }
 
 static void effect_deliver(struct replica *r, const struct effect *fx)
@@ -186,7 +186,7 @@ static void effect_role(struct replica *r, const struct effect *fx)
         r->leaderless_since = replica_now(r);
     }
     propose_resend(r);
-    lessor_ask_again(r);
+    replica_notify(r, NOTICE_ROUTE_CHANGED);
     reads_retry(r);
     if (r->role == ROLE_LEADER && !led) {
         lessor_claim(r);
@@ -339,10 +339,9 @@ static void on_message(void *owner, uint16_t from, struct bytes head, struct blo
         propose_forwarded(r, entry);
         break;
     case MESSAGE_LEASE_ASK:
-        lessor_on_ask(r, from, &message);
-        break;
     case MESSAGE_LEASE_TELL:
-        lessor_on_tell(r, &message);
+        r->hooks.on_lessor_message(r->hooks.owner, from, message.kind == MESSAGE_LEASE_TELL,
+                                   message.inner);
         break;
     case MESSAGE_FOUNDING:
         founding_on_message(r, from, message.inner, entry);
@@ -374,7 +373,7 @@ static void on_peer(void *owner, uint16_t node, bool up)
     if (up && node == r->leader)
         propose_resend(r);
     if (up && node == r->lessor_node)
-        lessor_ask_again(r);
+        replica_notify(r, NOTICE_ROUTE_CHANGED);
 }
 
 /* --- The turn -------------------------------------------------------------------------------- */
@@ -408,10 +407,8 @@ static void arm(struct replica *r)
     wake = min_u64(wake, discovery_wake(r));
     wake = min_u64(wake, propose_wake(r));
     wake = min_u64(wake, reads_wake(r));
-    wake = min_u64(wake, lessor_wake(r));
     wake = min_u64(wake, timekeeper_wake(r));
-    wake = min_u64(wake, waiting_wake(r));
-    wake = min_u64(wake, znodes_wake(r));
+    wake = min_u64(wake, r->hooks.deadline(r->hooks.owner));
     wake = min_u64(wake, catchup_wake(r));
     wake = min_u64(wake, snapshots_wake(r));
     wake = min_u64(wake, space_wake(r));
@@ -439,8 +436,7 @@ void replica_turn(void *owner)
         replica_step(r, (struct input){.kind = INPUT_TIME});
     lessor_tick(r, now);
     timekeeper_tick(r, now);
-    waiting_tick(r, now);
-    znodes_tick(r, now);
+    r->hooks.tick(r->hooks.owner, now);
     reads_dispatch(r);
     propose_dispatch(r);
     catchup_turn(r);
@@ -505,6 +501,13 @@ static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t oth
     diverge(r);
 }
 
+static void on_service(void *owner, unsigned service, void *event)
+{
+    struct replica *r = owner;
+    if (r->hooks.owner != NULL) /* not yet while the log is replayed */
+        r->hooks.on_event(r->hooks.owner, service, event);
+}
+
 void replica_listen(struct replica *r)
 {
     struct machine_events events = {.owner = r,
@@ -513,11 +516,7 @@ void replica_listen(struct replica *r)
                                     .on_result = propose_on_result,
                                     .on_batch = propose_on_batch,
                                     .on_divergence = on_divergence,
-                                    .on_lessor = lessor_on_office,
-                                    .on_znode = znodes_on_change,
-                                    .on_unseated = znodes_on_unseated,
-                                    .on_stream = waiting_on_stream,
-                                    .on_broadcast = waiting_on_broadcast};
+                                    .on_lessor = lessor_on_change,
+                                    .on_service = on_service};
     machine_listen(r->machine, &events);
-    waiting_look_again(r);
 }

@@ -57,8 +57,6 @@ struct replica_config {
     uint64_t lease_ns; /* the longest lease for reads that this member grants a leader; 0: none */
     bool lease_reads;  /* leading, it reads by such leases */
     bool local_reads;  /* following, it reads by a share of the leader's */
-    uint64_t checkpoint_ns;  /* interval of lease checkpoints; 0: this member proposes none */
-    bool checkpoint_consent; /* they may raise the version of a cluster that already exists */
     uint64_t staleness_ns;   /* serializable reads show nothing that is older; 0: of any age */
     uint16_t uncertainty_ms; /* of the wall clock; 0: as the world estimates it */
     uint32_t learners_max;   /* that it lets be added, besides those that are to vote; 0: one */

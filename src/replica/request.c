@@ -42,8 +42,8 @@ bool request_admit(struct replica *r, struct request *request, enum request_kind
 
 void replica_cancel(struct request *request)
 {
-    if (request->waiter != NULL)
-        waiting_cancel(request->waiter);
+    if (request->on_cancel != NULL)
+        request->on_cancel(request);
     list_remove(&request->link);
     request->kind = REQUEST_NONE;
 }

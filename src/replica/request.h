@@ -6,8 +6,8 @@
 #define SYNOD_REPLICA_REQUEST_H
 
 #include "journal/journal.h"
+#include "machine/service.h"
 #include "quorum/quorum.h"
-#include "service/service.h"
 #include "world/world.h"
 
 struct replica;
@@ -67,21 +67,18 @@ struct request {
     /* Who asks for a write or a change; NULL: a member by itself, or nobody has to say it. The
      * front's, and borrowed until it is submitted. */
     const struct principal *who;
-    /* the replica's from here on, but for `value`, which lease requests read in done */
+    /* The rest belongs to what holds the request: the replica, or the local part of a service. */
     struct list link;
-    struct waiter *waiter; /* while it waits for a stream (streams.h) */
+    void (*on_cancel)(struct request *request); /* NULL: unlinking it is enough */
+    void *waiter;                               /* for `on_cancel` */
     void (*confirmed)(struct replica *replica, struct request *request);
     uint64_t deadline;
     uint64_t came_ns;
     uint64_t until;
     uint64_t sequence;
+    int64_t subject;
     uint32_t index;
     uint8_t kind;
-    int64_t lease;
-    struct {
-        int64_t ttl; /* seconds left, rounded down; 0 from a renewal, -1 from a query: no lease */
-        int64_t ttl_granted;
-    } value;
 };
 
 /* A write: replicated, applied, then done with its result. The command is encoded before this
@@ -109,10 +106,10 @@ bool replica_age(const struct replica *replica, uint64_t *ret_ns);
  * always is if members read by asking a quorum; by a lease of the leader's, the lease must still
  * hold. If not, what was read is thrown away and the read is asked for again. */
 bool replica_read_holds(struct replica *replica, const struct request *request);
-/* The log's clock (service/clock.h) as this member reckons it: what it applied last, and the time
+/* The log's clock (machine/clock.h) as this member reckons it: what it applied last, and the time
  * since. To know when to ask, and to show; it steps back where time stood still. */
 uint64_t replica_log_time(const struct replica *replica);
-/* Done as a write when no revision can get a moment (service/moments.h) up to `ms` any more, unless
+/* Done as a write when no revision can get a moment (machine/moments.h) up to `ms` any more, unless
  * this member's clock was set back meanwhile. False, and the request is not used: that time is
  * still to come, on every clock. */
 bool replica_close_moment(struct replica *replica, struct request *request, uint64_t ms);
@@ -122,14 +119,6 @@ bool replica_commit_wait(struct replica *replica, struct request *request, uint6
 /* Of the keys and values of one put or transaction, when all members know ERA_LEVEL_LARGE. */
 #define REPLICA_WRITE_BYTES_MAX (32u * 1024 * 1024)
 
-/* Renews a lease with its lessor; done with OK and value.ttl, 0 if it does not exist or has
- * expired. */
-void replica_lease_renew(struct replica *replica, struct request *request, int64_t id);
-/* Asks the lessor how long a lease has to live; done with OK and value. */
-void replica_lease_query(struct replica *replica, struct request *request, int64_t id);
-/* The ids of all leases, in the arena, in the order in which they end as far as this member knows:
- * only the lessor hears of renewals. */
-int64_t *replica_leases(struct replica *replica, struct arena *arena, uint32_t *ret_count);
 /* Hands the leadership to the voting member with this id. NOT_FOUND; done with OK when it leads,
  * NOT_LEADER when another one does, TIMEOUT when that took too long. */
 void replica_transfer(struct replica *replica, struct request *request, uint64_t member);
@@ -155,7 +144,7 @@ void replica_cancel(struct request *request);
 void request_init(struct request *request, request_done_fn done);
 
 /* The local state, for reads: whenever it may be stale (serializable reads), or inside `done`. */
-struct machine *replica_machine(struct replica *replica);
+struct machine *replica_machine(const struct replica *replica);
 
 struct replica_peer {
     const struct replica_contact *contact; /* borrowed for this turn; NULL: it has not reported */
@@ -176,6 +165,8 @@ struct histogram {
     uint64_t count;
     uint64_t sum;
 };
+
+void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value);
 
 #define REPORT_LEVEL 3 /* older members neither send reports nor get them */
 #define REPORT_SIZE_MAX 640
@@ -220,14 +211,10 @@ struct replica_counts {
     uint64_t read_rounds;
     uint64_t read_rounds_slow; /* over 500 ms */
     uint64_t heartbeats_late;  /* it led, and woke more than a heartbeat interval too late */
-    uint64_t leases_revoked;
-    uint64_t leases_renewed; /* while it was the lessor; the next too */
-    uint64_t leases_expired;
-    uint64_t compacted_ms; /* when the last compaction ended, since 1970; 0: never */
+    uint64_t compacted_ms;     /* when the last compaction ended, since 1970; 0: never */
     struct replica_stages stages;
     struct histogram batch_commands;    /* commands a batch; first bucket 1 */
     struct histogram commit_ns;         /* from submit to applied; short */
-    struct histogram lease_ttl_s;       /* of those granted; first bucket 1 */
     struct histogram apply_ns;          /* of each entry; short */
     struct histogram read_round_ns;     /* short */
     struct histogram compact_slice_ns;  /* short */
@@ -265,8 +252,6 @@ struct replica_status {
 };
 
 void replica_status(struct replica *replica, struct replica_status *ret_status);
-/* The least time to live of a lease, in seconds. */
-int64_t replica_lease_ttl_min(const struct replica *replica);
 uint64_t replica_now(const struct replica *replica);
 uint64_t replica_random(struct replica *replica);
 /* The members of now, with what they have published, or else what was known of them at the

@@ -128,15 +128,9 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
     status_peers(r, &engine, ret_status);
 }
 
-struct machine *replica_machine(struct replica *r)
+struct machine *replica_machine(const struct replica *r)
 {
     return r->machine;
-}
-
-int64_t replica_lease_ttl_min(const struct replica *r)
-{
-    /* One and a half election timeouts: a lease must survive a change of leader. */
-    return (int64_t)((r->config.election_ns * 3 / 2 + SECOND - 1) / SECOND);
 }
 
 uint64_t replica_random(struct replica *r)

@@ -55,30 +55,11 @@ enum refusal {
     REFUSAL_PASSWORD_WRONG = 44,
     REFUSAL_PASSWORDLESS = 45,   /* a password was given for somebody who has none */
     REFUSAL_USERS_DISABLED = 46, /* nobody has to say who he is */
-    REFUSAL_COPY_INVALID = 48,
-    REFUSAL_COPY_MISPLACED = 49, /* the store is not at the revision that it follows */
-    REFUSAL_LOCK_NAME = 50,
-    REFUSAL_LOCK_MODE = 51, /* the lease stands in this line in another mode */
-    REFUSAL_LINE_TOO_LONG = 52,
-    REFUSAL_ARRIVAL_INVALID = 53,
-    REFUSAL_NO_BARRIER = 54, /* the key of that name holds no phase */
-    REFUSAL_BARRIER_AHEAD = 55,
-    REFUSAL_BARRIER_PARTIES = 56,
-    REFUSAL_NO_STREAM = 70,
-    REFUSAL_NO_GROUP = 71,
-    REFUSAL_GROUP_EXISTS = 72,
-    REFUSAL_ID_NOT_GREATER = 73,
-    REFUSAL_IDS_EXHAUSTED = 74,
-    REFUSAL_ID_BELOW_DELETED = 75,
-    REFUSAL_ADDED_BELOW_LENGTH = 76,
-    REFUSAL_STREAM_FULL = 77,
-    REFUSAL_GUARD = 78,
-    REFUSAL_TOKEN_OLD = 79,
-    REFUSAL_STREAM_INVALID = 80,
-    REFUSAL_NO_SESSION = 90, /* of the tree; or its password is another */
-    REFUSAL_SESSION_MOVED = 91,
-    REFUSAL_ZXID_AHEAD = 92,
-    REFUSAL_ZNODE_INVALID = 93,
 };
+
+/* Services define their own refusals. The numbers 48 to 93 are taken by the first ones; a new
+ * service uses SERVICE_REFUSAL, which cannot collide. */
+#define REFUSAL(number) ((enum refusal)(number))
+#define SERVICE_REFUSAL(service, index) REFUSAL((service) << 8 | (index))
 
 #endif

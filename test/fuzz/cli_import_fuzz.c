@@ -3,9 +3,9 @@
  * must stay a tree, and leave no row behind when its nodes are deleted. */
 #include "base/status.h"
 #include "cli/import/image.h"
+#include "machine/service.h"
+#include "machine/state.h"
 #include "quorum/support_era.h"
-#include "service/machine_internal.h"
-#include "service/service.h"
 #include "world/real.h"
 
 #define ROWS_MAX                                                                                   \
@@ -13,7 +13,7 @@
 
 static void apply(struct machine *machine, enum command_kind kind, struct znode_command z)
 {
-    const struct command command = {.kind = kind, .znode = z};
+    const struct command command = {.kind = kind, .payload = PAYLOAD_OF(struct znode_command, z)};
     if (command_check(&command, 0) == REFUSAL_NONE)
         command_type(kind)->apply(machine, &command);
 }

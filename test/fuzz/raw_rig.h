@@ -9,6 +9,7 @@
 #include "replica/replica.h"
 
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
+#include "service/local/part.h"
 
 #include <stdlib.h>
 
@@ -122,6 +123,7 @@ static void replica_boot(struct text *error)
     if (replica_open(&config, error, &rig.replica) != STATUS_OK)
         panic(error->data);
     ready = false;
+    local_parts_open(rig.replica, &(struct local_config){.wait_bytes = 1u << 20});
     replica_start(rig.replica);
     while (!ready)
         replica_turn(10 * MS);

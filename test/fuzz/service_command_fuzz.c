@@ -2,8 +2,8 @@
  * first bytes; what applies must leave a state that saves, loads and digests alike. */
 #include "base/status.h"
 #include "libc_mem.h"
+#include "machine/service.h"
 #include "quorum/support_era.h"
-#include "service/service.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,12 +1,11 @@
 /* A run has one lock, one election or one barrier. Its clients keep the rules of
  * doc/services/locks.md and are otherwise as awkward as they may be: they ask again elsewhere while
  * the first call goes on, send releases twice, and die. */
-#include "service/service.h"
+#include "machine/service.h"
 #include "sim/draw.h"
 #include "sim/lock/lock.h"
 
 #define THINK_NS (60 * WORKLOAD_MS)
-#define BYTES_MAX (1u << 20)
 
 /* One that runs now; NOWHERE if the draw has hit none. */
 static uint32_t some_place(struct workload *w)
@@ -28,13 +27,6 @@ static void poke(void *owner, uint64_t place)
 static void poke_at(struct workload *w, uint32_t place, uint64_t ns)
 {
     sim_at(w->sim, ns, poke, w, place);
-}
-
-/* A member's turn follows whatever it has run, or whoever has looked at it. */
-static void on_due(void *owner)
-{
-    struct lock_front *front = owner;
-    front->due_ns = 0;
 }
 
 /* --- Requests that do not wait --------------------------------------------------------------- */
@@ -61,8 +53,8 @@ static void on_done(struct request *request, enum status status, const struct re
 {
     struct errand *errand = container_of(request, struct errand, request);
     list_remove(&errand->link);
-    if (request->lease != 0)
-        lease_spoken_of(errand->all->w, request->lease);
+    if (request->subject != 0)
+        lease_spoken_of(errand->all->w, request->subject);
     if (status != STATUS_OK || errand->token == 0 || errand->token != errand->locker->token)
         return;
     oracle_complete(errand->all->w->oracle, result->revision);
@@ -111,14 +103,14 @@ static void hear(struct locker *locker, enum wait_news news, const struct wait_s
     } else if (state->refusal == REFUSAL_LEASE_NOT_FOUND) {
         locker->lease = 0;
     } else if (state->refusal == REFUSAL_BARRIER_AHEAD) {
-        locker->command.arrive.phase = 1; /* somebody has deleted the barrier */
+        ARRIVE_COMMAND(&locker->command)->phase = 1; /* somebody has deleted the barrier */
     } else if (news == WAIT_GRANTED && state->command.kind == COMMAND_LOCK) {
         locker->key = arena_copy(&w->arena, state->key);
         locker->token = state->token;
         locker->since = store_revision(workload_store(w, locker->attempt->place));
         locker->releasing = false;
     } else if (news == WAIT_GRANTED && draw_percent(w->prng, 85)) {
-        locker->command.arrive.phase = state->phase;
+        ARRIVE_COMMAND(&locker->command)->phase = state->phase;
     }
 }
 
@@ -154,28 +146,26 @@ static void attempt_begin(struct locker *locker, uint32_t place)
     struct lockers *all = locker->all;
     struct workload *w = all->w;
     struct replica *replica = sim_replica(w->sim, place);
-    struct lock_front *front = &all->fronts[place];
     struct attempt *attempt = arena_alloc(&w->arena, sizeof *attempt);
     struct command command = locker->command;
     struct wait_spec spec = {&command, WAIT_FOREVER, .owner = attempt, .on_news = on_news};
-    if (front->locks == NULL)
-        *front = (struct lock_front){
-            .locks = locks_new(replica, w->mem, BYTES_MAX, (struct wakeup){on_due, front})};
+    all->fronts[place].used = true;
     if (draw_percent(w->prng, 20))
         spec.limit_ns = prng_below(w->prng, 3) * THINK_NS;
     if (locker->lease == 0) {
-        spec.grant_ttl = replica_lease_ttl_min(replica);
+        spec.grant_ttl = lease_ttl_min(replica);
         locker->lease = lease_reserve(w, spec.grant_ttl);
     }
     if (command.kind == COMMAND_LOCK) {
-        vary_lock(locker, &command.lock, &spec);
+        vary_lock(locker, LOCK_COMMAND(&command), &spec);
     } else {
-        struct command grant = {COMMAND_LEASE_GRANT, .lease = {locker->lease, spec.grant_ttl}};
+        struct command grant = {COMMAND_LEASE_GRANT,
+                                .payload = LEASE_PAYLOAD(locker->lease, spec.grant_ttl)};
         if (spec.grant_ttl != 0)
             send(locker, place, grant, 0);
         spec.grant_ttl = 0;
-        command.arrive.lease = locker->lease;
-        command.arrive.parties += draw_percent(w->prng, 2) && !w->calm;
+        ARRIVE_COMMAND(&command)->lease = locker->lease;
+        ARRIVE_COMMAND(&command)->parties += draw_percent(w->prng, 2) && !w->calm;
     }
     *attempt = (struct attempt){.locker = locker,
                                 .place = place,
@@ -185,7 +175,7 @@ static void attempt_begin(struct locker *locker, uint32_t place)
     list_push(&all->attempts, &attempt->link);
     locker->attempt = attempt;
     lease_spoken_of(w, locker->lease);
-    attempt->wait = wait_begin(front->locks, &spec);
+    attempt->wait = wait_begin(locks_of(replica), &spec);
 }
 
 /* --- Clients --------------------------------------------------------------------------------- */
@@ -231,8 +221,8 @@ static void locker_wake(void *owner, uint64_t unused)
     if (locker->lease != 0 && now >= locker->renew_ns && !renewed) {
         locker->renew_ns = now + 400 * WORKLOAD_MS;
         lease_spoken_of(w, locker->lease);
-        replica_lease_renew(sim_replica(w->sim, place),
-                            &errand_new(locker->all, place, on_done)->request, locker->lease);
+        lease_renew(sim_replica(w->sim, place), &errand_new(locker->all, place, on_done)->request,
+                    locker->lease);
     }
     if (what < (locker->all->subject == SUBJECT_BARRIER ? 40 : 5)) { /* it dies, and comes back */
         abandon(locker);
@@ -316,13 +306,14 @@ static struct command command_of(struct lockers *all, uint32_t number, uint32_t 
     struct workload *w = all->w;
     uint32_t count = w->options->lockers;
     if (all->subject == SUBJECT_BARRIER) /* of many, one is always late */
-        return (struct command){
-            COMMAND_ARRIVE,
-            .arrive = {bytes_text(LOCK_NAME), workload_key(w, number), 0, count - (count > 3), 1}};
-    struct command command = {COMMAND_LOCK,
-                              .lock.name = bytes_text(number == 4 ? LOCK_NAME "/b" : LOCK_NAME)};
+        return (struct command){COMMAND_ARRIVE, .payload = ARRIVE_PAYLOAD(
+                                                    bytes_text(LOCK_NAME), workload_key(w, number),
+                                                    0, count - (count > 3), 1)};
+    struct command command = {
+        COMMAND_LOCK,
+        .payload = LOCK_PAYLOAD(.name = bytes_text(number == 4 ? LOCK_NAME "/b" : LOCK_NAME))};
     if (all->subject == SUBJECT_LOCK && draw_percent(w->prng, 65))
-        command.lock.shared_by = draw_percent(w->prng, 80) ? shared_by : LOCK_READERS;
+        LOCK_COMMAND(&command)->shared_by = draw_percent(w->prng, 80) ? shared_by : LOCK_READERS;
     return command;
 }
 
@@ -372,25 +363,7 @@ static void member_down(void *part, uint32_t place)
     }
     if (all->onlooker.place == place)
         onlooker_leave(&all->onlooker);
-    if (all->fronts[place].locks != NULL)
-        locks_free(all->fronts[place].locks);
-    all->fronts[place].locks = NULL;
-}
-
-/* Only when it has asked for that, as in a front: a wake-up that is forgotten must show. */
-static void run_front(struct workload *w, struct lock_front *front, uint32_t place)
-{
-    uint64_t now = sim_now(w->sim);
-    uint64_t next;
-    while ((next = locks_turn(front->locks)) == 0) {
-    }
-    poke_at(w, place, now); /* for what it has submitted */
-    front->judged = 0;
-    /* In whole milliseconds, as a front's timer; and early enough for a clock that is fast. */
-    front->due_ns =
-        next == WAIT_FOREVER ? next : ((now + next - next / 100) / WORKLOAD_MS + 2) * WORKLOAD_MS;
-    if (next != WAIT_FOREVER && front->due_ns != front->poked_ns)
-        poke_at(w, place, front->poked_ns = front->due_ns);
+    all->fronts[place] = (struct lock_front){0};
 }
 
 static void turn(void *part, uint32_t place)
@@ -401,11 +374,18 @@ static void turn(void *part, uint32_t place)
     record_ends(all, w->oracle->complete);
     if (all->onlooker.place == place)
         onlooker_turn(&all->onlooker);
-    if (front->locks == NULL)
+    if (!front->used)
         return;
     end_attempts(all, place, sim_now(w->sim));
-    if (sim_now(w->sim) >= front->due_ns)
-        run_front(w, front, place);
+    /* Its news comes with its next loop iteration. A forgotten wake-up shows as silence below. */
+    bool busy = locks_busy(locks_of(sim_replica(w->sim, place)));
+    if (busy)
+        poke_at(w, place, sim_now(w->sim));
+    if (busy || front->was_busy)
+        front->judged = 0;
+    front->was_busy = busy;
+    if (busy)
+        return;
     int64_t revision = store_revision(workload_store(w, place));
     list_each (at, &all->attempts) {
         const struct attempt *attempt = container_of(at, struct attempt, link);

@@ -1,4 +1,5 @@
-/* Locks, elections and barriers in the simulator. Its members run src/replica/lock as fronts do.
+/* Locks, elections and barriers in the simulator. Its members run src/service/lock/local as fronts
+ * do.
  *
  *     model.c    the rules of the commands, written a second time
  *     clients.c  who locks, campaigns, observes, arrives; moves to another member, gives up, dies
@@ -14,7 +15,7 @@
 #ifndef SYNOD_SIM_LOCK_LOCK_H
 #define SYNOD_SIM_LOCK_LOCK_H
 
-#include "replica/lock/locks.h"
+#include "service/lock/local/locks.h"
 #include "sim/workload_internal.h"
 
 /* Every key of these clients begins so, and no other's. */
@@ -81,9 +82,8 @@ struct onlooker {
 
 /* What a member's front has. */
 struct lock_front {
-    struct locks *locks; /* NULL until it is needed in this life */
-    uint64_t due_ns;
-    uint64_t poked_ns;
+    bool used; /* in this incarnation */
+    bool was_busy;
     int64_t judged; /* revision */
 };
 

@@ -112,9 +112,9 @@ static void leave_line(struct truth *t, const struct command_withdraw *withdraw)
 void model_lock(struct truth *t, const struct command *command)
 {
     if (command->kind == COMMAND_LOCK)
-        join_line(t, &command->lock);
+        join_line(t, LOCK_COMMAND(command));
     else if (command->kind == COMMAND_WITHDRAW)
-        leave_line(t, &command->withdraw);
+        leave_line(t, WITHDRAW_COMMAND(command));
     else
-        arrive_in_phase(t, &command->arrive);
+        arrive_in_phase(t, ARRIVE_COMMAND(command));
 }

@@ -1,6 +1,6 @@
 /* See lock.h. Other clients delete these keys and revoke these leases as they like: so what counts
  * is what the truth has, not what a client intended. */
-#include "service/service.h"
+#include "machine/service.h"
 #include "sim/lock/lock.h"
 
 static int64_t revision_at(struct workload *w, uint32_t place)
@@ -40,7 +40,7 @@ static int64_t revision_known(const struct attempt *attempt)
 {
     const struct lockers *all = attempt->locker->all;
     uint64_t now = sim_now(all->w->sim);
-    uint64_t age = locks_tolerance(all->fronts[attempt->place].locks);
+    uint64_t age = locks_tolerance(locks_of(sim_replica(all->w->sim, attempt->place)));
     age = (age < 5 * WORKLOAD_S ? age : 5 * WORKLOAD_S) / 50 * 51; /* clocks drift */
     uint64_t slot = now < age ? 0 : oracle_complete_at(all->w->oracle, now - age);
     return truth_at_slot(all->w->truth, slot > attempt->complete ? slot : attempt->complete)
@@ -52,12 +52,12 @@ static int64_t revision_known(const struct attempt *attempt)
 static bool has_rival(const struct locker *locker, int64_t token, int64_t revision)
 {
     const struct lockers *all = locker->all;
-    const struct command_lock *own = &locker->command.lock;
+    const struct command_lock *own = LOCK_COMMAND(&locker->command);
     for (uint32_t i = 0; i < all->w->options->lockers; i++) {
         const struct locker *other = &all->lockers[i];
         if (other->token == 0 || other->token == token ||
-            !bytes_equal(other->command.lock.name, own->name) ||
-            (other->command.lock.shared_by != 0 && own->shared_by != 0))
+            !bytes_equal(LOCK_COMMAND(&other->command)->name, own->name) ||
+            (LOCK_COMMAND(&other->command)->shared_by != 0 && own->shared_by != 0))
             continue;
         const struct truth_version *v = model_key(all->w->truth, other->key, revision);
         if (v != NULL && v->create == other->token && other->since <= revision)
@@ -71,7 +71,7 @@ static void judge_grant(const struct attempt *attempt, const struct wait_state *
 {
     const struct locker *locker = attempt->locker;
     const struct truth *t = locker->all->w->truth;
-    const struct command_lock *lock = &state->command.lock;
+    const struct command_lock *lock = LOCK_COMMAND(&state->command);
     struct older older = model_older(t, lock->name, state->token, revision);
     bool early = !model_holds(older, lock->shared_by);
     int64_t known = revision_known(attempt);
@@ -90,7 +90,7 @@ static void judge_grant(const struct attempt *attempt, const struct wait_state *
 void judge_hold(const struct attempt *attempt)
 {
     const struct truth_lease *lease =
-        truth_lease(attempt->locker->all->w->truth, attempt->state->command.lock.lease);
+        truth_lease(attempt->locker->all->w->truth, LOCK_COMMAND(&attempt->state->command)->lease);
     if (lease != NULL && lease->expired)
         object(attempt, "holder", "a hold goes on after its lease has run out", lease->id);
 }
@@ -100,14 +100,14 @@ void judge_hold(const struct attempt *attempt)
 /* A later run opens nothing for those of this one. */
 static bool opens_for(const struct wait_state *state, const struct truth_version *barrier)
 {
-    return barrier != NULL && model_phase(barrier) > state->command.arrive.phase &&
+    return barrier != NULL && model_phase(barrier) > ARRIVE_COMMAND(&state->command)->phase &&
            barrier->create <= state->revision;
 }
 
 /* At any time from the arrival up to this revision: somebody may have deleted the barrier since. */
 static bool was_open(const struct truth *t, const struct wait_state *state, int64_t revision)
 {
-    const struct command_arrive *arrive = &state->command.arrive;
+    const struct command_arrive *arrive = ARRIVE_COMMAND(&state->command);
     const struct truth_key *key = truth_key(t, arrive->name);
     for (const struct truth_version *v = key != NULL ? key->newest : NULL; v; v = v->before) {
         if (v->mod <= revision && opens_for(state, v))
@@ -122,10 +122,10 @@ static bool may_pass(const struct truth *t, const struct wait_state *state, int6
 {
     const struct command *command = &state->command;
     if (command->kind == COMMAND_ARRIVE)
-        return opens_for(state, model_key(t, command->arrive.name, revision));
+        return opens_for(state, model_key(t, ARRIVE_COMMAND(command)->name, revision));
     return has_key(t, state, revision) &&
-           model_holds(model_older(t, command->lock.name, state->token, revision),
-                       command->lock.shared_by);
+           model_holds(model_older(t, LOCK_COMMAND(command)->name, state->token, revision),
+                       LOCK_COMMAND(command)->shared_by);
 }
 
 void judge_news(const struct attempt *attempt, enum wait_news news, const struct wait_state *state)

@@ -5,7 +5,7 @@
  * Invariant: an actor has at most one request under way, and one wake-up that counts. */
 #include "sim/stream/actor.h"
 
-#include "service/service.h"
+#include "machine/service.h"
 
 #define DRAW_STREAM 20u
 /* Beyond the hold, the longest delay and a change of leader: a batch that was lost before all was
@@ -72,7 +72,7 @@ struct request *actor_request(struct actor *a)
 static void unsubscribe(struct actor *a)
 {
     if (a->subscribed)
-        replica_unsubscribe(a->replica, &a->subscription);
+        stream_unsubscribe(a->replica, &a->subscription);
     a->subscribed = false;
 }
 

@@ -3,7 +3,7 @@
 #ifndef SYNOD_SIM_STREAM_ACTOR_H
 #define SYNOD_SIM_STREAM_ACTOR_H
 
-#include "replica/stream/streams.h"
+#include "service/stream/local/waiting.h"
 #include "sim/draw.h"
 #include "sim/stream/oracle.h"
 #include "sim/workload_internal.h"

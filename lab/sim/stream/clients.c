@@ -1,5 +1,5 @@
 /* What the clients of time and streams ask, and what they make of the answers. */
-#include "service/service.h"
+#include "machine/service.h"
 #include "sim/stream/actor.h"
 
 static bool chance(struct actor *a, uint32_t percent)
@@ -15,8 +15,9 @@ static uint32_t between(struct actor *a, uint32_t first, uint32_t last)
 static struct stream_command *begin(struct actor *a, enum command_kind kind)
 {
     a->command = (struct command){
-        .kind = kind, .stream = {.name = model_name(a->stream), .group = model_name(a->group)}};
-    return &a->command.stream;
+        .kind = kind,
+        .payload = STREAM_PAYLOAD(.name = model_name(a->stream), .group = model_name(a->group))};
+    return STREAM_COMMAND(&a->command);
 }
 
 static void submit(struct actor *a)
@@ -134,7 +135,7 @@ static void publish(struct actor *a)
     } else {
         if (!a->unsure)
             draw_add(a);
-        c->sent += a->command.stream.add.entries_count;
+        c->sent += STREAM_COMMAND(&a->command)->add.entries_count;
     }
     submit(a);
 }
@@ -143,7 +144,7 @@ static void published(struct actor *a, struct machine *machine, const struct res
 {
     (void)machine;
     a->unsure = a->unsure && chance(a, 25); /* the answer is lost on its way */
-    for (uint32_t i = 0; a->stream == JOBS && i < result->stream.ids_count; i++)
+    for (uint32_t i = 0; a->stream == JOBS && i < STREAM_RESULT(result)->ids_count; i++)
         a->cast->acknowledged[job_of(&a->entries[i].fields)] = true;
 }
 
@@ -203,7 +204,7 @@ static void take(struct actor *a, bool plain)
     uint64_t wait_ms =
         a->cast->w->stopped ? STREAM_NEVER : UINT64_C(200) * between(a, 0, plain ? 4 : 1);
     a->cast->oracle->takes++;
-    replica_take(a->replica, actor_request(a), &a->command, wait_ms);
+    stream_take(a->replica, actor_request(a), &a->command, wait_ms);
 }
 
 static void work(struct actor *a)
@@ -233,9 +234,9 @@ static void worked(struct actor *a, struct machine *machine, const struct result
 {
     struct stream_oracle *o = a->cast->oracle;
     if (a->command.kind == COMMAND_STREAM_SETTLE)
-        stream_oracle_settled(o, machine, &a->command.stream.settle, result);
-    for (uint32_t i = 0; i < result->stream.deliveries_count; i++) {
-        const struct stream_delivery *d = &result->stream.deliveries[i];
+        stream_oracle_settled(o, machine, &STREAM_COMMAND(&a->command)->settle, result);
+    for (uint32_t i = 0; i < STREAM_RESULT(result)->deliveries_count; i++) {
+        const struct stream_delivery *d = &STREAM_RESULT(result)->deliveries[i];
         uint32_t stream = d->source == 0 ? a->stream : JOBS + NEWS - a->stream;
         stream_oracle_delivered(o, machine_slot(machine) + 1, stream, a->group,
                                 model_name(a->index).data[0], d);
@@ -253,7 +254,7 @@ static void follow(struct actor *a)
 {
     a->behind = 0;
     a->sources[0] = (struct stream_source){.name = model_name(NEWS), .after = a->id};
-    replica_await_entries(a->replica, actor_request(a), a->sources, 1, 1000);
+    stream_await_entries(a->replica, actor_request(a), a->sources, 1, 1000);
 }
 
 static void followed(struct actor *a, struct machine *machine, const struct result *result)
@@ -298,7 +299,7 @@ static void subscribe(struct actor *a)
     a->subscription = (struct subscription){.channel = model_name(NEWS), .on_message = on_message};
     a->subscribed = true;
     actor_request(a);
-    replica_subscribe(a->replica, &a->subscription);
+    stream_subscribe(a->replica, &a->subscription);
 }
 
 const struct actor_role subscriber_role = {subscribe, NULL};

@@ -484,7 +484,7 @@ static enum refusal carry_out(struct stream_model *m, enum command_kind kind,
 {
     uint32_t stream = index_of(c->name);
     struct group g = group_of(m, c->name, c->group);
-    switch (kind) {
+    switch ((unsigned)kind) {
     case COMMAND_STREAM_ADD:
         return add(m, stream, &c->add);
     case COMMAND_STREAM_TAKE:
@@ -519,7 +519,7 @@ static uint64_t answer_fact(const struct stream_model *m, uint64_t slot,
     struct buffer encoded;
     buffer_init(&encoded, m->truth->mem, UINT32_MAX);
     struct command asked = *command;
-    asked.stream.ceiling = 0; /* a member adds it, and ITEMS_MAX entries never reach it */
+    asked.ceiling = 0; /* a member adds it, and ITEMS_MAX entries never reach it */
     command_encode(&encoded, &asked);
     uint64_t hash = hash_bytes(0, buffer_bytes(&encoded));
     buffer_release(&encoded);
@@ -537,7 +537,7 @@ void stream_model_apply(struct truth *truth, const struct command *command)
         tick(m, &command->tick);
         return;
     }
-    enum refusal refusal = carry_out(m, command->kind, &command->stream);
+    enum refusal refusal = carry_out(m, command->kind, STREAM_COMMAND(command));
     fact_set(m, answer_fact(m, m->slot, command, refusal), 1);
     for (uint32_t i = 0; i < STREAMS; i++)
         sweep(m->streams[i], m->settings[i].queue);
@@ -546,7 +546,7 @@ void stream_model_apply(struct truth *truth, const struct command *command)
 bool stream_model_answered(struct stream_model *m, uint64_t slot, const struct command *command,
                            const struct result *result)
 {
-    const struct stream_result *r = &result->stream;
+    const struct stream_result *r = STREAM_RESULT(result);
     m->answer = 0;
     for (uint32_t i = 0; i < r->ids_count; i++)
         answer(m, hash_fold(r->ids[i].ms, r->ids[i].seq));

@@ -282,10 +282,10 @@ void stream_oracle_settled(struct stream_oracle *o, struct machine *machine,
                            const struct stream_settle *settle, const struct result *result)
 {
     bool done = result->refusal == REFUSAL_NONE;
-    for (uint32_t i = 0; done && i < result->stream.fates_count; i++) {
+    for (uint32_t i = 0; done && i < STREAM_RESULT(result)->fates_count; i++) {
         uint64_t since = fact_get(o->model, FACT(FACT_VOID, settle->items[i].token));
         demand(o,
-               result->stream.fates[i] == FATE_MISSING || since == 0 ||
+               STREAM_RESULT(result)->fates[i] == FATE_MISSING || since == 0 ||
                    since > machine_slot(machine),
                "held", "the old token %" PRIu64 " settles", settle->items[i].token);
     }
@@ -296,7 +296,7 @@ void stream_oracle_settled(struct stream_oracle *o, struct machine *machine,
     struct kv kv;
     bool written =
         store_get(machine_store(machine), put->key, &kv) && bytes_equal(kv.value, put->value);
-    demand(o, written == (done && result->stream.count == 1), "once", "a result is %s",
+    demand(o, written == (done && STREAM_RESULT(result)->count == 1), "once", "a result is %s",
            written ? "written, and its job not settled" : "missing");
     demand(o, !written || !fact_set(o->model, FACT(FACT_RESULT, id.ms, id.seq), 1), "once",
            "a job has two results");

@@ -13,7 +13,7 @@
 #ifndef SYNOD_SIM_STREAM_ORACLE_H
 #define SYNOD_SIM_STREAM_ORACLE_H
 
-#include "service/service.h"
+#include "machine/service.h"
 #include "sim/stream/model.h"
 
 /* An entry that the topic had. */

@@ -1,6 +1,6 @@
 #include "sim/znode/model.h"
 
-#include "service/service.h"
+#include "machine/service.h"
 
 #include <stdio.h>
 
@@ -267,7 +267,7 @@ static bool run_timer(struct tree_model *m)
 void tree_model_apply(struct truth *truth, const struct command *command)
 {
     struct tree_model *m = truth->tree;
-    const struct znode_command *z = &command->znode;
+    const struct znode_command *z = ZNODE_COMMAND(command);
     if (m == NULL)
         return;
     if (command->kind == COMMAND_TICK) {

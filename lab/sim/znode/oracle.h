@@ -12,7 +12,7 @@
 #ifndef SYNOD_SIM_ZNODE_ORACLE_H
 #define SYNOD_SIM_ZNODE_ORACLE_H
 
-#include "replica/znode/znodes.h"
+#include "service/znode/local/znodes.h"
 #include "sim/workload_internal.h"
 #include "sim/znode/model.h"
 

@@ -2,7 +2,7 @@
  * in turns and through the same member, so a busy machine slows both alike. */
 #include "cli/bench/bench.h"
 #include "cli/cli.h"
-#include "service/service.h"
+#include "service/lock/keys.h"
 
 #include <etcd_lock.pb-c.h>
 

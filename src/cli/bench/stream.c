@@ -5,7 +5,7 @@
 #include "cli/cli.h"
 #include "cli/dial.h"
 #include "front/redis/resp.h"
-#include "service/service.h"
+#include "service/stream/command.h"
 
 #define FIELD "data"
 #define GROUP "bench"

@@ -5,7 +5,7 @@
  * revision. So nothing else may make revisions here, and leases are held until the switch. */
 #include "cli/import/import.h"
 #include "cli/keys/keys.h"
-#include "service/service.h"
+#include "service/kv/command.h"
 
 #include <stdlib.h>
 #include <synod_import.pb-c.h>

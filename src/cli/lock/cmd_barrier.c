@@ -1,7 +1,7 @@
 /* synod barrier: with phases by synod.v1; a single barrier is a key, as in etcd's recipe. */
 #include "cli/cli.h"
 #include "cli/lock/claim.h"
-#include "service/service.h"
+#include "service/lock/keys.h"
 
 #include <synod_barrier.pb-c.h>
 

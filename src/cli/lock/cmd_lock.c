@@ -1,7 +1,7 @@
 /* synod lock and synod elect. An election is an exclusive lock whose value others read. */
 #include "cli/cli.h"
 #include "cli/lock/claim.h"
-#include "service/service.h"
+#include "service/lock/keys.h"
 
 #include <unistd.h>
 

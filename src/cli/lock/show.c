@@ -3,7 +3,7 @@
 
 #include "cli/keys/keys.h"
 #include "cli/lock/claim.h"
-#include "service/service.h"
+#include "service/lock/keys.h"
 
 #include <synod_clock.pb-c.h>
 #include <synod_lock.pb-c.h>

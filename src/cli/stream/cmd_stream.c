@@ -2,7 +2,7 @@
  * differ in what kind of stream they make when there is none. */
 #include "cli/cli.h"
 #include "cli/stream/stream.h"
-#include "service/service.h"
+#include "service/stream/command.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 #include "cli/stream/stream.h"
 
-#include "service/service.h"
+#include "service/stream/command.h"
 
 #include <stdlib.h>
 

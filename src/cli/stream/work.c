@@ -3,7 +3,7 @@
  * Invariant: a command runs only while its job is surely held. */
 #include "cli/child.h"
 #include "cli/stream/stream.h"
-#include "service/service.h"
+#include "service/stream/command.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -19,7 +19,8 @@ struct password_call {
 
 static void change_users(struct call *call, const struct users_change *change)
 {
-    struct command command = {.kind = COMMAND_USERS, .users = *change};
+    struct command command = {.kind = COMMAND_USERS,
+                              .payload = PAYLOAD_OF(struct users_change, *change)};
     call_submit(call, &command, reply_done);
 }
 
@@ -189,12 +190,13 @@ static void on_secret(struct call *call, const struct result *result)
 static void secret_make(struct call *call)
 {
     uint8_t secret[TOKEN_SECRET_SIZE];
-    struct command command = {.kind = COMMAND_USERS, .users = {.verb = USERS_SECRET}};
+    struct command command = {.kind = COMMAND_USERS,
+                              .payload = USERS_PAYLOAD(.verb = USERS_SECRET)};
     if (RAND_bytes(secret, sizeof secret) != 1) {
         call_fail_text(call, GRPC_INTERNAL, "synod: no randomness for a secret");
         return;
     }
-    command.users.value = bytes_of(secret, sizeof secret);
+    USERS_COMMAND(&command)->value = bytes_of(secret, sizeof secret);
     call_when_applied(call, on_secret)->who = NULL;
     replica_submit(call->front->replica, &call->request, &command);
     OPENSSL_cleanse(secret, sizeof secret);

@@ -4,7 +4,7 @@
 #define SYNOD_FRONT_ETCD_DATABASE_H
 
 #include "bolt/bolt.h"
-#include "service/service.h"
+#include "machine/service.h"
 
 #define DATABASE_SUM_SIZE 32u
 /* A revision as a key: u64, '_', u64, both big-endian; 't' behind them says that it is a deletion.

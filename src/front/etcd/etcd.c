@@ -94,16 +94,14 @@ static void *etcd_open(struct front *front)
     etcd->front = front;
     etcdserverpb__response_header__init(&etcd->header);
     watch_events_init(&etcd->watch_events, front->mem);
-    etcd_locks_open(etcd);
     return etcd;
 }
 
 static void etcd_free(struct front *front)
 {
     struct etcd *etcd = etcd_of(front);
-    locks_free(etcd->locks);
     watch_events_release(&etcd->watch_events);
     mem_free(front->mem, etcd, sizeof *etcd);
 }
 
-const struct front_api etcd_api = {offered, etcd_open, etcd_locks_turn, etcd_metrics, etcd_free};
+const struct front_api etcd_api = {offered, etcd_open, etcd_metrics, etcd_free};

@@ -4,7 +4,9 @@
 
 #include "front/etcd/etcd.h"
 #include "front/server/call.h"
-#include "replica/lock/locks.h"
+#include "service/kv/local/lessor.h"
+#include "service/lock/local/locks.h"
+#include "service/users/command.h"
 
 #include <etcd_election.pb-c.h>
 #include <health.pb-c.h>
@@ -48,8 +50,6 @@ enum read_kind {
 struct etcd {
     struct front *front;
     Etcdserverpb__ResponseHeader header; /* of the message that is being sent */
-    struct locks *locks;                 /* who waits here for locks and barriers */
-    struct timer locks_timer;
     struct watch_events watch_events;
     uint32_t snapshots;      /* being sent */
     uint64_t watches;        /* open now */
@@ -69,8 +69,6 @@ extern const struct method range_methods[], kv_methods[], watch_methods[], strea
     clock_methods[], import_methods[], tree_methods[], agreement_methods[], health_methods[];
 grpc_reword_fn stream_reword, election_reword;
 
-void etcd_locks_open(struct etcd *etcd);
-bool etcd_locks_turn(struct front *front);
 void lock_metrics_write(struct front *front, struct buffer *out);
 /* The command that grants a lease; with `id` 0 a new one. Its time to live may be longer. */
 struct command lease_grant_command(struct front *front, int64_t id, int64_t ttl);

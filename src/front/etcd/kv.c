@@ -28,7 +28,8 @@ static void call_delete_range(struct call *call, struct bytes message)
 static void call_compact(struct call *call, const void *message)
 {
     const Etcdserverpb__CompactionRequest *request = message;
-    struct command command = {.kind = COMMAND_COMPACT, .compact = {.revision = request->revision}};
+    struct command command = {.kind = COMMAND_COMPACT,
+                              .payload = COMPACT_PAYLOAD(.revision = request->revision)};
     /* Before the first compaction, etcd accepts revision 0, which removes nothing. */
     if (request->revision != 0 || store_compacted(front_store(call->front)) > 0)
         call_submit(call, &command, reply_done);

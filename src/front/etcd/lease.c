@@ -7,20 +7,20 @@
 static void on_granted(struct call *call, const struct result *result)
 {
     Etcdserverpb__LeaseGrantResponse reply = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
-    reply.id = result->lease.id;
-    reply.ttl = result->lease.ttl;
+    reply.id = LEASE_RESULT(result)->id;
+    reply.ttl = LEASE_RESULT(result)->ttl;
     reply_now(call, &reply.base);
 }
 
 struct command lease_grant_command(struct front *front, int64_t id, int64_t ttl)
 {
     struct lease_info info;
-    int64_t least = replica_lease_ttl_min(front->replica);
+    int64_t least = lease_ttl_min(front->replica);
     bool chosen_here = id == 0; /* if it is in use by the time, the grant is refused */
     while (id == 0 || (chosen_here && store_lease_get(front_store(front), id, &info)))
         id = (int64_t)(replica_random(front->replica) & INT64_MAX);
     return (struct command){.kind = COMMAND_LEASE_GRANT,
-                            .lease = {.id = id, .ttl = ttl < least ? least : ttl}};
+                            .payload = LEASE_PAYLOAD(.id = id, .ttl = ttl < least ? least : ttl)};
 }
 
 static void call_lease_grant(struct call *call, const void *message)
@@ -38,7 +38,8 @@ static void call_lease_grant(struct call *call, const void *message)
 static void call_lease_revoke(struct call *call, const void *message)
 {
     const Etcdserverpb__LeaseRevokeRequest *request = message;
-    struct command command = {.kind = COMMAND_LEASE_REVOKE, .lease = {.id = request->id}};
+    struct command command = {.kind = COMMAND_LEASE_REVOKE,
+                              .payload = LEASE_PAYLOAD(.id = request->id)};
     call_submit(call, &command, reply_done);
 }
 
@@ -49,12 +50,12 @@ struct keep_alive {
     int64_t revision; /* when the renewal was asked for */
 };
 
-static void on_renewed(struct call *call)
+static void on_renewed(struct call *call, const struct result *result)
 {
     const struct keep_alive *renewal = call->state;
     Etcdserverpb__LeaseKeepAliveResponse reply = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
     reply.id = renewal->id;
-    reply.ttl = call->request.value.ttl;
+    reply.ttl = LEASE_RESULT(result)->ttl;
     send_at(call, &reply.base, renewal->revision);
     call_resume(call);
 }
@@ -73,7 +74,7 @@ static void call_lease_keep_alive(struct call *call, const void *message)
     renewal->id = request->id;
     renewal->revision = store_revision(front_store(front));
     call->busy = true;
-    replica_lease_renew(front->replica, call_then(call, on_renewed), request->id);
+    lease_renew(front->replica, call_when_applied(call, on_renewed), request->id);
 }
 
 /* --- Questions --------------------------------------------------------------------------------*/
@@ -83,7 +84,7 @@ struct time_to_live {
     bool keys;
 };
 
-static void on_queried(struct call *call)
+static void on_queried(struct call *call, const struct result *result)
 {
     struct front *front = call->front;
     const struct time_to_live *query = call->state;
@@ -91,9 +92,9 @@ static void on_queried(struct call *call)
         return;
     Etcdserverpb__LeaseTimeToLiveResponse reply = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
     reply.id = query->id;
-    reply.ttl = call->request.value.ttl;
-    reply.grantedttl = call->request.value.ttl < 0 ? 0 : call->request.value.ttl_granted;
-    if (query->keys && call->request.value.ttl >= 0) {
+    reply.ttl = LEASE_RESULT(result)->ttl;
+    reply.grantedttl = LEASE_RESULT(result)->ttl < 0 ? 0 : LEASE_RESULT(result)->ttl_granted;
+    if (query->keys && LEASE_RESULT(result)->ttl >= 0) {
         uint32_t count;
         struct bytes *keys = store_lease_keys(front_store(front), query->id, &front->arena, &count);
         reply.n_keys = count;
@@ -104,16 +105,16 @@ static void on_queried(struct call *call)
     reply_now(call, &reply.base);
 }
 
-static void lease_query(struct call *call)
+static void query_lessor(struct call *call)
 {
     const struct time_to_live *query = call->state;
-    replica_lease_query(call->front->replica, call_then(call, on_queried), query->id);
+    lease_query(call->front->replica, call_when_applied(call, on_queried), query->id);
 }
 
 static void on_keys_fresh(struct call *call)
 {
     if (call_read_holds(call))
-        lease_query(call);
+        query_lessor(call);
 }
 
 static void call_lease_time_to_live(struct call *call, const void *message)
@@ -125,7 +126,7 @@ static void call_lease_time_to_live(struct call *call, const void *message)
     if (query->keys)
         call_when_fresh(call, on_keys_fresh);
     else
-        lease_query(call);
+        query_lessor(call);
 }
 
 /* Who may not read all keys that hang on leases sees none of these. */
@@ -134,7 +135,7 @@ static void call_lease_leases(struct call *call, struct bytes message)
     (void)message;
     struct front *front = call->front;
     uint32_t count;
-    const int64_t *ids = replica_leases(front->replica, &front->arena, &count);
+    const int64_t *ids = lease_ids(front->replica, &front->arena, &count);
     Etcdserverpb__LeaseLeasesResponse reply = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
     reply.n_leases = count;
     reply.leases = message_list(&front->arena, &etcdserverpb__lease_status__descriptor, count);

@@ -1,10 +1,10 @@
-/* The calls of locks, elections and barriers, etcd's and Synod's. They only translate: replica/lock
+/* The calls of locks, elections and barriers, etcd's and Synod's. They only translate: service/lock
  * decides. An election is a lock whose key has a value.
  *
  * Invariant: a client that cannot have heard "yours" leaves no key behind, unless this member
  * stops: then it keeps its place for when it asks another. */
 #include "front/etcd/handler.h"
-#include "replica/lock/locks.h"
+#include "service/lock/local/locks.h"
 
 /* --- A call that waits -------------------------------------------------------------------------*/
 
@@ -20,34 +20,6 @@ struct waiter {
     const struct wording *wording;
     bool answered; /* whether the answer has left is known when the call is gone */
 };
-
-static void want_turn(void *owner)
-{
-    struct front *front = owner;
-    front->api_due = true;
-    front_wake(front);
-}
-
-static void on_timer(struct timer *timer)
-{
-    want_turn(container_of(timer, struct etcd, locks_timer)->front);
-}
-
-void etcd_locks_open(struct etcd *etcd)
-{
-    struct front *front = etcd->front;
-    timer_init(&etcd->locks_timer, on_timer);
-    etcd->locks = locks_new(front->replica, front->mem, front->config.input_bytes_max / 4,
-                            (struct wakeup){want_turn, front});
-}
-
-bool etcd_locks_turn(struct front *front)
-{
-    uint64_t next = front->closing ? WAIT_FOREVER : locks_turn(etcd_of(front)->locks);
-    if (next != 0 && next != WAIT_FOREVER)
-        timer_set(front_timers(front), &etcd_of(front)->locks_timer, next / MILLISECOND + 1);
-    return next == 0;
-}
 
 static void on_news(void *owner, enum wait_news news, const struct wait_state *state)
 {
@@ -83,8 +55,8 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
     struct command command = *spec.command;
     if (spec.grant_ttl != 0) {
         struct command grant = lease_grant_command(front, 0, spec.grant_ttl);
-        command.lock.lease = grant.lease.id;
-        spec.grant_ttl = grant.lease.ttl;
+        LOCK_COMMAND(&command)->lease = LEASE_COMMAND(&grant)->id;
+        spec.grant_ttl = LEASE_COMMAND(&grant)->ttl;
     }
     if (!call_may_submit(call, &command))
         return;
@@ -94,7 +66,7 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
     spec.on_news = on_news;
     struct waiter *waiter = call_state(call, sizeof *waiter);
     waiter->wording = wording;
-    waiter->wait = wait_begin(etcd_of(front)->locks, &spec);
+    waiter->wait = wait_begin(locks_of(front->replica), &spec);
     if (waiter->wait == NULL)
         call_fail(call, failure_too_many_requests);
 }
@@ -141,7 +113,8 @@ void election_reword(const struct call *call, enum status status, enum refusal r
 
 static void join_line(struct call *call, struct command_lock lock, const struct wording *wording)
 {
-    struct command command = {.kind = COMMAND_LOCK, .lock = lock};
+    struct command command = {.kind = COMMAND_LOCK,
+                              .payload = PAYLOAD_OF(struct command_lock, lock)};
     struct wait_spec spec = {.command = &command,
                              .limit_ns = WAIT_FOREVER,
                              .grant_ttl = lock.lease == 0 ? OWN_LEASE_TTL : 0};
@@ -186,10 +159,10 @@ static void send_elected(struct call *call, const struct wait_state *state, bool
     (void)granted;
     V3electionpb__CampaignResponse reply = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
     V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
-    leader.name = message_data(state->command.lock.name);
+    leader.name = message_data(LOCK_COMMAND(&state->command)->name);
     leader.key = message_data(state->key);
     leader.rev = state->token;
-    leader.lease = state->command.lock.lease;
+    leader.lease = LOCK_COMMAND(&state->command)->lease;
     reply.leader = &leader;
     /* etcd names the revision at which it found the key. */
     send_at(call, &reply.base, state->revision - (state->token != state->revision));
@@ -326,7 +299,7 @@ static void send_acquired(struct call *call, const struct wait_state *state, boo
     reply.acquired = granted;
     reply.key = message_data(state->key);
     reply.token = state->token;
-    reply.lease = state->command.lock.lease;
+    reply.lease = LOCK_COMMAND(&state->command)->lease;
     reply.ahead = granted ? 0 : state->others;
     send_at(call, &reply.base, revision_now(call));
 }
@@ -347,13 +320,12 @@ static void call_acquire(struct call *call, const void *message)
         !call_demands(call, request->ttl >= 0 && request->ttl <= LEASE_TTL_MAX,
                       "synod: ttl is a number of seconds, 9000000000 at most"))
         return;
-    struct command command = {.kind = COMMAND_LOCK,
-                              .lock = {.name = message_bytes(request->name),
-                                       .lease = request->lease,
-                                       .shared_by = request->shared_by,
-                                       .try_only = request->wait_ms == -1,
-                                       .has_value = request->value.len > 0,
-                                       .value = message_bytes(request->value)}};
+    struct command command = {
+        .kind = COMMAND_LOCK,
+        .payload = LOCK_PAYLOAD(.name = message_bytes(request->name), .lease = request->lease,
+                                .shared_by = request->shared_by, .try_only = request->wait_ms == -1,
+                                .has_value = request->value.len > 0,
+                                .value = message_bytes(request->value))};
     struct wait_spec spec = {
         .command = &command, .limit_ns = limit_of(request->wait_ms), .hold = hold};
     if (request->lease == 0)
@@ -397,12 +369,11 @@ static void call_arrive(struct call *call, const void *message)
     const Synod__V1__ArriveRequest *request = message;
     if (!call_demands(call, request->wait_ms >= -1, WAIT_MS_RULE))
         return;
-    struct command command = {.kind = COMMAND_ARRIVE,
-                              .arrive = {.name = message_bytes(request->name),
-                                         .party = message_bytes(request->party),
-                                         .lease = request->lease,
-                                         .parties = request->parties,
-                                         .phase = request->phase}};
+    struct command command = {
+        .kind = COMMAND_ARRIVE,
+        .payload = ARRIVE_PAYLOAD(.name = message_bytes(request->name),
+                                  .party = message_bytes(request->party), .lease = request->lease,
+                                  .parties = request->parties, .phase = request->phase)};
     call_wait(call, (struct wait_spec){.command = &command, .limit_ns = limit_of(request->wait_ms)},
               &wording);
 }

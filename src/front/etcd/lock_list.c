@@ -109,7 +109,7 @@ static void write_lines(struct front *front, struct buffer *out)
 
 void lock_metrics_write(struct front *front, struct buffer *out)
 {
-    const struct locks_counts *counts = locks_counts(etcd_of(front)->locks);
+    const struct locks_counts *counts = locks_counts(locks_of(front->replica));
     write_lines(front, out);
     metric_gauge(out, "synod_lock_waits", "Open calls for locks, elections and barriers.",
                  counts->waits);

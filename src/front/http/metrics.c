@@ -2,6 +2,8 @@
  * names for consensus, the log and the process. doc/operations/metrics.md says how to read each,
  * and a test keeps that page complete. */
 #include "front/http/internal.h"
+#include "service/kv/local/lessor.h"
+#include "service/stream/read.h"
 
 #include <math.h>
 #include <poll.h>
@@ -109,18 +111,18 @@ static void write_proposals(const struct replica_counts *counts, struct buffer *
                    "Reads that waited for a round in vain.", counts->reads_failed);
 }
 
-static void write_leases(const struct replica_counts *counts, struct buffer *out)
+static void write_leases(const struct lease_counts *counts, struct buffer *out)
 {
     metric_counter(out, "etcd_debugging_lease_granted_total", "Leases granted.",
-                   counts->lease_ttl_s.count);
+                   counts->ttl_s.count);
     metric_histogram(out, "etcd_debugging_lease_ttl_total", "Their times to live, in seconds.",
-                     &counts->lease_ttl_s, 1, 1);
+                     &counts->ttl_s, 1, 1);
     metric_counter(out, "etcd_debugging_lease_revoked_total", "Leases that ended.",
-                   counts->leases_revoked);
+                   counts->revoked);
     metric_counter(out, "etcd_debugging_lease_renewed_total", "Renewals, counted by the leader.",
-                   counts->leases_renewed);
+                   counts->renewed);
     metric_counter(out, "etcd_debugging_server_lease_expired_total",
-                   "Leases that ran out, counted by the leader.", counts->leases_expired);
+                   "Leases that ran out, counted by the leader.", counts->expired);
 }
 
 static void write_upkeep(const struct replica_status *status, struct buffer *out)
@@ -511,7 +513,7 @@ void http_metrics_write(struct http_front *front, struct buffer *out)
     write_members(&status, replica_machine(replica), out);
     write_alarms(replica_machine(replica), out);
     write_proposals(&status.counts, out);
-    write_leases(&status.counts, out);
+    write_leases(lease_counts(replica), out);
     write_upkeep(&status, out);
     write_state(replica_machine(replica), out);
     write_groups(replica, out);

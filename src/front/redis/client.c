@@ -262,7 +262,7 @@ void redis_tell(struct redis_request *request, enum status status, const struct 
     struct resp *out = redis_out(request->client);
     request->unsure = false;
     if (redis_succeeded(request, status, true)) {
-        request->total += result->refusal == REFUSAL_NONE ? result->stream.count : 0;
+        request->total += result->refusal == REFUSAL_NONE ? STREAM_RESULT(result)->count : 0;
         request->command->tell(request, result, out);
     }
     if (status != STATUS_OK)
@@ -282,7 +282,7 @@ static void on_written(struct request *write, enum status status, const struct r
     if (applied && !takes)
         client->confirmed = request->confirms;
     redis_tell(request, status, result);
-    if (applied && !takes && result->stream.more && has_flag(request, REDIS_LARGE)) {
+    if (applied && !takes && STREAM_RESULT(result)->more && has_flag(request, REDIS_LARGE)) {
         redis_again(request);
     } else if (request == redis_oldest(client)) {
         redis_finish(request);
@@ -307,7 +307,7 @@ static void submit(struct redis_request *request)
     if (request->wait_ms > 0)
         redis_block(request);
     if (command.kind == COMMAND_STREAM_TAKE)
-        replica_take(front->carrier->replica, write, &command, request->wait_ms);
+        stream_take(front->carrier->replica, write, &command, request->wait_ms);
     else
         replica_submit(front->carrier->replica, write, &command);
 }

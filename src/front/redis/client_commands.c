@@ -374,7 +374,7 @@ void redis_client_unblock(struct redis_request *request, struct resp *out)
     if (ends) {
         read->unblocked = true;
         read->interrupted = with_error;
-        replica_end_wait(&read->request);
+        stream_end_wait(&read->request);
     }
     resp_count(out, ends);
 }

@@ -79,10 +79,10 @@ static void trim_complete(struct redis_request *request, struct stream_trim *tri
 
 void redis_xtrim(struct redis_request *request, struct command *command)
 {
-    struct stream_trim *trim = &command->stream.cut.trim;
+    struct stream_trim *trim = &STREAM_COMMAND(command)->cut.trim;
     bool limited = false;
     command->kind = COMMAND_STREAM_CUT;
-    command->stream.name = word_next(request);
+    STREAM_COMMAND(command)->name = word_next(request);
     while (words_left(request) > 0) {
         if (!word_trim(request, trim, &limited))
             redis_fail(request, redis_syntax);
@@ -93,9 +93,9 @@ void redis_xtrim(struct redis_request *request, struct command *command)
 void redis_xdel(struct redis_request *request, struct command *command)
 {
     command->kind = COMMAND_STREAM_CUT;
-    command->stream.name = word_next(request);
-    command->stream.cut.ids_count = words_left(request);
-    command->stream.cut.ids = word_ids(request, words_left(request));
+    STREAM_COMMAND(command)->name = word_next(request);
+    STREAM_COMMAND(command)->cut.ids_count = words_left(request);
+    STREAM_COMMAND(command)->cut.ids = word_ids(request, words_left(request));
 }
 
 void word_deletion(struct redis_request *request, struct stream_cut *cut)
@@ -111,8 +111,8 @@ void word_deletion(struct redis_request *request, struct stream_cut *cut)
 void redis_xdelex(struct redis_request *request, struct command *command)
 {
     command->kind = COMMAND_STREAM_CUT;
-    command->stream.name = word_next(request);
-    word_deletion(request, &command->stream.cut);
+    STREAM_COMMAND(command)->name = word_next(request);
+    word_deletion(request, &STREAM_COMMAND(command)->cut);
 }
 
 bool redis_missing(const struct result *result)
@@ -134,7 +134,8 @@ void redis_tell_fates(struct redis_request *request, const struct result *result
         return;
     resp_head(out, RESP_ARRAY, request->ids_count);
     for (uint32_t i = 0; i < request->ids_count; i++)
-        resp_head(out, RESP_INTEGER, codes[missing ? FATE_MISSING : result->stream.fates[i]]);
+        resp_head(out, RESP_INTEGER,
+                  codes[missing ? FATE_MISSING : STREAM_RESULT(result)->fates[i]]);
 }
 
 /* --- Adding -----------------------------------------------------------------------------------*/
@@ -186,11 +187,11 @@ static bool word_producer(struct redis_request *request, struct bytes *producer,
 void redis_xadd(struct redis_request *request, struct command *command)
 {
     struct arena *arena = &request->client->front->arena;
-    struct stream_add *add = &command->stream.add;
+    struct stream_add *add = &STREAM_COMMAND(command)->add;
     struct stream_new_entry *entry = arena_zero(arena, sizeof *entry);
     bool limited = false;
     command->kind = COMMAND_STREAM_ADD;
-    command->stream.name = word_next(request);
+    STREAM_COMMAND(command)->name = word_next(request);
     add->entries = entry;
     add->entries_count = 1;
     while (words_left(request) > 0 && !word_is(request->words[request->at], "*")) {
@@ -227,7 +228,7 @@ void redis_tell_added(struct redis_request *request, const struct result *result
         redis_fail(request, "ERR The ID specified in XADD is equal or smaller than the target "
                             "stream top item");
     else if (redis_allowed(request, result->refusal))
-        resp_id(out, result->stream.ids[0]);
+        resp_id(out, STREAM_RESULT(result)->ids[0]);
 }
 
 /* --- Whole streams ----------------------------------------------------------------------------*/
@@ -236,9 +237,9 @@ static struct stream_change *plan_change(struct command *command, enum stream_ve
                                          struct bytes name)
 {
     command->kind = COMMAND_STREAM_CHANGE;
-    command->stream.name = name;
-    command->stream.change.verb = verb;
-    return &command->stream.change;
+    STREAM_COMMAND(command)->name = name;
+    STREAM_COMMAND(command)->change.verb = verb;
+    return &STREAM_COMMAND(command)->change;
 }
 
 void redis_xsetid(struct redis_request *request, struct command *command)
@@ -301,7 +302,8 @@ void redis_tell_changed(struct redis_request *request, const struct result *resu
     if (result->refusal == REFUSAL_ID_NOT_GREATER)
         redis_fail(request,
                    "ERR The ID specified in XSETID is smaller than the target stream top item");
-    else if (redis_allowed(request, result->refusal) && result->stream.more && request->queued)
+    else if (redis_allowed(request, result->refusal) && STREAM_RESULT(result)->more &&
+             request->queued)
         redis_fail(request, "ERR only some of the streams were deleted: repeat it without MULTI");
     resp_status(out, "OK");
 }

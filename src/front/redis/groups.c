@@ -8,15 +8,15 @@ static void word_stream_and_group(struct redis_request *request, struct command 
                                   enum command_kind kind)
 {
     command->kind = kind;
-    command->stream.name = word_next(request);
-    command->stream.group = word_next(request);
+    STREAM_COMMAND(command)->name = word_next(request);
+    STREAM_COMMAND(command)->group = word_next(request);
 }
 
 /* --- XGROUP -----------------------------------------------------------------------------------*/
 
 static void plan_place(struct redis_request *request, struct command *command, enum group_verb verb)
 {
-    struct stream_group *change = &command->stream.group_change;
+    struct stream_group *change = &STREAM_COMMAND(command)->group_change;
     word_stream_and_group(request, command, COMMAND_STREAM_GROUP);
     struct bytes place = word_next(request);
     change->verb = verb;
@@ -52,12 +52,12 @@ void redis_xgroup_setid(struct redis_request *request, struct command *command)
 void redis_xgroup_destroy(struct redis_request *request, struct command *command)
 {
     word_stream_and_group(request, command, COMMAND_STREAM_GROUP);
-    command->stream.group_change.verb = GROUP_DESTROY;
+    STREAM_COMMAND(command)->group_change.verb = GROUP_DESTROY;
 }
 
 void redis_xgroup_consumer(struct redis_request *request, struct command *command)
 {
-    struct stream_group *change = &command->stream.group_change;
+    struct stream_group *change = &STREAM_COMMAND(command)->group_change;
     word_stream_and_group(request, command, COMMAND_STREAM_GROUP);
     change->verb =
         word_is(request->words[1], "delconsumer") ? GROUP_DROP_CONSUMER : GROUP_ADD_CONSUMER;
@@ -101,12 +101,13 @@ void redis_xack(struct redis_request *request, struct command *command)
 {
     word_stream_and_group(request, command, COMMAND_STREAM_SETTLE);
     uint32_t count = words_left(request);
-    settle_ids(request, &command->stream.settle, word_ids(request, count), count, OUTCOME_DONE);
+    settle_ids(request, &STREAM_COMMAND(command)->settle, word_ids(request, count), count,
+               OUTCOME_DONE);
 }
 
 void redis_xackdel(struct redis_request *request, struct command *command)
 {
-    struct stream_settle *settle = &command->stream.settle;
+    struct stream_settle *settle = &STREAM_COMMAND(command)->settle;
     struct stream_cut cut = {.ids_count = 0};
     word_stream_and_group(request, command, COMMAND_STREAM_SETTLE);
     word_deletion(request, &cut);
@@ -117,7 +118,7 @@ void redis_xackdel(struct redis_request *request, struct command *command)
 
 void redis_xnack(struct redis_request *request, struct command *command)
 {
-    struct stream_settle *settle = &command->stream.settle;
+    struct stream_settle *settle = &STREAM_COMMAND(command)->settle;
     enum stream_outcome outcome = OUTCOME_RETRY;
     const struct stream_id *ids = NULL;
     uint32_t count = 0;
@@ -153,14 +154,14 @@ static bool group_answered(struct redis_request *request, const struct result *r
 void redis_tell_nacked(struct redis_request *request, const struct result *result, struct resp *out)
 {
     if (group_answered(request, result))
-        resp_count(out, result->stream.count);
+        resp_count(out, STREAM_RESULT(result)->count);
 }
 
 /* --- Claiming ---------------------------------------------------------------------------------*/
 
 static struct stream_claim *plan_claim(struct redis_request *request, struct command *command)
 {
-    struct stream_claim *claim = &command->stream.claim;
+    struct stream_claim *claim = &STREAM_COMMAND(command)->claim;
     word_stream_and_group(request, command, COMMAND_STREAM_CLAIM);
     claim->consumer = word_next(request);
     claim->idle_ms = word_ms(request, "ERR Invalid min-idle-time argument for %U");
@@ -228,9 +229,9 @@ void redis_tell_claimed(struct redis_request *request, const struct result *resu
 {
     if (!group_answered(request, result))
         return;
-    resp_head(out, RESP_ARRAY, result->stream.deliveries_count);
-    for (uint32_t i = 0; i < result->stream.deliveries_count; i++) {
-        const struct stream_entry *entry = &result->stream.deliveries[i].entry;
+    resp_head(out, RESP_ARRAY, STREAM_RESULT(result)->deliveries_count);
+    for (uint32_t i = 0; i < STREAM_RESULT(result)->deliveries_count; i++) {
+        const struct stream_entry *entry = &STREAM_RESULT(result)->deliveries[i].entry;
         if (request->variant)
             resp_id(out, entry->id);
         else
@@ -244,9 +245,9 @@ void redis_tell_autoclaimed(struct redis_request *request, const struct result *
     if (!group_answered(request, result))
         return;
     resp_head(out, RESP_ARRAY, 3);
-    resp_id(out, result->stream.next);
+    resp_id(out, STREAM_RESULT(result)->next);
     redis_tell_claimed(request, result, out);
-    resp_head(out, RESP_ARRAY, result->stream.ids_count);
-    for (uint32_t i = 0; i < result->stream.ids_count; i++)
-        resp_id(out, result->stream.ids[i]);
+    resp_head(out, RESP_ARRAY, STREAM_RESULT(result)->ids_count);
+    for (uint32_t i = 0; i < STREAM_RESULT(result)->ids_count; i++)
+        resp_id(out, STREAM_RESULT(result)->ids[i]);
 }

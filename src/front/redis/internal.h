@@ -10,7 +10,7 @@
 #include "front/redis/front.h"
 #include "front/redis/resp.h"
 #include "front/server/call.h"
-#include "replica/stream/streams.h"
+#include "service/stream/local/waiting.h"
 
 /* Clients choose commands by it: the first that has all of ours. */
 #define REDIS_VERSION "8.10.0"

@@ -144,7 +144,7 @@ static void subscriber_free(struct subscriber *subscriber)
     struct redis_front *front = client->front;
     struct channel *channel = subscriber->channel;
     if (!is_sentinels(channel))
-        replica_unsubscribe(front->carrier->replica, &subscriber->subscription);
+        stream_unsubscribe(front->carrier->replica, &subscriber->subscription);
     client->subscribed -= subscriber->confirmed;
     client->subscribed_to[channel->kind] -= subscriber->confirmed;
     front->pattern_subscriptions -= channel->kind == CHANNEL_PATTERN;
@@ -252,7 +252,7 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     subscription->matches = channel->kind == CHANNEL_PATTERN ? glob_matches : NULL;
     subscription->on_message = on_message;
     request->total++;
-    replica_subscribe(front->carrier->replica, subscription);
+    stream_subscribe(front->carrier->replica, subscription);
 }
 
 /* --- Commands ---------------------------------------------------------------------------------*/
@@ -260,8 +260,8 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
 void redis_publish(struct redis_request *request, struct command *command)
 {
     command->kind = COMMAND_STREAM_BROADCAST;
-    command->stream.name = word_next(request);
-    command->stream.payload = word_next(request);
+    STREAM_COMMAND(command)->name = word_next(request);
+    STREAM_COMMAND(command)->payload = word_next(request);
 }
 
 void redis_subscribe(struct redis_request *request, struct resp *out)

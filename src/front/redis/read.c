@@ -268,9 +268,9 @@ void redis_xread(struct redis_request *request, struct resp *out)
         return;
     }
     redis_block(request);
-    replica_await_entries(replica, redis_begin(request, redis_on_waited), request->sources,
-                          request->sources_count,
-                          request->wait_ms - (request->wait_ms == STREAM_NEVER ? 0 : waited_ms));
+    stream_await_entries(replica, redis_begin(request, redis_on_waited), request->sources,
+                         request->sources_count,
+                         request->wait_ms - (request->wait_ms == STREAM_NEVER ? 0 : waited_ms));
 }
 
 /* --- XREADGROUP -------------------------------------------------------------------------------*/
@@ -293,7 +293,7 @@ static void word_consumer_place(struct redis_request *request, struct stream_sou
 
 void redis_xreadgroup(struct redis_request *request, struct command *command)
 {
-    struct stream_take *take = &command->stream.take;
+    struct stream_take *take = &STREAM_COMMAND(command)->take;
     struct stream_taker *taker = arena_zero(&request->client->front->arena, sizeof *taker);
     word_read_options(request, take, taker);
     if (request->group.data == NULL)
@@ -303,7 +303,7 @@ void redis_xreadgroup(struct redis_request *request, struct command *command)
     request->consumer = taker->consumer;
     request->polled_ms = replica_log_time(request->client->front->carrier->replica);
     command->kind = COMMAND_STREAM_TAKE;
-    command->stream.group = request->group;
+    STREAM_COMMAND(command)->group = request->group;
     take->sources = request->sources;
     take->sources_count = request->sources_count;
     take->takers = taker;
@@ -334,7 +334,7 @@ uint64_t redis_seen_ms(const struct redis_request *request, struct bytes stream,
 
 void redis_tell_taken(struct redis_request *request, const struct result *result, struct resp *out)
 {
-    const struct stream_result *taken = &result->stream;
+    const struct stream_result *taken = STREAM_RESULT(result);
     uint32_t count = 0;
     if (redis_missing(result))
         redis_fail_for(request,

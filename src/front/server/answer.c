@@ -40,10 +40,12 @@ uint64_t answer_bytes_max(const struct front *front)
 
 bool answer_too_large(struct front *front, const struct command *command)
 {
-    struct txn alone = {.success = command, .success_count = 1};
-    const struct txn *txn = command->kind == COMMAND_TXN ? &command->txn : &alone;
-    if (command->kind == COMMAND_STREAM_SETTLE && command->stream.settle.txn != NULL)
-        txn = command->stream.settle.txn;
+    struct command room;
+    const struct command *op = command_operation(command, &room);
+    if (op == NULL || !command_type(command->kind)->returns_operation)
+        return false;
+    struct txn alone = {.success = op, .success_count = 1};
+    const struct txn *txn = op->kind == COMMAND_TXN ? &op->txn : &alone;
     struct result result;
     if (!txn_reads(txn))
         return false;

@@ -1,6 +1,10 @@
 /* etcd's error catalogue, as far as this server can fail: one table for refusals of the state
  * machine, one for what becomes of requests. The texts are facts of the wire. */
 #include "front/server/server.h"
+#include "service/kv/command.h"
+#include "service/lock/command.h"
+#include "service/stream/command.h"
+#include "service/znode/command.h"
 
 const struct failure failure_no_leader = {GRPC_UNAVAILABLE, "etcdserver: no leader"};
 const struct failure failure_not_leader = {GRPC_FAILED_PRECONDITION, "etcdserver: not leader"};

@@ -35,7 +35,6 @@ struct front {
     struct method methods[METHODS_MAX];
     uint32_t methods_count;
     void *api_state;
-    bool api_due;                         /* it wants its turn */
     nghttp2_session_callbacks *callbacks; /* of all sessions */
     nghttp2_option *options;
 

@@ -76,15 +76,12 @@ void front_turn(struct front *front)
     front->status_fresh = false;
     decompress_resume(front);
     io_go_on(&front->core);
-    if (front->api_due)
-        front->api_due = front->config.api->turn(front);
     run_calls(front);
     passwords_go_on(front);
     io_flush(&front->core);
     for (uint32_t i = 0; i < front->threads_count; i++)
         io_signal(&front->threads[i]);
-    if (list_empty(&front->woken) && list_empty(&front->deferred) && !front->api_due &&
-        !io_busy(&front->core))
+    if (list_empty(&front->woken) && list_empty(&front->deferred) && !io_busy(&front->core))
         (void)uv_idle_stop(&front->core.idle);
 }
 

@@ -116,7 +116,6 @@ struct grpc_service {
 struct front_api {
     const struct grpc_service *services; /* the last has no type */
     void *(*open)(struct front *front);  /* returns front->api_state */
-    bool (*turn)(struct front *front); /* before calls are woken; true: it needs another at once */
     void (*metrics)(struct front *front, struct buffer *out);
     void (*free)(struct front *front);
 };

@@ -1,6 +1,7 @@
 /* The services by which `synod import` writes: synod.v1.Tree takes ZooKeeper's nodes with their
  * whole Stat, synod.v1.Import an etcd's history with its revisions. */
 #include "front/etcd/handler.h"
+#include "service/znode/read.h"
 
 #define GRAFT_MAX 1000u
 #define LEAVES_MAX 256u
@@ -40,11 +41,11 @@ static void on_grafted(struct call *call, const struct result *result)
 {
     Synod__V1__GraftResponse response = SYNOD__V1__GRAFT_RESPONSE__INIT;
     char text[256];
-    if (result->znode.error != ZNODE_OK) {
+    if (ZNODE_RESULT(result)->error != ZNODE_OK) {
         snprintf(text, sizeof text,
                  "synod: node %u of the request gets ZooKeeper's error %d, and nothing was "
                  "changed: let nobody else write there during an import",
-                 result->znode.failed + 1, result->znode.error);
+                 ZNODE_RESULT(result)->failed + 1, ZNODE_RESULT(result)->error);
         call_fail_text(call, GRPC_FAILED_PRECONDITION, text);
         return;
     }
@@ -71,12 +72,11 @@ static void call_graft(struct call *call, const void *message)
         sessions[i] = (struct znode_session){.id = session->id, .timeout_ms = session->timeout_ms};
         memcpy(sessions[i].password, session->password.data, ZNODE_PASSWORD_SIZE);
     }
-    const struct command command = {.kind = COMMAND_ZNODE_GRAFT,
-                                    .znode = {.zxid = request->zxid,
-                                              .ops = ops,
-                                              .ops_count = (uint32_t)request->n_nodes,
-                                              .sessions = sessions,
-                                              .sessions_count = (uint32_t)request->n_sessions}};
+    const struct command command = {
+        .kind = COMMAND_ZNODE_GRAFT,
+        .payload = ZNODE_PAYLOAD(.zxid = request->zxid, .ops = ops,
+                                 .ops_count = (uint32_t)request->n_nodes, .sessions = sessions,
+                                 .sessions_count = (uint32_t)request->n_sessions)};
     call_submit(call, &command, on_grafted);
 }
 
@@ -119,14 +119,12 @@ static void call_copy(struct call *call, const void *message)
     for (size_t i = 0; i < request->n_leases; i++)
         leases[i] =
             (struct lease_info){.id = request->leases[i]->id, .ttl = request->leases[i]->ttl};
-    const struct command command = {.kind = COMMAND_COPY,
-                                    .copy = {.after = request->after,
-                                             .upto = request->upto,
-                                             .without_past = request->without_past,
-                                             .changes = changes,
-                                             .changes_count = (uint32_t)request->n_changes,
-                                             .leases = leases,
-                                             .leases_count = (uint32_t)request->n_leases}};
+    const struct command command = {
+        .kind = COMMAND_COPY,
+        .payload = COPY_PAYLOAD(.after = request->after, .upto = request->upto,
+                                .without_past = request->without_past, .changes = changes,
+                                .changes_count = (uint32_t)request->n_changes, .leases = leases,
+                                .leases_count = (uint32_t)request->n_leases)};
     call_submit(call, &command, on_copied);
 }
 

@@ -1,6 +1,6 @@
 /* The service synod.v1.Stream: entries on their way, and looking after streams and groups. */
-#include "replica/stream/streams.h"
 #include "front/etcd/handler.h"
+#include "service/stream/local/waiting.h"
 
 #define PUBLISH_GUARDS 6u /* numbers of fields */
 #define SETTLE_TXN 4u
@@ -109,10 +109,10 @@ static void on_published(struct call *call, const struct result *result)
 {
     struct arena *arena = &call->front->arena;
     Synod__V1__PublishResponse reply = SYNOD__V1__PUBLISH_RESPONSE__INIT;
-    reply.n_ids = result->stream.ids_count;
+    reply.n_ids = STREAM_RESULT(result)->ids_count;
     reply.ids = arena_alloc(arena, reply.n_ids * sizeof *reply.ids);
     for (size_t i = 0; i < reply.n_ids; i++) {
-        struct stream_id id = result->stream.ids[i];
+        struct stream_id id = STREAM_RESULT(result)->ids[i];
         reply.ids[i] =
             stream_id_is_zero(id) ? arena_string(arena, BYTES_EMPTY) : message_stream_id(arena, id);
     }
@@ -154,13 +154,13 @@ static void call_stream_publish(struct call *call, struct bytes message)
     }
     const struct command command = {
         .kind = COMMAND_STREAM_ADD,
-        .stream = {.name = message_bytes(request->stream),
-                   .add = {.entries = entries,
-                           .entries_count = (uint32_t)request->n_entries,
-                           .producer = message_bytes(request->producer),
-                           .delay_ms = (uint64_t)request->delay_ms,
-                           .guards = guards.txn.compares,
-                           .guards_count = guards.txn.compares_count}}};
+        .payload = STREAM_PAYLOAD(.name = message_bytes(request->stream),
+                                  .add = {.entries = entries,
+                                          .entries_count = (uint32_t)request->n_entries,
+                                          .producer = message_bytes(request->producer),
+                                          .delay_ms = (uint64_t)request->delay_ms,
+                                          .guards = guards.txn.compares,
+                                          .guards_count = guards.txn.compares_count})};
     call_submit(call, &command, on_published);
 }
 
@@ -172,10 +172,10 @@ static void on_taken(struct call *call, const struct result *result)
     const struct stream_source *sources = call->state;
     uint64_t now = machine_clock(front_machine(front))->now;
     Synod__V1__TakeResponse reply = SYNOD__V1__TAKE_RESPONSE__INIT;
-    reply.n_deliveries = result->stream.deliveries_count;
+    reply.n_deliveries = STREAM_RESULT(result)->deliveries_count;
     reply.deliveries = arena_alloc(&front->arena, reply.n_deliveries * sizeof(void *));
     for (size_t i = 0; i < reply.n_deliveries; i++) {
-        const struct stream_delivery *delivery = &result->stream.deliveries[i];
+        const struct stream_delivery *delivery = &STREAM_RESULT(result)->deliveries[i];
         Synod__V1__Delivery *into = reply.deliveries[i] =
             message_new(&front->arena, &synod__v1__delivery__descriptor);
         into->stream = message_data(sources[delivery->source].name);
@@ -203,19 +203,19 @@ static void call_stream_take(struct call *call, const void *message)
                                        .count = request->count > 0 ? request->count : 1};
     const struct command command = {
         .kind = COMMAND_STREAM_TAKE,
-        .stream = {.group = message_bytes(request->group),
-                   .take = {.sources = sources,
-                            .sources_count = (uint32_t)request->n_streams,
-                            .takers = &taker,
-                            .takers_count = 1,
-                            .first_only = true,
-                            .make_group = true}}};
+        .payload = STREAM_PAYLOAD(.group = message_bytes(request->group),
+                                  .take = {.sources = sources,
+                                           .sources_count = (uint32_t)request->n_streams,
+                                           .takers = &taker,
+                                           .takers_count = 1,
+                                           .first_only = true,
+                                           .make_group = true})};
     uint64_t wait_ms = request->wait_ms == 0 ? STREAM_NEVER : (uint64_t)request->wait_ms;
     if (!call_may_submit(call, &command))
         return;
     call->written = true;
-    replica_take(call->front->replica, call_when_applied(call, on_taken), &command,
-                 request->wait_ms < 0 ? 0 : wait_ms);
+    stream_take(call->front->replica, call_when_applied(call, on_taken), &command,
+                request->wait_ms < 0 ? 0 : wait_ms);
 }
 
 /* --- Settle ---------------------------------------------------------------------------------- */
@@ -224,12 +224,12 @@ static void on_settled(struct call *call, const struct result *result)
 {
     Synod__V1__SettleResponse reply = SYNOD__V1__SETTLE_RESPONSE__INIT;
     struct arena *arena = &call->front->arena;
-    reply.n_settled = result->stream.fates_count;
+    reply.n_settled = STREAM_RESULT(result)->fates_count;
     reply.settled = arena_alloc(arena, reply.n_settled * sizeof *reply.settled);
     for (size_t i = 0; i < reply.n_settled; i++)
-        reply.settled[i] = result->stream.fates[i] != FATE_MISSING;
-    if (result->stream.txn != NULL) {
-        reply.txn = message_txn(arena, result->stream.txn);
+        reply.settled[i] = STREAM_RESULT(result)->fates[i] != FATE_MISSING;
+    if (STREAM_RESULT(result)->txn != NULL) {
+        reply.txn = message_txn(arena, STREAM_RESULT(result)->txn);
         (void)with_header(call, &reply.txn->base, revision_now(call));
     }
     reply_now(call, &reply.base);
@@ -255,11 +255,11 @@ static void call_stream_settle(struct call *call, struct bytes message)
     }
     const struct command command = {
         .kind = COMMAND_STREAM_SETTLE,
-        .stream = {.name = message_bytes(request->stream),
-                   .group = message_bytes(request->group),
-                   .settle = {.items = items,
-                              .items_count = (uint32_t)request->n_items,
-                              .txn = txn.kind == COMMAND_TXN ? &txn.txn : NULL}}};
+        .payload = STREAM_PAYLOAD(.name = message_bytes(request->stream),
+                                  .group = message_bytes(request->group),
+                                  .settle = {.items = items,
+                                             .items_count = (uint32_t)request->n_items,
+                                             .txn = txn.kind == COMMAND_TXN ? &txn.txn : NULL})};
     call_submit(call, &command, on_settled);
 }
 
@@ -332,8 +332,8 @@ static void call_stream_read_woken(struct call *call)
         call_wake(call);
     } else {
         reading->waits = true;
-        replica_await_entries(call->front->replica, call_then(call, on_entries), &reading->place, 1,
-                              STREAM_NEVER);
+        stream_await_entries(call->front->replica, call_then(call, on_entries), &reading->place, 1,
+                             STREAM_NEVER);
     }
 }
 
@@ -457,20 +457,22 @@ static void call_stream_configure(struct call *call, const void *message)
     struct configuring *c = call_state(call, sizeof *c + call->message_size);
     struct writer names = writer_of(c->names, call->message_size);
     struct command step = {.kind = COMMAND_STREAM_CHANGE,
-                           .stream.change = stream_step(request->settings, changes)};
+                           .payload =
+                               STREAM_PAYLOAD(.change = stream_step(request->settings, changes))};
     struct stream_info stream;
     struct group_info group;
-    step.stream.name = write_copy(&names, message_bytes(request->stream));
-    step.stream.group = write_copy(&names, message_bytes(request->group));
-    bool exists = streams_find(call_streams(call), step.stream.name, &stream);
-    step.stream.change.no_create = exists; /* then it needs no room in the quota */
-    configure_plan(call, &step, !exists || step.stream.change.changes != 0);
+    STREAM_COMMAND(&step)->name = write_copy(&names, message_bytes(request->stream));
+    STREAM_COMMAND(&step)->group = write_copy(&names, message_bytes(request->group));
+    bool exists = streams_find(call_streams(call), STREAM_COMMAND(&step)->name, &stream);
+    STREAM_COMMAND(&step)->change.no_create = exists; /* then it needs no room in the quota */
+    configure_plan(call, &step, !exists || STREAM_COMMAND(&step)->change.changes != 0);
     if (request->group.len > 0) {
-        struct stream_group *change = &step.stream.group_change;
+        struct stream_group *change = &STREAM_COMMAND(&step)->group_change;
         step.kind = COMMAND_STREAM_GROUP;
         *change = group_step(request->group_settings, changes, &names);
         change->at_end = strcmp(request->group_from, "$") == 0;
-        exists = exists && streams_group(call_streams(call), &stream, step.stream.group, &group);
+        exists = exists &&
+                 streams_group(call_streams(call), &stream, STREAM_COMMAND(&step)->group, &group);
         if (change->at_end || call_stream_id(call, request->group_from, &change->place))
             configure_plan(call, &step, !exists || change->changes != 0);
     }
@@ -575,7 +577,7 @@ static void call_stream_describe(struct call *call, const void *message)
 
 static void on_deleted(struct call *call, const struct result *result)
 {
-    if (result->stream.count == 0)
+    if (STREAM_RESULT(result)->count == 0)
         call_refuse(call, REFUSAL_NO_STREAM);
     else
         reply_done(call, result);
@@ -587,12 +589,12 @@ static void call_stream_delete(struct call *call, const void *message)
     if (!call_stream_name(call, request->stream))
         return;
     struct command command = {.kind = COMMAND_STREAM_CHANGE,
-                              .stream = {message_bytes(request->stream),
-                                         message_bytes(request->group),
-                                         .change = {.verb = STREAM_DELETE}}};
+                              .payload = STREAM_PAYLOAD(message_bytes(request->stream),
+                                                        message_bytes(request->group),
+                                                        .change = {.verb = STREAM_DELETE})};
     if (request->group.len > 0) {
         command.kind = COMMAND_STREAM_GROUP;
-        command.stream.group_change = (struct stream_group){.verb = GROUP_DESTROY};
+        STREAM_COMMAND(&command)->group_change = (struct stream_group){.verb = GROUP_DESTROY};
     }
     call_submit(call, &command, on_deleted);
 }
@@ -600,9 +602,9 @@ static void call_stream_delete(struct call *call, const void *message)
 static void on_retried(struct call *call, const struct result *result)
 {
     Synod__V1__RetryResponse reply = SYNOD__V1__RETRY_RESPONSE__INIT;
-    reply.count = result->stream.count;
-    if (result->stream.more)
-        reply.next = message_stream_id(&call->front->arena, result->stream.next);
+    reply.count = STREAM_RESULT(result)->count;
+    if (STREAM_RESULT(result)->more)
+        reply.next = message_stream_id(&call->front->arena, STREAM_RESULT(result)->next);
     reply_now(call, &reply.base);
 }
 
@@ -612,10 +614,11 @@ static void call_stream_retry(struct call *call, const void *message)
     struct stream_id *ids = arena_alloc(&call->front->arena, request->n_ids * sizeof *ids);
     struct command command = {
         .kind = COMMAND_STREAM_GROUP,
-        .stream = {message_bytes(request->stream), message_bytes(request->group),
-                   .group_change = {
-                       .verb = GROUP_REVIVE, .ids = ids, .ids_count = (uint32_t)request->n_ids}}};
-    bool good = call_stream_id(call, request->after, &command.stream.group_change.place);
+        .payload = STREAM_PAYLOAD(message_bytes(request->stream), message_bytes(request->group),
+                                  .group_change = {.verb = GROUP_REVIVE,
+                                                   .ids = ids,
+                                                   .ids_count = (uint32_t)request->n_ids})};
+    bool good = call_stream_id(call, request->after, &STREAM_COMMAND(&command)->group_change.place);
     for (size_t i = 0; good && i < request->n_ids; i++)
         good = call_stream_id(call, request->ids[i], &ids[i]);
     if (good)

@@ -19,8 +19,8 @@
 #include "front/server/call.h"
 #include "front/zookeeper/front.h"
 #include "net/net.h"
-#include "replica/znode/znodes.h"
 #include "service/znode/jute.h"
+#include "service/znode/local/znodes.h"
 
 #define ZK_LENGTH_SIZE 4u /* in front of each packet */
 #define ZK_ANSWER_BYTES_MAX ((size_t)32 * 1024 * 1024)

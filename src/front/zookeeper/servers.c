@@ -54,8 +54,9 @@ static void announce(struct timer *timer)
     if (own.number == ZNODE_SERVER_ANY && znode_server(zk_machine(front), own.member, &known))
         own.number = known.number;
     arena_reset(&front->arena);
-    replica_submit(front->carrier->replica, &front->announce,
-                   &(struct command){.kind = COMMAND_ZNODE_ANNOUNCE, .znode = {.server = own}});
+    replica_submit(
+        front->carrier->replica, &front->announce,
+        &(struct command){.kind = COMMAND_ZNODE_ANNOUNCE, .payload = ZNODE_PAYLOAD(.server = own)});
 }
 
 void zk_servers_init(struct zk_front *front)
@@ -342,9 +343,9 @@ static bool change_for(struct zk_client *client, const struct line *line)
                bytes_equal(known.client_address, line->server.client_address)) {
         return false;
     } else {
-        replica_submit(
-            replica, begin_change(client),
-            &(struct command){.kind = COMMAND_ZNODE_ANNOUNCE, .znode = {.server = line->server}});
+        replica_submit(replica, begin_change(client),
+                       &(struct command){.kind = COMMAND_ZNODE_ANNOUNCE,
+                                         .payload = ZNODE_PAYLOAD(.server = line->server)});
         return true;
     }
     replica_change_member(replica, begin_change(client), &change);

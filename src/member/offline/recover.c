@@ -9,6 +9,7 @@
 #include "member/internal.h"
 
 #include "journal/journal.h"
+#include "service/local/part.h"
 
 #define HEARTBEAT_NS UINT64_C(10000000) /* there are no peers to wait for */
 #define ELECTION_NS UINT64_C(100000000)
@@ -192,6 +193,7 @@ bool recovery_run(struct recovery *recovery)
     if (identity_separate(world, mem_system(), &recovery->identity, recovery->error) != STATUS_OK)
         return false;
     recovery->offline.events = replica_events(recovery->offline.replica);
+    local_parts_open(recovery->offline.replica, &(struct local_config){0});
     replica_start(recovery->offline.replica);
     uv_run(&recovery->offline.loop, UV_RUN_DEFAULT);
     return recovery->decided;

@@ -7,6 +7,8 @@
 
 #include "journal/journal.h"
 #include "member/offline/target.h"
+#include "service/kv/command.h"
+#include "service/znode/read.h"
 
 #define FIRST_SLOT 1u
 
@@ -36,7 +38,7 @@ static struct machine *machine_of(const struct database *database,
         good = fail(error, "users and roles", "there are too many");
     users_release(&users);
     if (good) {
-        machine_adopt_checkpoints(machine);
+        leases_adopt_checkpoints(machine);
         machine_apply(machine, FIRST_SLOT, BYTES_EMPTY);
         const struct store *store = machine_store(machine);
         *ret_found =

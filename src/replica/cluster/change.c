@@ -55,7 +55,7 @@ void change_propose(struct replica *r, struct request *request, struct era *next
     if (request != NULL)
         replica_submit(r, request, &command);
     else
-        propose_internal(r, &command);
+        replica_propose(r, &command);
 }
 
 /* --- Members ---------------------------------------------------------------------------------- */
@@ -202,6 +202,11 @@ void replica_change_member(struct replica *r, struct request *request,
         change_propose(r, request, &next, adds ? &told : NULL);
 }
 
+static void propose_for_service(void *owner, const struct command *command)
+{
+    replica_propose(owner, command);
+}
+
 void replica_go_alone(struct replica *r, struct request *request)
 {
     struct era next = *machine_era(r->machine);
@@ -212,8 +217,7 @@ void replica_go_alone(struct replica *r, struct request *request)
         request_refuse(request, REFUSAL_MEMBER_NOT_FOUND);
         return;
     }
-    if (znode_zxid(r->machine) != 0)
-        propose_internal(r, &(struct command){.kind = COMMAND_ZNODE_LEAP, .znode = {.zxid = 0}});
+    machine_force_recovery(r->machine, propose_for_service, r);
     configuration->members[0] = configuration->members[place];
     configuration->members[0].awaits = false;
     configuration->count = 1;

@@ -26,12 +26,7 @@ extern const char level_unknown[];
 /* May what came with this level be proposed, now or behind an era that has it? If not, `why`
  * says who is in the way. */
 bool level_known(const struct replica *r, uint16_t level, struct text *why);
-/* Before a command is proposed: lets the cluster have the level that it needs. UNSUPPORTED: some
- * member does not know it. BUSY: this one has not heard yet what they know. */
-enum status level_reach(struct replica *r, uint16_t level);
-/* May this member raise the cluster version for lease checkpoints, and is that still to be done? */
-bool level_wants_checkpoints(const struct replica *r);
-/* Warns once if lease checkpoints are turned on, but this member may not raise the version. */
+/* Once a heartbeat: remembers the lowest version of any member. */
 void level_tick(struct replica *r);
 /* The log has passed to a level of which this program knows nothing: true, and the member ends. */
 bool level_surpassed(struct replica *r);

@@ -165,7 +165,7 @@ void eras_enter(struct replica *r, bool delivered)
     r->leaderless_since = replica_now(r);
     standing_on_era(r);
     reads_ask_again(r);
-    lessor_ask_again(r);
+    replica_notify(r, NOTICE_ROUTE_CHANGED);
 }
 
 bool eras_accept(struct replica *r, uint16_t from, const struct message *message)

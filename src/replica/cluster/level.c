@@ -50,7 +50,7 @@ static bool will_be_told(const struct replica *r)
     return false;
 }
 
-enum status level_reach(struct replica *r, uint16_t level)
+enum status replica_raise_level(struct replica *r, uint16_t level)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
@@ -69,34 +69,18 @@ enum status level_reach(struct replica *r, uint16_t level)
     return STATUS_OK;
 }
 
-static bool checkpoints_wait(const struct replica *r)
+bool replica_born_with(const struct replica *r, uint16_t level)
 {
-    return r->config.checkpoint_ns != 0 &&
-           machine_era(r->machine)->level < ERA_LEVEL_LEASE_CHECKPOINTS;
-}
-
-/* Earlier releases accept and ignore etcd's flags for lease checkpoints. So these flags are no
- * consent to losing the rollback in a cluster that such a release may have run. */
-bool level_wants_checkpoints(const struct replica *r)
-{
-    bool new_cluster = standing_bootstrapped(r) && !r->level_met_older;
-    return checkpoints_wait(r) && (r->config.checkpoint_consent || new_cluster);
+    return standing_bootstrapped(r) && (r->level_lowest == 0 || r->level_lowest >= level);
 }
 
 void level_tick(struct replica *r)
 {
-    if (!checkpoints_wait(r) || r->level_warned)
-        return;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         uint16_t told = metadata_of(r, r->era.configuration.members[i].node).level;
-        r->level_met_older |= told != 0 && told < ERA_LEVEL_LEASE_CHECKPOINTS;
+        if (told != 0 && (r->level_lowest == 0 || told < r->level_lowest))
+            r->level_lowest = told;
     }
-    if (!r->ready_told || level_wants_checkpoints(r))
-        return;
-    r->level_warned = true;
-    replica_log(r, LOG_WARN,
-                "lease checkpoints stay off, because they would prevent a rollback of this cluster "
-                "to 0.2; to turn them on, also give all members --lease-checkpoint-interval=1m");
 }
 
 bool level_surpassed(struct replica *r)

@@ -86,7 +86,7 @@ struct command members_own(const struct replica *r)
 void members_nudge(struct replica *r)
 {
     struct command command = members_own(r);
-    propose_internal(r, &command);
+    replica_propose(r, &command);
 }
 
 bool members_vote(const struct replica *r)

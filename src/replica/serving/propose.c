@@ -125,7 +125,7 @@ static void open_encode(struct replica *r, struct request *request, const struct
     if (request != NULL && request->who != NULL)
         asked.who = request->who;
     if (command_type(command->kind)->capped)
-        asked.stream.ceiling = space_ceiling(r);
+        asked.ceiling = space_ceiling(r, services[SERVICE_OF(command->kind)]->keyspace);
     command_encode(&r->proposals.open, &asked);
     ensure(!r->proposals.open.failed);
 }
@@ -173,7 +173,7 @@ static enum status open_add(struct replica *r, struct request *const *requests,
     return STATUS_OK;
 }
 
-void propose_internal(struct replica *r, const struct command *command)
+void replica_propose(struct replica *r, const struct command *command)
 {
     enum status status = open_add(r, NULL, command, 1, r->proposals.entry_usual);
     ensure(status == STATUS_OK);
@@ -189,7 +189,7 @@ uint32_t propose_pending(const struct replica *r)
     return r->proposals.batches_count;
 }
 
-bool propose_crowded(const struct replica *r)
+bool replica_crowded(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
     return p->backlog_bytes + blob_begun(&p->open) > space_backlog(r) / 2;
@@ -200,7 +200,7 @@ static enum status submit_at(struct replica *r, uint16_t level, struct request *
                              const struct command *commands, uint32_t count)
 {
     struct proposals *p = &r->proposals;
-    enum status status = level_reach(r, level);
+    enum status status = replica_raise_level(r, level);
     if (status == STATUS_OK)
         status = open_add(r, requests, commands, count, p->entry_usual);
     /* Only a write of keys may be larger: other services count on the usual size when they answer.
@@ -208,7 +208,7 @@ static enum status submit_at(struct replica *r, uint16_t level, struct request *
     bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
     if (status != STATUS_TOO_LARGE || !of_keys || p->entry_max == p->entry_usual)
         return status;
-    status = level_reach(r, ERA_LEVEL_LARGE);
+    status = replica_raise_level(r, ERA_LEVEL_LARGE);
     if (status != STATUS_OK)
         return status;
     if (p->open_count > 0)

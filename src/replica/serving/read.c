@@ -23,8 +23,8 @@ void reads_init(struct replica *r)
         list_init(&r->reads.rounds[i].requests);
 }
 
-void reads_add(struct replica *r, struct request *request,
-               void (*confirmed)(struct replica *r, struct request *request))
+void replica_confirm(struct replica *r, struct request *request,
+                     void (*confirmed)(struct replica *r, struct request *request))
 {
     ensure(list_empty(&request->link)); /* it waits for nothing else */
     request->confirmed = confirmed;
@@ -40,7 +40,7 @@ static void read_confirmed(struct replica *r, struct request *request)
 void replica_read(struct replica *r, struct request *request)
 {
     if (request_admit(r, request, REQUEST_READ))
-        reads_add(r, request, read_confirmed);
+        replica_confirm(r, request, read_confirmed);
 }
 
 /* --- How old the state is -------------------------------------------------------------------- */

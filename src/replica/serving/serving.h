@@ -43,10 +43,6 @@ void proposals_init(struct replica *r);
 void proposals_release(struct replica *r);
 /* This start of the member goes on under another number. */
 void proposals_renew(struct replica *r);
-/* A command of the replica's own, without anybody waiting for its result. */
-void propose_internal(struct replica *r, const struct command *command);
-/* So much waits to be proposed that what can wait should. */
-bool propose_crowded(const struct replica *r);
 void propose_dispatch(struct replica *r);
 /* The way to the leader changed: what is under way must be sent again, in order. */
 void propose_resend(struct replica *r);
@@ -87,9 +83,6 @@ struct reads {
 };
 
 void reads_init(struct replica *r);
-/* Calls `confirmed` when this member has applied all that was complete when the request came. */
-void reads_add(struct replica *r, struct request *request,
-               void (*confirmed)(struct replica *r, struct request *request));
 void reads_dispatch(struct replica *r);
 void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t until);
 void reads_on_fail(struct replica *r, uint64_t token);
@@ -104,37 +97,20 @@ void reads_retry(struct replica *r);
  */
 bool reads_hold(const struct replica *r, uint64_t until);
 
-/* --- lessor.c: who times the leases, and asking it -------------------------------------------- */
+/* --- lessor.c: choosing the member that times the leases -------------------------------------- */
 
-struct lessor {
-    uint64_t claimed;        /* the round that this start of the member asked for last, */
-    uint32_t claimed_era;    /* and in which era */
-    struct id_tree clocks;   /* by the lease's id, on every member */
-    struct heap due;         /* the same, by deadline; only meaningful on the lessor */
-    struct list asks;        /* requests that wait for the lessor's word */
-    struct list checkpoints; /* the clocks, in the order of their next checkpoint */
-    uint64_t checkpoint_ns;  /* no checkpoint is proposed before */
-    uint64_t ask_next;
-    uint64_t ask_retry_ns;
-    uint64_t ask_again_ns; /* an ask or its answer may have been lost: then everything again */
-    uint64_t expire_ns;    /* nothing is ended before */
-    uint64_t claim_ns;     /* the office is not looked at before */
-    uint32_t remote_count; /* asks of other members that wait for a confirmed round here */
+struct lessor_claims {
+    uint64_t claimed;     /* the round of this incarnation's last claim, */
+    uint32_t claimed_era; /* and its configuration number */
+    uint64_t claim_ns;    /* no new claim is considered before */
 };
 
-void lessor_init(struct replica *r);
-void lessor_release(struct replica *r);
-/* Keeps the clocks of another machine from here on. */
-void lessor_adopt(struct replica *r, struct machine *machine);
-void lessor_on_office(void *owner, uint16_t node, uint64_t round);
+/* The machine was loaded from a snapshot. */
+void lessor_adopt(struct replica *r);
+void lessor_on_change(void *owner, uint16_t node, uint64_t round);
 /* Proposes that this member is the lessor. */
 void lessor_claim(struct replica *r);
-void lessor_on_ask(struct replica *r, uint16_t from, const struct message *message);
-void lessor_on_tell(struct replica *r, const struct message *message);
-void lessor_ask_again(struct replica *r);
 void lessor_tick(struct replica *r, uint64_t now);
-uint64_t lessor_wake(const struct replica *r);
-void lessor_stop(struct replica *r);
 
 /* --- timekeeper.c: this member's clocks and the log's ----------------------------------------- */
 

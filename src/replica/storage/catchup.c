@@ -14,7 +14,7 @@ void catchup_adopt(struct replica *r, const struct snapshot_info *info)
 {
     r->mark = info->mark;
     source_adopt(r, info->slot);
-    lessor_adopt(r, r->machine);
+    lessor_adopt(r);
     members_on_snapshot(r);
     if (info->slot != 0 && r->observer.on_installed != NULL)
         r->observer.on_installed(r->observer.owner, info->slot, r->machine);

@@ -89,7 +89,7 @@ bool download_yields(struct replica *r)
 static void install(struct replica *r, const struct snapshot_info *info, struct machine *machine)
 {
     ensure(machine_slot(machine) > machine_slot(r->machine)); /* the state never goes back */
-    znodes_close_all(r);
+    replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
     store_adopt_watchers(machine_store(machine), machine_store(r->machine));
     machine_free(r->machine);
     r->machine = machine;

@@ -54,11 +54,11 @@ uint64_t space_backlog(const struct replica *r)
     return part < BACKLOG_BYTES_MIN ? BACKLOG_BYTES_MIN : part;
 }
 
-uint64_t space_ceiling(const struct replica *r)
+uint64_t space_ceiling(const struct replica *r, unsigned keyspace)
 {
     uint64_t part = r->config.quota_bytes / 8 * 7;
     uint64_t others = store_size(machine_store(r->machine)) + machine_keyspaces_size(r->machine) -
-                      keyspace_size(machine_keyspace(r->machine, KEYSPACE_STREAMS));
+                      keyspace_size(machine_keyspace(r->machine, keyspace));
     if (r->config.quota_bytes == 0)
         return 0;
     return others + CEILING_MIN < part ? part - others : CEILING_MIN;
@@ -133,6 +133,12 @@ member_set space_with_room(const struct replica *r, uint64_t now)
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
         room |= (member_set)(r->space.full_ns[i] <= now) << i;
     return room;
+}
+
+bool replica_writable(const struct replica *r)
+{
+    return replica_proposer(r) != NODE_NONE && !journal_full(r->journal) &&
+           quorum_phase2(&r->era.configuration.quorums, space_with_room(r, replica_now(r)));
 }
 
 static void note(struct replica *r, bool *known, bool full, const char *begins, const char *ends)

@@ -225,9 +225,9 @@ struct space {
 bool space_for(struct replica *r, uint64_t cost);
 /* The same for a command. One that comes in bulk is refused earlier, and raises no alarm. */
 bool space_admits(struct replica *r, const struct command *command);
-/* Up to how many bytes streams may grow by what no cost foresees (stream_command.ceiling): beyond
- * where publishers are refused, so that a full queue still buries, but not until keys are. */
-uint64_t space_ceiling(const struct replica *r);
+/* The `ceiling` of a capped command. It is above the size at which bulk commands are refused, so
+ * that a full service can still make room, and below the size at which writes of keys are. */
+uint64_t space_ceiling(const struct replica *r, unsigned keyspace);
 /* What may wait at each place on the way into the log, in bytes: less where the quota is small, for
  * all of it may end in the store of a full member. */
 uint64_t space_backlog(const struct replica *r);

@@ -580,7 +580,7 @@ void standing_tick(struct replica *r, uint64_t now)
     if (time_for(&g->ask_ns, now, r->config.heartbeat_ns)) {
         ask(r, wanted(r));
         complain(r, now);
-        if (g->awaited != 0 && !propose_crowded(r))
+        if (g->awaited != 0 && !replica_crowded(r))
             members_nudge(r); /* in case that nobody else writes */
     }
     if (r->metadata.grown && now >= r->metadata.written_ns + MARKS_NS)

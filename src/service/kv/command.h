@@ -1,42 +1,29 @@
-/* The commands on keys that have more to say than the store's own structures: TXN and COPY. */
+/* The commands of the key-value service, apart from the operations on the store that every service
+ * may use (machine/command.h). Leases have a service number of their own. */
 #ifndef SYNOD_SERVICE_KV_COMMAND_H
 #define SYNOD_SERVICE_KV_COMMAND_H
 
-#include "store/store.h"
+#include "machine/machine.h"
 
-enum compare_result {
-    COMPARE_EQUAL,
-    COMPARE_GREATER,
-    COMPARE_LESS,
-    COMPARE_NOT_EQUAL,
+#define SERVICE_LEASE 2u
+
+#define COMMAND_COMPACT COMMAND_KIND(SERVICE_KV, 4)
+#define COMMAND_COPY COMMAND_KIND(SERVICE_KV, 6)
+#define COMMAND_LEASE_GRANT COMMAND_KIND(SERVICE_LEASE, 1)
+#define COMMAND_LEASE_REVOKE COMMAND_KIND(SERVICE_LEASE, 2)
+#define COMMAND_LEASE_EXPIRE COMMAND_KIND(SERVICE_LEASE, 3)
+#define COMMAND_LEASE_CHECKPOINT COMMAND_KIND(SERVICE_LEASE, 4)
+
+#define REFUSAL_COPY_INVALID REFUSAL(48)
+#define REFUSAL_COPY_MISPLACED REFUSAL(49) /* the store is not at the revision `after` */
+
+struct command_compact {
+    int64_t revision;
 };
 
-enum compare_target {
-    COMPARE_VERSION,
-    COMPARE_CREATE,
-    COMPARE_MOD,
-    COMPARE_VALUE,
-    COMPARE_LEASE,
-};
-
-struct compare {
-    struct key_range range;
-    enum compare_result result;
-    enum compare_target target;
-    int64_t number;     /* VERSION, CREATE, MOD, LEASE */
-    struct bytes value; /* VALUE */
-};
-
-struct command;
-
-struct txn {
-    const struct compare *compares;
-    uint32_t compares_count;
-    const struct command *success; /* PUT, DELETE, RANGE or TXN */
-    uint32_t success_count;
-    const struct command *failure;
-    uint32_t failure_count;
-};
+#define COMPACT_COMMAND(command) PAYLOAD_AS(struct command_compact, command)
+#define COMPACT_PAYLOAD(...) PAYLOAD_OF(struct command_compact, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_compact);
 
 #define COPY_LEASES_MAX 1024u
 #define COPY_NUMBER_MAX (INT64_C(1) << 62) /* revisions and versions have room to grow above it */
@@ -58,5 +45,47 @@ struct command_copy {
     const struct lease_info *leases;
     uint32_t leases_count;
 };
+
+#define COPY_COMMAND(command) PAYLOAD_AS(struct command_copy, command)
+#define COPY_PAYLOAD(...) PAYLOAD_OF(struct command_copy, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_copy);
+
+/* LEASE_GRANT; LEASE_REVOKE uses only the id. */
+struct command_lease {
+    int64_t id;
+    int64_t ttl;
+};
+
+#define LEASE_COMMAND(command) PAYLOAD_AS(struct command_lease, command)
+#define LEASE_PAYLOAD(...) PAYLOAD_OF(struct command_lease, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_lease);
+
+/* The result of those two, and of a renewal or query (local/lessor.h). Times are in seconds. */
+struct lease_result {
+    int64_t id;
+    int64_t ttl;
+    int64_t ttl_granted; /* only from a renewal or query */
+};
+
+#define LEASE_RESULT(result) PAYLOAD_AS(struct lease_result, result)
+RESULT_PAYLOAD_FITS(struct lease_result);
+
+/* LEASE_EXPIRE and LEASE_CHECKPOINT. Ignored unless node, round and era name the current lessor. */
+struct command_expire {
+    const int64_t *ids;
+    const uint64_t *generations; /* one for each id; a lease that was granted again is skipped */
+    const int64_t *remaining;    /* CHECKPOINT: seconds for each id; 0 clears the checkpoint */
+    uint32_t count;
+    uint16_t node;
+    uint64_t round;
+    uint32_t era;
+};
+
+#define EXPIRE_COMMAND(command) PAYLOAD_AS(struct command_expire, command)
+#define EXPIRE_PAYLOAD(...) PAYLOAD_OF(struct command_expire, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_expire);
+
+/* Call after loading a backup. If it has lease checkpoints, this raises the cluster version. */
+void leases_adopt_checkpoints(struct machine *machine);
 
 #endif

@@ -1,21 +1,22 @@
 /* The service of leases. Renewals are not in the log: the lessor times them
  * (replica/serving/lessor.c). */
-#include "service/machine_internal.h"
+#include "machine/state.h"
+#include "service/kv/command.h"
 
 #define LEASE_COST 64u
 
 static void code_lease(struct codec *c, struct command *command)
 {
-    code_u64(c, (uint64_t *)&command->lease.id);
+    code_u64(c, (uint64_t *)&LEASE_COMMAND(command)->id);
     if (command->kind == COMMAND_LEASE_GRANT)
-        code_signed(c, &command->lease.ttl);
+        code_signed(c, &LEASE_COMMAND(command)->ttl);
 }
 
 static enum refusal check_grant(const struct command *command)
 {
-    if (command->lease.ttl > LEASE_TTL_MAX)
+    if (LEASE_COMMAND(command)->ttl > LEASE_TTL_MAX)
         return REFUSAL_LEASE_TTL_TOO_LARGE;
-    return command->lease.id == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
+    return LEASE_COMMAND(command)->id == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
 }
 
 static uint64_t cost_grant(const struct command *command)
@@ -33,57 +34,61 @@ static enum refusal authorize_grant(const struct authority *authority,
 static enum refusal authorize_revoke(const struct authority *authority,
                                      const struct command *command)
 {
-    return authorize_lease(authority, command->who, command->lease.id, PERMISSION_WRITE);
+    return authorize_lease(authority, command->who, LEASE_COMMAND(command)->id, PERMISSION_WRITE);
 }
 
 static enum refusal apply_lease(struct machine *machine, const struct command *command)
 {
-    machine->result.lease.id = command->lease.id;
-    machine->result.lease.ttl = command->lease.ttl;
+    LEASE_RESULT(&machine->result)->id = LEASE_COMMAND(command)->id;
+    LEASE_RESULT(&machine->result)->ttl = LEASE_COMMAND(command)->ttl;
     if (command->kind == COMMAND_LEASE_GRANT)
-        return store_lease_grant(machine->store, command->lease.id, command->lease.ttl);
+        return store_lease_grant(machine->store, LEASE_COMMAND(command)->id,
+                                 LEASE_COMMAND(command)->ttl);
     store_begin(machine->store);
-    enum refusal refusal = store_lease_revoke(machine->store, command->lease.id);
+    enum refusal refusal = store_lease_revoke(machine->store, LEASE_COMMAND(command)->id);
     store_commit(machine->store);
     return refusal;
 }
 
 static void describe(struct text *fields, const struct command *command)
 {
-    describe_lease(fields, command->lease.id);
+    describe_lease(fields, LEASE_COMMAND(command)->id);
 }
 
 static void code_expire(struct codec *c, struct command *command)
 {
-    code_u16(c, &command->expire.node);
-    code_u64(c, &command->expire.round);
-    uint64_t *ids = code_list(c, &command->expire.ids, &command->expire.count, sizeof *ids, 16);
+    code_u16(c, &EXPIRE_COMMAND(command)->node);
+    code_u64(c, &EXPIRE_COMMAND(command)->round);
+    uint64_t *ids = code_list(c, &EXPIRE_COMMAND(command)->ids, &EXPIRE_COMMAND(command)->count,
+                              sizeof *ids, 16);
     if (codec_reads(c))
-        command->expire.generations = arena_alloc(c->arena, command->expire.count * sizeof *ids);
-    for (uint32_t i = 0; i < command->expire.count; i++) {
+        EXPIRE_COMMAND(command)->generations =
+            arena_alloc(c->arena, EXPIRE_COMMAND(command)->count * sizeof *ids);
+    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
         code_u64(c, &ids[i]);
-        code_u64(c, (uint64_t *)&command->expire.generations[i]);
+        code_u64(c, (uint64_t *)&EXPIRE_COMMAND(command)->generations[i]);
     }
     if (code_more(c, true)) /* not in those that were written before eras counted */
-        code_u32(c, &command->expire.era);
+        code_u32(c, &EXPIRE_COMMAND(command)->era);
 }
 
 /* A member that lost the office between proposing and now may have timed the lease wrongly. */
 static bool from_lessor(const struct machine *machine, const struct command *command)
 {
     const struct command_lessor *lessor = &machine->cluster.lessor;
-    return command->expire.node == lessor->node && command->expire.round == lessor->round &&
-           command->expire.era == lessor->era;
+    return EXPIRE_COMMAND(command)->node == lessor->node &&
+           EXPIRE_COMMAND(command)->round == lessor->round &&
+           EXPIRE_COMMAND(command)->era == lessor->era;
 }
 
 static enum refusal apply_expire(struct machine *machine, const struct command *command)
 {
     if (!from_lessor(machine, command))
         return REFUSAL_NONE;
-    for (uint32_t i = 0; i < command->expire.count; i++) {
-        int64_t id = command->expire.ids[i];
+    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
+        int64_t id = EXPIRE_COMMAND(command)->ids[i];
         /* It may have been revoked and granted anew meanwhile. */
-        if (!store_lease_is(machine->store, id, command->expire.generations[i]))
+        if (!store_lease_is(machine->store, id, EXPIRE_COMMAND(command)->generations[i]))
             continue;
         store_begin(machine->store);
         store_lease_revoke(machine->store, id);
@@ -94,19 +99,22 @@ static enum refusal apply_expire(struct machine *machine, const struct command *
 
 static void code_checkpoint(struct codec *c, struct command *command)
 {
-    code_u16(c, &command->expire.node);
-    code_u64(c, &command->expire.round);
-    code_u32(c, &command->expire.era);
-    uint64_t *ids = code_list(c, &command->expire.ids, &command->expire.count, sizeof *ids, 10);
+    code_u16(c, &EXPIRE_COMMAND(command)->node);
+    code_u64(c, &EXPIRE_COMMAND(command)->round);
+    code_u32(c, &EXPIRE_COMMAND(command)->era);
+    uint64_t *ids = code_list(c, &EXPIRE_COMMAND(command)->ids, &EXPIRE_COMMAND(command)->count,
+                              sizeof *ids, 10);
     if (codec_reads(c)) {
-        command->expire.generations = arena_alloc(c->arena, command->expire.count * sizeof *ids);
-        command->expire.remaining = arena_alloc(c->arena, command->expire.count * sizeof *ids);
+        EXPIRE_COMMAND(command)->generations =
+            arena_alloc(c->arena, EXPIRE_COMMAND(command)->count * sizeof *ids);
+        EXPIRE_COMMAND(command)->remaining =
+            arena_alloc(c->arena, EXPIRE_COMMAND(command)->count * sizeof *ids);
     }
-    for (uint32_t i = 0; i < command->expire.count; i++) {
+    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
         code_u64(c, &ids[i]);
-        code_varint(c, (uint64_t *)&command->expire.generations[i]);
-        code_varint(c, (uint64_t *)&command->expire.remaining[i]);
-        code_check(c, (uint64_t)command->expire.remaining[i] <= (uint64_t)LEASE_TTL_MAX);
+        code_varint(c, (uint64_t *)&EXPIRE_COMMAND(command)->generations[i]);
+        code_varint(c, (uint64_t *)&EXPIRE_COMMAND(command)->remaining[i]);
+        code_check(c, (uint64_t)EXPIRE_COMMAND(command)->remaining[i] <= (uint64_t)LEASE_TTL_MAX);
     }
 }
 
@@ -114,15 +122,15 @@ static enum refusal apply_checkpoint(struct machine *machine, const struct comma
 {
     if (!from_lessor(machine, command))
         return REFUSAL_NONE;
-    for (uint32_t i = 0; i < command->expire.count; i++) {
-        int64_t id = command->expire.ids[i];
-        if (store_lease_is(machine->store, id, command->expire.generations[i]))
-            store_lease_checkpoint(machine->store, id, command->expire.remaining[i]);
+    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
+        int64_t id = EXPIRE_COMMAND(command)->ids[i];
+        if (store_lease_is(machine->store, id, EXPIRE_COMMAND(command)->generations[i]))
+            store_lease_checkpoint(machine->store, id, EXPIRE_COMMAND(command)->remaining[i]);
     }
     return REFUSAL_NONE;
 }
 
-void machine_adopt_checkpoints(struct machine *machine)
+void leases_adopt_checkpoints(struct machine *machine)
 {
     if (machine->era.level < ERA_LEVEL_LEASE_CHECKPOINTS &&
         store_has_lease_checkpoints(machine->store))
@@ -130,7 +138,7 @@ void machine_adopt_checkpoints(struct machine *machine)
 }
 
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_LEASE_GRANT)] = {.level = 1,
+    [INDEX_OF(COMMAND_LEASE_GRANT)] = {.level = 1,
                                        .data = true,
                                        .code = code_lease,
                                        .check = check_grant,
@@ -138,14 +146,14 @@ static const struct command_type types[] = {
                                        .cost = cost_grant,
                                        .apply = apply_lease,
                                        .describe = describe},
-    [PLACE_OF(COMMAND_LEASE_REVOKE)] = {.level = 1,
+    [INDEX_OF(COMMAND_LEASE_REVOKE)] = {.level = 1,
                                         .data = true,
                                         .code = code_lease,
                                         .authorize = authorize_revoke,
                                         .apply = apply_lease,
                                         .describe = describe},
-    [PLACE_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1, .code = code_expire, .apply = apply_expire},
-    [PLACE_OF(COMMAND_LEASE_CHECKPOINT)] = {.level = ERA_LEVEL_LEASE_CHECKPOINTS,
+    [INDEX_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1, .code = code_expire, .apply = apply_expire},
+    [INDEX_OF(COMMAND_LEASE_CHECKPOINT)] = {.level = ERA_LEVEL_LEASE_CHECKPOINTS,
                                             .code = code_checkpoint,
                                             .apply = apply_checkpoint},
 };

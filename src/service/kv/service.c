@@ -1,5 +1,6 @@
 /* The service of keys: etcd's KV. */
-#include "service/machine_internal.h"
+#include "machine/state.h"
+#include "service/kv/command.h"
 
 #define KEYS_MAX 8U        /* that the description of a transaction names */
 #define COPY_OVERHEAD 256u /* bytes: of a key, its version and a lease */
@@ -67,24 +68,24 @@ static void describe_txn(struct text *fields, const struct command *command)
 
 static void code_compact(struct codec *c, struct command *command)
 {
-    code_signed(c, &command->compact.revision);
+    code_signed(c, &COMPACT_COMMAND(command)->revision);
 }
 
 static enum refusal apply_compact(struct machine *machine, const struct command *command)
 {
-    return store_compact(machine->store, command->compact.revision);
+    return store_compact(machine->store, COMPACT_COMMAND(command)->revision);
 }
 
 static void describe_compact(struct text *fields, const struct command *command)
 {
-    describe_number(fields, "revision", command->compact.revision);
+    describe_number(fields, "revision", COMPACT_COMMAND(command)->revision);
 }
 
 /* --- COPY ------------------------------------------------------------------------------------- */
 
 static void code_copy(struct codec *c, struct command *command)
 {
-    struct command_copy *copy = &command->copy;
+    struct command_copy *copy = COPY_COMMAND(command);
     code_bool(c, &copy->without_past);
     code_signed(c, &copy->after);
     code_signed(c, &copy->upto);
@@ -115,7 +116,7 @@ static bool change_valid(const struct kv *kv)
 
 static enum refusal check_copy(const struct command *command)
 {
-    const struct command_copy *copy = &command->copy;
+    const struct command_copy *copy = COPY_COMMAND(command);
     bool good = (copy->after > 0 || (copy->after == 0 && copy->upto == 0)) &&
                 copy->after <= copy->upto && copy->upto < COPY_NUMBER_MAX &&
                 copy->leases_count <= COPY_LEASES_MAX;
@@ -133,7 +134,7 @@ static enum refusal check_copy(const struct command *command)
 
 static uint64_t cost_copy(const struct command *command)
 {
-    const struct command_copy *copy = &command->copy;
+    const struct command_copy *copy = COPY_COMMAND(command);
     uint64_t cost = ((uint64_t)copy->changes_count + copy->leases_count) * COPY_OVERHEAD;
     for (uint32_t i = 0; i < copy->changes_count; i++)
         cost += copy->changes[i].key.size + copy->changes[i].value.size;
@@ -159,7 +160,7 @@ static void copy_change(struct store *store, const struct kv *kv, bool without_p
 
 static enum refusal apply_copy(struct machine *machine, const struct command *command)
 {
-    const struct command_copy *copy = &command->copy;
+    const struct command_copy *copy = COPY_COMMAND(command);
     struct store *store = machine->store;
     if (copy->after != 0 && copy->after != store_revision(store))
         return REFUSAL_COPY_MISPLACED;
@@ -183,23 +184,23 @@ static enum refusal apply_copy(struct machine *machine, const struct command *co
 
 static void describe_copy(struct text *fields, const struct command *command)
 {
-    describe_number(fields, "revision", command->copy.upto);
+    describe_number(fields, "revision", COPY_COMMAND(command)->upto);
 }
 
 #define OPERATION                                                                                  \
     .level = 1, .data = true, .code = code_operation, .operation = itself,                         \
-    .authorize = authorize_operation
+    .authorize = authorize_operation, .returns_operation = true
 
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .describe = describe_put},
-    [PLACE_OF(COMMAND_DELETE)] = {OPERATION, .apply = apply_operation, .describe = describe_delete},
-    [PLACE_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .describe = describe_txn},
-    [PLACE_OF(COMMAND_RANGE)] = {OPERATION},
-    [PLACE_OF(COMMAND_COMPACT)] = {.level = 1,
+    [INDEX_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .describe = describe_put},
+    [INDEX_OF(COMMAND_DELETE)] = {OPERATION, .apply = apply_operation, .describe = describe_delete},
+    [INDEX_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .describe = describe_txn},
+    [INDEX_OF(COMMAND_RANGE)] = {OPERATION},
+    [INDEX_OF(COMMAND_COMPACT)] = {.level = 1,
                                    .code = code_compact,
                                    .apply = apply_compact,
                                    .describe = describe_compact},
-    [PLACE_OF(COMMAND_COPY)] = {.level = 3,
+    [INDEX_OF(COMMAND_COPY)] = {.level = 3,
                                 .code = code_copy,
                                 .check = check_copy,
                                 .cost = cost_copy,

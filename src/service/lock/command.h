@@ -3,7 +3,21 @@
 #ifndef SYNOD_SERVICE_LOCK_COMMAND_H
 #define SYNOD_SERVICE_LOCK_COMMAND_H
 
-#include "base/base.h"
+#include "machine/machine.h"
+
+#define SERVICE_LOCK 7u
+
+#define COMMAND_LOCK COMMAND_KIND(SERVICE_LOCK, 1)
+#define COMMAND_ARRIVE COMMAND_KIND(SERVICE_LOCK, 2)
+#define COMMAND_WITHDRAW COMMAND_KIND(SERVICE_LOCK, 3)
+
+#define REFUSAL_LOCK_NAME REFUSAL(50)
+#define REFUSAL_LOCK_MODE REFUSAL(51) /* the lease stands in this line in another mode */
+#define REFUSAL_LINE_TOO_LONG REFUSAL(52)
+#define REFUSAL_ARRIVAL_INVALID REFUSAL(53)
+#define REFUSAL_NO_BARRIER REFUSAL(54) /* the key of that name holds no phase */
+#define REFUSAL_BARRIER_AHEAD REFUSAL(55)
+#define REFUSAL_BARRIER_PARTIES REFUSAL(56)
 
 /* Bytes in the name of a lock, a barrier or a party. */
 #define LOCK_NAME_MAX 1024u
@@ -23,10 +37,13 @@ struct command_lock {
     struct bytes value;
 };
 
-struct result_lock {
+/* Of all three commands. */
+struct lock_result {
     int64_t token;  /* the create revision of its key; 0: it only tried, and has none */
     uint32_t ahead; /* other keys in the line */
     bool acquired;  /* none of them is in the way. Of a key that was there, some may be younger */
+    bool withdrawn; /* WITHDRAW: the key was deleted */
+    uint64_t phase; /* ARRIVE: the phase of the barrier afterwards */
 };
 
 /* A member takes back the place of a call that was given up: in its own name, for the caller may
@@ -44,5 +61,17 @@ struct command_arrive {
     uint32_t parties;
     uint64_t phase; /* from 1 */
 };
+
+#define LOCK_COMMAND(command) PAYLOAD_AS(struct command_lock, command)
+#define LOCK_PAYLOAD(...) PAYLOAD_OF(struct command_lock, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_lock);
+#define WITHDRAW_COMMAND(command) PAYLOAD_AS(struct command_withdraw, command)
+#define WITHDRAW_PAYLOAD(...) PAYLOAD_OF(struct command_withdraw, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_withdraw);
+#define ARRIVE_COMMAND(command) PAYLOAD_AS(struct command_arrive, command)
+#define ARRIVE_PAYLOAD(...) PAYLOAD_OF(struct command_arrive, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_arrive);
+#define LOCK_RESULT(result) PAYLOAD_AS(struct lock_result, result)
+RESULT_PAYLOAD_FITS(struct lock_result);
 
 #endif

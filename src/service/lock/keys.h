@@ -11,7 +11,7 @@
 #ifndef SYNOD_SERVICE_LOCK_KEYS_H
 #define SYNOD_SERVICE_LOCK_KEYS_H
 
-#include "service/command.h"
+#include "service/lock/command.h"
 
 /* All keys under NAME/; the shared ones; the shared ones of one lease. */
 struct key_range lock_line(struct arena *arena, struct bytes name);

@@ -1,6 +1,7 @@
 /* The service of locks and barriers. Each command is one revision, and counts keys instead of
  * reading them. Nobody waits here: that is a member's business (replica/lock/locks.h). */
-#include "service/machine_internal.h"
+#include "machine/state.h"
+#include "service/lock/keys.h"
 
 #define LEVEL 3
 #define KEY_COST 320u /* beside the name, the party and the value */
@@ -19,7 +20,7 @@ static enum refusal authorize_joining(const struct authority *authority,
 
 static void code_lock(struct codec *c, struct command *command)
 {
-    struct command_lock *lock = &command->lock;
+    struct command_lock *lock = LOCK_COMMAND(command);
     code_flags(c, (bool *[]){&lock->try_only, &lock->has_value}, 2);
     code_sized(c, &lock->name);
     code_u64(c, (uint64_t *)&lock->lease);
@@ -30,21 +31,21 @@ static void code_lock(struct codec *c, struct command *command)
 
 static enum refusal check_lock(const struct command *command)
 {
-    if (command->lock.name.size > LOCK_NAME_MAX)
+    if (LOCK_COMMAND(command)->name.size > LOCK_NAME_MAX)
         return REFUSAL_LOCK_NAME;
-    return command->lock.lease == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
+    return LOCK_COMMAND(command)->lease == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
 }
 
 static enum refusal authorize_lock(const struct authority *authority, const struct command *command)
 {
-    const struct command_lock *lock = &command->lock;
+    const struct command_lock *lock = LOCK_COMMAND(command);
     struct put put = {.key = lock_key(authority->arena, lock), .lease = lock->lease};
     return authorize_joining(authority, command->who, put, lock_line(authority->arena, lock->name));
 }
 
 static uint64_t cost_lock(const struct command *command)
 {
-    return KEY_COST + command->lock.name.size + command->lock.value.size;
+    return KEY_COST + LOCK_COMMAND(command)->name.size + LOCK_COMMAND(command)->value.size;
 }
 
 static uint64_t count_of(const struct store *store, struct key_range range)
@@ -63,7 +64,7 @@ static uint64_t places_of_lease(struct machine *machine, struct command_lock loc
 
 static enum refusal apply_lock(struct machine *machine, const struct command *command)
 {
-    const struct command_lock *lock = &command->lock;
+    const struct command_lock *lock = LOCK_COMMAND(command);
     struct store *store = machine->store;
     struct arena *arena = &machine->scratch;
     struct put put = {.key = lock_key(arena, lock), .value = lock->value, .lease = lock->lease};
@@ -77,40 +78,41 @@ static enum refusal apply_lock(struct machine *machine, const struct command *co
     if (all - again >= LOCK_LINE_MAX)
         return REFUSAL_LINE_TOO_LONG;
     bool exclusive = count_of(store, lock_line_shared(arena, lock->name)) < all;
-    machine->result.lock.ahead = (uint32_t)(all - again);
-    machine->result.lock.acquired = lock_holds(lock->shared_by, all - again, exclusive);
-    if (lock->try_only && !machine->result.lock.acquired && !again)
+    LOCK_RESULT(&machine->result)->ahead = (uint32_t)(all - again);
+    LOCK_RESULT(&machine->result)->acquired = lock_holds(lock->shared_by, all - again, exclusive);
+    if (lock->try_only && !LOCK_RESULT(&machine->result)->acquired && !again)
         return REFUSAL_NONE;
     /* Also a key that is there: its new mod revision disarms a WITHDRAW. */
     put.ignore_value = again && !lock->has_value;
     store_begin(store);
     (void)store_put(store, &put, NULL);
     int64_t revision = store_commit(store);
-    machine->result.lock.token = again ? before.create_revision : revision;
+    LOCK_RESULT(&machine->result)->token = again ? before.create_revision : revision;
     return REFUSAL_NONE;
 }
 
 static void describe_lock(struct text *fields, const struct command *command)
 {
-    describe_text(fields, "name", command->lock.name);
-    describe_lease(fields, command->lock.lease);
+    describe_text(fields, "name", LOCK_COMMAND(command)->name);
+    describe_lease(fields, LOCK_COMMAND(command)->lease);
 }
 
 /* --- WITHDRAW -------------------------------------------------------------------------------- */
 
 static void code_withdraw(struct codec *c, struct command *command)
 {
-    code_sized(c, &command->withdraw.key);
-    code_u64(c, (uint64_t *)&command->withdraw.token);
+    code_sized(c, &WITHDRAW_COMMAND(command)->key);
+    code_u64(c, (uint64_t *)&WITHDRAW_COMMAND(command)->token);
 }
 
 static enum refusal apply_withdraw(struct machine *machine, const struct command *command)
 {
-    struct key_range place = {.key = command->withdraw.key};
+    struct key_range place = {.key = WITHDRAW_COMMAND(command)->key};
     struct kv kv;
-    if (!store_get(machine->store, place.key, &kv) || kv.mod_revision != command->withdraw.token)
+    if (!store_get(machine->store, place.key, &kv) ||
+        kv.mod_revision != WITHDRAW_COMMAND(command)->token)
         return REFUSAL_NONE;
-    machine->result.withdrawn = true;
+    LOCK_RESULT(&machine->result)->withdrawn = true;
     store_begin(machine->store);
     (void)store_delete(machine->store, &place, &machine->scratch, NULL);
     store_commit(machine->store);
@@ -121,16 +123,16 @@ static enum refusal apply_withdraw(struct machine *machine, const struct command
 
 static void code_arrive(struct codec *c, struct command *command)
 {
-    code_sized(c, &command->arrive.name);
-    code_sized(c, &command->arrive.party);
-    code_u64(c, (uint64_t *)&command->arrive.lease);
-    code_varint32(c, &command->arrive.parties, UINT32_MAX);
-    code_varint(c, &command->arrive.phase);
+    code_sized(c, &ARRIVE_COMMAND(command)->name);
+    code_sized(c, &ARRIVE_COMMAND(command)->party);
+    code_u64(c, (uint64_t *)&ARRIVE_COMMAND(command)->lease);
+    code_varint32(c, &ARRIVE_COMMAND(command)->parties, UINT32_MAX);
+    code_varint(c, &ARRIVE_COMMAND(command)->phase);
 }
 
 static enum refusal check_arrive(const struct command *command)
 {
-    const struct command_arrive *arrive = &command->arrive;
+    const struct command_arrive *arrive = ARRIVE_COMMAND(command);
     if (arrive->name.size == 0 || arrive->name.size > LOCK_NAME_MAX ||
         arrive->party.size > LOCK_NAME_MAX)
         return REFUSAL_LOCK_NAME;
@@ -144,7 +146,7 @@ static enum refusal check_arrive(const struct command *command)
 static enum refusal authorize_arrive(const struct authority *authority,
                                      const struct command *command)
 {
-    const struct command_arrive *arrive = &command->arrive;
+    const struct command_arrive *arrive = ARRIVE_COMMAND(command);
     struct key_range arrivals = barrier_arrivals(authority->arena, arrive->name, arrive->phase);
     struct put put = {.key = arrive->name, .lease = arrive->lease, .want_previous = true};
     enum refusal refusal = authorize_range(authority, command->who, &arrivals, PERMISSION_WRITE);
@@ -154,7 +156,8 @@ static enum refusal authorize_arrive(const struct authority *authority,
 
 static uint64_t cost_arrive(const struct command *command)
 {
-    return 2 * (KEY_COST + command->arrive.name.size) + command->arrive.party.size;
+    return 2 * (KEY_COST + ARRIVE_COMMAND(command)->name.size) +
+           ARRIVE_COMMAND(command)->party.size;
 }
 
 /* All but the arrival that is about to be put: a key changes at most once in a revision. */
@@ -209,7 +212,7 @@ static enum refusal join_phase(struct machine *machine, const struct command_arr
 
 static enum refusal apply_arrive(struct machine *machine, const struct command *command)
 {
-    struct command_arrive arrive = command->arrive;
+    struct command_arrive arrive = *ARRIVE_COMMAND(command);
     uint64_t phase = barrier_phase(machine->store, arrive.name, INT64_MAX, 0, &machine->scratch);
     enum refusal refusal = REFUSAL_NONE;
     if (phase == 0)
@@ -218,19 +221,19 @@ static enum refusal apply_arrive(struct machine *machine, const struct command *
         refusal = REFUSAL_BARRIER_AHEAD;
     else if (arrive.phase == phase)
         refusal = join_phase(machine, &arrive);
-    machine->result.arrive.phase =
+    LOCK_RESULT(&machine->result)->phase =
         barrier_phase(machine->store, arrive.name, INT64_MAX, 0, &machine->scratch);
     return refusal;
 }
 
 static void describe_arrive(struct text *fields, const struct command *command)
 {
-    describe_text(fields, "name", command->arrive.name);
-    describe_text(fields, "party", command->arrive.party);
+    describe_text(fields, "name", ARRIVE_COMMAND(command)->name);
+    describe_text(fields, "party", ARRIVE_COMMAND(command)->party);
 }
 
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_LOCK)] = {.level = LEVEL,
+    [INDEX_OF(COMMAND_LOCK)] = {.level = LEVEL,
                                 .data = true,
                                 .code = code_lock,
                                 .check = check_lock,
@@ -238,7 +241,7 @@ static const struct command_type types[] = {
                                 .cost = cost_lock,
                                 .apply = apply_lock,
                                 .describe = describe_lock},
-    [PLACE_OF(COMMAND_ARRIVE)] = {.level = LEVEL,
+    [INDEX_OF(COMMAND_ARRIVE)] = {.level = LEVEL,
                                   .data = true,
                                   .code = code_arrive,
                                   .check = check_arrive,
@@ -246,7 +249,7 @@ static const struct command_type types[] = {
                                   .cost = cost_arrive,
                                   .apply = apply_arrive,
                                   .describe = describe_arrive},
-    [PLACE_OF(COMMAND_WITHDRAW)] = {.level = LEVEL,
+    [INDEX_OF(COMMAND_WITHDRAW)] = {.level = LEVEL,
                                     .data = true,
                                     .code = code_withdraw,
                                     .apply = apply_withdraw},

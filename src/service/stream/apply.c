@@ -8,7 +8,7 @@ struct apply apply_begin(struct machine *machine)
                           .arena = &machine->scratch,
                           .now = machine->clock.now,
                           .wall = machine->wall_ms,
-                          .result = &machine->result.stream,
+                          .result = STREAM_RESULT(&machine->result),
                           .budget = STREAM_WORK_MAX,
                           .value = {.out = &machine->row}};
 }
@@ -51,9 +51,7 @@ void apply_put(struct apply *a, struct bytes key)
 
 void apply_notify(const struct apply *a, struct bytes stream)
 {
-    const struct machine_events *events = &a->machine->events;
-    if (events->on_stream != NULL)
-        events->on_stream(events->owner, stream);
+    machine_emit(a->machine, SERVICE_STREAM, &(struct stream_event){.name = stream});
 }
 
 void apply_save_stream(struct apply *a, struct stream_info *stream)

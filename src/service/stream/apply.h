@@ -3,7 +3,7 @@
 #ifndef SYNOD_SERVICE_STREAM_APPLY_H
 #define SYNOD_SERVICE_STREAM_APPLY_H
 
-#include "service/machine_internal.h"
+#include "machine/state.h"
 #include "service/stream/rows.h"
 
 struct apply {

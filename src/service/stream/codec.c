@@ -234,7 +234,7 @@ static void code_change(struct codec *c, struct stream_change *change)
 void code_stream_command(struct codec *c, struct command *whole)
 {
     enum command_kind kind = whole->kind;
-    struct stream_command *command = &whole->stream;
+    struct stream_command *command = STREAM_COMMAND(whole);
     code_sized(c, &command->name);
     code_sized(c, &command->group);
     if (kind == COMMAND_STREAM_ADD) {
@@ -257,5 +257,5 @@ void code_stream_command(struct codec *c, struct command *whole)
         code_sized(c, &command->payload);
     }
     if (command_type(kind)->capped)
-        code_varint(c, &command->ceiling);
+        code_varint(c, &whole->ceiling);
 }

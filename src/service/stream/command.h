@@ -7,7 +7,32 @@
 #ifndef SYNOD_SERVICE_STREAM_COMMAND_H
 #define SYNOD_SERVICE_STREAM_COMMAND_H
 
+#include "machine/machine.h"
 #include "service/stream/entry.h"
+
+#define SERVICE_STREAM 5u
+#define KEYSPACE_STREAMS 1u
+
+#define COMMAND_STREAM_ADD COMMAND_KIND(SERVICE_STREAM, 1)
+#define COMMAND_STREAM_TAKE COMMAND_KIND(SERVICE_STREAM, 2)
+#define COMMAND_STREAM_SETTLE COMMAND_KIND(SERVICE_STREAM, 3)
+#define COMMAND_STREAM_CLAIM COMMAND_KIND(SERVICE_STREAM, 4)
+#define COMMAND_STREAM_CUT COMMAND_KIND(SERVICE_STREAM, 5)
+#define COMMAND_STREAM_GROUP COMMAND_KIND(SERVICE_STREAM, 6)
+#define COMMAND_STREAM_CHANGE COMMAND_KIND(SERVICE_STREAM, 7)
+#define COMMAND_STREAM_BROADCAST COMMAND_KIND(SERVICE_STREAM, 8)
+
+#define REFUSAL_NO_STREAM REFUSAL(70)
+#define REFUSAL_NO_GROUP REFUSAL(71)
+#define REFUSAL_GROUP_EXISTS REFUSAL(72)
+#define REFUSAL_ID_NOT_GREATER REFUSAL(73)
+#define REFUSAL_IDS_EXHAUSTED REFUSAL(74)
+#define REFUSAL_ID_BELOW_DELETED REFUSAL(75)
+#define REFUSAL_ADDED_BELOW_LENGTH REFUSAL(76)
+#define REFUSAL_STREAM_FULL REFUSAL(77)
+#define REFUSAL_GUARD REFUSAL(78)
+#define REFUSAL_TOKEN_OLD REFUSAL(79)
+#define REFUSAL_STREAM_INVALID REFUSAL(80)
 
 struct compare;
 struct result;
@@ -270,9 +295,6 @@ struct stream_command {
         struct stream_change change;      /* COMMAND_STREAM_CHANGE */
         struct bytes payload; /* COMMAND_STREAM_BROADCAST. `count`: receivers at this member */
     };
-    /* TAKE, SETTLE, CLAIM: up to how many bytes all streams may grow by dead letters and `force`;
-     * 0: no limit. The member that proposes fills it in, for quotas are not replicated. */
-    uint64_t ceiling;
 };
 
 struct stream_delivery {
@@ -303,6 +325,20 @@ struct stream_result {
     struct stream_id next; /* where a scan goes on; 0-0: it is over */
     bool more;             /* STREAM_WORK_MAX did not suffice: the same command does the rest */
     const struct result *txn;
+};
+
+#define STREAM_COMMAND(command) PAYLOAD_AS(struct stream_command, command)
+#define STREAM_PAYLOAD(...) PAYLOAD_OF(struct stream_command, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct stream_command);
+#define STREAM_RESULT(result) PAYLOAD_AS(struct stream_result, result)
+RESULT_PAYLOAD_FITS(struct stream_result);
+
+/* For the local part. */
+struct stream_event {
+    bool broadcast;       /* otherwise the stream `name` or one of its groups may be changing */
+    struct bytes name;    /* of the stream or the channel */
+    struct bytes payload; /* of a broadcast */
+    uint64_t receivers;   /* of a broadcast on this member; set by the local part */
 };
 
 #endif

@@ -6,7 +6,8 @@
 #ifndef SYNOD_SERVICE_STREAM_ROWS_H
 #define SYNOD_SERVICE_STREAM_ROWS_H
 
-#include "service/service.h"
+#include "machine/service.h"
+#include "service/stream/read.h"
 
 /* Part of the format of snapshots: only ever add at the end. */
 enum row_kind {

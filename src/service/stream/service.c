@@ -6,7 +6,7 @@
 /* The guards of an ADD, or the transaction of a SETTLE. */
 static const struct command *operation(const struct command *command, struct command *room)
 {
-    const struct stream_command *s = &command->stream;
+    const struct stream_command *s = STREAM_COMMAND(command);
     if (command->kind == COMMAND_STREAM_ADD && s->add.guards_count > 0)
         room->txn = (struct txn){.compares = s->add.guards, .compares_count = s->add.guards_count};
     else if (command->kind == COMMAND_STREAM_SETTLE && s->settle.txn != NULL)
@@ -84,7 +84,7 @@ static void check_group(enum refusal *refusal, struct bytes stream,
 
 static enum refusal check(const struct command *command)
 {
-    const struct stream_command *s = &command->stream;
+    const struct stream_command *s = STREAM_COMMAND(command);
     enum refusal refusal = REFUSAL_NONE;
     check_name(&refusal, s->name);
     check_name(&refusal, s->group);
@@ -124,7 +124,7 @@ static enum refusal may_change(const struct authority *authority, const struct p
 
 static enum refusal authorize(const struct authority *authority, const struct command *command)
 {
-    const struct stream_command *s = &command->stream;
+    const struct stream_command *s = STREAM_COMMAND(command);
     enum refusal refusal = REFUSAL_NONE;
     struct command txn;
     if (command->kind == COMMAND_STREAM_CHANGE && s->change.verb == STREAM_DELETE_ALL)
@@ -150,21 +150,23 @@ static enum refusal authorize(const struct authority *authority, const struct co
 
 static uint64_t cost_group(const struct command *command)
 {
-    enum group_verb verb = command->stream.group_change.verb;
+    enum group_verb verb = STREAM_COMMAND(command)->group_change.verb;
     bool adds = verb == GROUP_CREATE || verb == GROUP_CONFIGURE || verb == GROUP_ADD_CONSUMER;
-    return adds ? ROW_COST + command->stream.name.size + command->stream.group.size : 0;
+    return adds
+               ? ROW_COST + STREAM_COMMAND(command)->name.size + STREAM_COMMAND(command)->group.size
+               : 0;
 }
 
 static uint64_t cost_change(const struct command *command)
 {
-    const struct stream_command *s = &command->stream;
+    const struct stream_command *s = STREAM_COMMAND(command);
     bool creates = s->change.verb == STREAM_CREATE || s->change.verb == STREAM_CONFIGURE;
     return creates && !s->change.no_create ? ROW_COST + s->name.size + s->group.size : 0;
 }
 
 static uint64_t cost_add(const struct command *command)
 {
-    const struct stream_command *s = &command->stream;
+    const struct stream_command *s = STREAM_COMMAND(command);
     uint64_t bytes = ROW_COST + s->name.size + s->group.size;
     for (uint32_t i = 0; i < s->add.entries_count; i++) {
         const struct stream_new_entry *entry = &s->add.entries[i];
@@ -177,7 +179,7 @@ static uint64_t cost_add(const struct command *command)
 
 static void describe(struct text *fields, const struct command *command)
 {
-    const struct stream_command *s = &command->stream;
+    const struct stream_command *s = STREAM_COMMAND(command);
     bool take = command->kind == COMMAND_STREAM_TAKE && s->take.sources_count > 0;
     struct command txn;
     describe_text(fields, "stream", take ? s->take.sources[0].name : s->name);
@@ -191,31 +193,32 @@ static void describe(struct text *fields, const struct command *command)
 
 static enum refusal apply_broadcast(struct apply *a, const struct stream_command *command)
 {
-    const struct machine_events *events = &a->machine->events;
-    if (events->on_broadcast != NULL)
-        a->result->count = events->on_broadcast(events->owner, command->name, command->payload);
+    struct stream_event event = {
+        .broadcast = true, .name = command->name, .payload = command->payload};
+    machine_emit(a->machine, SERVICE_STREAM, &event);
+    a->result->count = event.receivers;
     return REFUSAL_NONE;
 }
 
 static enum refusal (*const appliers[])(struct apply *a, const struct stream_command *command) = {
-    [PLACE_OF(COMMAND_STREAM_ADD)] = apply_add,
-    [PLACE_OF(COMMAND_STREAM_TAKE)] = apply_take,
-    [PLACE_OF(COMMAND_STREAM_SETTLE)] = apply_settle,
-    [PLACE_OF(COMMAND_STREAM_CLAIM)] = apply_claim,
-    [PLACE_OF(COMMAND_STREAM_CUT)] = apply_cut,
-    [PLACE_OF(COMMAND_STREAM_GROUP)] = apply_group,
-    [PLACE_OF(COMMAND_STREAM_CHANGE)] = apply_change,
-    [PLACE_OF(COMMAND_STREAM_BROADCAST)] = apply_broadcast,
+    [INDEX_OF(COMMAND_STREAM_ADD)] = apply_add,
+    [INDEX_OF(COMMAND_STREAM_TAKE)] = apply_take,
+    [INDEX_OF(COMMAND_STREAM_SETTLE)] = apply_settle,
+    [INDEX_OF(COMMAND_STREAM_CLAIM)] = apply_claim,
+    [INDEX_OF(COMMAND_STREAM_CUT)] = apply_cut,
+    [INDEX_OF(COMMAND_STREAM_GROUP)] = apply_group,
+    [INDEX_OF(COMMAND_STREAM_CHANGE)] = apply_change,
+    [INDEX_OF(COMMAND_STREAM_BROADCAST)] = apply_broadcast,
 };
 
 static enum refusal apply(struct machine *machine, const struct command *command)
 {
     struct apply a = apply_begin(machine);
-    a.ceiling = command->stream.ceiling;
+    a.ceiling = command->ceiling;
     a.lean = machine->batch_work >= STREAM_BATCH_WORK;
     if (a.lean)
         a.budget = STREAM_WORK_LEAN;
-    enum refusal refusal = appliers[PLACE_OF(command->kind)](&a, &command->stream);
+    enum refusal refusal = appliers[INDEX_OF(command->kind)](&a, STREAM_COMMAND(command));
     if (refusal == REFUSAL_NONE)
         apply_close(&a);
     if (a.budget < STREAM_WORK_MAX)
@@ -245,19 +248,21 @@ static uint32_t fire(struct machine *machine)
 
 /* Taking, settling, trimming and deleting are free: they are how a full member gets room again. */
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true, .cost = cost_add},
-    [PLACE_OF(COMMAND_STREAM_TAKE)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
-    [PLACE_OF(COMMAND_STREAM_SETTLE)] = {COMMON, .capped = true, .timed = true},
-    [PLACE_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
-    [PLACE_OF(COMMAND_STREAM_CUT)] = {COMMON},
-    [PLACE_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true, .cost = cost_group},
-    [PLACE_OF(COMMAND_STREAM_CHANGE)] = {COMMON, .cost = cost_change},
-    [PLACE_OF(COMMAND_STREAM_BROADCAST)] = {COMMON},
+    [INDEX_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true, .cost = cost_add},
+    [INDEX_OF(COMMAND_STREAM_TAKE)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
+    [INDEX_OF(COMMAND_STREAM_SETTLE)] = {COMMON, .returns_operation = true, .capped = true,
+                                         .timed = true},
+    [INDEX_OF(COMMAND_STREAM_CLAIM)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
+    [INDEX_OF(COMMAND_STREAM_CUT)] = {COMMON},
+    [INDEX_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true, .cost = cost_group},
+    [INDEX_OF(COMMAND_STREAM_CHANGE)] = {COMMON, .cost = cost_change},
+    [INDEX_OF(COMMAND_STREAM_BROADCAST)] = {COMMON},
 };
 
 const struct service stream_service = {
     .types = types,
     .types_count = COUNT_OF(types),
+    .keyspace = KEYSPACE_STREAMS,
     .due = due,
     .fire = fire,
 };

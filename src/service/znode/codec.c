@@ -126,7 +126,7 @@ static void code_ops(struct codec *c, struct znode_command *z)
 
 void znode_code_command(struct codec *c, struct command *command)
 {
-    struct znode_command *z = &command->znode;
+    struct znode_command *z = ZNODE_COMMAND(command);
     if (command->kind == COMMAND_ZNODE_WRITE) {
         code_seat(c, &z->session);
         code_bool(c, &z->hard_quotas);

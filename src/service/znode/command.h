@@ -4,7 +4,23 @@
 #ifndef SYNOD_SERVICE_ZNODE_COMMAND_H
 #define SYNOD_SERVICE_ZNODE_COMMAND_H
 
-#include "base/base.h"
+#include "machine/machine.h"
+
+#define SERVICE_ZNODE 6u
+#define KEYSPACE_ZNODES 2u
+
+#define COMMAND_ZNODE_SEAT COMMAND_KIND(SERVICE_ZNODE, 1)
+#define COMMAND_ZNODE_TOUCH COMMAND_KIND(SERVICE_ZNODE, 2)
+#define COMMAND_ZNODE_CLOSE COMMAND_KIND(SERVICE_ZNODE, 3)
+#define COMMAND_ZNODE_WRITE COMMAND_KIND(SERVICE_ZNODE, 4)
+#define COMMAND_ZNODE_GRAFT COMMAND_KIND(SERVICE_ZNODE, 5)
+#define COMMAND_ZNODE_ANNOUNCE COMMAND_KIND(SERVICE_ZNODE, 6)
+#define COMMAND_ZNODE_LEAP COMMAND_KIND(SERVICE_ZNODE, 7)
+
+#define REFUSAL_NO_SESSION REFUSAL(90) /* of the tree; or its password is another */
+#define REFUSAL_SESSION_MOVED REFUSAL(91)
+#define REFUSAL_ZXID_AHEAD REFUSAL(92)
+#define REFUSAL_ZNODE_INVALID REFUSAL(93)
 
 #define ZNODE_PATH_MAX 4096u /* bytes; a longer path names no node, and cannot be created */
 #define ZNODE_DATA_MAX ((size_t)4 * 1024 * 1024)
@@ -196,6 +212,19 @@ struct znode_change {
     enum znode_event event;
     struct bytes path;
     uint64_t acl; /* the number of the list that the node had then */
+};
+
+#define ZNODE_COMMAND(command) PAYLOAD_AS(struct znode_command, command)
+#define ZNODE_PAYLOAD(...) PAYLOAD_OF(struct znode_command, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct znode_command);
+#define ZNODE_RESULT(result) PAYLOAD_AS(struct znode_result, result)
+RESULT_PAYLOAD_FITS(struct znode_result);
+
+/* For the local part. */
+struct znode_notice {
+    const struct znode_change *change; /* under the current zxid; NULL: it is about `session` */
+    uint64_t session; /* it has moved to another connection, or has ended without a CLOSE */
+    bool ended;
 };
 
 #endif

@@ -215,13 +215,13 @@ static void make_first_nodes(struct edit *e)
 void edit_begin(struct edit *e, struct machine *machine, uint64_t floor)
 {
     struct znode_key key;
-    uint64_t last = machine->znodes.zxid;
+    uint64_t last = znode_cache(machine)->zxid;
     *e = (struct edit){.machine = machine};
     if (last == 0) {
         make_first_nodes(e);
         last = ZXID_FIRST;
     }
-    e->zxid = machine->znodes.zxid = (last > floor ? last : floor) + 1;
+    e->zxid = znode_cache(machine)->zxid = (last > floor ? last : floor) + 1;
     edit_put_number(e, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY), e->zxid);
 }
 
@@ -239,9 +239,8 @@ void edit_undo(struct edit *e)
 
 void edit_end(struct edit *e)
 {
-    const struct machine_events *events = &e->machine->events;
-    for (size_t i = 0; i < e->changes_count && events->on_znode != NULL; i++)
-        events->on_znode(events->owner, &e->changes[i]);
+    for (size_t i = 0; i < e->changes_count; i++)
+        machine_emit(e->machine, SERVICE_ZNODE, &(struct znode_notice){.change = &e->changes[i]});
     e->undoable = false;
     znode_acl_sweep(e); /* only now: who hears of a deletion is judged by the deleted node's list */
 }

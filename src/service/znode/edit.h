@@ -4,8 +4,18 @@
 #ifndef SYNOD_SERVICE_ZNODE_EDIT_H
 #define SYNOD_SERVICE_ZNODE_EDIT_H
 
-#include "service/machine_internal.h"
+#include "machine/state.h"
 #include "service/znode/rows.h"
+
+struct znode_cache {
+    uint64_t zxid; /* as in its row */
+    bool quotas;   /* there may be some */
+};
+
+static inline struct znode_cache *znode_cache(const struct machine *machine)
+{
+    return machine_cache(machine, SERVICE_ZNODE);
+}
 
 /* Its lists live in the machine's scratch arena; so must the paths that it is given, or longer.
  * For rows that no client sees, one with only `machine` set will do: it takes no zxid. */

@@ -23,7 +23,7 @@ static struct bytes find_quota(struct edit *e, struct bytes path, struct znode *
     const struct machine *machine = e->machine;
     struct znode_key room;
     struct bytes limited = BYTES_EMPTY;
-    for (size_t size = 2; machine->znodes.quotas && size <= path.size; size++) {
+    for (size_t size = 2; znode_cache(machine)->quotas && size <= path.size; size++) {
         struct bytes above = bytes_of(path.data, size);
         if (size < path.size && path.data[size] != '/')
             continue;
@@ -94,7 +94,7 @@ static void begin_counting(struct edit *e, struct bytes path)
     struct znode_usage used = {0, 0};
     struct znode node;
     uint64_t bytes;
-    e->machine->znodes.quotas = true;
+    znode_cache(e->machine)->quotas = true;
     if (!bytes_is(bytes_from(path, parent.size), STATS))
         return;
     if (znode_get(e->machine, limited, &node)) {

@@ -1,9 +1,8 @@
-#include "service/machine_internal.h"
-#include "service/znode/rows.h"
+#include "service/znode/edit.h"
 
 uint64_t znode_zxid(const struct machine *machine)
 {
-    return machine->znodes.zxid;
+    return znode_cache(machine)->zxid;
 }
 
 bool znode_get(const struct machine *machine, struct bytes path, struct znode *ret_node)

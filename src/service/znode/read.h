@@ -3,7 +3,7 @@
 #ifndef SYNOD_SERVICE_ZNODE_READ_H
 #define SYNOD_SERVICE_ZNODE_READ_H
 
-#include "service/machine.h"
+#include "service/znode/command.h"
 
 struct znode {
     struct znode_stat stat;

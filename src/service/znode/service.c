@@ -10,7 +10,7 @@
 /* What no front sends. What a client can get wrong is an error of its operation instead. */
 static enum refusal check(const struct command *command)
 {
-    const struct znode_command *z = &command->znode;
+    const struct znode_command *z = ZNODE_COMMAND(command);
     bool graft = command->kind == COMMAND_ZNODE_GRAFT;
     bool valid = z->ids.count <= ZNODE_IDS_MAX && (!graft || z->zxid <= ZXID_FLOOR_MAX) &&
                  z->server.address.size + z->server.client_address.size <= ZNODE_ADDRESSES_MAX;
@@ -37,8 +37,8 @@ static struct bytes with_byte(struct arena *arena, struct bytes path, uint8_t la
 static enum refusal authorize(const struct authority *authority, const struct command *command)
 {
     enum refusal refusal = REFUSAL_NONE;
-    for (uint32_t i = 0; i < command->znode.ops_count && refusal == REFUSAL_NONE; i++) {
-        const struct znode_op *op = &command->znode.ops[i];
+    for (uint32_t i = 0; i < ZNODE_COMMAND(command)->ops_count && refusal == REFUSAL_NONE; i++) {
+        const struct znode_op *op = &ZNODE_COMMAND(command)->ops[i];
         struct key_range range = {.key = op->path};
         if (op->verb == ZNODE_CREATE && znode_sequential(op->mode)) {
             range.key = with_byte(authority->arena, op->path, '-');
@@ -52,7 +52,7 @@ static enum refusal authorize(const struct authority *authority, const struct co
 
 static uint64_t cost(const struct command *command)
 {
-    const struct znode_command *z = &command->znode;
+    const struct znode_command *z = ZNODE_COMMAND(command);
     uint64_t bytes = (uint64_t)z->sessions_count * NODE_COST;
     uint64_t ids = 0;
     for (uint32_t i = 0; i < z->ids.count; i++)
@@ -69,10 +69,10 @@ static uint64_t cost(const struct command *command)
 
 static void describe(struct text *fields, const struct command *command)
 {
-    if (command->znode.ops_count == 0)
+    if (ZNODE_COMMAND(command)->ops_count == 0)
         return;
-    describe_text(fields, "path", command->znode.ops[0].path);
-    describe_number(fields, "operations", command->znode.ops_count);
+    describe_text(fields, "path", ZNODE_COMMAND(command)->ops[0].path);
+    describe_number(fields, "operations", ZNODE_COMMAND(command)->ops_count);
 }
 
 /* --- Applying -------------------------------------------------------------------------------- */
@@ -93,9 +93,9 @@ static void leap(struct machine *machine)
 static enum refusal apply(struct machine *machine, const struct command *command)
 {
     if (command->kind == COMMAND_ZNODE_GRAFT)
-        znode_apply_ops(machine, &command->znode, true);
+        znode_apply_ops(machine, ZNODE_COMMAND(command), true);
     else if (command->kind == COMMAND_ZNODE_ANNOUNCE)
-        znode_announce(machine, &command->znode.server);
+        znode_announce(machine, &ZNODE_COMMAND(command)->server);
     else
         leap(machine);
     return REFUSAL_NONE;
@@ -103,7 +103,7 @@ static enum refusal apply(struct machine *machine, const struct command *command
 
 static enum refusal apply_seated(struct machine *machine, const struct command *command)
 {
-    const struct znode_command *z = &command->znode;
+    const struct znode_command *z = ZNODE_COMMAND(command);
     enum refusal refusal = znode_session_seated(machine, &z->session);
     if (refusal != REFUSAL_NONE)
         return refusal;
@@ -162,10 +162,10 @@ static enum status loaded(struct machine *machine, bool backup)
 {
     struct znode_key key;
     struct reader row = znode_row(machine, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY));
-    machine->znodes.zxid = read_u64(&row);
-    machine->znodes.quotas = znode_children(machine, bytes_text(ZNODE_QUOTA_PATH)).count > 0;
+    znode_cache(machine)->zxid = read_u64(&row);
+    znode_cache(machine)->quotas = znode_children(machine, bytes_text(ZNODE_QUOTA_PATH)).count > 0;
     bool empty = keyspace_rows(machine->keyspaces[KEYSPACE_ZNODES]) == 0;
-    if (!empty && machine->znodes.zxid <= ZXID_FIRST)
+    if (!empty && znode_cache(machine)->zxid <= ZXID_FIRST)
         return STATUS_INVALID;
     if (backup) {
         leap(machine);
@@ -175,7 +175,13 @@ static enum status loaded(struct machine *machine, bool backup)
     return STATUS_OK;
 }
 
-static void era_begun(struct machine *machine)
+static bool recovery_command(const struct machine *machine, struct command *ret_command)
+{
+    *ret_command = (struct command){.kind = COMMAND_ZNODE_LEAP};
+    return znode_zxid(machine) != 0;
+}
+
+static void reconfigured(struct machine *machine)
 {
     znode_configure(machine, false);
 }
@@ -186,21 +192,24 @@ static void era_begun(struct machine *machine)
 #define SEATED COMMON, .data = true, .authorize = authorize, .apply = apply_seated
 
 static const struct command_type types[] = {
-    [PLACE_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize,
+    [INDEX_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize,
                                       .apply = znode_apply_seat},
-    [PLACE_OF(COMMAND_ZNODE_TOUCH)] = {SEATED},
-    [PLACE_OF(COMMAND_ZNODE_CLOSE)] = {SEATED},
-    [PLACE_OF(COMMAND_ZNODE_WRITE)] = {SEATED, .cost = cost, .bulk = true},
-    [PLACE_OF(COMMAND_ZNODE_GRAFT)] = {COMMON, .apply = apply, .cost = cost, .bulk = true},
-    [PLACE_OF(COMMAND_ZNODE_ANNOUNCE)] = {COMMON, .apply = apply},
-    [PLACE_OF(COMMAND_ZNODE_LEAP)] = {COMMON, .apply = apply},
+    [INDEX_OF(COMMAND_ZNODE_TOUCH)] = {SEATED},
+    [INDEX_OF(COMMAND_ZNODE_CLOSE)] = {SEATED},
+    [INDEX_OF(COMMAND_ZNODE_WRITE)] = {SEATED, .cost = cost, .bulk = true},
+    [INDEX_OF(COMMAND_ZNODE_GRAFT)] = {COMMON, .apply = apply, .cost = cost, .bulk = true},
+    [INDEX_OF(COMMAND_ZNODE_ANNOUNCE)] = {COMMON, .apply = apply},
+    [INDEX_OF(COMMAND_ZNODE_LEAP)] = {COMMON, .apply = apply},
 };
 
 const struct service znode_service = {
     .types = types,
     .types_count = COUNT_OF(types),
+    .keyspace = KEYSPACE_ZNODES,
+    .cache_size = sizeof(struct znode_cache),
     .loaded = loaded,
-    .era_begun = era_begun,
+    .reconfigured = reconfigured,
+    .recovery_command = recovery_command,
     .due = due,
     .fire = fire,
 };

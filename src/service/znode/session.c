@@ -85,8 +85,7 @@ void znode_session_touch(struct machine *machine, uint64_t id)
 
 static void unseat(const struct machine *machine, uint64_t id, bool ended)
 {
-    if (machine->events.on_unseated != NULL)
-        machine->events.on_unseated(machine->events.owner, id, ended);
+    machine_emit(machine, SERVICE_ZNODE, &(struct znode_notice){.session = id, .ended = ended});
 }
 
 /* In a time that does not tell where they differ. */
@@ -100,10 +99,10 @@ static bool same_password(const struct znode_session *a, const struct znode_sess
 
 enum refusal znode_apply_seat(struct machine *machine, const struct command *command)
 {
-    struct znode_session session = command->znode.session;
+    struct znode_session session = ZNODE_COMMAND(command)->session;
     struct znode_session known;
     struct edit e = {.machine = machine};
-    if (command->znode.zxid > znode_zxid(machine))
+    if (ZNODE_COMMAND(command)->zxid > znode_zxid(machine))
         return REFUSAL_ZXID_AHEAD;
     if (session.id != 0) {
         if (!znode_session(machine, session.id, &known) || !same_password(&session, &known))
@@ -121,8 +120,8 @@ enum refusal znode_apply_seat(struct machine *machine, const struct command *com
         } while (znode_session(machine, session.id, &known));
     }
     znode_session_store(&e, &session);
-    machine->result.znode.session = session.id;
-    machine->result.znode.seat = session.seat;
+    ZNODE_RESULT(&machine->result)->session = session.id;
+    ZNODE_RESULT(&machine->result)->seat = session.seat;
     return REFUSAL_NONE;
 }
 

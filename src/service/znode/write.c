@@ -230,7 +230,7 @@ static const struct {
 
 void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool graft)
 {
-    struct znode_result *result = &machine->result.znode;
+    struct znode_result *result = ZNODE_RESULT(&machine->result);
     struct znode_outcome *outcomes =
         arena_zero(&machine->scratch, command->ops_count * sizeof *outcomes);
     struct znode_session known;

@@ -211,7 +211,8 @@ static void what_cannot_be_asked_for_in_parts_is_given_whole(void **state)
 {
     (void)state;
     struct rig *rig = rig_open();
-    struct command grant = {.kind = COMMAND_LEASE_GRANT, .lease = {.id = 5, .ttl = 60}};
+    struct command grant = {.kind = COMMAND_LEASE_GRANT,
+                            .payload = LEASE_PAYLOAD(.id = 5, .ttl = 60)};
     fake_replica_apply(rig->replica, &grant);
     char *key = malloc(MIB);
     memset(key, 'k', MIB);

@@ -403,9 +403,10 @@ static void assert_judged_on_a_fresh_state(struct rig *rig, const char *path,
 {
     struct replica *replica = rig->replica;
     struct principal root = {bytes_text("root"), UINT64_MAX};
-    struct command enable = {.kind = COMMAND_USERS, .who = &root, .users = {.verb = USERS_ENABLE}};
+    struct command enable = {
+        .kind = COMMAND_USERS, .who = &root, .payload = USERS_PAYLOAD(.verb = USERS_ENABLE)};
     struct command disable = enable;
-    disable.users.verb = USERS_DISABLE;
+    USERS_COMMAND(&disable)->verb = USERS_DISABLE;
     fake_replica_apply(replica, &disable);
     replica->hold = true;
     struct exchange *exchange = rig_begin(rig, path, NULL, NULL);
@@ -486,8 +487,9 @@ static void who_loses_its_rights_in_a_line_blocks_nobody(void **state)
     struct guarded g = guarded_open(0);
     struct command right = {
         COMMAND_USERS, .who = &(struct principal){bytes_text("root"), UINT64_MAX},
-        .users = {ROLES_GRANT, .name = bytes_text("r1"),
-                  .permission = {{bytes_text("l/"), bytes_text("l0")}, PERMISSION_BOTH}}};
+        .payload =
+            USERS_PAYLOAD(ROLES_GRANT, .name = bytes_text("r1"),
+                          .permission = {{bytes_text("l/"), bytes_text("l0")}, PERMISSION_BOTH})};
     Etcdserverpb__LeaseRevokeRequest first = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     first.id = 1;
     fake_replica_apply(g.rig->replica, &right);
@@ -496,7 +498,7 @@ static void who_loses_its_rights_in_a_line_blocks_nobody(void **state)
     struct exchange *stays = stand_in_line(g.rig, g.u1, 3);
     struct exchange *last = stand_in_line(g.rig, g.root, 4);
     assert_false(leaves->closed || stays->closed || last->closed);
-    right.users.verb = ROLES_REVOKE;
+    USERS_COMMAND(&right)->verb = ROLES_REVOKE;
     fake_replica_apply(g.rig->replica, &right);
     rig_reset(leaves);
     assert_fine(call_as(g.rig, g.root, "/etcdserverpb.Lease/LeaseRevoke", &first.base));

@@ -1,7 +1,7 @@
 /* Locks and barriers through the whole front, with a clock and a log that move when told to. */
 #include "base/text.h"
 #include "front_etcd/support_rig.h"
-#include "service/service.h"
+#include "machine/service.h"
 #include "test.h"
 
 #include <stdio.h>
@@ -19,7 +19,8 @@ static int set_up(void **state)
     (void)state;
     rig = rig_open();
     for (int64_t id = 1; id <= 9; id++)
-        fake_replica_apply(rig->replica, &(struct command){COMMAND_LEASE_GRANT, .lease = {id, 9}});
+        fake_replica_apply(rig->replica,
+                           &(struct command){COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(id, 9)});
     return 0;
 }
 
@@ -37,14 +38,13 @@ static void apply(struct command command)
 
 static void end_lease(int64_t id)
 {
-    apply((struct command){COMMAND_LEASE_REVOKE, .lease.id = id});
+    apply((struct command){COMMAND_LEASE_REVOKE, .payload = LEASE_PAYLOAD(.id = id)});
     rig_turn(rig);
 }
 
 static void pass(uint64_t ns)
 {
     rig->replica->passed_ns += ns;
-    rig->front->api_due = true;
     rig_turn(rig);
 }
 
@@ -273,7 +273,8 @@ static void a_barrier_may_be_removed_as_soon_as_it_is_open(void **state)
 {
     (void)state;
     struct exchange *call = arrive("x", 1, 2, 1);
-    apply((struct command){COMMAND_ARRIVE, .arrive = {bytes_text("b"), bytes_text("y"), 0, 2, 1}});
+    apply((struct command){COMMAND_ARRIVE,
+                           .payload = ARRIVE_PAYLOAD(bytes_text("b"), bytes_text("y"), 0, 2, 1)});
     apply((struct command){COMMAND_DELETE, .delete.range.key = bytes_text("b")});
     rig_turn(rig);
     assert_int_equal(call->grpc_status, 0);

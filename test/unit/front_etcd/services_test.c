@@ -274,7 +274,7 @@ static struct store *restored(struct bytes file, const struct database_change *c
 
 static void fill(struct rig *rig)
 {
-    static const struct command grant = {.kind = COMMAND_LEASE_GRANT, .lease = {7, 60}};
+    const struct command grant = {.kind = COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(7, 60)};
     struct command put = {.kind = COMMAND_PUT};
     char key[16];
     fake_replica_apply(rig->replica, &grant);
@@ -304,7 +304,8 @@ static void a_snapshot_is_a_database_that_can_be_restored(void **state)
         store_free(copy);
         buffer_release(&file);
         struct command compact = {.kind = COMMAND_COMPACT,
-                                  .compact.revision = store_revision(store) - 5};
+                                  .payload =
+                                      COMPACT_PAYLOAD(.revision = store_revision(store) - 5)};
         fake_replica_apply(rig->replica, &compact);
     }
     rig_close(rig);
@@ -334,9 +335,9 @@ static void a_restored_revision_can_be_raised_and_compacted(void **state)
 
 static void users_apply_name(struct rig *rig, enum users_verb verb)
 {
-    struct command command = {
-        .kind = COMMAND_USERS,
-        .users = {.verb = verb, .name = bytes_text("u"), .value = bytes_text("hash")}};
+    struct command command = {.kind = COMMAND_USERS,
+                              .payload = USERS_PAYLOAD(.verb = verb, .name = bytes_text("u"),
+                                                       .value = bytes_text("hash"))};
     fake_replica_apply(rig->replica, &command);
 }
 

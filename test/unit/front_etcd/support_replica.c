@@ -3,16 +3,19 @@
 #include "front_etcd/support_replica.h"
 #include "libc_mem.h"
 #include "quorum/support_era.h"
-#include "replica/stream/streams.h"
+#include "service/stream/local/waiting.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#define FAKE_WAIT_BYTES (UINT64_C(64) << 20)
 #define FAKE_CLUSTER UINT64_C(0xc1)
 #define FAKE_MEMBER UINT64_C(0xa1)
 #define FAKE_OTHER UINT64_C(0xb2)
 #define FAKE_ADDED UINT64_C(0x51)
+
+extern const struct local_part lock_local;
 
 enum fake_kind {
     FAKE_WRITE,
@@ -89,6 +92,8 @@ struct replica *fake_replica_new(struct mem *mem)
                                                               .on_batch = on_batch,
                                                               .on_divergence = on_divergence,
                                                               .on_lessor = on_lessor});
+    replica->host.states[SERVICE_LOCK] =
+        lock_local.open(replica, &(struct local_config){.wait_bytes = FAKE_WAIT_BYTES});
     return replica;
 }
 
@@ -101,6 +106,7 @@ static void held_free(struct replica *replica, struct fake_held *held)
 
 void fake_replica_free(struct replica *replica)
 {
+    lock_local.close(replica->host.states[SERVICE_LOCK]);
     list_each (at, &replica->held) {
         held_free(replica, container_of(at, struct fake_held, link));
     }
@@ -139,12 +145,13 @@ void fake_replica_put(struct replica *replica, const char *key, const char *valu
     fake_replica_apply(replica, &command);
 }
 
-static void lease_value(struct replica *replica, struct request *request, int64_t missing)
+static struct lease_result lease_value(struct replica *replica, int64_t id, int64_t missing)
 {
     struct lease_info info;
-    bool exists = store_lease_get(machine_store(replica->machine), request->lease, &info);
-    request->value.ttl_granted = exists ? info.ttl : 0;
-    request->value.ttl = !exists ? missing : replica->ttl_left != 0 ? replica->ttl_left : info.ttl;
+    if (!store_lease_get(machine_store(replica->machine), id, &info))
+        return (struct lease_result){id, missing, 0};
+    return (struct lease_result){id, replica->ttl_left != 0 ? replica->ttl_left : info.ttl,
+                                 info.ttl};
 }
 
 static enum status transfer(const struct replica *replica, uint64_t member)
@@ -161,10 +168,13 @@ static void carry_out(struct replica *replica, struct request *request, struct b
         apply_encoded(replica, request, command);
         return;
     }
-    if (request->kind == FAKE_RENEW)
-        lease_value(replica, request, 0);
-    if (request->kind == FAKE_QUERY)
-        lease_value(replica, request, -1);
+    if (request->kind == FAKE_RENEW || request->kind == FAKE_QUERY) {
+        struct result lease = {0};
+        *LEASE_RESULT(&lease) =
+            lease_value(replica, request->subject, request->kind == FAKE_RENEW ? 0 : -1);
+        request->done(request, status, &lease);
+        return;
+    }
     if (status == STATUS_OK && request->kind == FAKE_TRANSFER)
         status = transfer(replica, member);
     struct result result = {.refusal = (enum refusal)request->index, .member = {.id = member}};
@@ -209,6 +219,39 @@ void fake_replica_release(struct replica *replica)
         fake_replica_release_one(replica);
 }
 
+bool fake_replica_turn(struct replica *replica)
+{
+    void *locks = replica->host.states[SERVICE_LOCK];
+    bool due = lock_local.deadline(locks) <= replica_now(replica);
+    if (due)
+        lock_local.tick(locks, replica_now(replica));
+    return due;
+}
+
+/* --- replica/attachment.h ---------------------------------------------------------------------*/
+
+void *replica_attached(const struct replica *replica)
+{
+    return (void *)&replica->host;
+}
+
+struct mem *replica_mem(const struct replica *replica)
+{
+    return replica->mem;
+}
+
+enum status replica_serving(const struct replica *replica)
+{
+    return replica->diverged ? STATUS_CORRUPT : STATUS_OK;
+}
+
+const struct lease_counts *lease_counts(const struct replica *replica)
+{
+    static const struct lease_counts none;
+    (void)replica;
+    return &none;
+}
+
 /* --- replica/request.h ------------------------------------------------------------------------*/
 
 void request_init(struct request *request, request_done_fn done)
@@ -234,15 +277,15 @@ void replica_submit(struct replica *replica, struct request *request, const stru
 }
 
 /* Nobody waits for streams here. */
-void replica_take(struct replica *replica, struct request *request, const struct command *command,
-                  uint64_t wait_ms)
+void stream_take(struct replica *replica, struct request *request, const struct command *command,
+                 uint64_t wait_ms)
 {
     (void)wait_ms;
     replica_submit(replica, request, command);
 }
 
-void replica_await_entries(struct replica *replica, struct request *request,
-                           const struct stream_source *sources, uint32_t count, uint64_t wait_ms)
+void stream_await_entries(struct replica *replica, struct request *request,
+                          const struct stream_source *sources, uint32_t count, uint64_t wait_ms)
 {
     (void)replica;
     (void)sources;
@@ -284,19 +327,19 @@ bool replica_read_holds(struct replica *replica, const struct request *request)
     return replica->leases_lapsed == 0 || replica->leases_lapsed-- == 0;
 }
 
-void replica_lease_renew(struct replica *replica, struct request *request, int64_t id)
+void lease_renew(struct replica *replica, struct request *request, int64_t id)
 {
-    request->lease = id;
+    request->subject = id;
     submit(replica, request, FAKE_RENEW, NULL, 0);
 }
 
-void replica_lease_query(struct replica *replica, struct request *request, int64_t id)
+void lease_query(struct replica *replica, struct request *request, int64_t id)
 {
-    request->lease = id;
+    request->subject = id;
     submit(replica, request, FAKE_QUERY, NULL, 0);
 }
 
-int64_t *replica_leases(struct replica *replica, struct arena *arena, uint32_t *ret_count)
+int64_t *lease_ids(struct replica *replica, struct arena *arena, uint32_t *ret_count)
 {
     const struct lease_info *leases =
         store_lease_list(machine_store(replica_machine(replica)), arena, ret_count);
@@ -393,7 +436,7 @@ void replica_agreement(const struct replica *replica, struct replica_agreement *
     *ret_agreement = (struct replica_agreement){.era = 1, .engine = "multipaxos"};
 }
 
-struct machine *replica_machine(struct replica *replica)
+struct machine *replica_machine(const struct replica *replica)
 {
     return replica->machine;
 }
@@ -424,7 +467,7 @@ void replica_report(struct replica *replica, struct bytes report)
     (void)report;
 }
 
-int64_t replica_lease_ttl_min(const struct replica *replica)
+int64_t lease_ttl_min(const struct replica *replica)
 {
     (void)replica;
     return 2;

@@ -5,6 +5,10 @@
 
 #include "base/buffer.h"
 #include "replica/request.h"
+#include "service/kv/local/lessor.h"
+#include "service/local/part.h"
+#include "service/lock/command.h"
+#include "service/users/command.h"
 
 struct fake_held;
 
@@ -22,6 +26,7 @@ struct fake_member {
 struct replica {
     struct mem *mem;
     struct machine *machine;
+    struct local_host host; /* only the locks are real */
     uint64_t slot;
     uint64_t sequence;
     uint64_t random;
@@ -52,6 +57,8 @@ void fake_replica_free(struct replica *replica);
 /* Carries out what was held, and what that asks for; or only the first of it. */
 void fake_replica_release(struct replica *replica);
 void fake_replica_release_one(struct replica *replica);
+/* Runs the local part of locks if it is due, and says whether it was. */
+bool fake_replica_turn(struct replica *replica);
 /* Carries out a command that no client asked for. */
 void fake_replica_apply(struct replica *replica, const struct command *command);
 /* A put that no client asked for. */

@@ -241,7 +241,7 @@ static bool rig_front_busy(const struct rig *rig)
 {
     const struct io_thread *io = rig->io;
     return !list_empty(&rig->front->woken) || !list_empty(&rig->front->deferred) ||
-           rig->front->api_due || io_busy(&rig->front->core) || io_busy(io) ||
+           io_busy(&rig->front->core) || io_busy(io) ||
            (io->posts && io->orders.waiting.size + io->news.waiting.size > 0);
 }
 
@@ -263,6 +263,7 @@ bool rig_step(struct rig *rig)
 {
     bool moved = rig_carry_there(rig);
     rig_turn_front(rig);
+    moved |= fake_replica_turn(rig->replica);
     if (list_empty(&rig->io->sockets))
         rig->socket = NULL;
     return rig_carry_back(rig) || moved || rig_front_busy(rig);

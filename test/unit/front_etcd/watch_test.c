@@ -203,7 +203,7 @@ static void a_compacted_watch_is_told_in_a_second_message(void **state)
     struct exchange *stream = watch_begin(rig);
     for (int i = 0; i < 5; i++)
         fake_replica_put(rig->replica, "a", "x");
-    struct command compact = {.kind = COMMAND_COMPACT, .compact = {.revision = 4}};
+    struct command compact = {.kind = COMMAND_COMPACT, .payload = COMPACT_PAYLOAD(.revision = 4)};
     fake_replica_apply(rig->replica, &compact);
     Etcdserverpb__WatchCreateRequest create = create_of("a", 2);
     send_create(stream, &create);

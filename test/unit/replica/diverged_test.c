@@ -1,7 +1,7 @@
 /* A member whose state differs from the majority's harms nobody, even if it was their leader. */
+#include "machine/state.h"
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
-#include "service/machine_internal.h"
 #include "test.h"
 
 static struct replica_status status_of(struct cluster *c, uint32_t member)
@@ -11,11 +11,12 @@ static struct replica_status status_of(struct cluster *c, uint32_t member)
     return status;
 }
 
-static void ignore(struct request *request, enum status status, const struct result *result)
+static int64_t renewed_ttl;
+
+static void on_renewed(struct request *request, enum status status, const struct result *result)
 {
     (void)request;
-    (void)status;
-    (void)result;
+    renewed_ttl = status == STATUS_OK ? LEASE_RESULT(result)->ttl : 0;
 }
 
 static void diverge(struct cluster *c, uint32_t bad, uint32_t via)
@@ -40,12 +41,13 @@ static void leases_outlive_a_diverged_leader(void **state)
     cluster_grant(c, sound);
     struct request renewal;
     for (uint32_t i = 0; i < 60; i++) {
-        request_init(&renewal, ignore);
-        replica_lease_renew(r, &renewal, 1);
+        renewed_ttl = 0;
+        request_init(&renewal, on_renewed);
+        lease_renew(r, &renewal, 1);
         cluster_run(c, SECOND / 2);
         replica_cancel(&renewal);
     }
-    assert_true(renewal.value.ttl > 0);
+    assert_true(renewed_ttl > 0);
     assert_false(status_of(c, bad).leading || status_of(c, bad).votes);
     assert_int_equal(replica_serving(cluster_replica(c, bad)), STATUS_CORRUPT);
     assert_true(status_of(c, bad).leaderless_ns > 0); /* by which fronts send watchers away */

@@ -4,6 +4,7 @@
 
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
 
+#include "service/local/part.h"
 #include "test.h" /* last: it defines `fail` as a macro */
 
 #include <stdio.h>
@@ -185,6 +186,7 @@ static bool start(uint32_t member)
             STATUS_OK ||
         replica_open(&config, &error, &replica) != STATUS_OK)
         return false;
+    local_parts_open(replica, &(struct local_config){.wait_bytes = 1u << 20});
     replica_start(replica);
     if (host->fatal)
         return false;

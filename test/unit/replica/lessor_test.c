@@ -12,6 +12,7 @@ struct ask {
     struct request request;
     struct cluster *cluster;
     uint32_t done;
+    int64_t ttl;
     bool found_then; /* was the lease still there when the answer came? */
 };
 
@@ -20,10 +21,10 @@ static void on_answer(struct request *request, enum status status, const struct 
     struct ask *ask = (struct ask *)request;
     struct lease_info info;
     struct store *store = machine_store(replica_machine(cluster_replica(ask->cluster, 0)));
-    (void)result;
     assert_int_equal(status, STATUS_OK);
+    ask->ttl = LEASE_RESULT(result)->ttl;
     ask->done++;
-    ask->found_then = store_lease_get(store, request->lease, &info);
+    ask->found_then = store_lease_get(store, LEASE_RESULT(result)->id, &info);
 }
 
 /* The end of a lease is on its way to the disk when somebody asks for it. */
@@ -41,13 +42,13 @@ static void ask_while_it_ends(bool snapshot)
     cluster_hold_log(c, 0, true);
     cluster_run(c, SEC);
     if (snapshot) /* what installing one does to the clocks */
-        lessor_adopt(cluster_replica(c, 0), replica_machine(cluster_replica(c, 0)));
+        lessor_adopt(cluster_replica(c, 0));
     struct ask renewal = {.cluster = c};
     struct ask query = {.cluster = c};
     request_init(&renewal.request, on_answer);
     request_init(&query.request, on_answer);
-    replica_lease_renew(cluster_replica(c, 0), &renewal.request, 1);
-    replica_lease_query(cluster_replica(c, 0), &query.request, 1);
+    lease_renew(cluster_replica(c, 0), &renewal.request, 1);
+    lease_query(cluster_replica(c, 0), &query.request, 1);
     cluster_run(c, 500 * MS);
     assert_true(store_lease_get(store, 1, &info));
     assert_int_equal(renewal.done + query.done, 0);
@@ -56,8 +57,8 @@ static void ask_while_it_ends(bool snapshot)
     assert_int_equal(renewal.done, 1);
     assert_int_equal(query.done, 1);
     assert_false(renewal.found_then || query.found_then);
-    assert_int_equal(renewal.request.value.ttl, 0);
-    assert_int_equal(query.request.value.ttl, -1);
+    assert_int_equal(renewal.ttl, 0);
+    assert_int_equal(query.ttl, -1);
     assert_null(cluster_violation(c));
     cluster_free(c);
 }

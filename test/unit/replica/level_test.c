@@ -21,7 +21,7 @@ static void write_through(struct cluster *c, uint32_t member, uint32_t count)
 
 static enum status raise(struct cluster *c, uint32_t member)
 {
-    if (level_reach(cluster_replica(c, member), NEW) == STATUS_UNSUPPORTED)
+    if (replica_raise_level(cluster_replica(c, member), NEW) == STATUS_UNSUPPORTED)
         return STATUS_MISMATCH;
     cluster_run(c, 3 * SEC);
     return cluster_era(c, member)->level == NEW ? STATUS_OK : STATUS_BUSY;
@@ -112,10 +112,10 @@ static void who_has_lost_its_disk_does_not_call_the_others_old(void **state)
         cluster_cut(c, i, 2, true);
     cluster_restart(c, 2);
     cluster_run(c, SEC);
-    assert_int_equal(level_reach(cluster_replica(c, 2), OLD), STATUS_BUSY);
+    assert_int_equal(replica_raise_level(cluster_replica(c, 2), OLD), STATUS_BUSY);
     cluster_heal(c);
     cluster_run(c, 3 * SEC);
-    assert_int_equal(level_reach(cluster_replica(c, 2), OLD), STATUS_OK);
+    assert_int_equal(replica_raise_level(cluster_replica(c, 2), OLD), STATUS_OK);
     finish(c);
 }
 

@@ -11,6 +11,8 @@ static struct message sample(enum message_kind kind)
     case MESSAGE_REPORT:
         m.id = m.echo = m.wall_ms = 7; /* fall through */
     case MESSAGE_ENGINE:
+    case MESSAGE_LEASE_ASK:
+    case MESSAGE_LEASE_TELL:
     case MESSAGE_FOUNDING:
         m.inner = bytes_text("the engine's own head");
         break;
@@ -39,18 +41,6 @@ static struct message sample(enum message_kind kind)
         m.id = 2;
         m.slot = 3;
         m.offset = 99;
-        break;
-    case MESSAGE_LEASE_ASK:
-        m.id = 11;
-        m.lease = -5;
-        m.renew = true;
-        break;
-    case MESSAGE_LEASE_TELL:
-        m.id = 11;
-        m.lease = 5;
-        m.found = true;
-        m.ttl = -1;
-        m.ttl_granted = 60;
         break;
     case MESSAGE_GREET:
         m.ask = true;
@@ -91,8 +81,6 @@ static void every_kind_survives_the_round_trip(void **state)
         assert_int_equal(got.kind, kind);
         assert_true(got.id == sent.id && got.slot == sent.slot && got.offset == sent.offset);
         assert_true(got.size == sent.size && got.start == sent.start && got.more == sent.more);
-        assert_true(got.renew == sent.renew && got.found == sent.found && got.lease == sent.lease);
-        assert_true(got.ttl == sent.ttl && got.ttl_granted == sent.ttl_granted);
         assert_true(got.log == sent.log && got.ask == sent.ask && got.behind == sent.behind &&
                     got.standing == sent.standing);
         assert_true(got.disk == sent.disk && got.previous == sent.previous);

@@ -2,6 +2,7 @@
  * bounded rate, and they succeed whenever a linearizable read would. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "service/stream/local/waiting.h"
 #include "test.h"
 
 #include <stdio.h>
@@ -29,7 +30,7 @@ static void on_answer(struct request *request, enum status status, const struct 
     poll->status = status;
     poll->refusal = status == STATUS_OK ? result->refusal : REFUSAL_NONE;
     if (status == STATUS_OK && result->kind == COMMAND_STREAM_TAKE)
-        poll->deliveries = result->stream.deliveries_count;
+        poll->deliveries = STREAM_RESULT(result)->deliveries_count;
 }
 
 static struct request *request_of(struct poll *poll)
@@ -62,7 +63,7 @@ static void begin_add(struct poll *poll, struct bytes stream, struct bytes field
     const struct stream_new_entry entry = {.fields = {1, fields}};
     const struct command command = {
         .kind = COMMAND_STREAM_ADD,
-        .stream = {.name = stream, .add = {.entries = &entry, .entries_count = 1}}};
+        .payload = STREAM_PAYLOAD(.name = stream, .add = {.entries = &entry, .entries_count = 1})};
     replica_submit(cluster_replica(cluster, place), request_of(poll), &command);
 }
 
@@ -88,8 +89,8 @@ static void begin_poll(struct poll *poll, uint32_t consumer, uint64_t wait_ms)
                                      .takers_count = 1,
                                      .no_ack = true};
     const struct command command = {.kind = COMMAND_STREAM_TAKE,
-                                    .stream = {.group = GROUP, .take = take}};
-    replica_take(cluster_replica(cluster, place), request_of(poll), &command, wait_ms);
+                                    .payload = STREAM_PAYLOAD(.group = GROUP, .take = take)};
+    stream_take(cluster_replica(cluster, place), request_of(poll), &command, wait_ms);
     cluster_run(cluster, MILLISECOND);
 }
 
@@ -122,9 +123,9 @@ static int setup(void **state)
     member = cluster_replica(cluster, place);
     submit(&(struct command){.kind = COMMAND_TICK});
     cluster_run(cluster, 5 * SECOND);
-    submit(&(struct command){
-        .kind = COMMAND_STREAM_GROUP,
-        .stream = {.name = STREAM, .group = GROUP, .group_change.make_stream = true}});
+    submit(&(struct command){.kind = COMMAND_STREAM_GROUP,
+                             .payload = STREAM_PAYLOAD(.name = STREAM, .group = GROUP,
+                                                       .group_change.make_stream = true)});
     poll_once(0);
     cluster_run(cluster, 3 * SECOND);
     return 0;

@@ -1,6 +1,7 @@
 /* Catching up over links that are slow, pause or break, with every engine. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "service/kv/local/internal.h"
 #include "sim/disk_file.h"
 #include "sim/internal.h"
 #include "test.h"
@@ -124,7 +125,7 @@ static void a_late_answer_of_the_lessor_counts(void **state)
     struct scene s = begin(0);
     cluster_grant(s.c, s.leader);
     assert_true(cluster_run_until_quiet(s.c, SECONDS));
-    const struct list *asks = &cluster_replica(s.c, s.lags)->lessor.asks;
+    const struct list *asks = &lessor_of(cluster_replica(s.c, s.lags))->asks;
     for (uint32_t i = 0; i < 20 && list_empty(asks); i++)
         cluster_touch_lease(s.c, s.lags);
     assert_false(list_empty(asks));

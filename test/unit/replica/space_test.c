@@ -95,7 +95,8 @@ static void empty(struct cluster *c, uint32_t member)
     struct command command = {.kind = COMMAND_DELETE, .delete.range = EVERYTHING};
     assert_true(carry_out(c, member, &command));
     struct store *store = machine_store(replica_machine(cluster_replica(c, member)));
-    command = (struct command){.kind = COMMAND_COMPACT, .compact = {store_revision(store)}};
+    command = (struct command){.kind = COMMAND_COMPACT,
+                               .payload = COMPACT_PAYLOAD(store_revision(store))};
     assert_true(carry_out(c, member, &command));
 }
 
@@ -142,7 +143,8 @@ static void what_a_compaction_is_giving_back_is_not_held_against_a_write(void **
     assert_true(carry_out(c, 0, &delete));
     struct ask ask;
     submit(c, 0, &ask,
-           &(struct command){.kind = COMMAND_COMPACT, .compact = {store_revision(store)}});
+           &(struct command){.kind = COMMAND_COMPACT,
+                             .payload = COMPACT_PAYLOAD(store_revision(store))});
     while (!ask.done)
         cluster_run(c, 1000);
     assert_true(store_compacting(store));
@@ -298,7 +300,7 @@ static bool put_large(struct cluster *c, uint32_t member, uint32_t key)
 static void compact(struct cluster *c, uint32_t member)
 {
     struct command command = {.kind = COMMAND_COMPACT,
-                              .compact = {store_revision(store_of(c, member))}};
+                              .payload = COMPACT_PAYLOAD(store_revision(store_of(c, member)))};
     assert_true(carry_out(c, member, &command));
 }
 

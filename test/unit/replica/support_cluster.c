@@ -455,8 +455,9 @@ void cluster_read_recent(struct cluster *c, uint32_t member)
 void cluster_compact(struct cluster *c, uint32_t member)
 {
     struct command command = {.kind = COMMAND_COMPACT};
-    command.compact.revision = store_revision(workload_store(c->sim.workload, member)) - 5;
-    if (command.compact.revision > 0)
+    COMPACT_COMMAND(&command)->revision =
+        store_revision(workload_store(c->sim.workload, member)) - 5;
+    if (COMPACT_COMMAND(&command)->revision > 0)
         ask(c, ASK_COMPACT, member, &command);
 }
 

@@ -6,6 +6,7 @@
 #define TEST_SUPPORT_CLUSTER_H
 
 #include "replica/replica.h"
+#include "service/kv/local/lessor.h"
 
 #define CLUSTER_PENDING_BYTES (512u * 1024) /* of each member's log */
 

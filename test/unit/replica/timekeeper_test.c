@@ -2,6 +2,7 @@
  * stands while nobody leads. That it is never ahead is for the simulator to show. */
 #include "base/text.h"
 #include "replica/support_cluster.h"
+#include "service/stream/read.h"
 #include "test.h"
 
 #define QUOTA UINT64_C(200000)
@@ -30,11 +31,11 @@ static enum status publish(struct cluster *c, uint32_t member, uint64_t delay_ms
     struct stream_new_entry entries[20];
     for (size_t i = 0; i < 20; i++)
         entries[i] = (struct stream_new_entry){.fields = {1, bytes_text("$1\r\na\r\n$1\r\nb\r\n")}};
-    return submit(
-        c, member,
-        &(struct command){
-            .kind = COMMAND_STREAM_ADD,
-            .stream.add = {.entries = entries, .entries_count = 20, .delay_ms = delay_ms}});
+    return submit(c, member,
+                  &(struct command){.kind = COMMAND_STREAM_ADD,
+                                    .payload = STREAM_PAYLOAD(.add = {.entries = entries,
+                                                                      .entries_count = 20,
+                                                                      .delay_ms = delay_ms})});
 }
 
 static struct machine *machine_at(struct cluster *c, uint32_t member)

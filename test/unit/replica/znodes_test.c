@@ -1,6 +1,8 @@
 /* The tree's clients at a member, in situations that simulated runs do not judge. */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
+#include "service/users/command.h"
+#include "service/znode/local/connection.h"
 #include "test.h"
 
 #define T(text) bytes_text(text)
@@ -97,7 +99,8 @@ static int setup(void **state)
     c = cluster_new_with(1, 3, 0, 100000);
     assert_true(cluster_run_until_leader(c, 10 * SECOND) >= 0);
     cluster_run(c, SECOND);
-    assert_null(cluster_replica(c, 0)->znodes);
+    assert_int_equal(
+        ((struct znodes *)local_state(cluster_replica(c, 0), SERVICE_ZNODE))->connections, 0);
     assert_true(connects(&one, 0));
     znode_disconnect(&one.client);
     leader = (uint32_t)cluster_run_until_leader(c, 10 * SECOND);
@@ -204,8 +207,9 @@ static void users_need_rights_to_paths(void **state)
         {.verb = USERS_ENABLE}};
     (void)state;
     for (size_t i = 0; i < sizeof changes / sizeof *changes; i++)
-        propose_internal(cluster_replica(c, leader),
-                         &(struct command){.kind = COMMAND_USERS, .users = changes[i]});
+        replica_propose(cluster_replica(c, leader),
+                        &(struct command){.kind = COMMAND_USERS,
+                                          .payload = PAYLOAD_OF(struct users_change, changes[i])});
     assert_true(connects(&other, leader));
     assert_int_equal(change(&other, ZNODE_CREATE, "/u", 0), ZNODE_NO_AUTH);
     other.client.who = &(struct principal){T("u"), 100};

@@ -1,7 +1,7 @@
 /* Who may do what: every kind of command with all its fields, asked for by every kind of user,
  * against a model that looks at keys one by one; and that it holds where commands are applied. */
+#include "machine/auth/authorize.h"
 #include "service/support_machine.h"
-#include "service/users/authorize.h"
 
 #include <string.h>
 
@@ -16,7 +16,8 @@ static struct authority authority_of(struct feed *feed)
 static void change(struct feed *feed, const struct users_change *change)
 {
     struct principal root = {bytes_text("root"), UINT64_MAX};
-    struct command command = {.kind = COMMAND_USERS, .who = &root, .users = *change};
+    struct command command = {
+        .kind = COMMAND_USERS, .who = &root, .payload = PAYLOAD_OF(struct users_change, *change)};
     feed_apply(feed, &command);
 }
 
@@ -109,7 +110,7 @@ static bool model_command(const struct model *m, const struct command *command)
     const struct txn *txn = &command->txn;
     struct key_range key = {.key = command->put.key};
     bool allowed = true;
-    switch (command->kind) {
+    switch ((unsigned)command->kind) {
     case COMMAND_PUT:
         return model_range(m, &key, PERMISSION_WRITE) && model_lease(m, command->put.lease) &&
                (!command->put.want_previous || model_range(m, &key, PERMISSION_READ));
@@ -130,7 +131,7 @@ static bool model_command(const struct model *m, const struct command *command)
     case COMMAND_LEASE_GRANT:
         return true;
     case COMMAND_LEASE_REVOKE:
-        return model_lease(m, command->lease.id);
+        return model_lease(m, LEASE_COMMAND(command)->id);
     default:
         return false; /* for root */
     }
@@ -176,7 +177,8 @@ static void every_command_needs_what_the_model_says(void **state)
             change(&feed, &grant);
         }
         for (int64_t lease = 1; lease <= 3; lease++) {
-            struct command grant = {.kind = COMMAND_LEASE_GRANT, .lease = {lease, 60}};
+            struct command grant = {.kind = COMMAND_LEASE_GRANT,
+                                    .payload = LEASE_PAYLOAD(lease, 60)};
             struct command put = {.kind = COMMAND_PUT,
                                   .put = {.key = random_key(&prng), .lease = lease}};
             feed_apply(&feed, &grant);
@@ -283,7 +285,8 @@ static void a_lease_is_for_those_who_may_write_all_of_its_keys(void **state)
     change_name(&feed, USERS_ENABLE, "", "");
     struct principal u1 = {bytes_text("u1"), UINT64_MAX};
     struct principal root = {bytes_text("root"), UINT64_MAX};
-    struct command grant = {.kind = COMMAND_LEASE_GRANT, .who = &u1, .lease = {7, 60}};
+    struct command grant = {
+        .kind = COMMAND_LEASE_GRANT, .who = &u1, .payload = LEASE_PAYLOAD(7, 60)};
     struct command put = put_by(&u1, "a");
     struct command other = put_by(&root, "b");
     put.put.lease = other.put.lease = 7;
@@ -315,12 +318,12 @@ static void a_key_that_was_copied_onto_a_lease_counts(void **state)
     struct principal root = {bytes_text("root"), UINT64_MAX};
     struct command put = put_by(&u1, "a");
     put.put.lease = 7;
-    feed_apply(&feed, &(struct command){COMMAND_LEASE_GRANT, &u1, .lease = {7, 60}});
+    feed_apply(&feed, &(struct command){COMMAND_LEASE_GRANT, &u1, .payload = LEASE_PAYLOAD(7, 60)});
     assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_NONE);
     struct kv secret = {bytes_text("b"), .create_revision = 3, .mod_revision = 3, .version = 1,
                         .lease = 7};
     struct command copy = {COMMAND_COPY, &root,
-                           .copy = {2, 3, .changes = &secret, .changes_count = 1}};
+                           .payload = COPY_PAYLOAD(2, 3, .changes = &secret, .changes_count = 1)};
     assert_int_equal(feed_apply(&feed, &copy)->refusal, REFUSAL_NONE);
     assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_DENIED);
     feed_release(&feed);
@@ -338,14 +341,16 @@ static void who_does_not_say_who_he_is_may_do_nothing(void **state)
     assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_USER_EMPTY);
     put.who = NULL;
     assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_USER_EMPTY);
-    struct command compact = {.kind = COMMAND_COMPACT, .who = &nobody, .compact = {1}};
+    struct command compact = {
+        .kind = COMMAND_COMPACT, .who = &nobody, .payload = COMPACT_PAYLOAD(1)};
     assert_int_equal(feed_apply(&feed, &compact)->refusal, REFUSAL_USER_EMPTY);
-    struct command disable = {.kind = COMMAND_USERS, .users = {.verb = USERS_DISABLE}};
+    struct command disable = {.kind = COMMAND_USERS,
+                              .payload = USERS_PAYLOAD(.verb = USERS_DISABLE)};
     assert_int_equal(feed_apply(&feed, &disable)->refusal, REFUSAL_USER_EMPTY);
     /* What members do by themselves goes on, and no client can pass for one. */
     struct principal u1 = {bytes_text("u1"), UINT64_MAX};
-    struct command secret = {.kind = COMMAND_USERS, .users = {.verb = USERS_SECRET}};
-    secret.users.value = bytes_text("secret");
+    struct command secret = {.kind = COMMAND_USERS, .payload = USERS_PAYLOAD(.verb = USERS_SECRET)};
+    USERS_COMMAND(&secret)->value = bytes_text("secret");
     secret.who = &u1;
     assert_int_equal(feed_apply(&feed, &secret)->refusal, REFUSAL_DENIED);
     secret.who = NULL;

@@ -7,7 +7,8 @@
 static void begin(struct feed *feed)
 {
     feed_init(feed);
-    feed_apply(feed, &(struct command){.kind = COMMAND_LEASE_GRANT, .lease = {LEASE, 60}});
+    feed_apply(feed,
+               &(struct command){.kind = COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(LEASE, 60)});
     feed_apply(feed,
                &(struct command){.kind = COMMAND_LESSOR, .lessor = {.node = 2, .round = ROUND}});
 }
@@ -23,13 +24,11 @@ static struct lease_info lease_of(struct machine *machine)
 static int64_t checkpoint(struct feed *feed, uint64_t round, uint64_t generation, int64_t remaining)
 {
     const int64_t id = LEASE;
-    feed_apply(feed, &(struct command){.kind = COMMAND_LEASE_CHECKPOINT,
-                                       .expire = {.ids = &id,
-                                                  .generations = &generation,
-                                                  .remaining = &remaining,
-                                                  .count = 1,
-                                                  .node = 2,
-                                                  .round = round}});
+    feed_apply(feed,
+               &(struct command){.kind = COMMAND_LEASE_CHECKPOINT,
+                                 .payload = EXPIRE_PAYLOAD(.ids = &id, .generations = &generation,
+                                                           .remaining = &remaining, .count = 1,
+                                                           .node = 2, .round = round)});
     return lease_of(feed->machine).remaining;
 }
 

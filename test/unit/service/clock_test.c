@@ -1,5 +1,5 @@
 /* The log's clock and the moments of revisions, in one machine. */
-#include "service/moments.h"
+#include "machine/moments.h"
 #include "service/support_machine.h"
 
 static int setup(void **state)
@@ -106,7 +106,9 @@ static void moments_take_little_room_and_go_with_the_history(void **state)
         put_at(feed, (uint64_t)i);
         if (i > 1001) {
             assert_true(moment_of(feed->machine, i - 1000, &moment));
-            apply_at(feed, 0, &(struct command){.kind = COMMAND_COMPACT, .compact = {i - 999}});
+            apply_at(
+                feed, 0,
+                &(struct command){.kind = COMMAND_COMPACT, .payload = COMPACT_PAYLOAD(i - 999)});
         }
     }
     assert_false(moment_as_of(feed->machine, 3000, &found));

@@ -257,7 +257,8 @@ static void what_is_malformed_is_refused_with_the_reason(void **state)
     range.range.target = (enum sort_target)9;
     txn = txn_of(NULL, 0, &range, 1);
     assert_int_equal(command_check(&txn, 128), REFUSAL_INVALID_SORT);
-    struct command grant = {.kind = COMMAND_LEASE_GRANT, .lease = {1, LEASE_TTL_MAX + 1}};
+    struct command grant = {.kind = COMMAND_LEASE_GRANT,
+                            .payload = LEASE_PAYLOAD(1, LEASE_TTL_MAX + 1)};
     assert_int_equal(command_check(&grant, 128), REFUSAL_LEASE_TTL_TOO_LARGE);
 }
 

@@ -3,7 +3,9 @@
 
 static enum refusal copy(struct feed *feed, struct command_copy fields)
 {
-    return feed_apply(feed, &(struct command){.kind = COMMAND_COPY, .copy = fields})->refusal;
+    return feed_apply(feed, &(struct command){.kind = COMMAND_COPY,
+                                              .payload = PAYLOAD_OF(struct command_copy, fields)})
+        ->refusal;
 }
 
 static void a_key_keeps_its_past_and_its_lease(void **state)

@@ -142,7 +142,7 @@ static void random_entry(struct feed *feed, struct prng *prng)
     for (uint32_t i = 0; i < header.count; i++) {
         commands[i] = random_command(prng, &feed->arena);
         if (commands[i].kind == COMMAND_USERS && prng_below(prng, 10) == 0)
-            commands[i].users.verb = USERS_ENABLE;
+            USERS_COMMAND(&commands[i])->verb = USERS_ENABLE;
     }
     encode_batch(&feed->buffer, &header, commands);
     arena_reset(&feed->arena);
@@ -325,9 +325,9 @@ static void only_the_lessor_of_now_expires_leases(void **state)
     (void)state;
     struct feed feed;
     feed_init(&feed);
-    struct command grant = {.kind = COMMAND_LEASE_GRANT, .lease = {7, 60}};
+    struct command grant = {.kind = COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(7, 60)};
     assert_int_equal(feed_apply(&feed, &grant)->refusal, REFUSAL_NONE);
-    assert_int_equal(feed.result.lease.ttl, 60);
+    assert_int_equal(LEASE_RESULT(&feed.result)->ttl, 60);
     assert_int_equal(feed.result.revision, 1);
     struct command put = {.kind = COMMAND_PUT, .put = {.key = bytes_text("a"), .lease = 7}};
     feed_apply(&feed, &put);
@@ -340,11 +340,11 @@ static void only_the_lessor_of_now_expires_leases(void **state)
     int64_t ids[1] = {7};
     uint64_t generations[1] = {1};
     struct command expire = {.kind = COMMAND_LEASE_EXPIRE};
-    expire.expire.ids = ids;
-    expire.expire.generations = generations;
-    expire.expire.count = 1;
-    expire.expire.node = 2;
-    expire.expire.round = 5;
+    EXPIRE_COMMAND(&expire)->ids = ids;
+    EXPIRE_COMMAND(&expire)->generations = generations;
+    EXPIRE_COMMAND(&expire)->count = 1;
+    EXPIRE_COMMAND(&expire)->node = 2;
+    EXPIRE_COMMAND(&expire)->round = 5;
     feed_apply(&feed, &expire);
     struct kv kv;
     assert_true(feed_get(&feed, "a", &kv));
@@ -353,8 +353,8 @@ static void only_the_lessor_of_now_expires_leases(void **state)
     lessor.lessor.round = 5;
     feed_apply(&feed, &lessor);
     assert_int_equal(feed.lessor_round, 6);
-    expire.expire.node = 1;
-    expire.expire.round = 6;
+    EXPIRE_COMMAND(&expire)->node = 1;
+    EXPIRE_COMMAND(&expire)->round = 6;
     feed_apply(&feed, &expire);
     assert_false(feed_get(&feed, "a", &kv));
     assert_int_equal(revision_of(&feed), 3);
@@ -447,8 +447,8 @@ static void an_expiry_does_not_end_a_lease_that_was_granted_anew(void **state)
     struct feed feed;
     feed_init(&feed);
     struct command lessor = {.kind = COMMAND_LESSOR, .lessor = {.node = 1, .round = 6}};
-    struct command grant = {.kind = COMMAND_LEASE_GRANT, .lease = {7, 60}};
-    struct command revoke = {.kind = COMMAND_LEASE_REVOKE, .lease = {7, 0}};
+    struct command grant = {.kind = COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(7, 60)};
+    struct command revoke = {.kind = COMMAND_LEASE_REVOKE, .payload = LEASE_PAYLOAD(7, 0)};
     feed_apply(&feed, &lessor);
     feed_apply(&feed, &grant);
     struct lease_info info;
@@ -456,11 +456,11 @@ static void an_expiry_does_not_end_a_lease_that_was_granted_anew(void **state)
     int64_t ids[1] = {7};
     uint64_t generations[1] = {info.generation};
     struct command expire = {.kind = COMMAND_LEASE_EXPIRE};
-    expire.expire.ids = ids;
-    expire.expire.generations = generations;
-    expire.expire.count = 1;
-    expire.expire.node = 1;
-    expire.expire.round = 6;
+    EXPIRE_COMMAND(&expire)->ids = ids;
+    EXPIRE_COMMAND(&expire)->generations = generations;
+    EXPIRE_COMMAND(&expire)->count = 1;
+    EXPIRE_COMMAND(&expire)->node = 1;
+    EXPIRE_COMMAND(&expire)->round = 6;
     feed_apply(&feed, &revoke); /* while the lessor's word is on its way */
     feed_apply(&feed, &grant);
     feed_apply(&feed, &expire);

@@ -24,7 +24,7 @@ static void on_result(void *owner, uint64_t sequence, uint32_t index, const stru
     feed.result = *result;
     if (result->kind < COMMAND_STREAM_ADD || result->refusal != REFUSAL_NONE)
         return;
-    last = result->stream;
+    last = *STREAM_RESULT(result);
     if (last.deliveries_count > 0)
         given = last.deliveries[0];
     if (last.ids_count > 0)
@@ -53,7 +53,8 @@ static enum refusal run(enum command_kind kind, struct stream_command command)
 {
     command.name = command.name.size > 0 ? command.name : T("s");
     command.group = command.group.size > 0 ? command.group : T("g");
-    return apply(&(struct command){.kind = kind, .stream = command});
+    return apply(
+        &(struct command){.kind = kind, .payload = PAYLOAD_OF(struct stream_command, command)});
 }
 
 static void pass(uint64_t ms)
@@ -439,10 +440,11 @@ static void a_batch_visits_only_so_many_groups(void **state)
         items[i] = (struct stream_settlement){.id.seq = i + 1};
         cuts[i] = (struct command){
             .kind = COMMAND_STREAM_CUT,
-            .stream = {T("s"), .cut = {{.references = REFERENCES_DROP}, &items[i].id, 1}}};
-        settles[i] =
-            (struct command){.kind = COMMAND_STREAM_SETTLE,
-                             .stream = {T("s"), T("g"), .settle = {&items[i], .items_count = 1}}};
+            .payload =
+                STREAM_PAYLOAD(T("s"), .cut = {{.references = REFERENCES_DROP}, &items[i].id, 1})};
+        settles[i] = (struct command){
+            .kind = COMMAND_STREAM_SETTLE,
+            .payload = STREAM_PAYLOAD(T("s"), T("g"), .settle = {&items[i], .items_count = 1})};
     }
     assert_int_equal(apply_batch(cuts, STEPS), REFUSAL_TOO_MANY_OPS);
     uint64_t afforded = STREAM_BATCH_WORK / CROWD + 1;
@@ -476,9 +478,9 @@ static void a_batch_copies_only_so_many_letters(void **state)
     group("g", (struct group_settings){.dead = T("dead")});
     RUN(ADD, .add = {&entry, .entries_count = 1});
     for (unsigned i = 0; i < STEPS; i++)
-        settles[i] =
-            (struct command){.kind = COMMAND_STREAM_SETTLE,
-                             .stream = {T("s"), T("g"), .settle = {&item, 1, .force = true}}};
+        settles[i] = (struct command){
+            .kind = COMMAND_STREAM_SETTLE,
+            .payload = STREAM_PAYLOAD(T("s"), T("g"), .settle = {&item, 1, .force = true})};
     apply_batch(settles, STEPS);
     assert_int_equal(stream("dead").length, STREAM_BATCH_WORK / (STREAM_WORK_MAX / 2) + 1);
     assert_int_equal(backlog().dead, stream("dead").length + 1);
@@ -494,16 +496,16 @@ static void run_any(struct prng *prng)
         bytes[i] = (uint8_t)prng_below(prng, prng_below(prng, 4) == 0 ? 7 : 2);
     struct command command = {.kind = (enum command_kind)(bytes[1] << 8 | bytes[0])};
     struct codec c = {.in = reader_of(bytes_of(bytes + 2, sizeof bytes - 2)), .arena = &feed.arena};
-    memset(&command.stream, 0, sizeof command.stream);
+    memset(STREAM_COMMAND(&command), 0, sizeof *STREAM_COMMAND(&command));
     code_stream_command(&c, &command);
     if (command.kind == COMMAND_STREAM_TAKE) {
         static struct stream_source source;
         source = (struct stream_source){T("s"), .history = prng_below(prng, 3) == 0};
-        command.stream.take.sources = &source;
-        command.stream.take.sources_count = 1;
+        STREAM_COMMAND(&command)->take.sources = &source;
+        STREAM_COMMAND(&command)->take.sources_count = 1;
     }
-    if (command.kind == COMMAND_STREAM_SETTLE && command.stream.settle.txn != NULL)
-        command.stream.settle.txn = &put_result;
+    if (command.kind == COMMAND_STREAM_SETTLE && STREAM_COMMAND(&command)->settle.txn != NULL)
+        STREAM_COMMAND(&command)->settle.txn = &put_result;
     apply(&command); /* what did not decode is 0 */
     arena_reset(&feed.arena);
 }

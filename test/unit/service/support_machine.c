@@ -127,24 +127,24 @@ static struct command random_lease(struct prng *prng, struct arena *arena)
         generations[0] = 1 + prng_below(prng, 20);
         generations[1] = 1 + prng_below(prng, 20);
         command.kind = COMMAND_LEASE_EXPIRE;
-        command.expire.ids = ids;
-        command.expire.generations = generations;
-        command.expire.count = 2;
-        command.expire.node = (uint16_t)prng_below(prng, 3);
-        command.expire.round = prng_below(prng, 5);
-        command.expire.era = (uint32_t)prng_below(prng, 3);
+        EXPIRE_COMMAND(&command)->ids = ids;
+        EXPIRE_COMMAND(&command)->generations = generations;
+        EXPIRE_COMMAND(&command)->count = 2;
+        EXPIRE_COMMAND(&command)->node = (uint16_t)prng_below(prng, 3);
+        EXPIRE_COMMAND(&command)->round = prng_below(prng, 5);
+        EXPIRE_COMMAND(&command)->era = (uint32_t)prng_below(prng, 3);
         if (generations[1] % 2 == 0) {
             int64_t *remaining = arena_alloc(arena, 2 * sizeof *remaining);
             remaining[0] = (int64_t)(generations[1] % 3) * 40;
             remaining[1] = (int64_t)(generations[0] % 3) * 40;
             command.kind = COMMAND_LEASE_CHECKPOINT;
-            command.expire.remaining = remaining;
+            EXPIRE_COMMAND(&command)->remaining = remaining;
         }
         return command;
     }
     command.kind = kind == 1 ? COMMAND_LEASE_REVOKE : COMMAND_LEASE_GRANT;
-    command.lease.id = 1 + (int64_t)prng_below(prng, 5);
-    command.lease.ttl = kind == 1 ? 0 : 60;
+    LEASE_COMMAND(&command)->id = 1 + (int64_t)prng_below(prng, 5);
+    LEASE_COMMAND(&command)->ttl = kind == 1 ? 0 : 60;
     return command;
 }
 
@@ -215,11 +215,13 @@ static struct command random_kind(struct prng *prng, struct arena *arena)
         return random_txn(prng, arena, 0);
     if (kind < 84) {
         struct command command = {.kind = COMMAND_COMPACT};
-        command.compact.revision = (int64_t)prng_below(prng, 300);
+        COMPACT_COMMAND(&command)->revision = (int64_t)prng_below(prng, 300);
         return command;
     }
     if (kind < 87)
-        return (struct command){.kind = COMMAND_USERS, .users = random_users_change(prng)};
+        return (struct command){.kind = COMMAND_USERS,
+                                .payload =
+                                    PAYLOAD_OF(struct users_change, random_users_change(prng))};
     return kind < 95 ? random_lease(prng, arena) : random_cluster(prng);
 }
 

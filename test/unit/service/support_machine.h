@@ -4,7 +4,12 @@
 #define SYNOD_TEST_SUPPORT_MACHINE_H
 
 #include "base/hash.h"
-#include "service/machine.h"
+#include "machine/machine.h"
+#include "service/kv/command.h"
+#include "service/lock/keys.h"
+#include "service/stream/read.h"
+#include "service/users/command.h"
+#include "service/znode/read.h"
 #include "test.h"
 
 void test_mem_init(struct mem *mem);

@@ -149,7 +149,7 @@ static void a_negative_revision_in_a_transaction_is_below_the_floor(void **state
     assert_int_equal(refusal_of_range_at(&feed, 0), REFUSAL_NONE);
     assert_int_equal(refusal_of_range_at(&feed, -1), REFUSAL_NONE);
     assert_int_equal(refusal_of_range_at(&feed, -2), REFUSAL_COMPACTED);
-    struct command compact = {.kind = COMMAND_COMPACT, .compact.revision = 2};
+    struct command compact = {.kind = COMMAND_COMPACT, .payload = COMPACT_PAYLOAD(.revision = 2)};
     assert_int_equal(feed_apply(&feed, &compact)->refusal, REFUSAL_NONE);
     assert_int_equal(refusal_of_range_at(&feed, -1), REFUSAL_COMPACTED);
     assert_int_equal(refusal_of_range_at(&feed, 1), REFUSAL_COMPACTED);

@@ -20,7 +20,8 @@ static struct znode_command client;
 
 static const struct result *submit(enum command_kind kind, struct znode_command z)
 {
-    return feed_apply(&feed, &(struct command){.kind = kind, .znode = z});
+    return feed_apply(
+        &feed, &(struct command){.kind = kind, .payload = PAYLOAD_OF(struct znode_command, z)});
 }
 
 static int run(enum command_kind kind, const struct znode_op *ops, size_t count)
@@ -29,7 +30,7 @@ static int run(enum command_kind kind, const struct znode_op *ops, size_t count)
     z.ops = ops;
     z.ops_count = (uint32_t)count;
     assert_int_equal(submit(kind, z)->refusal, REFUSAL_NONE);
-    return feed.result.znode.error;
+    return ZNODE_RESULT(&feed.result)->error;
 }
 
 static struct znode get(const char *path)
@@ -58,7 +59,7 @@ static int setup(void **state)
     assert_int_equal(rows(), 0);
     acl = (struct znode_acl){ZNODE_MAY_ALL, {T("world"), T("anyone")}};
     client = (struct znode_command){.session = {.seat = 1, .timeout_ms = 1000}};
-    client.session.id = submit(COMMAND_ZNODE_SEAT, client)->znode.session;
+    client.session.id = ZNODE_RESULT(submit(COMMAND_ZNODE_SEAT, client))->session;
     return 0;
 }
 
@@ -159,7 +160,7 @@ static void quotas_count_and_hard_ones_refuse(void **state)
     client.hard_quotas = true;
     assert_int_equal(WRITE({NODE("/q/b")}, {NODE("/q/c")}), ZNODE_QUOTA_EXCEEDED);
     assert_int_equal(WRITE({NODE("/q/a/b"), .data = T("4"), .mode = ZNODE_EPHEMERAL}), 0);
-    assert_true(feed.result.znode.over_quota);
+    assert_true(ZNODE_RESULT(&feed.result)->over_quota);
     client.hard_quotas = false;
     assert_int_equal(WRITE({NODE("/q/c")}, {ZNODE_SET_DATA, NODE("/q")}), 0);
     submit(COMMAND_ZNODE_CLOSE, client);

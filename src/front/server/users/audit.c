@@ -2,7 +2,7 @@
  * outcome is known. */
 #include "front/server/call.h"
 
-#include "service/service.h"
+#include "machine/service.h"
 
 #define FIELDS_MAX 2816
 

@@ -5,7 +5,7 @@
 #ifndef SYNOD_FRONT_SERVER_USERS_TOKEN_H
 #define SYNOD_FRONT_SERVER_USERS_TOKEN_H
 
-#include "service/service.h"
+#include "machine/service.h"
 
 struct jwt;
 

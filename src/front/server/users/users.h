@@ -5,7 +5,7 @@
 #define SYNOD_FRONT_SERVER_USERS_USERS_H
 
 #include "front/server/server.h"
-#include "service/service.h"
+#include "machine/service.h"
 
 struct password_job;
 

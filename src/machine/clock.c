@@ -1,0 +1,78 @@
+/* The log's clock, and the timers that run by it. */
+#include "machine/state.h"
+
+const struct clock *machine_clock(const struct machine *machine)
+{
+    return &machine->clock;
+}
+
+/* NULL: no service has a timer. */
+static const struct service *first_due(const struct machine *machine, uint64_t *ret_due)
+{
+    const struct service *first = NULL;
+    *ret_due = CLOCK_NEVER;
+    services_each (i) {
+        if (services[i]->due == NULL)
+            continue;
+        uint64_t due = services[i]->due(machine);
+        if (due < *ret_due) {
+            *ret_due = due;
+            first = services[i];
+        }
+    }
+    return first;
+}
+
+uint64_t machine_due(const struct machine *machine)
+{
+    uint64_t due;
+    (void)first_due(machine, &due);
+    return due;
+}
+
+/* What a keeper counted in an earlier shift says nothing: a hold may have begun since, by another
+ * keeper's clock. */
+static void advance(struct clock *clock, const struct stamp *stamp)
+{
+    if (stamp->keeper != clock->keeper) {
+        clock->keeper = stamp->keeper;
+        clock->shift++;
+        clock->base = clock->now;
+    } else if (stamp->shift == clock->shift) {
+        uint64_t told = stamp->ms < CLOCK_MAX - clock->base ? clock->base + stamp->ms : CLOCK_MAX;
+        clock->now = told > clock->now ? told : clock->now;
+    }
+}
+
+void clock_tick(struct machine *machine, const struct stamp *stamp)
+{
+    if (stamp->keeper == 0)
+        return;
+    advance(&machine->clock, stamp);
+    for (uint32_t work = 0; work < CLOCK_TIMERS_MAX;) {
+        uint64_t due;
+        const struct service *service = first_due(machine, &due);
+        if (service == NULL || due > machine->clock.now)
+            return;
+        work += service->fire(machine);
+    }
+}
+
+size_t stamp_place(struct bytes entry)
+{
+    for (size_t at = BATCH_HEADER_SIZE; at + TICK_SIZE <= entry.size;) {
+        const uint8_t *command = entry.data + at;
+        size_t size = sizeof(uint32_t) + load_u32(command);
+        if (size == TICK_SIZE && (command[4] | command[5] << 8) == COMMAND_TICK)
+            return at + TICK_SIZE - STAMP_SIZE;
+        at += size;
+    }
+    return 0;
+}
+
+void stamp_store(uint8_t *at, const struct stamp *stamp)
+{
+    store_u64(at, stamp->keeper);
+    store_u64(at + 8, stamp->shift);
+    store_u64(at + 16, stamp->ms);
+}

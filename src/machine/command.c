@@ -1,0 +1,142 @@
+/* Encoding, checking and costing a command through the table of services. */
+#include "machine/state.h"
+
+/* In front of a command: who asks for it. */
+#define COMMAND_BY 0x0402u
+
+const struct command_type *command_type(enum command_kind kind)
+{
+    unsigned row = SERVICE_OF(kind);
+    if (row >= services_end || services[row] == NULL ||
+        INDEX_OF(kind) >= services[row]->types_count)
+        return NULL;
+    const struct command_type *type = &services[row]->types[INDEX_OF(kind)];
+    return type->level != 0 ? type : NULL;
+}
+
+void command_encode(struct buffer *buffer, const struct command *command)
+{
+    const struct command_type *type = command_type(command->kind);
+    size_t at = buffer->size;
+    buffer_u32(buffer, 0);
+    if (command->who != NULL) {
+        buffer_u16(buffer, COMMAND_BY);
+        buffer_sized(buffer, command->who->name);
+        buffer_varint(buffer, command->who->revision);
+    }
+    buffer_u16(buffer, (uint16_t)command->kind);
+    if (type != NULL && type->code != NULL)
+        type->code(&(struct codec){.out = buffer}, (struct command *)command);
+    if (!buffer->failed)
+        store_u32(buffer->data + at, (uint32_t)(buffer->size - at - 4));
+}
+
+enum status command_decode(struct bytes encoded, struct arena *arena, struct command *ret_command)
+{
+    struct codec c = {.in = reader_of(encoded), .arena = arena};
+    memset(ret_command, 0, sizeof *ret_command);
+    ret_command->kind = read_u16(&c.in);
+    if (ret_command->kind == COMMAND_BY) {
+        struct principal *who = arena_alloc(arena, sizeof *who);
+        who->name = read_sized(&c.in);
+        who->revision = read_varint(&c.in);
+        ret_command->who = who;
+        ret_command->kind = read_u16(&c.in);
+    }
+    const struct command_type *type = command_type(ret_command->kind);
+    if (type == NULL || type->apply == NULL)
+        return c.in.failed ? STATUS_INVALID : STATUS_UNSUPPORTED;
+    if (type->code != NULL)
+        type->code(&c, ret_command);
+    return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
+}
+
+uint16_t command_level(const struct command *command)
+{
+    const struct command_type *type = command_type(command->kind);
+    if (type == NULL)
+        return UINT16_MAX;
+    if (command->kind == COMMAND_TXN && command_txn_depth(&command->txn) > COMMAND_TXN_DEPTH_USUAL)
+        return ERA_LEVEL_LARGE;
+    return command->who != NULL && type->level < USERS_LEVEL ? USERS_LEVEL : type->level;
+}
+
+const struct command *command_operation(const struct command *command, struct command *room)
+{
+    const struct command_type *type = command_type(command->kind);
+    return type != NULL && type->operation != NULL ? type->operation(command, room) : NULL;
+}
+
+static enum refusal check(const struct command *command, uint32_t txn_ops_max, bool admit)
+{
+    const struct command_type *type = command_type(command->kind);
+    if (type == NULL)
+        return REFUSAL_UNKNOWN_COMMAND;
+    struct command room;
+    const struct command *op = type->operation != NULL ? type->operation(command, &room) : NULL;
+    enum refusal refusal = op != NULL ? operation_check(op, txn_ops_max, 0) : REFUSAL_NONE;
+    if (refusal == REFUSAL_NONE && type->check != NULL)
+        refusal = type->check(command);
+    if (refusal == REFUSAL_NONE && admit && op != NULL && op->kind == COMMAND_TXN)
+        refusal = operation_admit(op);
+    return refusal;
+}
+
+enum refusal command_check_fields(const struct command *command, uint32_t txn_ops_max)
+{
+    return check(command, txn_ops_max, false);
+}
+
+enum refusal command_check(const struct command *command, uint32_t txn_ops_max)
+{
+    return check(command, txn_ops_max, true);
+}
+
+uint64_t command_cost(const struct command *command)
+{
+    const struct command_type *type = command_type(command->kind);
+    if (type == NULL)
+        return 0;
+    struct command room;
+    const struct command *op = type->operation != NULL ? type->operation(command, &room) : NULL;
+    return (op != NULL ? operation_cost(op, 1) : 0) +
+           (type->cost != NULL ? type->cost(command) : 0);
+}
+
+/* --- For the audit log ------------------------------------------------------------------------ */
+
+#define VALUE_MAX 300U /* of one value, as it is written */
+
+void describe_value(struct text *fields, struct bytes value)
+{
+    size_t at = fields->size;
+    value.size = value.size < VALUE_MAX ? value.size : VALUE_MAX;
+    text_json(fields, value);
+    for (; fields->size - at > VALUE_MAX + 2; text_json(fields, value)) {
+        value.size /= 2;
+        text_cut(fields, at);
+    }
+}
+
+void describe_text(struct text *fields, const char *name, struct bytes value)
+{
+    text_print(fields, ",\"%s\":", name);
+    describe_value(fields, value);
+}
+
+void describe_number(struct text *fields, const char *name, int64_t value)
+{
+    text_print(fields, ",\"%s\":%" PRId64, name, value);
+}
+
+void describe_range(struct text *fields, const struct key_range *range)
+{
+    describe_text(fields, "key", range->key);
+    if (range->end.size > 0)
+        describe_text(fields, "range_end", range->end);
+}
+
+void describe_lease(struct text *fields, int64_t id)
+{
+    text_print(fields, ",\"lease\":\"%" PRIx64 "\"", (uint64_t)id);
+}

@@ -1,0 +1,379 @@
+/* Applying: entry to batch, batch to commands, command to changes of the store.
+ *
+ * Nothing here may depend on anything but the entries and the state: not on who is listening (that
+ * only decides whether results are built), not on time, not on addresses in memory. */
+#include "machine/state.h"
+
+#define BATCH_FORMAT 1u
+/* A command is at least its length and its kind. */
+#define COMMAND_SIZE_MIN 6u
+#define WALL_MASK ((UINT64_C(1) << WALL_BITS) - 1)
+
+void batch_header_store(uint8_t at[BATCH_HEADER_SIZE], const struct batch_header *header)
+{
+    struct writer w = writer_of(at, BATCH_HEADER_SIZE);
+    write_u16(&w, BATCH_FORMAT);
+    write_u16(&w, 0);
+    write_u16(&w, header->origin);
+    write_u64(&w, header->incarnation);
+    write_u64(&w, header->sequence);
+    write_u64(&w, (header->wall_ms & WALL_MASK) | (uint64_t)header->uncertainty_ms << WALL_BITS);
+    write_u32(&w, header->count);
+    ensure(!w.failed && writer_size(&w) == BATCH_HEADER_SIZE);
+}
+
+enum status batch_header_load(struct bytes entry, struct batch_header *ret_header)
+{
+    struct reader r = reader_of(entry);
+    uint16_t format = read_u16(&r);
+    uint16_t flags = read_u16(&r);
+    ret_header->origin = read_u16(&r);
+    ret_header->incarnation = read_u64(&r);
+    ret_header->sequence = read_u64(&r);
+    uint64_t wall = read_u64(&r);
+    ret_header->wall_ms = wall & WALL_MASK;
+    ret_header->uncertainty_ms = (uint16_t)(wall >> WALL_BITS);
+    ret_header->count = read_u32(&r);
+    if (r.failed || format != BATCH_FORMAT || flags != 0 || ret_header->sequence == 0)
+        return STATUS_INVALID;
+    return ret_header->count <= reader_left(&r) / COMMAND_SIZE_MIN ? STATUS_OK : STATUS_INVALID;
+}
+
+void *array_insert(struct mem *mem, void *array, uint32_t *count, uint32_t at, const void *item,
+                   size_t size)
+{
+    uint8_t *grown = mem_resize(mem, array, *count * size, (*count + 1) * size);
+    memmove(grown + (at + 1) * size, grown + at * size, (*count - at) * size);
+    memcpy(grown + at * size, item, size);
+    ++*count;
+    return grown;
+}
+
+void *array_erase(struct mem *mem, void *array, uint32_t *count, void *item, size_t size)
+{
+    uint8_t *last = (uint8_t *)array + --*count * size;
+    memmove(item, (uint8_t *)item + size, (size_t)(last - (uint8_t *)item));
+    return mem_resize(mem, array, (*count + 1) * size, *count * size);
+}
+
+struct machine *machine_new(struct mem *mem, const struct era *era)
+{
+    struct machine *machine = mem_zero(mem, sizeof *machine);
+    machine->mem = mem;
+    machine->era = *era;
+    machine->store = store_new(mem);
+    machine->keyspaces_count = KEYSPACE_FIRST_SERVICE;
+    services_each (number) {
+        const struct service *service = services[number];
+        ensure(service->keyspace < KEYSPACES_MAX);
+        if (service->keyspace >= machine->keyspaces_count)
+            machine->keyspaces_count = service->keyspace + 1;
+        if (service->cache_size > 0)
+            machine->caches[number] = mem_zero(mem, service->cache_size);
+    }
+    for (unsigned i = 0; i < machine->keyspaces_count; i++)
+        machine->keyspaces[i] = keyspace_new(mem);
+    arena_init(&machine->scratch, mem);
+    buffer_init(&machine->row, mem, KEYSPACE_ROW_MAX);
+    users_init(&machine->users, mem);
+    return machine;
+}
+
+void machine_free(struct machine *machine)
+{
+    if (machine == NULL)
+        return;
+    cluster_release(machine);
+    digests_release(machine);
+    users_release(&machine->users);
+    buffer_release(&machine->row);
+    arena_release(&machine->scratch);
+    store_free(machine->store);
+    for (unsigned i = 0; i < machine->keyspaces_count; i++)
+        keyspace_free(machine->keyspaces[i]);
+    services_each (number) {
+        mem_free(machine->mem, machine->caches[number], services[number]->cache_size);
+    }
+    mem_free(machine->mem, machine->sessions, machine->sessions_count * sizeof *machine->sessions);
+    mem_free(machine->mem, machine, sizeof *machine);
+}
+
+void machine_listen(struct machine *machine, const struct machine_events *events)
+{
+    machine->events = *events;
+    machine->listening = true;
+}
+
+/* --- One command --------------------------------------------------------------------------------
+ */
+
+/* Decodes, checks and carries out one command. */
+static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
+{
+    const struct authority authority = {&machine->users, machine->store, &machine->scratch,
+                                        machine->lease_writers, NULL};
+    struct command command;
+    memset(&machine->result, 0, sizeof machine->result);
+    /* What only some of the members know, none of them carries out. */
+    if (command_decode(encoded, &machine->scratch, &command) != STATUS_OK ||
+        command_level(&command) > machine->era.level)
+        return REFUSAL_UNKNOWN_COMMAND;
+    machine->result.kind = command.kind;
+    enum refusal refusal = command_check_fields(&command, UINT32_MAX);
+    if (refusal == REFUSAL_NONE)
+        refusal = authorize_command(&authority, &command);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    if (machine_alarmed(machine, ALARM_NO_SPACE, 0) && command_cost(&command) > 0)
+        return REFUSAL_NO_SPACE;
+    return command_type(command.kind)->apply(machine, &command);
+}
+
+/* --- One batch ----------------------------------------------------------------------------------
+ */
+
+struct session *machine_session_open(struct machine *machine, uint16_t origin)
+{
+    const struct session fresh = {.origin = origin};
+    uint32_t at = machine->sessions_count; /* from behind: members that have left lie in front */
+    while (at > 0 && machine->sessions[at - 1].origin >= origin)
+        at--;
+    if (at == machine->sessions_count || machine->sessions[at].origin != origin)
+        machine->sessions = array_insert(machine->mem, machine->sessions, &machine->sessions_count,
+                                         at, &fresh, sizeof fresh);
+    return &machine->sessions[at];
+}
+
+uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_t incarnation)
+{
+    for (uint32_t i = machine->sessions_count; i-- > 0;) {
+        if (machine->sessions[i].origin == origin &&
+            machine->sessions[i].incarnation == incarnation)
+            return machine->sessions[i].sequence;
+    }
+    return 0;
+}
+
+uint64_t machine_incarnation(const struct machine *machine, uint16_t origin)
+{
+    for (uint32_t i = 0; i < machine->sessions_count; i++) {
+        if (machine->sessions[i].origin == origin)
+            return machine->sessions[i].incarnation;
+    }
+    return 0;
+}
+
+/* Do the commands fill the entry exactly? */
+static bool batch_framed(struct reader r, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && !r.failed; i++)
+        read_bytes(&r, read_u32(&r));
+    return reader_done(&r);
+}
+
+/* Takes the batch's turn in its session, if it is its turn. */
+static enum batch_outcome batch_admit(struct machine *machine, const struct batch_header *header)
+{
+    struct session *session = machine_session_open(machine, header->origin);
+    if (header->incarnation < session->incarnation)
+        return BATCH_DUPLICATE;
+    uint64_t last = header->incarnation == session->incarnation ? session->sequence : 0;
+    if (header->sequence <= last)
+        return BATCH_DUPLICATE;
+    if (header->sequence > last + 1)
+        return BATCH_GAP;
+    session->incarnation = header->incarnation;
+    session->sequence = header->sequence;
+    return BATCH_APPLIED;
+}
+
+static void batch_apply(struct machine *machine, const struct batch_header *header, struct reader r)
+{
+    const struct machine_events *events = &machine->events;
+    int64_t revision = store_revision(machine->store);
+    machine->incarnation = header->incarnation;
+    machine->wall_ms = header->wall_ms;
+    machine->batch_work = 0;
+    moments_open(machine, header);
+    for (uint32_t i = 0; i < header->count; i++) {
+        struct result *result = &machine->result;
+        result->refusal = apply_encoded(machine, read_bytes(&r, read_u32(&r)));
+        result->revision = store_revision(machine->store);
+        machine->digest = hash_fold(machine->digest, (uint64_t)result->refusal);
+        if (machine->answers && events->on_result != NULL)
+            events->on_result(events->owner, header->sequence, i, result);
+        arena_reset(&machine->scratch);
+    }
+    moments_note(machine, header, revision);
+}
+
+/* Digests are compared wherever they stand. Saying one twice does nothing, and a member whose log
+ * differs may find no batch in its turn any more: then nothing else could tell it. */
+static void batch_hear(struct machine *machine, const struct batch_header *header, struct reader r)
+{
+    for (uint32_t i = 0; i < header->count; i++) {
+        struct command command;
+        if (command_decode(read_bytes(&r, read_u32(&r)), &machine->scratch, &command) ==
+                STATUS_OK &&
+            command.kind == COMMAND_DIGEST)
+            command_type(COMMAND_DIGEST)->apply(machine, &command);
+    }
+}
+
+static enum batch_outcome machine_apply_batch(struct machine *machine, struct bytes entry)
+{
+    const struct machine_events *events = &machine->events;
+    const struct reader commands = reader_of(bytes_from(entry, BATCH_HEADER_SIZE));
+    struct batch_header header;
+    if (batch_header_load(entry, &header) != STATUS_OK)
+        return BATCH_INVALID;
+    machine->answers = machine->listening && header.origin == events->node &&
+                       header.incarnation == events->incarnation;
+    enum batch_outcome outcome =
+        batch_framed(commands, header.count) ? batch_admit(machine, &header) : BATCH_INVALID;
+    if (outcome == BATCH_APPLIED)
+        batch_apply(machine, &header, commands);
+    else if (outcome != BATCH_INVALID)
+        batch_hear(machine, &header, commands);
+    if (machine->answers && events->on_batch != NULL)
+        events->on_batch(events->owner, header.sequence, outcome);
+    return outcome;
+}
+
+void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry)
+{
+    ensure(slot == machine->slot + 1);
+    digests_record(machine);
+    machine->digest = hash_fold(machine->digest, slot);
+    if (entry.size > 0) {
+        enum batch_outcome outcome = machine_apply_batch(machine, entry);
+        machine->invalid_batches += outcome == BATCH_INVALID;
+        machine->digest = hash_fold(machine->digest, (uint64_t)outcome << 32 | crc32c(0, entry));
+        arena_reset(&machine->scratch);
+    }
+    machine->slot = slot;
+    if (slot % MACHINE_DIGEST_INTERVAL == 0) {
+        struct digest_point point = {slot, machine_digest(machine)};
+        machine->points[slot / MACHINE_DIGEST_INTERVAL % DIGEST_POINTS] = point;
+    }
+}
+
+uint64_t machine_slot(const struct machine *machine)
+{
+    return machine->slot;
+}
+
+struct store *machine_store(struct machine *machine)
+{
+    return machine->store;
+}
+
+struct keyspace *machine_keyspace(const struct machine *machine, unsigned id)
+{
+    ensure(id < machine->keyspaces_count);
+    return machine->keyspaces[id];
+}
+
+uint64_t machine_keyspaces_size(const struct machine *machine)
+{
+    uint64_t size = 0;
+    for (unsigned i = 0; i < machine->keyspaces_count; i++)
+        size += keyspace_size(machine->keyspaces[i]);
+    return size;
+}
+
+bool machine_needs_time(const struct machine *machine)
+{
+    uint64_t rows = 0;
+    for (unsigned i = KEYSPACE_FIRST_SERVICE; i < machine->keyspaces_count; i++)
+        rows += keyspace_rows(machine->keyspaces[i]);
+    return rows > 0;
+}
+
+/* What is not used adds nothing: members that do not know it have the same digest. */
+uint64_t machine_digest(const struct machine *machine)
+{
+    const struct clock *clock = &machine->clock;
+    uint64_t digest = hash_fold(machine->digest, store_digest(machine->store));
+    if (clock->shift > 0)
+        digest = hash_fold(hash_fold(digest, clock->now), clock->tokens);
+    for (unsigned i = KEYSPACE_FIRST_SERVICE; i < machine->keyspaces_count; i++) {
+        if (keyspace_rows(machine->keyspaces[i]) > 0)
+            digest = hash_fold(digest, keyspace_digest(machine->keyspaces[i]));
+    }
+    return digest;
+}
+
+void machine_digest_point(const struct machine *machine, uint64_t *ret_slot, uint64_t *ret_digest)
+{
+    const struct digest_point *point =
+        &machine->points[machine->slot / MACHINE_DIGEST_INTERVAL % DIGEST_POINTS];
+    *ret_slot = point->slot;
+    *ret_digest = point->digest;
+}
+
+const struct alarm *machine_alarms(const struct machine *machine, uint32_t *ret_count)
+{
+    *ret_count = machine->cluster.alarms_count;
+    return machine->cluster.alarms;
+}
+
+bool machine_alarmed(const struct machine *machine, enum alarm_kind kind, uint64_t member)
+{
+    const struct alarm *alarms = machine->cluster.alarms;
+    for (uint32_t i = 0; i < machine->cluster.alarms_count; i++) {
+        if (alarms[i].kind == kind && (member == 0 || alarms[i].member == member))
+            return true;
+    }
+    return false;
+}
+
+const struct command_member *machine_members(const struct machine *machine, uint32_t *ret_count)
+{
+    *ret_count = machine->cluster.members_count;
+    return machine->cluster.members;
+}
+
+void machine_force_recovery(const struct machine *machine,
+                            void (*propose)(void *owner, const struct command *command),
+                            void *owner)
+{
+    services_each (number) {
+        const struct service *service = services[number];
+        struct command command;
+        if (service->recovery_command != NULL && service->recovery_command(machine, &command))
+            propose(owner, &command);
+    }
+}
+
+uint64_t machine_members_changes(const struct machine *machine)
+{
+    return machine->members_changes;
+}
+
+const struct users *machine_users(const struct machine *machine)
+{
+    return &machine->users;
+}
+
+const struct era *machine_era(const struct machine *machine)
+{
+    return &machine->era;
+}
+
+uint64_t machine_term(const struct machine *machine)
+{
+    uint64_t term = machine->cluster.term;
+    return machine->era.round > term ? machine->era.round : term;
+}
+
+uint16_t machine_lessor(const struct machine *machine, uint64_t *ret_round)
+{
+    *ret_round = machine->cluster.lessor.round;
+    return machine->cluster.lessor.node;
+}
+
+uint64_t machine_invalid_batches(const struct machine *machine)
+{
+    return machine->invalid_batches;
+}

@@ -1,0 +1,140 @@
+/* Moments are kept in runs, each a row of a keyspace. Its key is the moment and the revision behind
+ * which it begins. Its value has three varints for each batch that made revisions: how many, how
+ * much later, how uncertain. That is about six bytes a batch. */
+#include "machine/state.h"
+
+#define KEY_SIZE 16u
+#define RUN_BYTES 96u
+#define FORGET_MAX 64u /* runs that go when one begins */
+
+struct run {
+    struct moment at; /* of the batch that was read last, with its last revision */
+    struct reader rest;
+};
+
+static struct bytes key_of(uint8_t room[KEY_SIZE], uint64_t ms, uint64_t revision)
+{
+    store_be64(room, ms);
+    store_be64(room + 8, revision);
+    return bytes_of(room, KEY_SIZE);
+}
+
+static struct run run_of(const struct row *row)
+{
+    struct run run = {.rest = reader_of(row->value)};
+    if (row->key.size == KEY_SIZE) {
+        run.at.ms = load_be64(row->key.data);
+        run.at.revision = (int64_t)load_be64(row->key.data + 8);
+    }
+    return run;
+}
+
+static bool run_next(struct run *run)
+{
+    if (reader_left(&run->rest) == 0)
+        return false;
+    run->at.revision = (int64_t)((uint64_t)run->at.revision + read_varint(&run->rest));
+    run->at.ms += read_varint(&run->rest);
+    run->at.uncertainty_ms = read_varint(&run->rest);
+    return !run->rest.failed;
+}
+
+static bool run_before(const struct machine *machine, uint64_t ms, uint64_t revision,
+                       struct row *ret_row)
+{
+    uint8_t room[KEY_SIZE];
+    return keyspace_seek_before(machine->keyspaces[KEYSPACE_MOMENTS], key_of(room, ms, revision),
+                                ret_row);
+}
+
+bool moment_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revision)
+{
+    struct row row;
+    if (!run_before(machine, ms, UINT64_MAX, &row))
+        return false;
+    struct run run = run_of(&row);
+    do
+        *ret_revision = run.at.revision;
+    while (run_next(&run) && run.at.ms <= ms);
+    return true;
+}
+
+/* Both halves of the keys grow together: bisection finds the last run that begins before it. */
+bool moment_of(const struct machine *machine, int64_t revision, struct moment *ret_moment)
+{
+    struct row row;
+    uint64_t ms = 0;
+    for (uint64_t step = UINT64_C(1) << (WALL_BITS - 1); step > 0; step /= 2) {
+        if (!run_before(machine, ms + step, 0, &row) || run_of(&row).at.revision < revision)
+            ms += step;
+    }
+    if (revision < 1 || !run_before(machine, ms, (uint64_t)revision, &row))
+        return false;
+    for (struct run run = run_of(&row); run_next(&run);) {
+        if (run.at.revision >= revision) {
+            *ret_moment = (struct moment){revision, run.at.ms, run.at.uncertainty_ms};
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t moments_closed(const struct machine *machine)
+{
+    return machine->moment_ms;
+}
+
+static void forget_compacted(struct keyspace *runs, int64_t compacted)
+{
+    struct row first;
+    for (uint32_t i = 0; i < FORGET_MAX && keyspace_seek(runs, BYTES_EMPTY, &first); i++) {
+        struct row second = first;
+        if (!keyspace_next(&second) || run_of(&second).at.revision >= compacted)
+            return;
+        keyspace_delete(runs, first.key);
+    }
+}
+
+static void append(struct machine *machine, const struct row *last, const struct moment *moment)
+{
+    struct keyspace *runs = machine->keyspaces[KEYSPACE_MOMENTS];
+    uint8_t key[KEY_SIZE];
+    uint8_t value[RUN_BYTES + 3 * VARINT_SIZE_MAX];
+    struct writer w = writer_of(value, sizeof value);
+    struct run run = run_of(last);
+    bool full = last->value.size >= RUN_BYTES;
+    while (run_next(&run))
+        continue;
+    if (full)
+        forget_compacted(runs, store_compacted(machine->store));
+    else
+        write_bytes(&w, last->value);
+    write_varint(&w, (uint64_t)moment->revision - (uint64_t)run.at.revision);
+    write_varint(&w, moment->ms - run.at.ms);
+    write_varint(&w, moment->uncertainty_ms);
+    keyspace_put(runs, full ? key_of(key, run.at.ms, (uint64_t)run.at.revision) : last->key,
+                 writer_bytes(&w));
+}
+
+void moments_open(struct machine *machine, const struct batch_header *header)
+{
+    struct keyspace *runs = machine->keyspaces[KEYSPACE_MOMENTS];
+    if (header->wall_ms > machine->moment_ms)
+        machine->moment_ms = header->wall_ms;
+    if (keyspace_rows(runs) > 0)
+        return;
+    /* Of the time before, nothing is known, unless nothing was ever written. */
+    uint64_t revision = (uint64_t)store_revision(machine->store);
+    uint8_t key[KEY_SIZE];
+    keyspace_put(runs, key_of(key, revision == 1 ? 0 : machine->moment_ms, revision), BYTES_EMPTY);
+}
+
+void moments_note(struct machine *machine, const struct batch_header *header, int64_t before)
+{
+    struct moment moment = {store_revision(machine->store), machine->moment_ms, 0};
+    struct row last;
+    if (header->uncertainty_ms != 0)
+        moment.uncertainty_ms = header->uncertainty_ms + (moment.ms - header->wall_ms);
+    if (moment.revision != before && run_before(machine, UINT64_MAX, 0, &last))
+        append(machine, &last, &moment);
+}

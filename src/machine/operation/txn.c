@@ -1,0 +1,239 @@
+/* The path of a transaction (which branch of it, and of each transaction inside) is written down
+ * first, from the state before; checks and execution follow the same path in the same order. */
+#include "machine/state.h"
+
+#define COMPARE_SLICE 64u
+
+struct txn_run {
+    struct store *store;
+    struct arena *arena;
+    bool results;
+    bool reading;    /* writes are left out */
+    uint64_t budget; /* for what is read */
+    bool exhausted;
+    bool *path;
+    uint32_t at; /* the next decision, to write or to read */
+};
+
+static const struct command *txn_branch(const struct txn *txn, bool success, uint32_t *ret_count)
+{
+    *ret_count = success ? txn->success_count : txn->failure_count;
+    return success ? txn->success : txn->failure;
+}
+
+/* --- Comparing ----------------------------------------------------------------------------------
+ */
+
+/* `kv` NULL: there is no such key. Its numbers count as 0, but it has no value to be compared. */
+static bool compare_holds(const struct compare *compare, const struct kv *kv)
+{
+    static const struct kv missing = {0};
+    int order = 0;
+    if (compare->target == COMPARE_VALUE) {
+        if (kv == NULL)
+            return false;
+        order = bytes_compare(kv->value, compare->value);
+    } else if ((unsigned)compare->target <= COMPARE_LEASE) {
+        kv = kv == NULL ? &missing : kv;
+        const int64_t numbers[] = {[COMPARE_VERSION] = kv->version,
+                                   [COMPARE_CREATE] = kv->create_revision,
+                                   [COMPARE_MOD] = kv->mod_revision,
+                                   [COMPARE_LEASE] = kv->lease};
+        int64_t number = numbers[compare->target];
+        order = (number > compare->number) - (number < compare->number);
+    }
+    switch (compare->result) {
+    case COMPARE_EQUAL:
+        return order == 0;
+    case COMPARE_GREATER:
+        return order > 0;
+    case COMPARE_LESS:
+        return order < 0;
+    case COMPARE_NOT_EQUAL:
+        return order != 0;
+    }
+    /* An operator that is not known asks nothing. */
+    return true;
+}
+
+/* Takes so much of the budget; false: it is used up. */
+static bool run_pay(struct txn_run *run, uint64_t cost)
+{
+    run->exhausted = run->exhausted || cost > run->budget;
+    run->budget -= run->exhausted ? 0 : cost;
+    return !run->exhausted;
+}
+
+/* Does it hold for every key of the range, or for a missing one if there is none? Looks no further
+ * than to the first that it does not hold for. */
+static bool compare_keys(struct txn_run *run, const struct compare *compare)
+{
+    struct range_query query = {.range = compare->range};
+    struct range_walk walk;
+    struct arena slice;
+    enum refusal refusal = range_walk_begin(run->store, &query, &walk);
+    bool holds = refusal == REFUSAL_NONE;
+    arena_init(&slice, run->arena->mem);
+    while (holds && !walk.done) {
+        struct kv *kvs;
+        uint32_t count;
+        arena_reset(&slice);
+        refusal =
+            range_walk_next(run->store, &walk, &slice, COMPARE_SLICE, UINT64_MAX, &kvs, &count);
+        ensure(refusal == REFUSAL_NONE);
+        for (uint32_t i = 0; i < count && holds; i++)
+            holds = compare_holds(compare, &kvs[i]);
+        holds = run_pay(run, (walk.done ? count : COMPARE_SLICE) * READ_KEY_COST) && holds;
+    }
+    arena_release(&slice);
+    return holds && (walk.given > 0 || compare_holds(compare, NULL));
+}
+
+static bool compare_range(struct txn_run *run, const struct compare *compare)
+{
+    struct kv kv;
+    if (key_range_single(&compare->range)) {
+        bool found = store_get(run->store, compare->range.key, &kv);
+        return compare_holds(compare, found ? &kv : NULL);
+    }
+    return compare_keys(run, compare);
+}
+
+static void txn_decide(struct txn_run *run, const struct txn *txn)
+{
+    bool success = true;
+    for (uint32_t i = 0; i < txn->compares_count && success; i++)
+        success = compare_range(run, &txn->compares[i]);
+    run->path = arena_more(run->arena, run->path, run->at, sizeof *run->path);
+    run->path[run->at++] = success;
+    uint32_t count;
+    const struct command *commands = txn_branch(txn, success, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (commands[i].kind == COMMAND_TXN)
+            txn_decide(run, &commands[i].txn);
+    }
+}
+
+/* --- Checking -----------------------------------------------------------------------------------
+ */
+
+/* Unlike a range by itself, one in a transaction does not take a negative revision for the current
+ * one: clients of etcd may count on either. Before the first compaction the floor is -1. */
+static enum refusal txn_check_revision(const struct store *store, int64_t revision)
+{
+    int64_t compacted = store_compacted(store);
+    if (revision == 0)
+        return REFUSAL_NONE;
+    if (revision > store_revision(store))
+        return REFUSAL_FUTURE_REVISION;
+    return revision < (compacted == 0 ? -1 : compacted) ? REFUSAL_COMPACTED : REFUSAL_NONE;
+}
+
+static enum refusal txn_check(struct txn_run *run, const struct txn *txn)
+{
+    uint32_t count;
+    const struct command *commands = txn_branch(txn, run->path[run->at++], &count);
+    enum refusal refusal = REFUSAL_NONE;
+    for (uint32_t i = 0; i < count && refusal == REFUSAL_NONE; i++) {
+        if (commands[i].kind == COMMAND_PUT)
+            refusal = store_put_check(run->store, &commands[i].put);
+        else if (commands[i].kind == COMMAND_RANGE)
+            refusal = txn_check_revision(run->store, commands[i].range.revision);
+        else if (commands[i].kind == COMMAND_TXN)
+            refusal = txn_check(run, &commands[i].txn);
+    }
+    return refusal;
+}
+
+/* --- Carrying out -------------------------------------------------------------------------------
+ */
+
+static void txn_range(struct txn_run *run, const struct range_query *query,
+                      struct range_result *ret_range)
+{
+    enum refusal refusal =
+        store_range_within(run->store, query, run->arena, &run->budget, ret_range);
+    run->exhausted = run->exhausted || refusal == REFUSAL_READS_TOO_MUCH;
+    ensure(refusal == REFUSAL_NONE || run->exhausted);
+}
+
+static void txn_write(struct txn_run *run, const struct command *command, struct result *result)
+{
+    bool puts = command->kind == COMMAND_PUT;
+    bool previous =
+        run->results && (puts ? command->put.want_previous : command->delete.want_previous);
+    if (run->reading) { /* only what it would read: the pairs that were there before */
+        struct key_range range =
+            puts ? (struct key_range){.key = command->put.key} : command->delete.range;
+        if (previous)
+            txn_range(run, &(struct range_query){.range = range}, &(struct range_result){0});
+    } else if (puts) {
+        bool had = store_put(run->store, &command->put, previous ? &result->put.previous : NULL);
+        result->put.has_previous = previous && had;
+    } else {
+        result->delete.deleted = store_delete(run->store, &command->delete.range, run->arena,
+                                              previous ? &result->delete.previous : NULL);
+        result->delete.previous_count = previous ? (uint32_t)result->delete.deleted : 0;
+    }
+}
+
+/* Into a zeroed result. */
+static void txn_execute(struct txn_run *run, const struct command *command, struct result *result)
+{
+    if (command->kind == COMMAND_TXN) {
+        result->txn.succeeded = run->path[run->at++];
+        const struct command *commands =
+            txn_branch(&command->txn, result->txn.succeeded, &result->txn.count);
+        struct result *operations = arena_zero(run->arena, result->txn.count * sizeof *operations);
+        for (uint32_t i = 0; i < result->txn.count && !run->exhausted; i++)
+            txn_execute(run, &commands[i], &operations[i]);
+        result->txn.operations = operations;
+    } else if (command->kind != COMMAND_RANGE) {
+        txn_write(run, command, result);
+    } else if (run->results) {
+        txn_range(run, &command->range, &result->range);
+    }
+    result->kind = command->kind;
+    result->revision = store_revision(run->store);
+}
+
+static inline enum refusal run_whole(struct txn_run *run, const struct command *command,
+                                     struct result *result)
+{
+    enum refusal refusal = REFUSAL_NONE;
+    if (command->kind == COMMAND_TXN) {
+        txn_decide(run, &command->txn);
+        run->at = 0;
+        refusal = txn_check(run, &command->txn);
+        run->at = 0;
+    }
+    if (refusal == REFUSAL_NONE && !run->exhausted)
+        txn_execute(run, command, result);
+    return run->exhausted ? REFUSAL_READS_TOO_MUCH : refusal;
+}
+
+enum refusal operation_apply(struct machine *machine, const struct command *command,
+                             struct result *result)
+{
+    struct txn_run run = {machine->store, &machine->scratch, machine->answers,
+                          .budget = UINT64_MAX};
+    store_begin(machine->store);
+    result->refusal = run_whole(&run, command, result);
+    result->revision = store_commit(machine->store);
+    ensure(!run.exhausted);
+    return result->refusal;
+}
+
+void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,
+                      uint64_t budget, struct result *ret_result)
+{
+    struct txn_run run = {machine->store, arena, .results = true, .reading = true,
+                          .budget = budget};
+    const struct command command = {.kind = COMMAND_TXN, .txn = *txn};
+    *ret_result = (struct result){0};
+    enum refusal refusal = operation_check(&command, UINT32_MAX, 0);
+    if (refusal == REFUSAL_NONE)
+        refusal = run_whole(&run, &command, ret_result);
+    if (refusal != REFUSAL_NONE)
+        *ret_result = (struct result){COMMAND_TXN, refusal, .revision = store_revision(run.store)};
+}

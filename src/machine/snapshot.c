@@ -1,0 +1,249 @@
+/* Snapshots of the machine: one record of its own (doc/formats/command.md), made whole at the
+ * beginning because it is small; then a record for each row of the keyspaces, which keep old rows
+ * until they are written; and then the store's records as they come.
+ *
+ * Members of different versions send each other snapshots. So the number of the format follows the
+ * era's level, and what came with a level is there from that level on.
+ * Whoever knows less refuses the file for its number, and does not misread it. */
+#include "machine/state.h"
+
+#define RECORD_MACHINE 16u
+#define RECORD_ROW 17u
+#define RECORD_EXTRAS 18u /* in a backup, in the place of the machine's */
+#define ROW_HEAD_SIZE 10u
+#define SLICE_BYTES ((size_t)128 * 1024)
+#define SLICE_ROWS 2048u
+#define MACHINE_RECORD_MAX ((size_t)64 * 1024 * 1024)
+
+static void code_sessions(struct codec *c, struct machine *machine)
+{
+    uint32_t count = machine->sessions_count;
+    code_u32(c, &count);
+    for (uint32_t i = 0; i < count && !c->in.failed; i++) {
+        uint16_t origin = codec_reads(c) ? 0 : machine->sessions[i].origin;
+        code_u16(c, &origin);
+        code_check(c, i == 0 || origin > machine->sessions[i - 1].origin);
+        struct session *session = machine_session_open(machine, origin);
+        code_u64(c, &session->incarnation);
+        code_u64(c, &session->sequence);
+    }
+}
+
+/* The first record, behind its kind and format. It ends with how many rows follow it. */
+static void code_machine(struct codec *c, struct machine *machine, uint8_t kind, uint16_t format,
+                         uint64_t *rows)
+{
+    struct clock *clock = &machine->clock;
+    if (kind == RECORD_MACHINE) {
+        code_u64(c, &machine->slot);
+        code_u64(c, &machine->digest);
+        code_u64(c, &machine->invalid_batches);
+        code_sessions(c, machine);
+        code_cluster(c, machine, format);
+        if (format >= FORMAT_BEFORE_LEVELS + USERS_LEVEL)
+            code_users(c, &machine->users);
+    }
+    if (format < FORMAT_BEFORE_LEVELS + CLOCK_LEVEL)
+        return;
+    if (kind == RECORD_MACHINE)
+        code_u64(c, &machine->moment_ms);
+    code_u64(c, &clock->now);
+    code_u64(c, &clock->keeper);
+    code_u64(c, &clock->shift);
+    code_u64(c, &clock->base);
+    code_u64(c, &clock->tokens);
+    code_check(c, clock->now <= CLOCK_MAX && clock->base <= clock->now);
+    code_u64(c, rows);
+}
+
+/* --- Saving ----------------------------------------------------------------------------------- */
+
+struct machine_saver {
+    struct mem *mem;
+    struct store_saver *store;                       /* NULL: only the extras */
+    struct keyspace_saver *keyspaces[KEYSPACES_MAX]; /* NULL: none, or it is out */
+    struct buffer record;                            /* empty once it is out */
+};
+
+/* With the keyspaces from `first` on. Adds their bytes, and the first record's, to `*size`. */
+static struct machine_saver *saver_new(struct machine *machine, uint8_t kind, unsigned first,
+                                       uint64_t *size)
+{
+    struct machine_saver *saver = mem_zero(machine->mem, sizeof *saver);
+    /* Later levels add nothing to a backup's extras, so older programs can still restore them. */
+    uint64_t level = min_u64(machine->era.level, kind == RECORD_EXTRAS ? CLOCK_LEVEL : UINT16_MAX);
+    uint16_t format = (uint16_t)(FORMAT_BEFORE_LEVELS + level);
+    uint64_t rows = 0;
+    saver->mem = machine->mem;
+    saver->store = kind == RECORD_MACHINE ? store_save(machine->store) : NULL;
+    for (unsigned i = first; i < machine->keyspaces_count && machine->era.level >= CLOCK_LEVEL;
+         i++) {
+        saver->keyspaces[i] = keyspace_save(machine->keyspaces[i]);
+        rows += keyspace_rows(machine->keyspaces[i]);
+        *size += keyspace_content(machine->keyspaces[i]);
+    }
+    buffer_init(&saver->record, machine->mem, MACHINE_RECORD_MAX);
+    buffer_u8(&saver->record, kind);
+    buffer_u16(&saver->record, format);
+    code_machine(&(struct codec){.out = &saver->record}, machine, kind, format, &rows);
+    *size += sizeof(uint32_t) + saver->record.size + rows * ROW_HEAD_SIZE;
+    return saver;
+}
+
+struct machine_saver *machine_save(struct machine *machine)
+{
+    return saver_new(machine, RECORD_MACHINE, 0, &(uint64_t){0});
+}
+
+struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret_size)
+{
+    *ret_size = 0;
+    if (machine->clock.shift == 0 && !machine_needs_time(machine))
+        return NULL;
+    return saver_new(machine, RECORD_EXTRAS, KEYSPACE_FIRST_SERVICE, ret_size);
+}
+
+/* False: that was all of this keyspace. */
+static bool save_rows(struct machine_saver *saver, uint8_t id, struct buffer *slice)
+{
+    size_t end = slice->size + SLICE_BYTES;
+    for (uint32_t i = 0; i < SLICE_ROWS && slice->size < end; i++) {
+        struct row row;
+        uint8_t head[ROW_HEAD_SIZE] = {[4] = RECORD_ROW, [5] = id};
+        if (!keyspace_save_next(saver->keyspaces[id], &row)) {
+            keyspace_save_end(saver->keyspaces[id]);
+            saver->keyspaces[id] = NULL;
+            return false;
+        }
+        if (row.key.size == 0)
+            continue;
+        store_u32(head, (uint32_t)(ROW_HEAD_SIZE - 4 + row.key.size + row.value.size));
+        store_u32(head + 6, (uint32_t)row.key.size);
+        buffer_append(slice, bytes_of(head, sizeof head));
+        buffer_append(slice, row.key);
+        buffer_append(slice, row.value);
+    }
+    return true;
+}
+
+bool machine_save_next(struct machine_saver *saver, struct buffer *slice)
+{
+    if (saver->record.size > 0) {
+        ensure(!saver->record.failed);
+        buffer_u32(slice, (uint32_t)saver->record.size);
+        buffer_append(slice, buffer_bytes(&saver->record));
+        buffer_release(&saver->record);
+    }
+    bool more = false;
+    for (unsigned i = 0; i < KEYSPACES_MAX; i++)
+        more |= saver->keyspaces[i] != NULL && save_rows(saver, (uint8_t)i, slice);
+    return more || (saver->store != NULL && store_save_next(saver->store, slice));
+}
+
+void machine_save_end(struct machine_saver *saver)
+{
+    for (unsigned i = 0; i < KEYSPACES_MAX; i++) {
+        if (saver->keyspaces[i] != NULL)
+            keyspace_save_end(saver->keyspaces[i]);
+    }
+    if (saver->store != NULL)
+        store_save_end(saver->store);
+    buffer_release(&saver->record);
+    mem_free(saver->mem, saver, sizeof *saver);
+}
+
+/* --- Loading ------------------------------------------------------------------------------------
+ */
+
+struct machine_loader {
+    struct machine *machine;
+    struct store_loader *store; /* NULL: only the extras */
+    struct buffer record;       /* until it is whole */
+    uint16_t level;             /* the newest that is taken */
+    bool begun;                 /* the machine's record is taken */
+    uint64_t rows;              /* still to come; the rest is the store's */
+    enum status status;         /* the first that was not OK */
+};
+
+struct machine_loader *machine_load_extras(struct machine *machine)
+{
+    ensure(machine->slot == 0);
+    struct machine_loader *loader = mem_zero(machine->mem, sizeof *loader);
+    loader->machine = machine;
+    loader->level = ERA_LEVEL;
+    buffer_init(&loader->record, machine->mem, MACHINE_RECORD_MAX);
+    return loader;
+}
+
+struct machine_loader *machine_load(struct machine *machine, uint16_t level)
+{
+    struct machine_loader *loader = machine_load_extras(machine);
+    loader->level = level;
+    loader->store = store_load(machine->store);
+    return loader;
+}
+
+static enum status load_first(struct machine_loader *loader, struct reader *r)
+{
+    struct machine *machine = loader->machine;
+    uint8_t kind = read_u8(r);
+    uint16_t format = read_u16(r);
+    uint16_t level = (uint16_t)(format > FORMAT_BEFORE_LEVELS ? format - FORMAT_BEFORE_LEVELS : 0);
+    if (kind != (loader->store != NULL ? RECORD_MACHINE : RECORD_EXTRAS) || format == 0)
+        return STATUS_INVALID;
+    if (level > loader->level)
+        return STATUS_UNSUPPORTED;
+    if (kind == RECORD_EXTRAS && machine->era.level < level)
+        machine->era.level = level;
+    struct codec c = {.in = *r};
+    code_machine(&c, machine, kind, format, &loader->rows);
+    return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
+}
+
+static enum status load_row(struct machine_loader *loader, struct reader *r)
+{
+    uint8_t kind = read_u8(r);
+    uint8_t id = read_u8(r);
+    struct bytes key = read_bytes(r, read_u32(r));
+    struct bytes value = read_rest(r);
+    if (r->failed || kind != RECORD_ROW || id >= loader->machine->keyspaces_count ||
+        key.size == 0 || key.size + value.size >= KEYSPACE_ROW_MAX)
+        return STATUS_INVALID;
+    struct keyspace *keyspace = loader->machine->keyspaces[id];
+    uint64_t before = keyspace_rows(keyspace);
+    keyspace_put(keyspace, key, value);
+    loader->rows--;
+    return keyspace_rows(keyspace) > before ? STATUS_OK : STATUS_INVALID; /* no key comes twice */
+}
+
+enum status machine_load_piece(struct machine_loader *loader, struct bytes piece)
+{
+    struct reader r;
+    while (loader->status == STATUS_OK && (!loader->begun || loader->rows > 0) &&
+           store_next_record(&loader->record, &piece, &r)) {
+        loader->status = loader->begun ? load_row(loader, &r) : load_first(loader, &r);
+        loader->begun = true;
+    }
+    if (loader->record.failed)
+        loader->status = STATUS_INVALID;
+    if (loader->status == STATUS_OK && piece.size > 0)
+        loader->status =
+            loader->store != NULL ? store_load_piece(loader->store, piece) : STATUS_INVALID;
+    return loader->status;
+}
+
+enum status machine_load_end(struct machine_loader *loader)
+{
+    struct machine *machine = loader->machine;
+    enum status end = loader->store != NULL ? store_load_end(loader->store) : STATUS_OK;
+    enum status status = loader->status;
+    if (status == STATUS_OK && (end != STATUS_OK || !loader->begun || loader->rows > 0))
+        status = STATUS_INVALID;
+    services_each (i) {
+        if (status == STATUS_OK && services[i]->loaded != NULL)
+            status = services[i]->loaded(machine, loader->store == NULL);
+    }
+    buffer_release(&loader->record);
+    mem_free(machine->mem, loader, sizeof *loader);
+    return status;
+}

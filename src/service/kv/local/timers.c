@@ -1,0 +1,304 @@
+/* The timers of leases. Only the lessor acts on them: it proposes checkpoints and expiries. */
+#include "service/kv/local/internal.h"
+
+#define EXPIRE_BATCH_MAX 1000
+#define EXPIRE_LATER_NS (100 * MILLISECOND) /* while too many writes are queued */
+#define EXPIRE_AGAIN_NS SECOND              /* until an expiry that was not applied is repeated */
+#define CHECKPOINT_BATCH_MAX 1000
+#define CHECKPOINT_PAUSE_NS (500 * MILLISECOND) /* collects the leases that become due */
+#define CLEAR_AGAIN_NS SECOND
+
+struct lease_timer *timer_find(const struct lessor *l, int64_t lease)
+{
+    struct id_node *node = id_tree_find(&l->timers, lease);
+    return node == NULL ? NULL : container_of(node, struct lease_timer, lease);
+}
+
+static void checkpoint_schedule(struct lessor *l, struct lease_timer *timer)
+{
+    if (l->config.checkpoint_ns == 0)
+        return;
+    timer->checkpoint_ns = replica_now(l->replica) + l->config.checkpoint_ns;
+    list_move(&l->checkpoints, &timer->checkpoint_link);
+}
+
+static int64_t timer_logged_ttl(const struct lease_timer *timer)
+{
+    return timer->remaining != 0 ? timer->remaining : timer->ttl;
+}
+
+void timer_restart(struct lessor *l, struct lease_timer *timer)
+{
+    timer->expiring = false;
+    checkpoint_schedule(l, timer);
+    heap_set(&l->due, &timer->due,
+             replica_now(l->replica) + (uint64_t)timer_logged_ttl(timer) * SECOND,
+             (uint64_t)timer->lease.id);
+}
+
+static void timer_new(struct lessor *l, const struct lease_info *lease)
+{
+    ensure(timer_find(l, lease->id) == NULL);
+    struct lease_timer *timer = mem_alloc(l->mem, sizeof *timer);
+    *timer = (struct lease_timer){.lease.id = lease->id,
+                                  .ttl = lease->ttl,
+                                  .generation = lease->generation,
+                                  .remaining = lease->remaining,
+                                  .checkpointed = lease->remaining != 0};
+    list_init(&timer->checkpoint_link);
+    heap_item_init(&timer->due);
+    id_tree_add(&l->timers, &timer->lease);
+    timer_restart(l, timer);
+}
+
+static void timer_free(struct lessor *l, struct lease_timer *timer)
+{
+    id_tree_remove(&l->timers, &timer->lease);
+    heap_remove(&l->due, &timer->due);
+    list_remove(&timer->checkpoint_link);
+    mem_free(l->mem, timer, sizeof *timer);
+}
+
+void timers_clear(struct lessor *l)
+{
+    struct heap_item *top;
+    while ((top = heap_top(&l->due)) != NULL)
+        timer_free(l, container_of(top, struct lease_timer, due));
+}
+
+static void on_granted(void *owner, const struct lease_info *lease)
+{
+    struct lessor *l = owner;
+    histogram_add(&l->counts.ttl_s, 1, (uint64_t)lease->ttl);
+    timer_new(l, lease);
+}
+
+static void on_revoked(void *owner, int64_t id)
+{
+    struct lessor *l = owner;
+    l->counts.revoked++;
+    struct lease_timer *timer = timer_find(l, id);
+    if (timer != NULL)
+        timer_free(l, timer);
+}
+
+static void on_checkpoint(void *owner, const struct lease_info *lease)
+{
+    struct lessor *l = owner;
+    struct lease_timer *timer = timer_find(l, lease->id);
+    ensure(timer != NULL);
+    timer->generation = lease->generation;
+    timer->remaining = lease->remaining;
+    timer->checkpointed = lease->remaining != 0;
+    if (timer->checkpointed)
+        return;
+    timer->clear_ns = 0;
+    timer_restart(l, timer); /* an expiry in flight names the old generation */
+}
+
+void timers_adopt(struct lessor *l)
+{
+    struct arena arena;
+    arena_init(&arena, l->mem);
+    uint32_t count;
+    struct store *store = machine_store(replica_machine(l->replica));
+    const struct lease_info *leases = store_lease_list(store, &arena, &count);
+    timers_clear(l);
+    for (uint32_t i = 0; i < count; i++)
+        timer_new(l, &leases[i]);
+    arena_release(&arena);
+    struct lease_events events = {.owner = l,
+                                  .on_grant = on_granted,
+                                  .on_revoke = on_revoked,
+                                  .on_checkpoint = on_checkpoint};
+    store_lease_listen(store, &events);
+}
+
+struct lease_end {
+    uint64_t due;
+    int64_t id;
+};
+
+static int end_compare(const void *a, const void *b, const void *context)
+{
+    const struct lease_end *x = a;
+    const struct lease_end *y = b;
+    (void)context;
+    if (x->due != y->due)
+        return x->due < y->due ? -1 : 1;
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+int64_t *lease_ids(struct replica *replica, struct arena *arena, uint32_t *ret_count)
+{
+    const struct lessor *l = lessor_of(replica);
+    size_t count = *ret_count = l->due.count;
+    int64_t *ids = arena_alloc(arena, count * sizeof *ids);
+    struct lease_end *ends = arena_alloc(arena, count * sizeof *ends);
+    for (size_t i = 0; i < count; i++) {
+        const struct lease_timer *timer = container_of(l->due.items[i], struct lease_timer, due);
+        ends[i] = (struct lease_end){timer->expiring ? 0 : timer->due.key, timer->lease.id};
+    }
+    sort_stable(ends, arena_alloc(arena, count * sizeof *ends), count, sizeof *ends, end_compare,
+                NULL);
+    for (size_t i = 0; i < count; i++)
+        ids[i] = ends[i].id;
+    return ids;
+}
+
+/* --- Checkpoints ----------------------------------------------------------------------------- */
+
+/* Proposes an EXPIRE or a CHECKPOINT, which counts only while this member stays the lessor. */
+static void propose_as_lessor(struct lessor *l, struct command *command)
+{
+    struct command_lessor claim = replica_lessor(l->replica);
+    EXPIRE_COMMAND(command)->node = claim.node;
+    EXPIRE_COMMAND(command)->round = claim.round;
+    EXPIRE_COMMAND(command)->era = claim.era;
+    replica_propose(l->replica, command);
+}
+
+void checkpoint_clear(struct lessor *l, struct lease_timer *timer)
+{
+    static const int64_t none = 0;
+    if (!time_for(&timer->clear_ns, replica_now(l->replica), CLEAR_AGAIN_NS))
+        return;
+    struct command command = {.kind = COMMAND_LEASE_CHECKPOINT,
+                              .payload = EXPIRE_PAYLOAD(.ids = &timer->lease.id,
+                                                        .generations = &timer->generation,
+                                                        .remaining = &none, .count = 1)};
+    propose_as_lessor(l, &command);
+}
+
+/* NULL: there is no lease, or checkpoints are off. */
+static struct lease_timer *checkpoint_next(const struct lessor *l)
+{
+    return list_empty(&l->checkpoints)
+               ? NULL
+               : container_of(l->checkpoints.next, struct lease_timer, checkpoint_link);
+}
+
+/* Returns whether more leases may be due. */
+static bool checkpoint_due(struct lessor *l, uint64_t now)
+{
+    int64_t ids[CHECKPOINT_BATCH_MAX];
+    uint64_t generations[CHECKPOINT_BATCH_MAX];
+    int64_t remaining[CHECKPOINT_BATCH_MAX];
+    struct command command = {
+        .kind = COMMAND_LEASE_CHECKPOINT,
+        .payload = EXPIRE_PAYLOAD(.ids = ids, .generations = generations, .remaining = remaining)};
+    uint32_t visited = 0;
+    for (; visited < CHECKPOINT_BATCH_MAX; visited++) {
+        struct lease_timer *timer = checkpoint_next(l);
+        if (timer == NULL || timer->checkpoint_ns > now)
+            break;
+        checkpoint_schedule(l, timer);
+        if (timer->expiring || timer->due.key <= now)
+            continue;
+        int64_t left = (int64_t)((timer->due.key - now + SECOND - 1) / SECOND);
+        if (left >= timer_logged_ttl(timer))
+            continue;
+        timer->checkpointed = true;
+        ids[EXPIRE_COMMAND(&command)->count] = timer->lease.id;
+        generations[EXPIRE_COMMAND(&command)->count] = timer->generation;
+        remaining[EXPIRE_COMMAND(&command)->count++] = left;
+    }
+    if (EXPIRE_COMMAND(&command)->count > 0)
+        propose_as_lessor(l, &command);
+    return visited == CHECKPOINT_BATCH_MAX;
+}
+
+static bool lacks_level(const struct lessor *l)
+{
+    return l->config.checkpoint_ns != 0 &&
+           machine_era(replica_machine(l->replica))->level < ERA_LEVEL_LEASE_CHECKPOINTS;
+}
+
+/* Earlier releases accept and ignore etcd's flags for lease checkpoints. So these flags are no
+ * consent to losing the rollback in a cluster that such a release may have run. */
+static bool wants_level(const struct lessor *l)
+{
+    return lacks_level(l) && (l->config.checkpoint_consent ||
+                              replica_born_with(l->replica, ERA_LEVEL_LEASE_CHECKPOINTS));
+}
+
+static void warn_if_off(struct lessor *l)
+{
+    if (l->warned || !lacks_level(l) || !replica_ready(l->replica) || wants_level(l))
+        return;
+    l->warned = true;
+    replica_log(l->replica, LOG_WARN,
+                "lease checkpoints stay off, because they would prevent a rollback of this cluster "
+                "to 0.2; to turn them on, also give all members --lease-checkpoint-interval=1m");
+}
+
+/* The level is raised before any checkpoint is due, because a reconfiguration restarts the leases.
+ */
+static void checkpoints_tick(struct lessor *l, uint64_t now)
+{
+    if (l->config.checkpoint_ns == 0 || now < l->checkpoint_ns)
+        return;
+    l->checkpoint_ns = now + min_u64(CHECKPOINT_PAUSE_NS, l->config.checkpoint_ns);
+    if (!replica_proposes(l->replica) || replica_crowded(l->replica))
+        return;
+    if (lacks_level(l)) {
+        l->checkpoint_ns = now + replica_election_timeout(l->replica);
+        if (wants_level(l))
+            (void)replica_raise_level(l->replica, ERA_LEVEL_LEASE_CHECKPOINTS);
+    } else if (checkpoint_due(l, now)) {
+        l->checkpoint_ns = now + MILLISECOND;
+    }
+}
+
+/* --- Expiry ----------------------------------------------------------------------------------- */
+
+static void expire_due(struct lessor *l, uint64_t now)
+{
+    int64_t ids[EXPIRE_BATCH_MAX];
+    uint64_t generations[EXPIRE_BATCH_MAX];
+    uint32_t count = 0;
+    struct heap_item *top;
+    while (count < EXPIRE_BATCH_MAX && (top = heap_top(&l->due)) != NULL && top->key <= now) {
+        struct lease_timer *timer = container_of(top, struct lease_timer, due);
+        l->counts.expired += !timer->expiring;
+        timer->expiring = true;
+        heap_set(&l->due, top, now + EXPIRE_AGAIN_NS, top->key2);
+        ids[count] = timer->lease.id;
+        generations[count++] = timer->generation;
+    }
+    if (count == 0)
+        return;
+    struct command command = {.kind = COMMAND_LEASE_EXPIRE};
+    EXPIRE_COMMAND(&command)->ids = ids;
+    EXPIRE_COMMAND(&command)->generations = generations;
+    EXPIRE_COMMAND(&command)->count = count;
+    propose_as_lessor(l, &command);
+}
+
+void timers_tick(struct lessor *l, uint64_t now)
+{
+    warn_if_off(l);
+    if (!replica_is_lessor(l->replica))
+        return;
+    checkpoints_tick(l, now);
+    if (now < l->expire_ns)
+        return;
+    if (replica_crowded(l->replica))
+        l->expire_ns = now + EXPIRE_LATER_NS;
+    else
+        expire_due(l, now);
+}
+
+uint64_t timers_deadline(const struct lessor *l)
+{
+    if (!replica_is_lessor(l->replica))
+        return TIME_NEVER;
+    const struct heap_item *top = heap_top(&l->due);
+    const struct lease_timer *next = checkpoint_next(l);
+    uint64_t wake = top != NULL ? max_u64(top->key, l->expire_ns) : TIME_NEVER;
+    if (wants_level(l))
+        wake = min_u64(wake, l->checkpoint_ns);
+    if (next != NULL)
+        wake = min_u64(wake, max_u64(next->checkpoint_ns, l->checkpoint_ns));
+    return wake;
+}

@@ -1,0 +1,396 @@
+/* One wait. Whatever happens to it (an answer, the deletion of its key, its turn, a deadline) wakes
+ * it, and wait_run decides from the state as it is then. */
+#include "service/lock/local/internal.h"
+
+#define RETRY_NS (100 * MILLISECOND)
+
+static struct replica *replica_of(const struct wait *wait)
+{
+    return wait->task.locks->replica;
+}
+
+static struct arena *scratch_of(const struct wait *wait)
+{
+    return &wait->task.locks->scratch;
+}
+
+static bool is_lock(const struct wait *wait)
+{
+    return wait->state.command.kind == COMMAND_LOCK;
+}
+
+static bool has_failed(const struct wait *wait)
+{
+    return wait->state.status != STATUS_OK || wait->state.refusal != REFUSAL_NONE;
+}
+
+/* Not later than that. */
+static void wake_at(struct wait *wait, uint64_t ns)
+{
+    if (ns != WAIT_FOREVER && (!heap_contains(&wait->timer) || ns < wait->timer.key))
+        heap_set(&wait->task.locks->timers, &wait->timer, ns, 0);
+}
+
+static void stop_watching(struct wait *wait)
+{
+    line_leave(wait);
+    if (wait->watcher != NULL)
+        watch_close(locks_store(wait->task.locks), wait->watcher);
+    wait->watcher = NULL;
+}
+
+static void tell(struct wait *wait, enum wait_news news)
+{
+    struct locks_counts *counts = &wait->task.locks->counts;
+    counts->granted += news == WAIT_GRANTED;
+    counts->lost += news == WAIT_LOST;
+    if (news == WAIT_GRANTED && wait->spec.hold) {
+        wait->state.step = STEP_HOLD;
+    } else if (news != WAIT_QUEUED && news != WAIT_PROBE) {
+        wait->state.step = STEP_OVER;
+        stop_watching(wait);
+    }
+    if (!wait->ended)
+        wait->spec.on_news(wait->spec.owner, news, &wait->state);
+}
+
+/* Rights may be taken away while it waits. */
+static enum refusal judge_rights(const struct wait *wait)
+{
+    struct machine *machine = replica_machine(replica_of(wait));
+    struct authority authority = {.users = machine_users(machine),
+                                  .store = machine_store(machine),
+                                  .arena = scratch_of(wait)};
+    return authorize_command(&authority, &wait->state.command);
+}
+
+/* --- Writes ---------------------------------------------------------------------------------- */
+
+static void submit(struct wait *wait, struct command command, request_done_fn done)
+{
+    wait->busy = true;
+    request_init(&wait->request, done);
+    replica_submit(replica_of(wait), &wait->request, &command);
+}
+
+/* NULL if it has failed. */
+static struct wait *answered(struct request *request, enum status status,
+                             const struct result *result)
+{
+    struct wait *wait = container_of(request, struct wait, request);
+    enum refusal refusal = status == STATUS_OK ? result->refusal : REFUSAL_NONE;
+    wait->busy = false;
+    task_wake(&wait->task);
+    if (status == STATUS_OK && refusal == REFUSAL_NONE)
+        return wait;
+    wait->state.status = status;
+    wait->state.refusal = refusal;
+    return NULL;
+}
+
+static void on_applied(struct request *request, enum status status, const struct result *result)
+{
+    struct wait *wait = answered(request, status, result);
+    if (wait == NULL)
+        return;
+    wait->state.revision = result->revision;
+    if (is_lock(wait)) {
+        wait->state.token = LOCK_RESULT(result)->token;
+        wait->state.others = LOCK_RESULT(result)->ahead;
+        wait->acquired = wait->state.at_once = LOCK_RESULT(result)->acquired;
+    } else {
+        wait->state.phase = LOCK_RESULT(result)->phase;
+    }
+    struct watch_spec spec = {.range.key = wait->state.key, .no_put = true};
+    if (!wait->ended)
+        wait->watcher = locks_watch(locks_store(wait->task.locks), spec,
+                                    (struct wakeup){task_wake, &wait->task});
+}
+
+static void ask(struct wait *wait)
+{
+    wait->state.step = STEP_WAIT;
+    wait->asked_ns = replica_now(replica_of(wait));
+    submit(wait, wait->state.command, on_applied);
+}
+
+static void on_withdrawn(struct request *request, enum status status, const struct result *result)
+{
+    struct wait *wait = container_of(request, struct wait, request);
+    if (status == STATUS_BUSY) { /* it was not taken; one that timed out is still on its way */
+        wait->busy = false;
+        wake_at(wait, replica_now(replica_of(wait)) + RETRY_NS);
+        return;
+    }
+    wait->withdraw = false;
+    if (answered(request, status, result) != NULL && LOCK_RESULT(result)->withdrawn)
+        wait->state.token = 0;
+}
+
+/* True while there is a withdrawal to wait for. Only the call that made the key withdraws it. */
+static bool withdrawing(struct wait *wait)
+{
+    const struct wait_state *state = &wait->state;
+    if (!wait->withdraw || state->token == 0 || state->token != state->revision)
+        return false;
+    submit(
+        wait,
+        (struct command){COMMAND_WITHDRAW, .payload = WITHDRAW_PAYLOAD(state->key, state->token)},
+        on_withdrawn);
+    return true;
+}
+
+/* --- The lease ------------------------------------------------------------------------------- */
+
+/* Counted from the question, less what this clock and the lessor's may drift apart. */
+static void lease_lives(struct wait *wait, int64_t ttl)
+{
+    uint64_t ns = (uint64_t)ttl * SECOND;
+    wait->lease_ns = wait->renewal_ns + ns - ns / 32;
+    wait->probe_ns = wait->renewal_ns + ns / 3;
+}
+
+static void on_granted(struct request *request, enum status status, const struct result *result)
+{
+    struct wait *wait = answered(request, status, result);
+    if (wait != NULL)
+        lease_lives(wait, LEASE_RESULT(result)->ttl);
+}
+
+static void on_renewed(struct request *request, enum status status, const struct result *result)
+{
+    struct wait *wait = container_of(request, struct wait, renewal);
+    wait->renewing = false;
+    task_wake(&wait->task);
+    if (status == STATUS_OK)
+        lease_lives(wait, LEASE_RESULT(result)->ttl);
+    else
+        wait->probe_ns = replica_now(replica_of(wait)) + RETRY_NS;
+    if (wait->state.step != STEP_LEASE)
+        return;
+    wait->state.status = status;
+    if (status == STATUS_OK && LEASE_RESULT(result)->ttl == 0)
+        wait->state.refusal = REFUSAL_LEASE_NOT_FOUND;
+}
+
+void wait_renew(struct wait *wait)
+{
+    ensure(wait->spec.hold && !wait->ended);
+    if (wait->renewing || wait->state.step == STEP_OVER || has_failed(wait))
+        return;
+    wait->state.refusal = judge_rights(wait);
+    if (has_failed(wait)) {
+        task_wake(&wait->task);
+        return;
+    }
+    wait->renewing = true;
+    wait->renewal_ns = replica_now(replica_of(wait));
+    request_init(&wait->renewal, on_renewed);
+    lease_renew(replica_of(wait), &wait->renewal, LOCK_COMMAND(&wait->state.command)->lease);
+}
+
+/* A member that is cut off sees no loss, so a hold ends when its lease may have. */
+static bool hold_goes_on(struct wait *wait, uint64_t now)
+{
+    if (now >= wait->lease_ns) {
+        tell(wait, WAIT_LOST);
+        return false;
+    }
+    if (now >= wait->probe_ns) {
+        wait->probe_ns = WAIT_FOREVER;
+        tell(wait, WAIT_PROBE);
+    }
+    wake_at(wait, wait->lease_ns);
+    wake_at(wait, wait->probe_ns);
+    return !wait->ended && !has_failed(wait);
+}
+
+/* --- Waiting --------------------------------------------------------------------------------- */
+
+static void grant(struct wait *wait)
+{
+    wait->state.refusal = judge_rights(wait);
+    tell(wait, has_failed(wait) ? WAIT_FAILED : WAIT_GRANTED);
+}
+
+static void wait_for_others(struct wait *wait, uint64_t now)
+{
+    if (now >= wait->give_up_ns) {
+        stop_watching(wait);
+        wait->state.step = STEP_LEAVE;
+        wait->withdraw = true;
+        task_wake(&wait->task);
+        return;
+    }
+    wake_at(wait, wait->give_up_ns);
+    if (!wait->queued) {
+        wait->queued = true;
+        tell(wait, WAIT_QUEUED);
+    }
+}
+
+static bool has_key(const struct wait *wait)
+{
+    struct kv kv;
+    return store_get(locks_store(wait->task.locks), wait->state.key, &kv) &&
+           kv.create_revision == wait->state.token;
+}
+
+static void look_at_lock(struct wait *wait, uint64_t now)
+{
+    if (!has_key(wait)) {
+        tell(wait, wait->state.token == 0 ? WAIT_GAVE_UP : WAIT_LOST);
+        return;
+    }
+    if (!wait->acquired)
+        line_look(wait);
+    if (has_failed(wait))
+        tell(wait, WAIT_FAILED);
+    else if (wait->line != NULL)
+        wait_for_others(wait, now);
+    else if (wait->acquired && wait->state.step != STEP_HOLD && locks_confirms(wait))
+        grant(wait);
+}
+
+/* A party's key goes when the phase opens, with its lease, or when another run comes this far.
+ * The revision of that tells which, even if somebody has removed the barrier since. What is open
+ * stays so: an old state will do. */
+static void look_at_barrier(struct wait *wait, uint64_t now)
+{
+    const struct command_arrive *arrive = ARRIVE_COMMAND(&wait->state.command);
+    struct store *store = locks_store(wait->task.locks);
+    struct arena *arena = scratch_of(wait);
+    struct watch_batch gone;
+    struct kv kv;
+    enum watch_state state = watch_next(store, wait->watcher, arena, 1, 1, &gone);
+    if (wait->state.phase <= arrive->phase && state == WATCH_EVENTS)
+        wait->state.phase = barrier_phase(store, arrive->name, wait->state.revision,
+                                          gone.events[0].kv.mod_revision, arena);
+    if (wait->state.phase <= arrive->phase)
+        wait->state.phase = barrier_phase(store, arrive->name, wait->state.revision, 0, arena);
+    if (wait->state.phase > arrive->phase) {
+        wait->state.others = arrive->parties;
+        grant(wait);
+    } else if (!store_get(store, wait->state.key, &kv)) {
+        tell(wait, WAIT_LOST);
+    } else {
+        struct key_range arrivals = barrier_arrivals(arena, arrive->name, arrive->phase);
+        wait->state.others = (uint32_t)store_count(store, &arrivals);
+        wait_for_others(wait, now);
+    }
+}
+
+static void wait_run(struct task *task)
+{
+    struct wait *wait = container_of(task, struct wait, task);
+    uint64_t now = replica_now(replica_of(wait));
+    if (wait->ended) {
+        if (!wait->busy && !withdrawing(wait))
+            wait_free(wait);
+    } else if (wait->state.step == STEP_OVER) {
+        return;
+    } else if (has_failed(wait)) {
+        tell(wait, WAIT_FAILED);
+    } else if (wait->state.step == STEP_LEASE) {
+        ask(wait);
+        task_wake(task); /* a hold's deadlines run meanwhile */
+    } else if (wait->state.step == STEP_LEAVE) {
+        if (!wait->busy && !withdrawing(wait))
+            tell(wait, WAIT_GAVE_UP);
+    } else if ((!wait->spec.hold || hold_goes_on(wait, now)) && !wait->busy) {
+        (is_lock(wait) ? look_at_lock : look_at_barrier)(wait, now);
+        /* All up to now was looked at; a snapshot, too, makes a watcher ready. */
+        if (wait->watcher != NULL)
+            watch_skip(wait->watcher);
+    }
+}
+
+/* --- Beginning and end ----------------------------------------------------------------------- */
+
+/* In one block with all that it borrowed. */
+static struct wait *wait_copy(struct locks *locks, struct wait draft)
+{
+    struct command *command = &draft.state.command;
+    bool lock = is_lock(&draft);
+    draft.state.key = lock ? lock_key(&locks->scratch, LOCK_COMMAND(command))
+                           : barrier_key(&locks->scratch, ARRIVE_COMMAND(command));
+    if (command->who != NULL)
+        draft.who = *command->who;
+    struct bytes *borrowed[] = {
+        &draft.state.key, &draft.who.name,
+        lock ? &LOCK_COMMAND(command)->name : &ARRIVE_COMMAND(command)->name,
+        lock ? &LOCK_COMMAND(command)->value : &ARRIVE_COMMAND(command)->party};
+    draft.size = sizeof draft;
+    for (size_t i = 0; i < 4; i++)
+        draft.size += borrowed[i]->size;
+    struct wait *wait = mem_alloc(&locks->mem, draft.size);
+    struct writer room = writer_of(wait + 1, draft.size - sizeof draft);
+    for (size_t i = 0; i < 4; i++)
+        *borrowed[i] = write_copy(&room, *borrowed[i]);
+    if (command->who != NULL)
+        command->who = &wait->who;
+    *wait = draft;
+    return wait;
+}
+
+struct wait *wait_begin(struct locks *locks, const struct wait_spec *spec)
+{
+    if (locks->stopped || locks->mem.used > locks->bytes_max)
+        return NULL;
+    uint64_t now = replica_now(locks->replica);
+    struct wait *wait =
+        wait_copy(locks, (struct wait){.spec = *spec, .state.command = *spec->command});
+    ensure(is_lock(wait) || (!spec->hold && spec->grant_ttl == 0));
+    task_init(&wait->task, locks, wait_run);
+    list_push(&locks->waits, &wait->link);
+    locks->counts.waits++;
+    heap_item_init(&wait->place);
+    heap_item_init(&wait->timer);
+    request_init(&wait->request, NULL);
+    request_init(&wait->renewal, NULL);
+    wait->give_up_ns = spec->limit_ns < WAIT_FOREVER - now ? now + spec->limit_ns : WAIT_FOREVER;
+    wait->renewal_ns = now;
+    if (spec->grant_ttl != 0) {
+        struct command lease = {
+            .kind = COMMAND_LEASE_GRANT,
+            .who = spec->command->who,
+            .payload = LEASE_PAYLOAD(LOCK_COMMAND(spec->command)->lease, spec->grant_ttl)};
+        submit(wait, lease, on_granted);
+    } else if (spec->hold) {
+        wait_renew(wait); /* or nobody knows how long the lease lives */
+    } else {
+        ask(wait);
+    }
+    return wait;
+}
+
+void wait_end(struct wait *wait, bool withdraw)
+{
+    ensure(!wait->ended);
+    wait->ended = true;
+    wait->withdraw = withdraw;
+    stop_watching(wait);
+    task_wake(&wait->task);
+}
+
+void wait_fail(struct wait *wait, enum status status)
+{
+    ensure(status != STATUS_OK);
+    if (wait->ended || wait->state.step == STEP_OVER)
+        return;
+    wait->state.status = status;
+    tell(wait, WAIT_FAILED);
+}
+
+void wait_free(struct wait *wait)
+{
+    struct locks *locks = wait->task.locks;
+    ensure(wait->ended && wait->watcher == NULL && wait->line == NULL);
+    replica_cancel(&wait->request);
+    replica_cancel(&wait->renewal);
+    heap_remove(&locks->timers, &wait->timer);
+    list_remove(&wait->task.link);
+    list_remove(&wait->link);
+    locks->counts.waits--;
+    mem_free(&locks->mem, wait, wait->size);
+}
