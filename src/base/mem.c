@@ -9,8 +9,8 @@ void *mem_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
     ensure(mem->used >= size_old);
     void *result = mem->resize(mem, at, size_old, size_new);
     if (result == NULL && size_new > 0)
-        panic("out of memory: what is stored must fit, so start with more memory; a lower quota "
-              "helps only from the beginning");
+        panic("out of memory: all stored data must fit in RAM, so restart with more memory; "
+              "lowering the quota does not shrink existing data");
     mem->used += size_new - size_old;
     return result;
 }

@@ -182,7 +182,7 @@ enum status damaged_set_aside(struct world *world, struct mem *mem, uint64_t num
                               struct text *error)
 {
     static const char *const directories[] = {LOG_DIRECTORY, SNAPSHOT_DIRECTORY};
-    const char *doing = "cannot set damaged files aside:";
+    const char *doing = "cannot move damaged files aside:";
     struct disk_job job = {.op = DISK_MAKE_DIRECTORY, .name = DAMAGED_DIRECTORY};
     enum status status = disk_try(world, &job, doing, error);
     for (size_t d = 0; d < COUNT_OF(directories) && status == STATUS_OK; d++) {

@@ -122,9 +122,9 @@ struct scan {
 
 /* What to do about a log that cannot be trusted: sentences with a space before them. */
 #define SCAN_REMEDY                                                                                \
-    " The votes and entries that this member stored there are lost. A member with peers can "      \
-    "recover from them; a single member needs a copy of its data directory from before the "       \
-    "damage."
+    " The votes and entries that this member stored there are lost. A member of a larger cluster " \
+    "can recover from its peers; a single member needs a copy of its data directory from before "  \
+    "the damage."
 
 void scan_init(struct scan *scan, void *owner,
                void (*on_record)(void *owner, const struct scan_record *record),

@@ -79,16 +79,17 @@ static void find_refusal(const struct view *view, uint32_t place, struct cluster
     struct names names = view_names(view, blamed, " or ");
     if (member->trouble == LINK_TLS)
         add(verdict, "certificate", blamed,
-            "%s has a wrong certificate: %s dials %s, and says \"%s\"\n"
-            "%sGive it a valid certificate of the cluster's authority for its address "
-            "(--peer-cert-file, --peer-key-file), and that authority (--peer-trusted-ca-file). "
-            "Files that change are read again, without a restart.",
+            "%s has a wrong certificate: %s connects to %s and reports \"%s\"\n"
+            "%sInstall a valid certificate for its address, signed by the cluster's CA "
+            "(--peer-cert-file, --peer-key-file), and that CA's certificate "
+            "(--peer-trusted-ca-file). Changed files are reloaded without a restart.",
             names.text, self, member->name, member->reason,
-            blamed == PLACE(place) ? "" : "The other members' verdicts tell which one. ");
+            blamed == PLACE(place) ? ""
+                                   : "Check the status on the other members to see which one. ");
     else
         add(verdict, "rejected", blamed,
             "%s does not accept %s as its peer: %s\n"
-            "Check what listens at %s, and read the logs of both.",
+            "Check which process listens at %s, and read the logs of both members.",
             member->name, self, member->reason, member->peer_url);
 }
 
@@ -104,30 +105,30 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
     say_since(view, silent, since, sizeof since);
     if (view->running & PLACE(place))
         add(verdict, "cut off", PLACE(place),
-            "%s is cut off%s: it runs and answers you, but is not heard by %s\n"
+            "%s is cut off%s: it is running and responds to this client, but cannot reach %s\n"
             "Repair the network between them: check firewalls and routes to and from %s.",
             name, since, view_names(view, verdict->alive, " or ").text, member->peer_url);
     else if (member->trouble == LINK_CLOSED)
         add(verdict, "down", PLACE(place),
             "%s is silent%s: its machine is up, but the process is not running\n"
-            "Start %s as always; if its log does not say why it stopped, it was killed. If its "
-            "data directory is lost, it needs " TO_JOIN ".",
+            "Start %s again. If its log does not say why it stopped, it was killed. If its data "
+            "directory is lost, start it with " TO_JOIN ".",
             name, since, name);
     else if (member->trouble == LINK_MUTE ||
              (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))
         add(verdict, "frozen", PLACE(place),
-            "%s is silent%s: its machine keeps connections open, so the process is frozen, or a "
-            "proxy before it is\n"
-            "Resume %s if it was paused (`kill -CONT`); otherwise kill it and start it again.",
+            "%s is silent%s: its connections are still open, so the process is frozen, or a proxy "
+            "in front of it is\n"
+            "Resume %s if it was paused (`kill -CONT`); otherwise kill and restart it.",
             name, since, name);
     else
         add(verdict, "silent", PLACE(place),
             "%s is silent%s: nothing answers at %s\n"
             "Check its machine and the network, and start %s. %s",
             name, since, member->peer_url, name,
-            verdict->leader >= 0 ? "If it is gone for good, replace it (`synod help member`)."
-                                 : "It may be serving where you cannot see it: only if a quorum is "
-                                   "gone for good, see `synod help recover`.");
+            verdict->leader >= 0 ? "If it is permanently lost, replace it (`synod help member`)."
+                                 : "It may still be serving in another network partition. Only if "
+                                   "a quorum is permanently lost, see `synod help recover`.");
 }
 
 /* --- Links between members that are alive -----------------------------------------------------*/
@@ -158,8 +159,8 @@ static void find_cuts(const struct view *view, bool one_way, struct cluster_verd
         add(verdict, one_way ? "cut one way" : "cut link", one_way ? deaf : deaf | senders,
             "%s cannot hear %s: the network between them is cut%s\n"
             "Repair the network from %s to %s%s: check firewalls and routes to %s.",
-            to.text, from.text, one_way ? " one way, the other direction works" : "", from.text,
-            to.text, one_way ? "" : " and back", view->members[a].peer_url);
+            to.text, from.text, one_way ? " in one direction only" : "", from.text, to.text,
+            one_way ? "" : " and back", view->members[a].peer_url);
     }
 }
 
@@ -172,22 +173,21 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
     bool stuck = report->disk_wait_ms >= STUCK_MS;
     if (report->directory_lost)
         add(verdict, "lost directory", PLACE(place),
-            "%s has lost its data directory: it still runs, but what it writes will not be found "
-            "again\n"
-            "To be safe, first `synod snapshot save FILE`. "
-            "Restart %s with " TO_JOIN ": it learns everything from the others.",
+            "%s has lost its data directory: it is still running, but its writes will not survive "
+            "a restart\n"
+            "First take a backup with `synod snapshot save FILE`. Then restart %s with " TO_JOIN
+            ". It recovers its data from the other members.",
             name, name);
     else if (report->disk_full)
         add(verdict, "full disk", PLACE(place),
-            "the disk of %s is full: it refuses writes\n"
-            "Make room on that disk, but delete nothing in the data directory. It goes on by "
-            "itself.",
+            "the disk of %s is full: it rejects writes\n"
+            "Free space on that disk, but do not delete anything in the data directory. The member "
+            "resumes automatically.",
             name);
     else if (stuck || report->sync_median_us >= SLOW_SYNC_US)
         add(verdict, "slow disk", PLACE(place),
             "%s has a slow disk: a sync takes %s %" PRIu64 " ms, and should take under 10 ms\n"
-            "Stop whatever else keeps the disk of %s busy, or move its data directory to a faster "
-            "one.",
+            "Stop other workloads on the disk of %s, or move its data directory to a faster disk.",
             name, stuck ? "over" : "about",
             stuck ? report->disk_wait_ms : report->sync_median_us / 1000, name);
 }
@@ -244,11 +244,11 @@ static void find_difference(const struct view *view, uint32_t place,
         return;
     verdict->differing |= PLACE(place);
     add(verdict, "differs", PLACE(place),
-        "%s has another state than %s: too many disks were lost or put back at once, or a "
-        "machine is faulty\n"
-        "It may hold acknowledged writes that they lack: keep `synod snapshot save FILE` from "
-        "each side. Then stop the side that you give up, and start it with an empty "
-        "directory, " TO_JOIN ".",
+        "%s has another state than %s: too many disks were lost or restored at once, or a machine "
+        "is faulty\n"
+        "Each side may hold acknowledged writes that the other lacks, so run `synod snapshot save "
+        "FILE` against each. Then stop the side that you want to discard, and start it with an "
+        "empty data directory, " TO_JOIN ".",
         view->members[place].name, view_names(view, others, " and ").text);
 }
 
@@ -264,18 +264,16 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
     if (voter && !report->votes)
         add(verdict, "no vote", PLACE(place),
             "%s has no vote yet: its data directory is new, or was lost, damaged or copied\n"
-            "Keep all other members running: it learns from them, and then votes. Start or remove "
-            "a "
-            "voter that is down. If the directory was only moved, restart the member once with "
-            "--data-dir-moved. "
-            "If most members lost their data, see `synod help recover`.",
+            "Keep all other members running: it recovers from them and then votes. Start or remove "
+            "any voter that is down. If the directory was only moved, restart the member once with "
+            "--data-dir-moved. If most members lost their data, see `synod help recover`.",
             name);
     else if (member->lag_s >= LAGGING_S)
         add(verdict, "lagging", PLACE(place),
-            "%s is lagging: it is %" PRIu64 " slots and at least %" PRIu64 " s behind\n"
-            "If that does not shrink, and no other finding explains it, give %s more network "
-            "bandwidth or processor time, or write less.",
-            name, member->lag_slots, member->lag_s, name);
+            "%s is lagging: it is %" PRIu64 " slot%s and at least %" PRIu64 " s behind\n"
+            "If the lag does not shrink and no other warning explains it, give %s more network "
+            "bandwidth or CPU, or reduce the write load.",
+            name, member->lag_slots, member->lag_slots == 1 ? "" : "s", member->lag_s, name);
 }
 
 /* A clock is off unless most clocks agree with it; the judge's own is no better than another. */
@@ -295,19 +293,19 @@ static void find_clock(const struct view *view, uint32_t place, struct cluster_v
     if (agreeing <= 0)
         add(verdict, "clock off", PLACE(place),
             "the clock of %s is off: it is %lld s %s the others\n"
-            "Set the clock of %s, and keep it set by NTP. Consensus does not depend on it; "
-            "certificates, tokens and timestamps do.",
+            "Correct the clock of %s and run NTP. Consensus does not depend on it; certificates, "
+            "tokens and timestamps do.",
             member->name, (llabs(ahead) + 500) / 1000, ahead > 0 ? "ahead of" : "behind",
             member->name);
 }
 
 static void find_quota(const struct view *view, struct cluster_verdict *verdict)
 {
-    static const char compact[] = "If you need the history, first `synod snapshot save FILE`. Drop "
-                                  "old revisions with `synod compact now`";
+    static const char compact[] = "If you need the history, first run `synod snapshot save FILE`. "
+                                  "Discard old revisions with `synod compact now`";
     static const char more[] =
-        "Watches that still need old revisions are cancelled. If it stays full, delete "
-        "keys and compact again, or raise --quota-backend-bytes.";
+        "Watches that still need old revisions are cancelled. If the store stays full, delete keys "
+        "and compact again, or raise --quota-backend-bytes.";
     uint64_t used = 0;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct report *report = &view->members[i].report;
@@ -317,12 +315,14 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
     }
     if (view->no_space)
         add(verdict, "full quota", 0,
-            "writes are refused for a full quota: the alarm NOSPACE is raised, and %" PRIu64
-            "%% are used now\n"
+            "writes are refused for a full quota: the NOSPACE alarm is raised, and %" PRIu64
+            "%% of the quota is used\n"
             "%s, then clear the alarm with `synod alarm disarm`. %s",
             used, compact, more);
     else if (used >= QUOTA_PERCENT)
-        add(verdict, "low quota", 0, "the quota is nearly full: %" PRIu64 "%% are used\n%s. %s",
+        add(verdict, "low quota", 0,
+            "the quota is nearly full: %" PRIu64 "%% is used\n"
+            "%s. %s",
             used, compact, more);
 }
 
@@ -335,15 +335,15 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
         verdict->differing |= has_diverged(view, i) ? PLACE(i) : 0;
         if (has_diverged(view, i) && view->configuration->count == 1)
             add(verdict, "corrupt", PLACE(i),
-                "%s has diverged: the alarm CORRUPT is raised\n"
+                "%s has diverged: the CORRUPT alarm is raised\n"
                 "It is the only member, so keep its data directory. Restore a backup into a new "
-                "one, or accept its state with `synod alarm disarm`.",
+                "directory, or accept its state with `synod alarm disarm`.",
                 view->members[i].name);
         else if (has_diverged(view, i))
             add(verdict, "corrupt", PLACE(i),
-                "%s has diverged: its state was found to differ from the others'\n"
-                "Stop it, set its data directory aside, and start it with an empty one, " TO_JOIN
-                "; then `synod alarm disarm`.",
+                "%s has diverged: its state differs from that of the other members\n"
+                "Stop each diverged member, move its data directory aside, and start it with an "
+                "empty one, " TO_JOIN ". Then run `synod alarm disarm`.",
                 view->members[i].name);
         else
             find_difference(view, i, verdict);
@@ -360,7 +360,7 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
         else if (!member->reported && !member->older && (verdict->hears[view->self] & PLACE(i)))
             add(verdict, "no report", PLACE(i),
                 "%s does not report yet: it is connected, and may be starting or catching up\n"
-                "If this lasts, read its log.",
+                "If this persists, check its log.",
                 member->name);
     }
     find_cuts(view, true, verdict);

@@ -24,7 +24,8 @@ static const char *parse_path(const char *path, struct net_address *address)
 {
     size_t size = strlen(path);
     if (size == 0 || size >= sizeof((struct sockaddr_un *)0)->sun_path)
-        return "it must name a file of at most 107 characters, as in unix:///run/synod.sock";
+        return "it must contain a socket path of at most 107 characters, as in "
+               "unix:///run/synod.sock";
     memcpy(address->host, path, size + 1);
     return NULL;
 }
@@ -48,16 +49,16 @@ static const char *parse_host(const char *host, struct net_address *address)
     char *rest = NULL;
     host += bracket;
     if (colon == NULL || *colon != ':' || colon[1] < '0' || colon[1] > '9')
-        return "it must name a port, as in http://127.0.0.1:2379";
+        return "it must include a port, as in http://127.0.0.1:2379";
     long port = strtol(colon + 1, &rest, 10);
     if (port > UINT16_MAX)
         return "the port must be at most 65535";
     if (*rest != '\0')
-        return "nothing may follow the port";
+        return "unexpected text after the port";
     if (end == host)
-        return "it must name a host, as in http://127.0.0.1:2379";
+        return "it must include a host, as in http://127.0.0.1:2379";
     if (end - host >= NET_HOST_MAX)
-        return "its host is longer than a DNS name can be (253 characters)";
+        return "the host name exceeds the DNS limit of 253 characters";
     memcpy(address->host, host, (size_t)(end - host));
     if (bracket)
         normalize_ipv6(address->host);

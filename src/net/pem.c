@@ -108,8 +108,8 @@ STACK_OF(X509) * pem_certificates(const char *path, const char *password, enum k
         return all;
     sk_X509_pop_free(all, X509_free);
     return fail(error, path,
-                complete ? "there is no certificate in it (PEM)"
-                         : "a certificate in it is damaged or truncated");
+                complete ? "no PEM certificate found"
+                         : "the file contains a damaged or truncated certificate");
 }
 
 static EVP_PKEY *decode_private(const char *label, const uint8_t *der, long size)
@@ -158,7 +158,7 @@ static EVP_PKEY *first_key(const char *path, const char *password,
 EVP_PKEY *pem_private_key(const char *path, const char *password, struct text *error)
 {
     return first_key(path, password, decode_private,
-                     "there is no key in it that can be read (PEM, without a passphrase)", error);
+                     "no readable private key found (it must be PEM, without a passphrase)", error);
 }
 
 EVP_PKEY *pem_public_key(const char *path, struct text *error)

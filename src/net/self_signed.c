@@ -74,7 +74,7 @@ enum status net_tls_make(const char *certificate, const char *key, const char *c
     X509 *made = X509_new();
     enum status status = STATUS_OK;
     if (pair == NULL || made == NULL || !fill_in(made, pair, hosts, hosts_count, days)) {
-        text_add(error, "cannot make a certificate for the addresses that are listened on");
+        text_add(error, "cannot generate a certificate for the listen addresses");
         status = STATUS_INVALID;
     } else if (!write_file(key, NULL, pair) || !write_file(certificate, made, NULL)) {
         text_print(error, "cannot write the certificate %s", certificate);

@@ -58,7 +58,7 @@ static bool use_own(const struct net_tls_config *config, SSL_CTX *context, STACK
 {
     /* OpenSSL keeps a slot for each key type, and would take an EC certificate with an RSA key. */
     if (X509_check_private_key(sk_X509_value(chain, 0), key) != 1)
-        return complain(error, config->key, "it is the key of another certificate");
+        return complain(error, config->key, "the private key does not match the certificate");
     bool good = SSL_CTX_use_certificate(context, sk_X509_value(chain, 0)) == 1 &&
                 SSL_CTX_use_PrivateKey(context, key) == 1;
     for (int i = 1; good && i < sk_X509_num(chain); i++)
@@ -68,7 +68,7 @@ static bool use_own(const struct net_tls_config *config, SSL_CTX *context, STACK
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
     ERR_clear_error();
     return text_fail(error,
-                     "%s: OpenSSL refuses the certificate (%s): reissue it with SHA-256 and a "
+                     "%s: OpenSSL rejects the certificate (%s): reissue it with SHA-256 and a "
                      "P-256 key, or an RSA key of at least 2048 bits",
                      config->certificate, reason != NULL ? reason : "unsupported");
 }
@@ -102,7 +102,7 @@ static bool read_trusted(const struct net_tls_config *config, SSL_CTX *context, 
 {
     if (config->trusted == NULL)
         return SSL_CTX_set_default_verify_paths(context) == 1 ||
-               complain(error, "the system's certificates", "they cannot be read");
+               complain(error, "the system's CA certificates", "cannot be read");
     STACK_OF(X509) *all =
         pem_certificates(config->trusted, config->trusted_password, KEY_STORE_TRUSTED, error);
     if (all == NULL)
@@ -114,7 +114,7 @@ static bool read_trusted(const struct net_tls_config *config, SSL_CTX *context, 
                (!config->accepts || announce_ca(context, ca));
     }
     sk_X509_pop_free(all, X509_free);
-    return good || complain(error, config->trusted, "its certificates cannot be loaded");
+    return good || complain(error, config->trusted, "cannot load its certificates");
 }
 
 /* Each authority has a list of its own. False: there is none, or one is damaged. */
@@ -148,7 +148,7 @@ static bool read_revoked(struct net_tls *tls, struct text *error)
         return true;
     BIO *file = BIO_new_file(path, "rb");
     if (file == NULL)
-        return complain(error, path, "it cannot be read");
+        return complain(error, path, "cannot be read");
     STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
     bool good = read_lists(file, lists);
     (void)BIO_free(file);
@@ -156,8 +156,7 @@ static bool read_revoked(struct net_tls *tls, struct text *error)
     sk_X509_CRL_pop_free(good ? tls->revoked : lists, X509_CRL_free);
     if (good)
         tls->revoked = lists;
-    return good || complain(error, path,
-                            "there is no list of revoked certificates in it, or a damaged one");
+    return good || complain(error, path, "no CRL found, or the CRL is damaged");
 }
 
 static int no_rules(STACK_OF(X509) * path, void *owner)
@@ -214,7 +213,7 @@ static bool set_versions(const struct net_tls_config *config, SSL_CTX *context, 
         !read_version(config->version_max, TLS1_3_VERSION, &max, error))
         return false;
     if (min > max)
-        return text_fail(error, "the lowest version of TLS is above the highest");
+        return text_fail(error, "the minimum TLS version is higher than the maximum");
     return SSL_CTX_set_min_proto_version(context, min) == 1 &&
            SSL_CTX_set_max_proto_version(context, max) == 1;
 }
@@ -328,7 +327,7 @@ static bool read_context(struct net_tls *tls, struct text *error)
     SSL_CTX *context = SSL_CTX_new(TLS_method());
     ERR_clear_error();
     if (context == NULL)
-        return text_fail(error, "TLS cannot be set up: there is no memory");
+        return text_fail(error, "cannot set up TLS: out of memory");
     set_manners(config, context);
     bool good = SSL_CTX_set_app_data(context, tls) == 1 && set_versions(config, context, error) &&
                 set_suites(config, context, error) && read_own(config, context, error) &&
@@ -336,7 +335,7 @@ static bool read_context(struct net_tls *tls, struct text *error)
     int64_t expires = good && config->certificate != NULL ? chain_end(context) : 0;
     int64_t now = time(NULL);
     if (good && expires < now && tls->expires >= now)
-        good = complain(error, config->certificate, "it has expired, or its authority has");
+        good = complain(error, config->certificate, "the certificate or its CA has expired");
     SSL_CTX_free(good ? tls->context : context);
     if (good) {
         tls->context = context;
@@ -387,7 +386,7 @@ enum status net_tls_open(const struct net_tls_config *config, struct text *error
 {
     struct net_tls *tls = calloc(1, sizeof *tls);
     if (tls == NULL) {
-        text_add(error, "TLS cannot be set up: there is no memory");
+        text_add(error, "cannot set up TLS: out of memory");
         return STATUS_INVALID;
     }
     tls->config = *config;

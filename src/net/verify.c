@@ -201,11 +201,11 @@ bool net_stream_subject(const struct net_stream *stream, struct text *subject)
 
 static void explain_certificate(long verdict, struct text *reason)
 {
-    text_add(reason, "its certificate is refused: ");
+    text_add(reason, "certificate verification failed: ");
     if (verdict == X509_V_ERR_CERT_REJECTED)
-        text_add(reason, "it has none of the names that are allowed here");
+        text_add(reason, "the certificate has none of the allowed names");
     else if (verdict == X509_V_ERR_HOSTNAME_MISMATCH || verdict == X509_V_ERR_IP_ADDRESS_MISMATCH)
-        text_add(reason, "it is not for the host that was dialled");
+        text_add(reason, "the certificate is not valid for the requested host");
     else if (verdict == X509_V_ERR_INVALID_PURPOSE)
         text_add(reason, "unsuitable certificate purpose: extendedKeyUsage needs clientAuth to "
                          "connect and serverAuth to accept connections");
@@ -217,7 +217,7 @@ static void explain_certificate(long verdict, struct text *reason)
 static void explain_alert(unsigned long error, int alert, struct text *reason)
 {
     const char *word = SSL_alert_desc_string_long(alert);
-    text_add(reason, "it refused us: ");
+    text_add(reason, "the remote side rejected the TLS handshake: ");
     const char *other = ERR_reason_error_string(error); /* NULL for an alert that is made up */
     text_add(reason, strcmp(word, "unknown") != 0 || other == NULL ? word : other);
 }
@@ -228,11 +228,12 @@ void verify_explain(const SSL *ssl, struct text *reason)
         int number;
         const char *text;
     } known[] = {
-        {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "it has no certificate, and needs one here"},
-        {SSL_R_HTTP_REQUEST, "it speaks HTTP without TLS: its address must begin with https://"},
-        {SSL_R_WRONG_VERSION_NUMBER, "it does not speak TLS"},
-        {SSL_R_UNSUPPORTED_PROTOCOL, "it speaks no version of TLS that is allowed here"},
-        {SSL_R_NO_SHARED_CIPHER, "it knows no cipher suite that is allowed here"},
+        {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE,
+         "no client certificate was presented, but one is required"},
+        {SSL_R_HTTP_REQUEST, "received plain HTTP on a TLS port: the client must use https://"},
+        {SSL_R_WRONG_VERSION_NUMBER, "the remote side does not speak TLS"},
+        {SSL_R_UNSUPPORTED_PROTOCOL, "no TLS version in common"},
+        {SSL_R_NO_SHARED_CIPHER, "no cipher suite in common"},
     };
     unsigned long error = ERR_peek_last_error();
     int number = ERR_GET_REASON(error);
@@ -246,6 +247,6 @@ void verify_explain(const SSL *ssl, struct text *reason)
     else if (ERR_GET_LIB(error) == ERR_LIB_SSL && number > SSL_AD_REASON_OFFSET)
         explain_alert(error, number - SSL_AD_REASON_OFFSET, reason);
     else
-        text_add(reason, text != NULL ? text : "TLS failed");
+        text_add(reason, text != NULL ? text : "TLS error");
     ERR_clear_error();
 }

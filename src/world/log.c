@@ -124,8 +124,8 @@ static void log_put_counted(struct log *log, const char *level, const char *call
         char count[64];
         struct text counted = text_of(count, sizeof count);
         log_field_u64(&counted, "lines", log->dropped);
-        if (log_put(log, "warn", "world/log", "log lines were dropped because nobody read them",
-                    count))
+        if (log_put(log, "warn", "world/log",
+                    "log lines were dropped because the log output was blocked", count))
             log->dropped = 0;
     }
     if (!log_put(log, level, caller, message, fields))

@@ -326,7 +326,7 @@ enum status real_world_open(const struct real_world_config *config, struct text 
     if (config->root != NULL)
         status = disk_open(config->root, error, &real->disk);
     if (status == STATUS_OK && getrandom(&seed, sizeof seed, 0) != (ssize_t)sizeof seed) {
-        text_add(error, "the system has no randomness");
+        text_add(error, "cannot read random bytes from the system");
         status = STATUS_IO;
     }
     if (status == STATUS_OK && real_init_handles(real) != 0) {

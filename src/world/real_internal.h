@@ -14,8 +14,8 @@
 #define RECEIVE_SIZE ((size_t)128 * 1024)
 #define REASON_SIZE 256
 #define NO_TLS                                                                                     \
-    "TLS is spoken at this address, and this member has no certificate for that: give "            \
-    "--peer-cert-file and --peer-key-file"
+    "this address uses TLS, but this member has no peer certificate: set --peer-cert-file and "    \
+    "--peer-key-file"
 
 /*      NEW ──turn──┐
  *      IDLE ──timer┴─► RESOLVING ──► CONNECTING ──► GREETING ──► UP
@@ -183,7 +183,7 @@ void peer_report(struct peer *peer);
 /* A line about a peer; `address` and `reason` may be NULL. */
 void peer_log(const struct peer *peer, enum log_level level, const char *message,
               const char *address, const char *reason);
-#define PEER_OTHER_CLUSTER "it refused us: it belongs to another cluster"
+#define PEER_OTHER_CLUSTER "rejected by the peer: it belongs to another cluster"
 /* A greeting in the name of this member. */
 void peer_greeting(const struct real_world *real, enum greeting_kind kind, uint16_t to,
                    uint8_t ret_raw[GREETING_SIZE]);

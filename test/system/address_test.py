@@ -133,7 +133,7 @@ def wildcards(run, check):
         m1.kill()
     write("/proc/sys/net/ipv6/conf/lo/disable_ipv6", "0")
     write("/proc/sys/net/ipv6/bindv6only", "0")
-    check("an advertised URL needs a host", "must name a host" in refusal(m1, "--advertise-client-urls=http://:2379"))
+    check("an advertised URL needs a host", "must include a host" in refusal(m1, "--advertise-client-urls=http://:2379"))
     made.stop()
 
 

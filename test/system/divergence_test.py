@@ -171,6 +171,14 @@ def altered_value(scene):
     scene.show(m1, headline + ".*")
     scene.check("the log reports it", "different states at the same slot" in m1.log_tail(100))
 
+    m3.stop()  # a tie names both sides
+    cluster.wait_until("two findings", lambda: [one["kind"] for one in scene.verdict()["findings"]].count("differs") == 2)
+    output = " ".join(scene.synod("status")[1].split())
+    scene.check("their remedy is printed once", output.count("! m1 has another state") == output.count("! m2 has another state") ==
+                output.count("synod snapshot save") == 1, output)
+    m3.start()
+    scene.made.wait_ready()
+
     for member in (m1, m3):  # so that m2 is not repaired by a snapshot
         member.stop()
         member.start("--snapshot-count", "100000000")

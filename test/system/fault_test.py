@@ -21,7 +21,8 @@ from clients import Client, Leaseholder, Prober, Watcher
 
 ROUND = 15  # draws with one cluster: a search gets longer with every unknown outcome
 # Damage that checksums and the order of frames can tell, as members log it.
-REFUSED = r'"reason":"(checksum mismatch|larger than|malformed|it did not|its welcome|it sent more)'
+REFUSED = (r'"reason":"(checksum mismatch|larger than|malformed|invalid peer handshake|the remote side is not|the handshake response|'
+           r'unexpected data)')
 
 
 class World:

@@ -120,14 +120,14 @@ class Site:
 
 # verb: (the advice that asks for it, what it is for a person)
 REMEDIES = {
-    "start": (r"Start (m\d) as always", "M: start its process"),
-    "restart": (r"Restart (m\d) with", "M: kill its process, and start it again"),
+    "start": (r"Start (m\d) again", "M: start its process"),
+    "restart": (r"Then restart (m\d) with", "M: kill its process, and start it again"),
     "resume": (r"Resume (m\d)", "M: kill -CONT"),
     "reconnect": (r"Repair the network from (m\d) to (m\d)", "M N: open firewalls and routes from M to N"),
-    "relieve": (r"keeps the disk of (m\d) busy", "M: stop all else that uses its disk"),
-    "synchronize": (r"Set the clock of (m\d)", "M: set its clock"),
+    "relieve": (r"workloads on the disk of (m\d)", "M: stop all else that uses its disk"),
+    "synchronize": (r"Correct the clock of (m\d)", "M: set its clock"),
     "widen": (r"give (m\d) more network bandwidth", "M: give it a faster network"),
-    "certify": (r"(m\d) has a wrong certificate.*? Give it a valid", "M: install a new certificate of the cluster's authority"),
+    "certify": (r"(m\d) has a wrong certificate.*? Install a valid", "M: install a new certificate of the cluster's authority"),
 }
 
 
@@ -170,16 +170,16 @@ def forge(site, m, _):
 FAILURES = [
     ("dead", lambda site, m, _: m.kill(), 1, SILENT, "the process is not running"),
     ("frozen", lambda site, m, _: m.send(signal.SIGSTOP), 1, SILENT, "the process is frozen"),
-    ("cut off one way", cut, 1, "Degraded: {0} cannot hear {1}[,;] .*", "cut one way"),
+    ("cut off one way", cut, 1, "Degraded: {0} cannot hear {1}[,;] .*", "cut in one direction"),
     ("slow disk", lambda site, m, _: pathlib.Path(f"{m.data}.disk").touch(), 1,
      "Degraded: {0} has a slow disk, one more failure is safe", r"a sync takes about \d\d\d ms"),
     ("full quota", fill, 1, "Degraded: writes are refused for a full quota, one more failure is safe", "NOSPACE"),
     ("lost directory", lose, 1,
-     "Degraded: {0} has lost its data directory, no further failure is safe", "it still runs.*snapshot save.*Restart"),
+     "Degraded: {0} has lost its data directory, no further failure is safe", "still running.*snapshot save.*restart"),
     ("clock off", lambda site, m, _: pathlib.Path(f"{m.data}.clock").touch(), 1,
      "Degraded: the clock of {0} is off, one more failure is safe", "90 s ahead"),
     ("lagging", throttle, 1, "Degraded: {0} is lagging, no further failure is safe", "s behind"),
-    ("wrong certificate", forge, 1, "Degraded: {0} has a wrong certificate, no further failure is safe", "its certificate is refused"),
+    ("wrong certificate", forge, 1, "Degraded: {0} has a wrong certificate, no further failure is safe", "certificate verification failed"),
     ("no quorum", lambda site, m, other: (m.kill(), other.kill()), 3, "No quorum: start ({0} or {1}|{1} or {0})", "not running"),
 ]
 

@@ -61,9 +61,9 @@ def lost_log(run, check):
     put_many(member, 5)
     member.kill()
     shutil.rmtree(os.path.join(member.data, "log"))
-    must_refuse(check, member, "the log is gone", "the log of this member is gone")
+    must_refuse(check, member, "the log is gone", "this member's log is missing")
     os.mkdir(os.path.join(member.data, "log"), 0o700)
-    must_refuse(check, member, "the log is empty", "the log of this member is gone")
+    must_refuse(check, member, "the log is empty", "this member's log is missing")
 
 
 def lost_identity(run, check):
@@ -73,7 +73,7 @@ def lost_identity(run, check):
     member.kill()
     identity = os.path.join(member.data, "identity")
     os.rename(identity, identity + "-away")
-    must_refuse(check, member, "the identity is gone", "the identity of this member is gone")
+    must_refuse(check, member, "the identity is gone", "this member's identity is missing")
     check("no other is made", not os.path.exists(identity))
     os.rename(identity + "-away", identity)
     made.start()

@@ -52,7 +52,7 @@ def demonstration(run, check):
     enter("kill m2", "No quorum: start m1 or m2")
     status, listed = shell(run, f"{run.binary} member list --endpoints 127.0.0.1:{int(port) + 4}")
     check("member list says who is down, without a quorum", status == 0 and sorted(re.findall(r"(m\d) .*, down", listed)) == ["m1", "m2"], listed)
-    check("the log of links names them", re.search('lost the link.*"peer":"m2"', pathlib.Path(run.folder, "demo/m3.log").read_text()))
+    check("the log of links names them", re.search('lost the connection.*"peer":"m2"', pathlib.Path(run.folder, "demo/m3.log").read_text()))
     check.equal("without an answer the exit code is 4", shell(run, f"{run.binary} status --endpoints 127.0.0.1:{port}")[0], 4)
     enter("kill 3", "Killed")
     appears(check, watch, "No answer")

@@ -167,8 +167,8 @@ def users(run, check, made, authority):
 def refused(run, check, made, authority, foreign):
     """What both sides say of each other. The log has a line a second about it."""
     member = next(m for m in made.members if m.alive())
-    cases = [("without a certificate", [], "it has no certificate"),
-             ("with a foreign certificate", foreign.issue("mallory"), "certificate is refused"),
+    cases = [("without a certificate", [], "no client certificate"),
+             ("with a foreign certificate", foreign.issue("mallory"), "certificate verification failed"),
              ("with an expired certificate", authority.issue("late", days=-1), "has expired"),
              ("with a revoked certificate", ["--cert", authority.file("revoked"), "--key",
                                              authority.file("revoked", "key")], "revoked")]
@@ -176,14 +176,14 @@ def refused(run, check, made, authority, foreign):
         def told(flags=flags, reason=reason):
             status, output = command(run, run.binary, "get", "a", "--timeout", "2s", "--endpoints",
                                      https(member), "--cacert", authority.path, *flags)
-            if status != 4 or "it refused us" not in output:
+            if status != 4 or "rejected the TLS handshake" not in output:
                 raise cluster.Failure(f"{name}: exit status {status}: {output}")
             return re.search(f"rejected connection on client endpoint.*{reason}", member.log_tail(30))
         check(f"{name} nobody gets in", cluster.wait_until(f"the log says why: {reason}", told))
     status, output = command(run, run.binary, "get", "a", "--timeout", "2s", "--endpoints",
                              https(member), "--cacert", foreign.path, *authority.issue("bob"))
     check("a member whose authority is not trusted is refused",
-          status == 4 and "its certificate is refused" in output, f"{status}: {output}")
+          status == 4 and "certificate verification failed" in output, f"{status}: {output}")
 
 
 def renewed(run, check, made, authority):
@@ -221,7 +221,7 @@ def impostor(run, check, authority, foreign):
     third = made.members[2]
     third.start(*peer_flags(foreign, "impostor"))
     cluster.wait_until("the members say whom they refuse",
-                       lambda: "its certificate is refused" in made.members[0].log_tail(100))
+                       lambda: "certificate verification failed" in made.members[0].log_tail(100))
     check("a member with a foreign certificate is alone", not third.healthy())
     third.stop()
     third.start(*peer_flags(authority, "peer"))
@@ -268,7 +268,7 @@ def automatic(run, check):
     status, output = command(run, run.binary, "put", "a", "1", "--timeout", "2s",
                              "--endpoints", https(made.members[0]))
     check("and are not believed unless one says so",
-          status == 4 and "its certificate is refused" in output, f"{status}: {output}")
+          status == 4 and "certificate verification failed" in output, f"{status}: {output}")
     made.stop()
     for flags, why in ((["--peer-auto-tls", "--peer-client-cert-auth"], "cannot be verified"),
                        (["--audit-log=all", "--log-level=warn"], "--audit-log needs")):

@@ -6,7 +6,8 @@
 
 static const struct option flags[] = {
     {"watch", OPTION_BOOL, .group = "Flags",
-     .help = "ask again every second, until Ctrl-C; into a pipe, print when the verdict changes"},
+     .help =
+         "refresh every second until Ctrl-C; in a pipe, print only when the health status changes"},
     {"cluster", OPTION_BOOL,
      .help = "with --per-endpoint or etcd: show all members, not only the given endpoints"},
     {"per-endpoint", OPTION_BOOL,
@@ -16,18 +17,22 @@ static const struct option flags[] = {
 
 static const struct options_spec spec = {
     .command = "status",
-    .summary = "show the members, what is wrong, and how many more failures are safe",
+    .summary = "show cluster health, problems and remaining fault tolerance",
     .description =
-        "One endpoint is enough: it names the others. SLOTS is how much of the consensus log a\n"
-        "member has applied, LAG how many slots it is behind, CONTACT how long ago another member\n"
-        "heard it, SYNC P99 how slow its disk was in the last minute, AGE how old its state may\n"
-        "be (with --max-staleness), VERSION that of Synod. Columns that do not fit are left out;\n"
-        "--json has everything. A browser finds the same at the address of any member.\n"
-        "A LAG with <= is by the last report of a member that did not answer itself.\n"
-        "Exit codes: 0 healthy, 1 degraded, 2 usage, 3 no quorum or no leader, 4 no member gave a\n"
-        "verdict.\n"
-        "Against etcd and Synod 0.1, --per-endpoint is implied. It exits with 0 if all endpoints\n"
-        "respond without errors, 4 if none responds, and 1 otherwise.\n",
+        "One endpoint is enough; the other members are discovered from it.\n\n"
+        "  SLOTS      consensus log entries that the member has applied\n"
+        "  LAG        how many slots it is behind; <= marks an estimate from the last report of\n"
+        "             a member that did not respond\n"
+        "  CONTACT    time since another member last heard from it\n"
+        "  SYNC P99   disk sync latency over the last minute\n"
+        "  AGE        how stale its state may be (with --max-staleness)\n"
+        "  VERSION    its Synod version\n\n"
+        "Columns that do not fit are omitted; --json includes everything. Every member also\n"
+        "serves this information as a web dashboard at its client URL.\n"
+        "Exit codes: 0 healthy, 1 degraded, 2 usage error, 3 no quorum or no leader, 4 no\n"
+        "member reported a status.\n"
+        "Against etcd and Synod 0.1, --per-endpoint is implied. It exits with 0 if all\n"
+        "endpoints respond without errors, 4 if none responds, and 1 otherwise.\n",
     .examples = "  synod status\n"
                 "  synod status --watch\n"
                 "  synod status --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 --json\n",

@@ -187,8 +187,12 @@ void survey_print(struct survey *survey, FILE *out)
         print_members(members, survey->answers, out);
     print_unanswered(survey, members, out);
     for (size_t i = 0; i < json_array_size(findings); i++) {
+        const char *advice = survey_text(json_array_get(findings, i), "advice");
         print_wrapped(out, "! ", survey_text(json_array_get(findings, i), "text"));
-        print_wrapped(out, "  ", survey_text(json_array_get(findings, i), "advice"));
+        /* Consecutive findings with the same advice share one copy of it. */
+        if (strcmp(advice, survey_text(json_array_get(findings, i + 1), "advice")) == 0)
+            continue;
+        print_wrapped(out, "  ", advice);
         fputc('\n', out);
     }
     if (coloured)

@@ -70,8 +70,8 @@ void split_report(json_t *verdict, const json_t *document, const json_t *other)
 {
     static const char advice[] =
         "Each side accepts writes that the other never sees. Run `synod snapshot save FILE` "
-        "against each side. Then stop the side that you give up. To use its machines again, add "
-        "them as new members with empty data directories (`synod help member`).";
+        "against each side. Then stop the side that you want to discard. To use its machines "
+        "again, add them as new members with empty data directories (`synod help member`).";
     char line[32768]; /* holds the names and URLs of two full clusters */
     struct text text = text_of(line, sizeof line);
     json_t *ids = json_array();

@@ -95,7 +95,7 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
                                         : json_loadb((const char *)response->json.data,
                                                      response->json.len, 0, NULL);
     const char *problem = response == NULL           ? rpc->status.message
-                          : weight_of(document) == 0 ? "its answer makes no sense"
+                          : weight_of(document) == 0 ? "malformed status response"
                                                      : NULL;
     if (survey->answers == NULL) {
         survey->answers = json_object();
@@ -106,7 +106,7 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
         problem = "it belongs to another cluster";
     if (rpc->status.code == GRPC_UNIMPLEMENTED) {
         survey->older = true;
-        problem = "it is etcd, or an older Synod";
+        problem = "it runs etcd or an older version of Synod";
     }
     if (problem != NULL) {
         json_object_set_new(survey->unanswered, endpoint, json_string(problem));

@@ -135,7 +135,7 @@ static enum status remove_now(struct recovery *recovery, uint64_t number, const 
 {
     struct disk_job job = {.op = DISK_REMOVE};
     name_format(job.name, LOG_DIRECTORY, number, suffix);
-    return run(recovery, "cannot remove an unused file of the log:", &job);
+    return run(recovery, "cannot remove an unused log file:", &job);
 }
 
 /* What is no use any more. */
@@ -165,11 +165,10 @@ static enum status check_floor(struct recovery *recovery)
     if (journal->floor <= snapshot)
         return STATUS_OK;
     text_print(recovery->error,
-               "the log was trimmed up to slot %" PRIu64
-               ", but the newest snapshot that can be read ",
+               "the log was trimmed up to slot %" PRIu64 ", but the newest readable snapshot ",
                journal->floor);
     if (snapshot == 0)
-        text_add(recovery->error, "is gone." SCAN_REMEDY);
+        text_add(recovery->error, "is missing." SCAN_REMEDY);
     else
         text_print(recovery->error, "ends at slot %" PRIu64 "." SCAN_REMEDY, snapshot);
     return STATUS_CORRUPT;
@@ -246,7 +245,7 @@ static enum status recover(struct recovery *recovery)
 {
     struct journal *journal = recovery->journal;
     struct disk_job job = {.op = DISK_MAKE_DIRECTORY, .name = LOG_DIRECTORY};
-    enum status status = run(recovery, "cannot make the directory of the log:", &job);
+    enum status status = run(recovery, "cannot create the log directory:", &job);
     if (status == STATUS_OK)
         status = listing_read(&recovery->files, journal->config.world, recovery->error);
     if (status == STATUS_OK)
@@ -255,7 +254,7 @@ static enum status recover(struct recovery *recovery)
      * anything is removed because of it. */
     job.op = DISK_SYNC_DIRECTORY;
     if (status == STATUS_OK)
-        status = run(recovery, "cannot sync the directory of the log:", &job);
+        status = run(recovery, "cannot sync the log directory:", &job);
     if (status == STATUS_OK)
         status = recover_segments(recovery);
     if (status == STATUS_OK)
@@ -302,8 +301,8 @@ enum status journal_open(const struct journal_config *config, journal_replay_fn 
     if (config->segment_size % SEGMENT_RECORDS_AT != 0 || config->segment_size > SEGMENT_SIZE_MAX ||
         config->segment_size <= SEGMENT_RECORDS_AT ||
         config->record_size_max > SEGMENT_SIZE_MAX / 2) {
-        text_add(error, "the size of log segments must be a multiple of 4096, from 8 KiB to 1 GiB, "
-                        "and that of records at most 512 MiB");
+        text_add(error, "the log segment size must be a multiple of 4096 between 8 KiB and 1 GiB, "
+                        "and the record size at most 512 MiB");
         return STATUS_INVALID;
     }
     enum status status = journal_recover(config, replay, error, ret_journal);
@@ -337,10 +336,9 @@ enum status journal_create(struct world *world, struct mem *mem, uint64_t cluste
     journal_close(journal);
     if (status != STATUS_OK || !used)
         return status;
-    text_add(
-        error,
-        "the identity of this member is gone: there are records in its log, but there is "
-        "no file \"identity\" in its data directory; put it back, if there is a copy." SCAN_REMEDY);
+    text_add(error,
+             "this member's identity is missing: its log has records, but its data directory has "
+             "no \"identity\" file; restore that file from a copy if you have one." SCAN_REMEDY);
     return STATUS_CORRUPT;
 }
 
@@ -352,7 +350,7 @@ enum status journal_expect(struct world *world, struct text *error)
     listing_release(&files);
     if (status != STATUS_OK || files.count > 0)
         return status;
-    text_add(error, "the log of this member is gone: there is no \"" LOG_DIRECTORY
-                    "\" in its data directory, or nothing in it." SCAN_REMEDY);
+    text_add(error, "this member's log is missing: \"" LOG_DIRECTORY
+                    "\" in its data directory does not exist or is empty." SCAN_REMEDY);
     return STATUS_CORRUPT;
 }

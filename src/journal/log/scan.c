@@ -211,16 +211,17 @@ static enum status check_identity(struct scan *scan, uint64_t number, uint64_t i
     }
     if (header->cluster != scan->cluster)
         return refuse(scan, STATUS_MISMATCH, number,
-                      "this log belongs to another cluster: the data directory is not this one's");
+                      "this log belongs to another cluster: check --data-dir");
     if (header->member != scan->member)
         return refuse(
             scan, STATUS_MISMATCH, number,
-            "this log is that of another member, or of this one before it began anew: start it "
-            "with its own directory as it was, and keep this one");
+            "this log belongs to another member, or to this member before it was reinitialized: "
+            "keep this directory, and start the member with its own unmodified data directory");
     if (header->number != number || number == 0 || number > UINT32_MAX)
-        return refuse(scan, STATUS_CORRUPT, number, "the file was renamed: its header disagrees.");
+        return refuse(scan, STATUS_CORRUPT, number,
+                      "the file was renamed: its name does not match its header.");
     if (header->size != image_size)
-        return refuse(scan, STATUS_CORRUPT, number, "the file is not as long as its header says.");
+        return refuse(scan, STATUS_CORRUPT, number, "the file size does not match its header.");
     if (scan->number != 0 && number != scan->number + 1) {
         return refuse(scan, STATUS_CORRUPT, scan->number + 1,
                       "this segment is missing, and later ones exist.");
@@ -233,10 +234,11 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
 {
     enum status status = segment_header_decode(image, ret_header);
     if (status == STATUS_UNSUPPORTED)
-        return refuse(scan, status, number,
-                      "written by a newer version of synod in a format that this one cannot read");
+        return refuse(
+            scan, status, number,
+            "written by a newer version of synod in a format that this version cannot read");
     if (status != STATUS_OK)
-        return refuse(scan, status, number, "the header of the segment is damaged.");
+        return refuse(scan, status, number, "the segment header is damaged.");
     status = check_identity(scan, number, image.size, ret_header);
     if (status != STATUS_OK)
         return status;
@@ -273,18 +275,18 @@ enum status scan_finish(struct scan *scan)
     if (scan->later_segment == 0 && scan->end != SCAN_END_DAMAGED && !all_lost)
         return STATUS_OK;
     explain_place(scan, scan->bad_segment, scan->bad_offset);
-    text_add(scan->error, all_lost ? ": the first record that is left" : ": the record ");
+    text_add(scan->error, all_lost ? ": the first remaining record" : ": record ");
     if (!all_lost)
         text_u64(scan->error, scan->lsn_next);
     text_add(scan->error, scan->end == SCAN_END_CLEAN
                               ? " is missing, here or at the start of the next segment"
                               : " or one written together with it is damaged");
     if (scan->later_segment != 0) {
-        text_print(scan->error, ", but record %" PRIu64 " behind it is intact (", scan->later_lsn);
+        text_print(scan->error, ", but the later record %" PRIu64 " is intact (", scan->later_lsn);
         explain_place(scan, scan->later_segment, scan->later_offset);
         text_add(scan->error, ")");
     } else {
-        text_add(scan->error, ", and not by a power cut");
+        text_add(scan->error, ", and a power failure cannot explain it");
     }
     text_add(scan->error, "." SCAN_REMEDY);
     return STATUS_CORRUPT;

@@ -49,7 +49,7 @@ static void spare_failed(struct journal *journal)
     /* Under which name it is found after a crash is unknown. If only space was missing, the next
      * attempt is renamed over it; after any other error the log cannot go on. */
     if (spare->state == SPARE_NAMING && !full)
-        journal_fail(journal, "cannot make the next log segment:", &failed);
+        journal_fail(journal, "cannot create the next log segment:", &failed);
     if (spare->state != SPARE_CREATING)
         disk_close_later(journal->config.world, journal->config.mem, spare->segment.file);
     spare->state = SPARE_REMOVING;
@@ -57,9 +57,9 @@ static void spare_failed(struct journal *journal)
     if (journal->failed)
         return;
     if (journal->waiting && !full)
-        journal_fail(journal, "cannot make the next log segment:", &failed);
+        journal_fail(journal, "cannot create the next log segment:", &failed);
     else if (!journal->stats.full)
-        disk_warn(journal->config.world, "cannot make the next log segment yet:", &failed);
+        disk_warn(journal->config.world, "cannot create the next log segment yet:", &failed);
     journal->stats.full = full;
 }
 

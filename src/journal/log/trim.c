@@ -38,9 +38,9 @@ static void removal_fail(struct journal *journal, const struct disk_job *job)
 {
     journal->trim_waits = job->status == STATUS_NO_SPACE && job->op != DISK_SYNC_DIRECTORY;
     journal->trim_stuck = !journal->trim_waits;
-    const char *doing = job->op == DISK_CREATE   ? "the log is not trimmed any more: cannot make"
-                        : job->op == DISK_REMOVE ? "the log is not trimmed any more: cannot remove"
-                                                 : "the log is not trimmed any more: cannot sync";
+    const char *doing = job->op == DISK_CREATE   ? "log trimming has stopped: cannot create"
+                        : job->op == DISK_REMOVE ? "log trimming has stopped: cannot remove"
+                                                 : "log trimming has stopped: cannot sync";
     if (journal->trim_stuck)
         disk_warn(journal->config.world, doing, job);
 }

@@ -132,7 +132,7 @@ enum status snapshot_newest(const struct snapshot_config *config,
      * The log will be trimmed by what is found, so the names have to be on the disk first. */
     struct disk_job sync = {.op = DISK_SYNC_DIRECTORY, .name = SNAPSHOT_DIRECTORY};
     if (status == STATUS_OK && files.count > 0)
-        status = disk_try(world, &sync, "cannot sync the directory of the snapshots:", error);
+        status = disk_try(world, &sync, "cannot sync the snapshot directory:", error);
     for (uint32_t i = files.count; i-- > 0 && status == STATUS_OK;) {
         struct snapshot_stream stream = {.config = config, .slot = listing_number(&files, i)};
         if (reader != NULL) {

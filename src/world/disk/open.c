@@ -18,8 +18,8 @@ static enum status disk_cannot(struct text *error, const char *what, const char 
     text_print(error, "cannot %s data directory %s: %s", what, path, strerror(number));
     if (number == EACCES || number == EROFS)
         text_print(error,
-                   "; user %u must be able to write to it and to its files: chown it, or "
-                   "choose another --data-dir",
+                   "; user %u needs write access to it and its files: chown it, or choose another "
+                   "--data-dir",
                    geteuid());
     return disk_status(number);
 }
@@ -56,7 +56,7 @@ static enum status disk_take_lock(struct disk *disk, struct text *error, const c
     disk->lock =
         openat(disk->root, DISK_LOCK_NAME, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (disk->lock < 0)
-        return disk_cannot(error, "open the lock in", path, errno);
+        return disk_cannot(error, "open the lock file in", path, errno);
     if (disk_lock_patiently(disk->lock) != 0) {
         if (errno != EWOULDBLOCK)
             return disk_cannot(error, "lock", path, errno);

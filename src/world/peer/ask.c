@@ -141,25 +141,25 @@ static enum status ask_understand(struct asking *ask, struct bytes reply, struct
     struct frame frame;
     bool complete;
     if (reply.size == 0)
-        return ask_fail(ask, STATUS_NOT_FOUND, "it is there, but gave no answer");
+        return ask_fail(ask, STATUS_NOT_FOUND, "connected, but received no response");
     if (reply.size < GREETING_SIZE || greeting_decode(reply.data, &greeting) != STATUS_OK)
-        return ask_fail(ask, STATUS_INVALID, "it did not answer as a member");
+        return ask_fail(ask, STATUS_INVALID, "the remote side is not a Synod peer port");
     if (greeting.kind != GREETING_WELCOME || greeting.version != LINK_VERSION)
-        return ask_fail(ask, STATUS_UNSUPPORTED, "it speaks another version of the link protocol");
+        return ask_fail(ask, STATUS_UNSUPPORTED, "the peer uses a different peer protocol version");
 
     reply = bytes_of(reply.data + GREETING_SIZE, reply.size - GREETING_SIZE);
     frame_decoder_init(&decoder, answer->mem, ANSWER_SIZE_MAX);
     enum status status = frame_decode(&decoder, &reply, &frame, &complete);
     if (status != STATUS_OK || !complete)
-        status = ask_fail(ask, STATUS_CORRUPT, "its answer is damaged, or broke off");
+        status = ask_fail(ask, STATUS_CORRUPT, "the response is damaged or truncated");
     else if (frame.head.size == 0)
-        status = ask_fail(ask, STATUS_NOT_FOUND, "it is there, but gave no answer");
+        status = ask_fail(ask, STATUS_NOT_FOUND, "connected, but received no response");
     else
         buffer_append(answer, frame.head);
     ask->greeting = greeting;
     frame_decoder_release(&decoder);
     if (answer->failed)
-        status = ask_fail(ask, STATUS_TOO_LARGE, "its answer is too long");
+        status = ask_fail(ask, STATUS_TOO_LARGE, "the response is too long");
     return status;
 }
 
@@ -167,7 +167,7 @@ static enum status ask_judge(struct asking *ask, struct buffer *answer)
 {
     if (ask->connected && ask->ended == UV_EOF)
         return ask_understand(ask, buffer_bytes(&ask->reply), answer);
-    ask_fail(ask, STATUS_IO, ask->connected ? "no answer: " : "cannot connect: ");
+    ask_fail(ask, STATUS_IO, ask->connected ? "no response: " : "cannot connect: ");
     text_add(ask->error, net_loop_why(ask->net, ask->ended));
     return ask->ended == UV_ETIMEDOUT ? STATUS_TIMEOUT : STATUS_IO;
 }
@@ -184,16 +184,16 @@ enum status link_ask(const char *url, struct net_tls *tls, struct bytes question
                          .error = error,
                          .tls = tls};
     if (question.size > QUESTION_SIZE_MAX)
-        return ask_fail(&ask, STATUS_TOO_LARGE, "the question is too long");
+        return ask_fail(&ask, STATUS_TOO_LARGE, "the request is too long");
     const char *problem = net_address_parse(ask.url, &ask.address);
     if (problem != NULL)
         return ask_fail(&ask, STATUS_INVALID, problem);
     if (ask.address.tls && ask.tls == NULL)
         return ask_fail(&ask, STATUS_INVALID, NO_TLS);
     if (net_address_resolve(&ask.address, ask.addresses, &ask.count) != 0)
-        return ask_fail(&ask, STATUS_IO, "cannot resolve its name");
+        return ask_fail(&ask, STATUS_IO, "cannot resolve the host name");
     if (uv_loop_init(&loop) != 0)
-        return ask_fail(&ask, STATUS_IO, "there is no memory to ask");
+        return ask_fail(&ask, STATUS_IO, "out of memory");
     net_loop_init(&net, &loop, answer->mem);
     buffer_init(&ask.reply, answer->mem, ASK_REPLY_MAX);
     uv_timer_init(&loop, &ask.timer);

@@ -74,7 +74,7 @@ static void dial_log_failure(struct peer *peer, const char *what, int error)
     bool repeated = strcmp(reason.data, peer->reason) == 0 && now < peer->reason_at;
     if (peer->state == DIAL_UP || !repeated) {
         peer_log(peer, LOG_WARN,
-                 peer->state == DIAL_UP ? "lost the link to a member" : "cannot reach a member",
+                 peer->state == DIAL_UP ? "lost the connection to a peer" : "cannot reach a peer",
                  address.data, reason.data);
         memcpy(peer->reason, reason_room, sizeof peer->reason);
         peer->reason_at = now + DIAL_REPEAT_NS;
@@ -119,23 +119,23 @@ static const char *dial_refusal(uint16_t kind)
 {
     switch (kind) {
     case GREETING_WRONG_VERSION:
-        return "it refused us: it speaks another version of the link protocol; stop all members "
+        return "rejected by the peer: it uses a different peer protocol version; stop all members "
                "and upgrade them together";
     case GREETING_WRONG_CLUSTER:
-        return PEER_OTHER_CLUSTER
-            "; compare --initial-cluster, "
-            "--initial-cluster-token and --engine of both, and their data directories; or it "
-            "has gone on without this member (synod recover), which has to join anew then";
+        return PEER_OTHER_CLUSTER "; compare --initial-cluster, --initial-cluster-token, --engine "
+                                  "and the data directories of both; if the peer was rebuilt with "
+                                  "synod recover, this member must rejoin as a new member";
     case GREETING_WRONG_MEMBER:
-        return "it refused us: this address leads to another member; compare --initial-cluster";
+        return "rejected by the peer: a different member listens at this address; check "
+               "--initial-cluster";
     case GREETING_UNKNOWN_MEMBER:
-        return "it refused us: this member is not in its configuration: it was removed, or is not "
-               "added there yet; or compare --initial-cluster";
+        return "rejected by the peer: this member is not in its configuration (removed, or not "
+               "added yet); check synod member list and --initial-cluster";
     case GREETING_UNPROVEN:
-        return "it does not believe yet that this is us: it must reach this member first, at the "
-               "address that --initial-cluster gives it";
+        return "the peer has not verified this member yet: it must first connect back to this "
+               "member's address in --initial-cluster";
     default:
-        return "it did not answer as a member";
+        return "the remote side is not a Synod peer port";
     }
 }
 
@@ -163,7 +163,7 @@ static void dial_answered(struct peer *peer)
     struct greeting answer;
     const struct real_world_config *config = &peer->real->config;
     if (greeting_decode(peer->greeting, &answer) != STATUS_OK) {
-        dial_fail(peer, "it did not answer as a member", 0);
+        dial_fail(peer, "the remote side is not a Synod peer port", 0);
         return;
     }
     if (answer.kind != GREETING_WELCOME) {
@@ -172,7 +172,7 @@ static void dial_answered(struct peer *peer)
     }
     peer->unproven = 0;
     if (!dial_is_expected(peer, &answer)) {
-        dial_fail(peer, "its welcome is meant for somebody else", 0);
+        dial_fail(peer, "the handshake response is addressed to another member", 0);
         return;
     }
     uv_timer_stop(&peer->timer);
@@ -204,7 +204,7 @@ static void dial_lost(struct net_stream *stream, int error)
     if (peer->state == DIAL_CONNECTING)
         dial_fail(peer, "cannot connect", error);
     else
-        dial_fail(peer, peer->state == DIAL_UP ? "connection lost" : "no answer", error);
+        dial_fail(peer, peer->state == DIAL_UP ? "connection lost" : "no response", error);
 }
 
 static void dial_read(struct net_stream *stream, struct bytes bytes)
@@ -212,7 +212,7 @@ static void dial_read(struct net_stream *stream, struct bytes bytes)
     struct peer *peer = container_of(stream, struct peer, stream);
     peer->greeting_size += bytes.size;
     if (peer->greeting_size > GREETING_SIZE)
-        dial_fail(peer, "it sent more than an answer", 0);
+        dial_fail(peer, "unexpected data after the handshake response", 0);
     else if (peer->greeting_size == GREETING_SIZE)
         dial_answered(peer);
 }
@@ -233,7 +233,7 @@ static void dial_greet(struct net_stream *stream)
     if (error >= 0)
         error = net_stream_read(stream, true);
     if (error != 0)
-        dial_fail(peer, "cannot greet", error);
+        dial_fail(peer, "cannot send the handshake", error);
 }
 
 static const struct net_events dial_events = {.room = dial_room,
@@ -249,7 +249,7 @@ static void dial_timer(uv_timer_t *timer)
     if (peer->state == DIAL_IDLE)
         dial_start(peer);
     else
-        dial_fail(peer, "no answer", UV_ETIMEDOUT);
+        dial_fail(peer, "no response", UV_ETIMEDOUT);
 }
 
 static void dial_connect(struct peer *peer)
@@ -283,7 +283,8 @@ static void dial_resolved(uv_getaddrinfo_t *resolve, int status, struct addrinfo
         if (peer->addresses_count > 0) {
             dial_connect(peer);
         } else {
-            dial_log_failure(peer, "cannot resolve its name", status != 0 ? status : UV_EAI_NODATA);
+            dial_log_failure(peer, "cannot resolve the host name",
+                             status != 0 ? status : UV_EAI_NODATA);
             dial_wait(peer);
         }
     }

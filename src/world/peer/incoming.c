@@ -58,7 +58,7 @@ void incoming_close(struct incoming *incoming, const char *reason)
     if (incoming->closing)
         return;
     if (peer != NULL && !peer->stopped)
-        incoming_log(incoming, "lost the link from a member", reason);
+        incoming_log(incoming, "lost the connection from a peer", reason);
     incoming->closing = true;
     incoming->real->incoming_count--;
     list_remove(&incoming->link);
@@ -78,7 +78,7 @@ static void incoming_refuse(struct incoming *incoming, const char *reason)
     uint64_t now = real_world_now();
     if (real->refused_at == 0 || now - real->refused_at >= INCOMING_REFUSAL_NS) {
         real->refused_at = now;
-        incoming_log(incoming, "refused a connection on the members' port", reason);
+        incoming_log(incoming, "rejected a connection on the peer port", reason);
     }
     incoming_close(incoming, reason);
 }
@@ -119,7 +119,7 @@ static void incoming_hold(struct incoming *incoming)
 static void incoming_welcome(struct incoming *incoming, struct peer *peer)
 {
     if (peer->incoming != NULL)
-        incoming_close(peer->incoming, "the member made a new one");
+        incoming_close(peer->incoming, "the peer opened a new connection");
     if (incoming->closing)
         return;
     incoming->peer = peer;
@@ -139,7 +139,7 @@ static void incoming_greeted(struct incoming *incoming)
     struct greeting hello;
     if (greeting_decode(incoming->hello, &hello) != STATUS_OK ||
         (hello.kind != GREETING_HELLO && hello.kind != GREETING_QUESTION)) {
-        incoming_refuse(incoming, "it did not greet as a member");
+        incoming_refuse(incoming, "invalid peer handshake; clients must use the client port");
         return;
     }
     enum greeting_kind verdict = GREETING_WELCOME;
@@ -147,7 +147,7 @@ static void incoming_greeted(struct incoming *incoming)
     struct peer *peer = peer_find(real, hello.from);
     if (hello.version != LINK_VERSION) {
         verdict = GREETING_WRONG_VERSION;
-        reason = "it speaks another version of the link protocol; stop all members and upgrade "
+        reason = "the peer uses a different peer protocol version; stop all members and upgrade "
                  "them together";
     } else if (hello.kind == GREETING_QUESTION) {
         incoming->asks = true;
@@ -155,13 +155,13 @@ static void incoming_greeted(struct incoming *incoming)
         return;
     } else if (hello.cluster != real->config.cluster) {
         verdict = GREETING_WRONG_CLUSTER;
-        reason = "it belongs to another cluster";
+        reason = "the peer belongs to another cluster";
     } else if (hello.to != real->config.self) {
         verdict = GREETING_WRONG_MEMBER;
-        reason = "it wants to reach another member";
+        reason = "the handshake is addressed to another member";
     } else if (peer == NULL) {
         verdict = GREETING_UNKNOWN_MEMBER;
-        reason = "it is not in this member's configuration";
+        reason = "the peer is not in this member's configuration";
         if (real->config.events->on_caller != NULL)
             real->config.events->on_caller(real->config.events->owner, hello.from);
     }
@@ -190,7 +190,7 @@ static void incoming_judge(struct incoming *incoming)
     struct peer *peer = incoming->claims;
     struct proof proof;
     if (proof_decode(incoming->hello + GREETING_SIZE, &proof) != STATUS_OK) {
-        incoming_refuse(incoming, "it did not greet as a member");
+        incoming_refuse(incoming, "invalid peer handshake; clients must use the client port");
         return;
     }
     if (proof.echo == peer->token) {
@@ -200,7 +200,8 @@ static void incoming_judge(struct incoming *incoming)
     }
     (void)incoming_answer(incoming, GREETING_UNPROVEN, peer->node, NULL);
     if (peer->incoming != NULL) {
-        incoming_refuse(incoming, "it cannot prove to be a member that has a link already");
+        incoming_refuse(incoming,
+                        "unverified connection claims to be a member that is already connected");
     } else {
         incoming_told(peer, proof.token);
         incoming_close(incoming, NULL);
@@ -222,7 +223,7 @@ static void incoming_asked(struct incoming *incoming, struct bytes input)
     bool complete;
     if (frame_decode(&incoming->decoder, &input, &frame, &complete) != STATUS_OK ||
         (complete && frame.entry != NULL)) {
-        incoming_refuse(incoming, "its question is damaged or too long");
+        incoming_refuse(incoming, "the request is damaged or too long");
         return;
     }
     if (!complete)
@@ -246,7 +247,7 @@ static void incoming_probed(struct incoming *incoming, struct bytes input)
         return;
     enum probe_state state = probe_read(&incoming->probe, input);
     if (state == PROBE_INVALID)
-        incoming_refuse(incoming, "it did not greet as a member");
+        incoming_refuse(incoming, "invalid peer handshake; clients must use the client port");
     if (state != PROBE_COMPLETE)
         return;
     char buffer[PROBE_ANSWER_MAX];
@@ -352,7 +353,7 @@ void incoming_hear(struct incoming *incoming)
 
 static void incoming_timer(uv_timer_t *timer)
 {
-    incoming_refuse(timer->data, "it took too long");
+    incoming_refuse(timer->data, "timed out");
 }
 
 /* Members greet as soon as they are connected, so it is the stranger who has been here for longest

@@ -101,7 +101,7 @@ enum status listen_start(struct real_world *real, struct text *error)
         bool possible = !demands.tls || real->tls_accept != NULL;
         int failed = possible ? listen_on_name(real, &address, demands) : UV_EINVAL;
         if (failed != 0) {
-            text_add(error, "cannot listen for members on ");
+            text_add(error, "cannot listen for peers on ");
             net_address_text(&address, error);
             text_print(error, ": %s", possible ? uv_strerror(failed) : NO_TLS);
             return failed == UV_EADDRINUSE ? STATUS_EXISTS : STATUS_IO;

@@ -63,7 +63,7 @@ static void peer_add(struct real_world *real, const struct world_peer *wanted)
         problem = NO_TLS;
     peer->reachable = problem == NULL;
     if (problem != NULL)
-        peer_log(peer, LOG_ERROR, "cannot dial a member", wanted->url, problem);
+        peer_log(peer, LOG_ERROR, "cannot connect to a peer", wanted->url, problem);
     outbox_init(&peer->filling, real->world.mem);
     outbox_init(&peer->writing, real->world.mem);
     list_push(&real->peers, &peer->link);
@@ -113,7 +113,7 @@ void peer_unhold(struct peer *peer)
 static void peer_leave(struct peer *peer)
 {
     struct real_world *real = peer->real;
-    peer_log(peer, LOG_INFO, "ended the links with a member that was removed or has moved", NULL,
+    peer_log(peer, LOG_INFO, "closed the connections to a peer that was removed or has moved", NULL,
              NULL);
     dial_stop(peer);
     peer_report(peer);

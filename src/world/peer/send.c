@@ -48,10 +48,10 @@ void send_add(struct peer *peer, struct bytes head, struct blob *entry)
     }
     peer->counters.messages_dropped++;
     if (up && !allowed) {
-        peer_log(peer, LOG_ERROR, "dropped a message that is larger than the link allows", NULL,
-                 NULL);
+        peer_log(peer, LOG_ERROR, "dropped a peer message that exceeds the size limit", NULL, NULL);
     } else if (up && !peer->dropping) {
-        peer_log(peer, LOG_WARN, "a member reads too slowly: dropping messages for it", NULL, NULL);
+        peer_log(peer, LOG_WARN, "a peer is reading too slowly; dropping messages to it", NULL,
+                 NULL);
         peer->dropping = true;
     }
 }
@@ -61,7 +61,7 @@ void send_done(struct net_stream *stream)
     struct peer *peer = container_of(stream, struct peer, stream);
     outbox_clear(&peer->writing);
     if (peer->dropping)
-        peer_log(peer, LOG_INFO, "a member reads again", NULL, NULL);
+        peer_log(peer, LOG_INFO, "a slow peer has resumed reading", NULL, NULL);
     peer->dropping = false;
 }
 

@@ -527,7 +527,7 @@ static void a_trimmed_log_without_its_snapshot_is_refused(void **state)
             assert_int_equal(host.replayed_first, 1);
         } else {
             assert_int_equal(status, STATUS_CORRUPT);
-            assert_non_null(strstr(host.error, "is gone"));
+            assert_non_null(strstr(host.error, "snapshot is missing"));
             refused++;
             host.config.snapshot_slot = host.durable / 4;
             if (host_open(&host) != STATUS_OK) {
@@ -553,7 +553,7 @@ static void a_log_that_is_made_is_expected_from_then_on(void **state)
         struct mem *mem = &host.disk.process.mem;
         struct text error = text_of(host.error, sizeof host.error);
         assert_int_equal(journal_expect(world, &error), STATUS_CORRUPT);
-        assert_non_null(strstr(host.error, "is gone"));
+        assert_non_null(strstr(host.error, "log is missing"));
         host.disk.die = die;
         error = text_of(host.error, sizeof host.error);
         bool made = journal_create(world, mem, HOST_CLUSTER, HOST_MEMBER, 0, &error) == STATUS_OK;
@@ -570,7 +570,7 @@ static void a_log_that_is_made_is_expected_from_then_on(void **state)
         error = text_of(host.error, sizeof host.error);
         assert_int_equal(journal_create(world, mem, HOST_CLUSTER, HOST_MEMBER, 0, &error),
                          STATUS_CORRUPT);
-        assert_non_null(strstr(host.error, "identity of this member is gone"));
+        assert_non_null(strstr(host.error, "identity is missing"));
         assert_int_equal(host_open(&host), STATUS_OK);
         assert_int_equal(host.replayed, 5);
         check("made", die);

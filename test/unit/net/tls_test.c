@@ -242,11 +242,13 @@ static void a_client_without_a_good_certificate_is_refused(void **state)
                                                          .names = names,
                                                          .names_count = 2});
     const struct sockaddr_storage at = pair_listen(pair, false);
-    refuse_client(pair, &at, NULL, "it has no certificate", "it refused us: ");
-    refuse_client(pair, &at, file("foreign"), "its certificate is refused: ", "it refused us: ");
+    refuse_client(pair, &at, NULL, "no client certificate", "rejected the TLS handshake: ");
+    refuse_client(pair, &at, file("foreign"),
+                  "certificate verification failed: ", "rejected the TLS handshake: ");
     refuse_client(pair, &at, file("late"), "certificate has expired", "certificate expired");
     refuse_client(pair, &at, file("revoked"), "certificate revoked", "certificate revoked");
-    refuse_client(pair, &at, file("carol"), "none of the names", "it refused us: ");
+    refuse_client(pair, &at, file("carol"), "none of the allowed names",
+                  "rejected the TLS handshake: ");
     net_tls_close(pair->client_tls);
     pair->client_tls = tls_open(&(struct net_tls_config){.certificate = file("client")});
     pair_connect(pair, &at);
@@ -259,7 +261,7 @@ static void refuse_server(struct pair *pair, const struct sockaddr_storage *at,
     net_tls_close(pair->server_tls);
     pair->server_tls =
         tls_open(&(struct net_tls_config){.accepts = true, .certificate = certificate});
-    refuse(pair, at, "it refused us: ", client);
+    refuse(pair, at, "rejected the TLS handshake: ", client);
 }
 
 static void a_server_without_a_good_certificate_is_refused(void **state)
@@ -273,9 +275,9 @@ static void a_server_without_a_good_certificate_is_refused(void **state)
                                            .hosts = "DNS:m1,IP:127.0.0.2"});
     pair->client_tls = tls_open(&(struct net_tls_config){0});
     const struct sockaddr_storage at = pair_listen(pair, false);
-    refuse_server(pair, &at, file("foreign"), "its certificate is refused: ");
+    refuse_server(pair, &at, file("foreign"), "certificate verification failed: ");
     refuse_server(pair, &at, file("late"), "certificate has expired");
-    refuse_server(pair, &at, file("other"), "it is not for the host that was dialled");
+    refuse_server(pair, &at, file("other"), "not valid for the requested host");
     net_tls_close(pair->client_tls);
     pair->client_tls = tls_open(&(struct net_tls_config){.trusts_all = true});
     pair_connect(pair, &at);
@@ -292,7 +294,7 @@ static void who_does_not_speak_tls_is_told_apart(void **state)
     pair_connect(pair, &at);
     assert_int_equal(side_say(&pair->client, "GET /health HTTP/1.1\r\n\r\n"), 0);
     PAIR_UNTIL(pair, pair->server.lost != 0);
-    assert_non_null(strstr(pair->server.why, "it speaks HTTP without TLS"));
+    assert_non_null(strstr(pair->server.why, "received plain HTTP on a TLS port"));
     pair_part(pair);
     pair->client_tls = tls;
     tls = pair->server_tls;
@@ -301,7 +303,7 @@ static void who_does_not_speak_tls_is_told_apart(void **state)
     PAIR_UNTIL(pair, pair->server.heard.size > 0);
     assert_int_equal(side_say(&pair->server, "HTTP/1.1 400 Bad Request\r\n\r\n"), 0);
     PAIR_UNTIL(pair, pair->client.lost != 0);
-    assert_non_null(strstr(pair->client.why, "it does not speak TLS"));
+    assert_non_null(strstr(pair->client.why, "does not speak TLS"));
     assert_false(pair->client.there);
     pair->server_tls = tls;
 }
@@ -375,7 +377,7 @@ static void certificates_are_read_anew_when_they_change(void **state)
     server_is_called(pair, &at, "a newer one");
     server_is_called(pair, &at, "a newer one");
     assert_int_equal(renewals.bad, 1); /* said once */
-    assert_non_null(strstr(renewals.problem, "there is no certificate in it"));
+    assert_non_null(strstr(renewals.problem, "no PEM certificate found"));
     assert_int_equal(unlink(file("server")), 0);
     server_is_called(pair, &at, "a newer one");
     assert_int_equal(renewals.bad, 2);
@@ -405,12 +407,12 @@ static void what_is_wrong_with_a_file_or_a_rule_is_named(void **state)
     complain(&(struct net_tls_config){.certificate = none, .key = none}, "/none: no such file");
     complain(&(struct net_tls_config){.certificate = server, .key = none}, "/none: no such file");
     complain(&(struct net_tls_config){.certificate = server, .key = file("client")},
-             "/client: it is the key of another certificate");
+             "/client: the private key does not match the certificate");
     complain(&(struct net_tls_config){.trusted = none}, "/none: no such file");
-    complain(&(struct net_tls_config){.revoked = server}, "there is no list");
+    complain(&(struct net_tls_config){.revoked = server}, "no CRL found");
     complain(&(struct net_tls_config){.version_min = "TLS1.1"}, "unexpected TLS version");
     complain(&(struct net_tls_config){.version_min = "TLS1.3", .version_max = "TLS1.2"},
-             "above the highest");
+             "higher than the maximum");
     complain(&(struct net_tls_config){.suites = suites, .suites_count = 1},
              "unexpected TLS cipher suite \"TLS_RSA_WITH_ROT13\"");
 }

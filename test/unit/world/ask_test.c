@@ -166,7 +166,7 @@ static void where_nobody_can_be_asked_the_reason_is_clear(void **state)
     assert_non_null(strstr(asker->room, "cannot connect: connection refused"));
     asker->url = "http://no-such-member.invalid:2380";
     assert_int_equal(ask(asker), STATUS_IO);
-    assert_non_null(strstr(asker->room, "cannot resolve its name"));
+    assert_non_null(strstr(asker->room, "cannot resolve the host name"));
     asker->url = "10.0.0.1:2380";
     assert_int_equal(ask(asker), STATUS_INVALID);
     assert_non_null(strstr(asker->room, "10.0.0.1:2380: it must begin with http://"));

@@ -263,7 +263,7 @@ static void an_address_in_use_is_a_clear_error(void **state)
     struct text error = text_of(room, sizeof room);
     assert_int_equal(real_world_open(&config, &error, &second->real), STATUS_OK);
     assert_int_equal(real_world_start_links(second->real, &error), STATUS_EXISTS);
-    assert_non_null(strstr(room, "cannot listen for members on 127.0.0.1:"));
+    assert_non_null(strstr(room, "cannot listen for peers on 127.0.0.1:"));
     assert_non_null(strstr(room, "in use"));
 }
 
