@@ -15,32 +15,30 @@
 
 static const struct option flags[] = {
     {"general", OPTION_BOOL, .group = "Flags",
-     .help = "only the checker that believes no revision, and searches for an order"},
+     .help =
+         "run only the general checker, which ignores revisions and searches for a valid order"},
     {"revisions", OPTION_BOOL,
-     .help = "only the checker that verifies the order which the revisions give"},
-    {"partial", OPTION_BOOL,
-     .help = "others wrote as well, who are not in the history; implies --revisions"},
+     .help = "run only the revision checker, which verifies the order given by the revisions"},
+    {"partial", OPTION_BOOL, .help = "the history omits some clients' writes; implies --revisions"},
     {"steps", OPTION_NUMBER, .hint = "N", .maximum = INT64_C(1) << 40,
-     .help = "budget of a search; 0: one that takes seconds at most"},
-    {"json", OPTION_BOOL, .help = "JSON: one object"},
+     .help = "search budget; 0 selects a default that takes a few seconds at most"},
+    {"json", OPTION_BOOL, .help = "print the result as one JSON object"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "check",
-    .summary = "say whether a recorded history is linearizable",
+    .summary = "check a recorded history for linearizability",
     .arguments = "HISTORY",
     .description =
-        "HISTORY is a file of JSON lines, - for standard input: what clients asked of a cluster,\n"
-        "when, and what they heard (doc/formats/history.md).\n"
-        "\n"
-        "Two checkers that share no code look at it: one by the revisions of the replies, one by\n"
-        "searching for an order of the operations that explains them. If there is none, they say\n"
-        "which operation cannot be placed, and what was going on meanwhile.\n"
-        "\n"
-        "Exit code: 0 linearizable; 1 it is not; 2 the history cannot be read, or is vacuous (no\n"
-        "read or no write in it succeeded), or the command line is wrong; 3 undecided within the\n"
-        "budget.\n",
+        "HISTORY is a JSON Lines file (- for standard input) of client requests, their timing\n"
+        "and their responses (doc/formats/history.md).\n\n"
+        "Two independent checkers examine it. One uses the revisions in the responses. The\n"
+        "other searches for an order of operations that explains them. If no such order\n"
+        "exists, they report the operation that cannot be ordered and the operations\n"
+        "concurrent with it.\n\n"
+        "Exit codes: 0 linearizable, 1 not linearizable, 2 usage error, or the history is\n"
+        "unreadable or vacuous (no read or no write succeeded), 3 undecided within the budget.\n",
     .examples = "  synod check history.jsonl\n"
                 "  synod check history.jsonl --json | jq .verdict\n"
                 "  synod check --partial part-of-the-clients.jsonl\n",
@@ -160,9 +158,9 @@ static void print_concurrent(const struct history *h, uint32_t culprit)
         }
     }
     if (count > SHOWN_CONCURRENT)
-        printf("    ... %" PRIu32 " in all\n", count);
+        printf("    ... %" PRIu32 " in total\n", count);
     if (count == 0)
-        printf("  nothing is concurrent with it\n");
+        printf("  no concurrent operations\n");
 }
 
 static void print_violation(const struct history *h, const struct check_verdict *v)
@@ -176,8 +174,8 @@ static void print_violation(const struct history *h, const struct check_verdict 
     }
     print_concurrent(h, v->culprit);
     uint32_t first = v->prefix_count > SHOWN_PREFIX ? v->prefix_count - SHOWN_PREFIX : 0;
-    printf("  the longest part that can be explained has %" PRIu32 " operations%s\n",
-           v->prefix_count, v->prefix_count > 0 ? "; its end, in order:" : "");
+    printf("  the longest linearizable prefix has %" PRIu32 " operations%s\n", v->prefix_count,
+           v->prefix_count > 0 ? "; its last operations, in order:" : "");
     for (uint32_t i = first; i < v->prefix_count; i++)
         print_operation(h, v->prefix[i]);
 }
@@ -186,7 +184,7 @@ static void print_tier(const struct history *h, const struct tier *tier)
 {
     const struct check_verdict *v = &tier->verdict;
     double rate = tier->seconds > 0 ? (double)v->checked / tier->seconds : 0;
-    printf("%-9s  %s%s: %" PRIu32 " operations count, %.3f s, %.0f/s\n", tier->name,
+    printf("%-9s  %s%s: %" PRIu32 " operations checked, %.3f s, %.0f/s\n", tier->name,
            v->outcome == CHECK_VIOLATION ? "NOT " : "",
            v->outcome == CHECK_VIOLATION   ? "linearizable"
            : v->outcome == CHECK_VACUOUS   ? "vacuous (no read or no write succeeded)"
@@ -334,7 +332,8 @@ int cmd_check(int argc, char **argv)
         return options_exit_code(result);
     int code = EXIT_USELESS;
     if (options_bool(&options, "partial") && options_bool(&options, "general")) {
-        options_complain(&spec, "--general needs the whole history: it cannot go with --partial");
+        options_complain(
+            &spec, "--general needs the complete history and cannot be combined with --partial");
     } else {
         struct mem *mem = mem_system();
         struct history *history = read_history(options.arguments[0], mem);

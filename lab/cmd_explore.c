@@ -29,63 +29,61 @@ static const char *explore_choice(size_t i)
     }
 
 static const struct option flags[] = {
-    {"engine", OPTION_STRING, .group = "The cluster", .preset = ENGINE_DEFAULT, .hint = "NAME",
+    {"engine", OPTION_STRING, .group = "Cluster", .preset = ENGINE_DEFAULT, .hint = "NAME",
      .choice = explore_choice,
-     .help = "consensus algorithm; paxos decides one slot, and nobody leads"},
+     .help = "consensus algorithm; paxos decides a single slot and has no leader"},
     {"members", OPTION_NUMBER, .hint = "N", .preset = "3", .minimum = 1,
-     .maximum = EXPLORE_MEMBERS_MAX, .help = "how many"},
+     .maximum = EXPLORE_MEMBERS_MAX, .help = "number of members"},
     {"voters", OPTION_STRING, .hint = "ERAS",
-     .help = "who votes in each era, as in 12,23: first members 1 and 2, then 2 and 3; the others "
-             "learn. Without it all vote"},
+     .help = "voters of each configuration; 12,23 means members 1 and 2, then 2 and 3. The others "
+             "are learners (default: all vote)"},
     {"window", OPTION_NUMBER, .hint = "N", .preset = "2", .minimum = 1, .maximum = 8,
-     .help = "slots that may be under way at once; a power of two"},
+     .help = "maximum slots in flight; a power of two"},
     {"tail", OPTION_NUMBER, .hint = "N", .preset = "1", .maximum = 8,
-     .help = "delivered slots that stay in memory"},
-    {"fresh", OPTION_BOOL, .help = "begin before anybody leads; otherwise member 1 does"},
+     .help = "delivered slots kept in memory"},
+    {"fresh", OPTION_BOOL, .help = "start without a leader; by default member 1 is the leader"},
     {"reorder", OPTION_BOOL,
-     .help = "messages overtake each other between two members, too; otherwise what is overtaken "
-             "is lost"},
+     .help = "allow reordering between two members; by default an overtaken message is lost"},
     {"heartbeats", OPTION_BOOL,
-     .help = "heartbeats travel like other messages; otherwise they arrive as they are sent, or "
-             "are lost"},
+     .help = "delay heartbeats like other messages; by default they arrive at once or are lost"},
     {"slow-disks", OPTION_BOOL,
-     .help = "disks may lag also when no crash is left; otherwise they keep up from then on"},
-    {"proposals", OPTION_NUMBER, .group = "What may happen on one path, at most so many times",
-     .hint = "N", .preset = "1", .maximum = 8, .help = "a value is proposed"},
-    LIMIT_FLAG("eras", "1", "it is proposed that the next era of --voters begins"),
-    LIMIT_FLAG("timeouts", "1", "a clock runs on until the member does something"),
-    LIMIT_FLAG("crashes", "1", "a member loses what its disk had not got, and starts again"),
-    LIMIT_FLAG("losses", "0", "a member loses its disk, and starts again without a vote"),
-    LIMIT_FLAG("breaks", "1", "all hear that the connections of a member are gone"),
-    LIMIT_FLAG("pauses", "0", "a member stands still for two election timeouts"),
-    LIMIT_FLAG("reads", "0", "a read is asked for; 4 at most"),
-    LIMIT_FLAG("snapshots", "0", "a member writes a snapshot, and its log before it goes"),
-    LIMIT_FLAG("transfers", "0", "a leader is told to hand over"),
-    LIMIT_FLAG("duplicates", "0", "a message arrives and stays in flight"),
+     .help = "let disks lag even after the last crash; by default they then sync at once"},
+    {"proposals", OPTION_NUMBER, .group = "Maximum number of events on one path", .hint = "N",
+     .preset = "1", .maximum = 8, .help = "proposals of a value"},
+    LIMIT_FLAG("eras", "1", "proposals of the next configuration in --voters"),
+    LIMIT_FLAG("timeouts", "1", "timer expirations"),
+    LIMIT_FLAG("crashes", "1", "crashes: a member loses unsynced data and restarts"),
+    LIMIT_FLAG("losses", "0", "disk losses: a member restarts empty and without a vote"),
+    LIMIT_FLAG("breaks", "1", "disconnections: all members see one member's connections close"),
+    LIMIT_FLAG("pauses", "0", "pauses of a member for two election timeouts"),
+    LIMIT_FLAG("reads", "0", "read requests; at most 4"),
+    LIMIT_FLAG("snapshots", "0", "snapshots, each followed by log truncation"),
+    LIMIT_FLAG("transfers", "0", "leadership transfers"),
+    LIMIT_FLAG("duplicates", "0", "duplicated messages"),
     LIMIT_FLAG("drops", "0",
-               "a message is lost; one that never arrives is lost anyway, so this only costs"),
-    {"depth", OPTION_NUMBER, .group = "How far", .hint = "N", .maximum = 1000,
-     .help = "steps on one path; 0: any number"},
+               "dropped messages; rarely useful, since undelivered messages are already covered"),
+    {"depth", OPTION_NUMBER, .group = "Search limits", .hint = "N", .maximum = 1000,
+     .help = "maximum steps on one path; 0 means no limit"},
     {"states", OPTION_NUMBER, .hint = "N", .preset = "40000000", .maximum = INT64_C(4000000000),
-     .help = "stop after so many distinct states; 0: never. Each takes 50 bytes or so"},
+     .help = "stop after this many distinct states, about 50 bytes each; 0 means no limit"},
     {.name = "plant", .kind = OPTION_STRING},
-    {"replay", OPTION_STRING, .hint = "PATH", .help = "walk this path and print every step"},
-    {"json", OPTION_BOOL, .help = "the result as JSON"},
+    {"replay", OPTION_STRING, .hint = "PATH", .help = "replay this path and print every step"},
+    {"json", OPTION_BOOL, .help = "print the result as JSON"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "explore",
-    .summary = "visit every state of a small cluster, over the engines themselves",
+    .summary = "model-check the consensus engines on a small cluster",
     .description =
-        "Breadth first over what may happen next: any message arrives, a clock runs on, a disk\n"
-        "gets one record further, a member crashes with each part of what its disk was writing\n"
-        "and starts again, somebody proposes. The engine is the one of `synod serve`. In every\n"
-        "state: one value a slot, on the disks of a quorum, delivered without gaps; one leader a\n"
-        "ballot; no stale read; and what the engine itself demands. The first violation has the\n"
-        "shortest path.\n"
-        "\n"
-        "Exit code: 0 nothing is wrong; 1 a violation; 2 wrong command line.\n",
+        "Runs a breadth-first search over all possible events: message deliveries, timeouts,\n"
+        "disk writes, proposals, and crashes with every possible partial write. The engines\n"
+        "are the ones that `synod serve` runs.\n\n"
+        "Every state is checked for these invariants: each slot has one value, which is stored\n"
+        "on a quorum and delivered without gaps; each ballot has one leader; no read is stale;\n"
+        "and the engine's own assertions hold. The first violation found has the shortest\n"
+        "path.\n\n"
+        "Exit codes: 0 no violation, 1 violation found, 2 usage error.\n",
     .examples = "  synod explore --engine raft\n"
                 "  synod explore --members 2 --timeouts 2 --crashes 2\n"
                 "  synod explore --reorder --heartbeats --states 100000000\n"
@@ -121,7 +119,7 @@ static bool show_progress(void *owner, const struct explore_progress *p)
     if (!e->terminal || now - e->shown_ns < PROGRESS_NS)
         return true;
     e->shown_ns = now;
-    fprintf(stderr, "\r\033[K%s states, %.0f/s | depth %u, %s states wait | %s",
+    fprintf(stderr, "\r\033[K%s states, %.0f/s | depth %u, %s states queued | %s",
             format_count(p->states).text, (double)p->states / seconds_of(e), p->depth + 1,
             format_count(p->frontier).text, format_size(p->bytes).text);
     fflush(stderr);
@@ -171,21 +169,20 @@ static void print_numbers(const struct exploration *e, const struct explore_prog
                           enum explore_verdict verdict)
 {
     double seconds = seconds_of(e);
-    printf("transitions %s between states; %s states of single members, %s steps of the engine\n",
+    printf("transitions %s between states; %s distinct member states, %s engine steps\n",
            format_count(p->transitions).text, format_count(p->components).text,
            format_count(p->engine_steps).text);
     double odds = (double)p->states * (double)p->states / 36893488147419103232.0; /* 2^65 */
-    printf("memory      %s; odds that two states were taken for one: %.1g\n",
+    printf("memory      %s; probability of a state hash collision: %.1g\n",
            format_size(p->bytes).text, odds);
     printf("took        %.1f s, %.0f states/s\n", seconds, (double)p->states / seconds);
     if (p->cut > 0)
-        printf("cut         %" PRIu64 " steps were not taken: a table of the explorer is too "
-               "small\n",
+        printf("cut         %" PRIu64 " steps were skipped because an internal table is full\n",
                p->cut);
     if (verdict == EXPLORE_COMPLETE)
-        printf("complete    nothing else can happen within these limits\n");
+        printf("complete    all states within these limits were visited\n");
     else if (verdict == EXPLORE_BOUNDED)
-        printf("bounded     there is more: --states and --depth say how far to go\n");
+        printf("bounded     unvisited states remain; raise --states or --depth\n");
 }
 
 /* Prints the path to the violation: walked again, by a new explorer. */
@@ -194,9 +191,9 @@ static void print_violation(const struct exploration *e, const char *violation, 
     printf("violation: %s\n", violation);
     struct explore *x = explore_new(&e->options);
     if (path[0] == '\0')
-        printf("before the first state\n");
+        printf("before the initial state\n");
     else if (!explore_replay(x, path, stdout) || strcmp(explore_violation(x), violation) != 0)
-        printf("walking the path again brings about something else: %s\n", explore_violation(x));
+        printf("replaying the path gave a different result: %s\n", explore_violation(x));
     explore_free(x);
     print_command(e, path);
 }
@@ -209,7 +206,7 @@ static int replay(const struct exploration *e, const char *path)
     if (violated)
         printf("violation: %s\n", explore_violation(x));
     else
-        printf(walked ? "nothing is wrong\n" : "the path ends here: the next step is impossible\n");
+        printf(walked ? "no violation\n" : "the path ends here: the next step is not enabled\n");
     explore_free(x);
     return violated || !walked ? EXIT_CODE_FAILED : EXIT_CODE_OK;
 }
@@ -276,13 +273,13 @@ static bool read_options(struct exploration *e, const struct options *given)
         o->limits[i] = (uint8_t)options_number(given, explore_limit_names[i]);
     if (!read_voters(o, options_string(given, "voters"))) {
         options_complain(&spec,
-                         "--voters takes numbers of members, and a comma between eras, %u at "
-                         "most; member 1 votes in the first",
+                         "--voters takes member numbers for at most %u configurations, separated "
+                         "by commas; member 1 must vote in the first",
                          EXPLORE_ERAS_MAX);
         return false;
     }
     if (o->voters[0] != 0 && o->limits[LIMIT_LOSSES] > 0) {
-        options_complain(&spec, "--voters and --losses do not go together");
+        options_complain(&spec, "--voters cannot be combined with --losses");
         return false;
     }
     if ((o->window_slots & (o->window_slots - 1)) != 0) {

@@ -9,7 +9,7 @@
 #include <errno.h>
 
 static const struct option flags[] = {
-    {"json", OPTION_BOOL, .help = "print all of it as JSON"},
+    {"json", OPTION_BOOL, .help = "print the lessons as JSON"},
     {.name = NULL},
 };
 
@@ -17,18 +17,16 @@ static const struct options_spec spec = {
     .command = "learn",
     .arguments = "[STORY]",
     .arguments_max = 1,
-    .summary = "watch consensus at work, step by step",
+    .summary = "learn how consensus works, step by step",
     .description =
-        "Split brain, Paxos, duelling proposers, leases: short stories, played by the engines "
-        "that\n"
-        "`synod serve` runs. Each has a rule, and a key that breaks it to show what it is for.\n"
-        "STORY is a name or a number from the list, \"all\", or the file of a transcript.\n"
-        "\n"
+        "Short interactive lessons on split brain, Paxos, duelling proposers and leases, run\n"
+        "on the same engines as `synod serve`. Each lesson shows one rule, and lets you break\n"
+        "the rule to see why it is needed.\n"
+        "STORY is a name or number from the list, \"all\", or the path of a transcript file.\n\n"
         "Keys: space next, b back (or the arrows), p play, 1-4 answer, x break the rule,\n"
-        "g glossary and legend, s papers and source, m menu, q quit.\n"
-        "\n"
-        "Exit code: 0 played as written; 1 it went otherwise; 2 wrong command line; 3 no such "
-        "story.\n",
+        "g glossary and legend, s papers and source, m menu, q quit.\n\n"
+        "Exit codes: 0 the run matched the transcript, 1 it did not, 2 usage error, 3 story\n"
+        "not found.\n",
     .examples = "  synod learn\n"
                 "  synod learn paxos\n"
                 "  synod learn --web\n"
@@ -47,7 +45,8 @@ static bool went_wrong(const struct story *story)
     for (uint32_t i = 0; i < story->count; i++) {
         if (transcript_differs(&story->steps[i])) {
             fprintf(stderr,
-                    "synod learn: %s:%u: the file expects something else than what happened:\n%s",
+                    "synod learn: %s:%u: the run does not match the transcript:\n"
+                    "%s",
                     story->name, story->steps[i].line, story->steps[i].found);
             return true;
         }
@@ -85,8 +84,8 @@ static int show_file(const char *path, const struct options *options)
         fclose(file);
     if (error != 0) {
         fprintf(stderr,
-                "synod learn: \"%s\" is neither a story nor a file to read (%s).\n`synod learn` "
-                "lists the stories.\n",
+                "synod learn: \"%s\" is not a story or a readable file (%s).\n"
+                "Run `synod learn` to list the stories.\n",
                 path, strerror(error));
         return EXIT_CODE_NOTHING;
     }

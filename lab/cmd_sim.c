@@ -27,44 +27,46 @@ static const char *sim_engine_choice(size_t i)
 }
 
 static const struct option flags[] = {
-    {"engine", OPTION_STRING, .group = "What is run", .preset = "all", .hint = "NAME",
-     .choice = sim_engine_choice, .help = "consensus algorithm; all: each seed over each of them"},
+    {"engine", OPTION_STRING, .group = "Simulation", .preset = "all", .hint = "NAME",
+     .choice = sim_engine_choice,
+     .help = "consensus algorithm; all runs each seed on every engine"},
     {"seeds", OPTION_NUMBER, .hint = "N", .preset = "100", .minimum = 1,
-     .maximum = INT64_C(1) << 40, .help = "so many seeds"},
+     .maximum = INT64_C(1) << 40, .help = "number of seeds to run"},
     {"first", OPTION_NUMBER, .hint = "S", .preset = "1", .maximum = INT64_C(1) << 50,
-     .help = "the first of them"},
+     .help = "first seed"},
     {"minutes", OPTION_NUMBER, .hint = "M", .maximum = 100000,
-     .help = "as many seeds as fit into this time, whatever --seeds says"},
-    {"seed", OPTION_STRING, .hint = "S", .help = "one seed alone"},
+     .help = "run seeds for this long; overrides --seeds"},
+    {"seed", OPTION_STRING, .hint = "S", .help = "run only this seed"},
     {"set", OPTION_LIST, .hint = "NAME=VALUE",
-     .help = "change what the seed draws; without a known NAME, lists them"},
+     .help = "override a randomized option; an unknown NAME lists the options"},
     {"without", OPTION_STRING, .hint = "ORACLE",
-     .help = "switch one oracle off, to see what it alone finds"},
+     .help = "disable one oracle, to see which faults only it detects"},
     {.name = "plant", .kind = OPTION_STRING},
     {"jobs", OPTION_NUMBER, .group = "How", .hint = "N", .maximum = 1024,
-     .help = "processes side by side; 0: one for each processor"},
-    {"columns", OPTION_BOOL, .help = "print the whole trace of --seed"},
-    {"learn", OPTION_BOOL, .help = "play the end of --seed as a story, as `synod learn` does"},
+     .help = "parallel processes; 0 means one per CPU"},
+    {"columns", OPTION_BOOL, .help = "print the full trace of --seed"},
+    {"learn", OPTION_BOOL, .help = "replay the end of --seed interactively, like `synod learn`"},
     {"until", OPTION_DURATION, .help = "with --learn: end the story at this simulated time"},
-    {"shrink", OPTION_BOOL, .help = "if --seed fails, look for smaller options that fail alike"},
+    {"shrink", OPTION_BOOL,
+     .help = "if --seed fails, search for a smaller run with the same failure"},
     {"hash", OPTION_BOOL, .help = "print the hash of each seed's trace"},
     {"keep-going", OPTION_BOOL, .preset = "true",
-     .help = "go on after a failure; =false: stop at the first"},
-    {"json", OPTION_BOOL, .help = "the summary as JSON"},
+     .help = "continue after a failure; =false stops at the first one"},
+    {"json", OPTION_BOOL, .help = "print the summary as JSON"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "sim",
-    .summary = "run simulated clusters through faults, from seeds",
+    .summary = "run deterministic cluster simulations with fault injection",
     .description =
-        "Each seed draws a cluster, faults of its network, disks, clocks and processes, and\n"
-        "clients; the members run the very code of `synod serve`, over virtual time, in one\n"
-        "thread. Oracles watch what must hold at every moment. First everything may fail, then a\n"
-        "random quorum is healed and must make progress, then all must end alike. The same seed\n"
-        "does the same on every machine.\n"
-        "\n"
-        "Exit code: 0 all passed; 1 a seed failed; 2 wrong command line.\n",
+        "Each seed determines a cluster, its clients, and its network, disk, clock and process\n"
+        "faults. The members run the same code as `synod serve`, in one thread and in virtual\n"
+        "time. Oracles check the invariants continuously.\n\n"
+        "A run has three phases. First, anything may fail. Then a random quorum is healed and\n"
+        "must make progress. Finally, all members must converge. A seed gives the same run on\n"
+        "every machine.\n\n"
+        "Exit codes: 0 all seeds passed, 1 a seed failed, 2 usage error.\n",
     .examples = "  synod sim --seeds 1000\n"
                 "  synod sim --engine multipaxos --minutes 10 --jobs 2\n"
                 "  synod sim --engine raft --seed 4711 --columns | less\n"
@@ -135,7 +137,7 @@ static bool apply_sets(const struct options *flags_given, struct sim_options *op
             memcpy(name, sets[i], size);
         if (equals != NULL && sim_options_set(options, name, equals + 1))
             continue;
-        fprintf(stderr, "synod sim: --set %s: no such option, or no value for it. There are:\n",
+        fprintf(stderr, "synod sim: --set %s: unknown option or invalid value. Valid options:\n",
                 sets[i]);
         print_fields(stderr, options);
         return false;
@@ -159,7 +161,7 @@ static bool choose_oracle(const struct campaign *c)
         if (strcmp(sim_oracle(i), c->without) == 0)
             return true;
     }
-    fprintf(stderr, "synod sim: --without %s: no such oracle. There are:\n", c->without);
+    fprintf(stderr, "synod sim: --without %s: unknown oracle. Valid oracles:\n", c->without);
     for (size_t i = 0; sim_oracle(i) != NULL; i++)
         fprintf(stderr, "  %s\n", sim_oracle(i));
     return false;
@@ -433,7 +435,8 @@ static int play(const struct campaign *c, const struct sim_options *options, boo
 static const char *judge_learning(const struct options *given)
 {
     if (options_bool(given, "learn"))
-        return options_given(given, "seed") ? NULL : "--learn plays one run: name it with --seed";
+        return options_given(given, "seed") ? NULL
+                                            : "--learn replays a single run and requires --seed";
     bool shown = options_given(given, "until");
     for (const struct option *flag = learn_flags; flag->name != NULL; flag++)
         shown |= options_given(given, flag->name);
@@ -505,7 +508,7 @@ int cmd_sim(int argc, char **argv)
     if (options_file(&options, "plant") != NULL)
         options_complain(&spec, PLANT_REPLACED);
     else if (!choose_engines(c))
-        options_complain(&spec, "--engine: there is no such engine");
+        options_complain(&spec, "--engine: unknown engine");
     else if (judge_learning(&options) != NULL)
         options_complain(&spec, "%s", judge_learning(&options));
     else if (choose_oracle(c) && apply_sets(&options, &probe))

@@ -19,10 +19,10 @@ int main(int argc, char **argv)
     bool asked = argc == 2 && strcmp(argv[1], "--help") == 0;
     fprintf(asked ? stdout : stderr,
             "Usage:\n"
-            "  synod-lab learn     watch consensus at work, step by step\n"
-            "  synod-lab sim       run simulated clusters through faults, from seeds\n"
-            "  synod-lab explore   visit every state of a small cluster\n"
-            "  synod-lab check     say whether a recorded history is linearizable\n"
-            "\nEach explains itself: synod-lab sim --help\n");
+            "  synod-lab learn     learn how consensus works, step by step\n"
+            "  synod-lab sim       run deterministic cluster simulations with fault injection\n"
+            "  synod-lab explore   model-check the consensus engines on a small cluster\n"
+            "  synod-lab check     check a recorded history for linearizability\n\n"
+            "Run 'synod-lab COMMAND --help' for flags and examples.\n");
     return asked ? 0 : 2;
 }

@@ -136,13 +136,14 @@ static void report_death(struct crew *crew, uint32_t w, int status)
     struct sim_result result = {.failed = true};
     snprintf(result.oracle, sizeof result.oracle, "%s", worker->killed ? "hang" : "crash");
     if (worker->killed)
-        snprintf(result.violation, sizeof result.violation, "no end after %llu s",
+        snprintf(result.violation, sizeof result.violation, "timed out after %llu s",
                  (unsigned long long)(crew->jobs->hang_ns / 1000000000));
     else if (WIFSIGNALED(status))
-        snprintf(result.violation, sizeof result.violation, "the process ended by signal %d (%s)",
-                 WTERMSIG(status), strsignal(WTERMSIG(status)));
+        snprintf(result.violation, sizeof result.violation,
+                 "the process was killed by signal %d (%s)", WTERMSIG(status),
+                 strsignal(WTERMSIG(status)));
     else
-        snprintf(result.violation, sizeof result.violation, "the process ended with status %d",
+        snprintf(result.violation, sizeof result.violation, "the process exited with status %d",
                  WEXITSTATUS(status));
     crew->posts[w].task = NOTHING;
     crew->jobs->done(crew->jobs->owner, task, &result);

@@ -37,7 +37,7 @@ BAD_FILES = [
     (START + "break reads 1\n----\nok\n", '"1" means nothing'),
     (START + "quiet peer 1 2 upp\n----\nok\n", "up|down"),
     (START + "settle" + " 1" * 24 + "\n----\nok\n", "too many words"),
-    (START + "status 1\n----\n1 sleeps\n", "expects something else"),
+    (START + "status 1\n----\n1 sleeps\n", "does not match the transcript"),
     (START + "verdict a\n----\n", "VIOLATION of progress"),
     ("violates: agreement\n" + START + "----\nok\n", "does not violate agreement"),
     (SPLIT, "VIOLATION of agreement"),
@@ -77,7 +77,7 @@ def check_lessons(run, course):
     assert text.count("--- Step") == sum(len(story["steps"] + story["broken"]) for story in course["stories"])
     assert synod(run, "learn", "4").stdout == synod(run, "learn", "paxos").stdout != text
     assert "split-brain" in synod(run, "learn").stdout
-    assert "lists the stories" in synod(run, "learn", "nope", status=3).stderr
+    assert "to list the stories" in synod(run, "learn", "nope", status=3).stderr
 
 
 def check_files(run):
