@@ -1,13 +1,13 @@
 #!/usr/bin/python3
-"""Synod beside etcd, ZooKeeper, Redis and a bare HTTP/2 server, on this machine, in one run.
+"""Compares Synod with etcd, ZooKeeper, Redis and a bare HTTP/2 server on this machine.
 
   script/bench                          every suite
   script/bench load watch               only these
-  script/bench --quick                  one short round each: is everything in place?
-  script/bench puts --etcd current      the three put loads, beside a current etcd
-  script/bench --markdown doc/performance.md       make that page's tables anew
+  script/bench --quick                  one short round each, to check the setup
+  script/bench puts --etcd current      the three put loads, compared with a current etcd
+  script/bench --markdown doc/performance.md       regenerate that page's tables
 
-Prints figures and asserts none: timings of a shared machine are noisy, ratios less so.
+Prints results and enforces no thresholds. On a shared machine, ratios are more stable than timings.
 """
 import argparse
 import json
@@ -32,24 +32,24 @@ def parse():
     parser = argparse.ArgumentParser(prog="script/bench", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("suites", nargs="*", metavar="SUITE", help=", ".join(SUITES))
-    parser.add_argument("--rounds", type=int, default=3, help="how often each is measured (3)")
-    parser.add_argument("--seconds", type=int, default=4, help="of each measurement (4)")
-    parser.add_argument("--keys", type=int, default=1000000, help="of memory and stall (1000000)")
-    parser.add_argument("--peers", default="etcd,zookeeper", help="etcd,zookeeper; or none")
+    parser.add_argument("--rounds", type=int, default=3, help="repetitions of each measurement (3)")
+    parser.add_argument("--seconds", type=int, default=4, help="duration of each measurement (4)")
+    parser.add_argument("--keys", type=int, default=1000000, help="keys in the memory and stall suites (1000000)")
+    parser.add_argument("--peers", default="etcd,zookeeper", help="systems to compare with: etcd,zookeeper, or none")
     parser.add_argument("--etcd", default="etcd", metavar="FILE",
                         help=f"the etcd server to compare with (etcd in PATH); current: build {foreign.ETCD} with Go")
-    parser.add_argument("--quick", action="store_true", help="one round of a second, 50,000 keys")
-    parser.add_argument("--binary", help="of synod (build/release/synod)")
+    parser.add_argument("--quick", action="store_true", help="one round of 1 s with 50,000 keys")
+    parser.add_argument("--binary", help="path of synod (build/release/synod)")
     parser.add_argument("--engine", help="synod's consensus engine")
     parser.add_argument("--set", action="append", default=[], metavar="FLAG=VALUE",
                         help="a flag of synod serve, for every member; may be repeated")
-    parser.add_argument("--json", metavar="FILE", help="write the figures")
+    parser.add_argument("--json", metavar="FILE", help="write the results to this file")
     parser.add_argument("--markdown", metavar="FILE", help="replace the tables in this page")
-    parser.add_argument("--svg", metavar="FOLDER", help="draw the figures")
+    parser.add_argument("--svg", metavar="FOLDER", help="write charts to this directory")
     options = parser.parse_args()
     unknown = [name for name in options.suites if name not in SUITES]
     if unknown:
-        parser.error(f"there is no suite {unknown[0]}; there are {', '.join(SUITES)}")
+        parser.error(f"unknown suite {unknown[0]}; valid suites: {', '.join(SUITES)}")
     if options.etcd == "current":
         try:
             [options.etcd] = foreign.etcd()

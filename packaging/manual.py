@@ -33,7 +33,7 @@ def read_commands(program):
     commands = {}
     for name in names:
         if name == "help":
-            commands[name] = {"summary": "explain a command", "arguments": "[COMMAND]", "flags": [],
+            commands[name] = {"summary": "show help for a command", "arguments": "[COMMAND]", "flags": [],
                               "verbs": sorted(set(names)), "description": "", "examples": ""}
             continue
         table = json.loads(output(program, name, "--help=json"))
@@ -100,17 +100,17 @@ def man_pages(commands, version):
             "EXAMPLES": paragraphs(command["examples"]),
             "SEE ALSO": ",\n".join(map(reference, related)) + "\n"})
     yield "synod-lab", ".so man1/synod.1\n"
-    yield "synod", page("synod", version, "keep critical state consistent on several machines", {
+    yield "synod", page("synod", version, "replicated store for configuration and coordination", {
         "SYNOPSIS": ".B synod\nCOMMAND [flags]\n",
         "DESCRIPTION": paragraphs(
-            "The members of a Synod cluster agree on one ordered log, and answer etcd's v3 API from it. This "
-            "program is the member and its client. It hands the commands that simulate and check clusters to "
+            "Synod replicates one ordered log across its members, and serves the etcd v3 API, the ZooKeeper protocol and "
+            "Redis streams from it. This program is both the server and the client. The simulation and verification commands run "
             "synod-lab.\n\nTo see a cluster run, fail and recover on this machine:\n  synod demo"),
         "COMMANDS": "".join(item(reference(name), command["summary"]) for name, command in tops(commands).items()),
         "FILES": item("/etc/default/synod", "the settings of synod.service") +
-        item("/var/lib/synod", "its log and snapshots") +
+        item("/var/lib/synod", "the data directory: write-ahead log and snapshots") +
         item("/usr/share/doc/synod/doc", "the manual: start at README.md; cli.md lists the exit codes") +
-        item("/usr/share/synod", "rules for Prometheus, a board for Grafana, files for containers")})
+        item("/usr/share/synod", "Prometheus alert rules, a Grafana dashboard and container files")})
 
 
 def prose(comment):
@@ -179,7 +179,7 @@ def zsh(commands):
 
     cases = ""
     for name, command in longest_first(commands):
-        specs = ["--help[explain this command]", *map(flag_spec, command["flags"]),
+        specs = ["--help[show help for this command]", *map(flag_spec, command["flags"]),
                  *([f"1:verb:{action(command['verbs'], '')}"] if command["verbs"] else []),
                  f"*:argument:{action([], command['arguments'])}"]
         cases += f"'{name} '*) _arguments {shlex.join(specs)} ;;\n"
@@ -204,7 +204,7 @@ def fish(commands):
     set -l words (commandline -opc)
     string match -qr -- "^$argv[1]\\$" "$words[2..]"
 end
-complete -c synod -f -l help -d 'explain this command'
+complete -c synod -f -l help -d 'show help for this command'
 complete -c synod -f
 """
     text += "".join(line("", "-a", name, "-d", command["summary"]) for name, command in tops(commands).items())

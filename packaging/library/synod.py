@@ -70,7 +70,7 @@ class _Handle:
 
         def call(*arguments, **options):
             if not self._live():
-                raise ValueError("it is closed")
+                raise ValueError("the client or task is closed")
             keep = []
             arguments += (options or None,) * (len(arguments) < len(kinds) or bool(options))
             result = function(self.handle, *(_to_c(*pair, keep) for pair in zip(kinds, arguments, strict=True)))

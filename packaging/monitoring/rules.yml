@@ -8,70 +8,70 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus."
+          summary: "{{ $labels.instance }} is down: Prometheus cannot scrape it."
           runbook: doc/operations/runbook.md#a-member-is-silent
       - alert: SynodPeerSilent
         expr: synod_peer_up == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not hear member {{ $labels.To }}."
+          summary: "{{ $labels.instance }} receives no messages from member {{ $labels.To }}."
           runbook: doc/operations/runbook.md#members-cannot-hear-each-other
       - alert: SynodDegraded
         expr: min by (job) (synod_health) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} serves, but something is wrong; synod status says what."
+          summary: "{{ $labels.job }} is degraded; run `synod status` for details."
           runbook: doc/operations/runbook.md#begin-here
       - alert: SynodNoFailureIsSafe
         expr: max by (job) (synod_failures_tolerated and on (job, instance) synod_members{role="voter"} > 2) == 0
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "One more failure stops {{ $labels.job }}."
+          summary: "{{ $labels.job }} will lose quorum if one more member fails."
           runbook: doc/operations/runbook.md#begin-here
       - alert: SynodNoLeader
         expr: max by (job) (etcd_server_has_leader and synod_era) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No member of {{ $labels.job }} has a leader, so nothing can be written."
+          summary: "{{ $labels.job }} has no leader and cannot accept writes."
           runbook: doc/operations/runbook.md#no-quorum
       - alert: SynodLeaderChangesOften
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m]) and synod_era) > 4
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The leader of {{ $labels.job }} keeps changing."
+          summary: "The leader of {{ $labels.job }} changes frequently."
           runbook: doc/operations/runbook.md#the-leader-changes-often
       - alert: SynodMemberLags
         expr: max by (job) (synod_slot_chosen offset 1m) - on (job) group_right synod_slot_applied > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not applied what was chosen a minute ago."
+          summary: "{{ $labels.instance }} is more than 1 minute behind in applying committed entries."
           runbook: doc/operations/runbook.md#a-member-lags
       - alert: SynodWritesFail
         expr: (rate(etcd_server_proposals_failed_total[5m]) and synod_era) > 0.1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Writes through {{ $labels.instance }} fail."
+          summary: "Writes through {{ $labels.instance }} are failing."
           runbook: doc/operations/runbook.md#requests-are-slow-or-refused
       - alert: SynodWritesSlow
         expr: histogram_quantile(0.99, rate(synod_commit_duration_seconds_bucket[5m])) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Writes through {{ $labels.instance }} take over half a second."
+          summary: "The p99 write latency of {{ $labels.instance }} exceeds 500 ms."
           runbook: doc/operations/runbook.md#requests-are-slow-or-refused
       - alert: SynodDiskSlow
         expr: (histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) and synod_era) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Syncs of {{ $labels.instance }} take over 100 ms."
+          summary: "The p99 fsync latency of {{ $labels.instance }} exceeds 100 ms."
           runbook: doc/operations/runbook.md#a-disk-is-slow
       - alert: SynodDiskFull
         expr: synod_journal_full == 1
@@ -92,14 +92,14 @@ groups:
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has reached its quota, and refuses writes."
+          summary: "{{ $labels.job }} has reached its quota and rejects writes."
           runbook: doc/operations/runbook.md#the-store-or-a-disk-is-full
       - alert: SynodDiverged
         expr: synod_diverged + ignoring (alarm) synod_alarm{alarm="CORRUPT"} > 0
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows of a member whose state differs."
+          summary: "{{ $labels.instance }} reports a member with corrupt or diverged state."
           runbook: doc/operations/runbook.md#a-member-has-diverged
       - alert: SynodStatesDiffer
         expr: max by (job) (synod_members_differing) > 0
@@ -113,21 +113,21 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The clocks of {{ $labels.instance }} and member {{ $labels.To }} differ."
+          summary: "The clocks of {{ $labels.instance }} and member {{ $labels.To }} differ by more than 1 s."
           runbook: doc/operations/runbook.md#a-clock-is-off
       - alert: SynodCertificateExpires
         expr: (synod_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 14
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ends within 14 days."
+          summary: "A certificate of {{ $labels.instance }} expires within 14 days."
           runbook: doc/operations/runbook.md#a-certificate-is-wrong
       - alert: SynodConnectionsRefused
         expr: rate(synod_front_connections_refused_total[5m]) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} turns clients away."
+          summary: "{{ $labels.instance }} is rejecting client connections."
           runbook: doc/operations/runbook.md#requests-are-slow-or-refused
       - alert: SynodQueueOld
         expr: min by (job, stream, group) (synod_group_oldest_seconds) > 900
@@ -141,5 +141,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Jobs of queue {{ $labels.stream }} have failed too often."
+          summary: "Queue {{ $labels.stream }} has dead letters."
           runbook: doc/operations/runbook.md#a-queue-or-a-lock-is-stuck

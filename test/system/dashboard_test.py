@@ -133,7 +133,7 @@ class Visit:
         self.act("disarm")
         page_says(self.browser, HEALTHY)
         self.act("move")
-        self.sees("the leader is moved", "#outcome", "leads now")
+        self.sees("the leader is moved", "#outcome", "is now the leader")
         self.check("to the one that was chosen", self.made.leader().name in self.browser.text("#outcome") and self.made.leader() is not leader)
         self.sees("and that is counted", "#changes", "max [1-9]")
 
