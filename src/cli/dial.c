@@ -25,7 +25,7 @@ static void on_read(struct net_stream *stream, struct bytes bytes)
     dial->heard_ns = uv_hrtime();
     buffer_append(&dial->input, bytes);
     if (dial->input.failed)
-        dial_give_up(dial, "its answers are too large");
+        dial_give_up(dial, "the response is too large");
 }
 
 static void on_writable(struct net_stream *stream)

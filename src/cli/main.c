@@ -18,7 +18,7 @@ static enum exit_code version(struct options *options)
 static int help(int argc, char **argv);
 
 static const struct options_spec version_spec = {"version", .summary = "print the version"};
-static const struct options_spec help_spec = {"help", .summary = "explain a command"};
+static const struct options_spec help_spec = {"help", .summary = "show help for a command"};
 static const struct subcommand cmd_version = {&version_spec, .run = version};
 static const struct subcommand cmd_help = {&help_spec, .main = help};
 
@@ -56,25 +56,30 @@ static int run_lab(int argc, char **argv)
     if (size <= 0 || errno == ENOENT)
         execvp(LAB, arguments);
     fprintf(stderr,
-            "synod %s: it is a command of " LAB ", which is neither beside synod nor in PATH (%s); "
-            "install the package, or build it in the directory of synod: ninja " LAB "\n",
+            "synod %s: this command requires " LAB
+            ", which is not in synod's directory or in PATH (%s); install the package, or run this "
+            "in the build directory: ninja " LAB "\n",
             argv[0], strerror(errno));
     return EXIT_CODE_FAILED;
 }
 
 static void print_commands(FILE *out)
 {
-    fprintf(out, "synod keeps critical state consistent on several machines; it speaks etcd's v3 "
-                 "API.\n\nUsage:\n  synod COMMAND [flags]\n\nCommands:\n");
+    fprintf(out, "Synod is a replicated store for configuration and coordination. It speaks\n"
+                 "the etcd v3 API, the ZooKeeper protocol and Redis streams.\n\n"
+                 "Usage:\n"
+                 "  synod COMMAND [flags]\n\n"
+                 "Commands:\n");
     for (size_t i = 0; i < COUNT_OF(commands); i++)
         fprintf(out, "  %-12s %s\n", commands[i]->spec->command, commands[i]->spec->summary);
-    fprintf(out,
-            "\nBegin with:\n"
-            "  synod demo                     a cluster of three, with a failure, explained\n"
-            "  synod put greeting hello       then: synod get greeting\n"
-            "  synod learn                    how consensus works, in stories\n"
-            "  synod help COMMAND             flags and examples of a command\n"
-            "\nWhat proves it is another program, synod-lab: synod help sim, explore, check.\n");
+    fprintf(
+        out,
+        "\nGetting started:\n"
+        "  synod demo                     run a local three-member cluster and watch a failover\n"
+        "  synod put greeting hello       write a key; read it with: synod get greeting\n"
+        "  synod learn                    interactive lessons on consensus\n"
+        "  synod help COMMAND             show a command's flags and examples\n\n"
+        "The verification tools are in synod-lab: see synod help sim, explore or check.\n");
 }
 
 static int complain_unknown(const char *typed)
@@ -88,7 +93,7 @@ static int complain_unknown(const char *typed)
         fprintf(stderr, " (flags come after the command: synod COMMAND [flags])");
     else if (near != NULL)
         fprintf(stderr, " (did you mean \"%s\"?)", near);
-    fprintf(stderr, "\nRun 'synod help' for the list.\n");
+    fprintf(stderr, "\nRun 'synod help' for a list of commands.\n");
     return EXIT_CODE_USAGE;
 }
 
@@ -116,7 +121,8 @@ int main(int argc, char **argv)
     cli_arguments = argv;
     if (serve_runs_as_etcd() && argc > 1 &&
         (strcmp(argv[1], "grpc-proxy") == 0 || strcmp(argv[1], "gateway") == 0)) {
-        fprintf(stderr, "etcd: this is Synod, which has no %s: run etcd's own binary for it\n",
+        fprintf(stderr,
+                "etcd: this is Synod, which does not implement %s; use etcd's own binary for it\n",
                 argv[1]);
         return EXIT_CODE_FAILED;
     }

@@ -13,7 +13,7 @@
 #define PATIENCE_MS 250 /* with a silent endpoint, at first, where there is another */
 
 static const struct synod_reply no_memory = {
-    .status = SYNOD_NO_MEMORY, .message = "out of memory, or no client", .bytes.data = ""};
+    .status = SYNOD_NO_MEMORY, .message = "out of memory, or the client is NULL", .bytes.data = ""};
 static const struct synod_reply pending = {
     .status = SYNOD_PENDING, .message = "no reply yet", .bytes.data = ""};
 
@@ -324,7 +324,7 @@ static bool configure(struct synod *client, const struct synod_config *config,
                         error))
         return false;
     if ((tls->certificate == NULL) != (tls->key == NULL))
-        return report(error, SYNOD_INVALID, 0, "cert and key belong together");
+        return report(error, SYNOD_INVALID, 0, "cert and key must be set together");
     uint64_t probe_ms = max_u64(client->timeout_ms / 5, PROBE_MS_MIN);
     client->connection = (struct grpc_connection){
         .endpoints = client->endpoints,
@@ -352,7 +352,7 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
 {
     struct synod_config chosen = config != NULL ? *config : synod_environment();
     struct synod *client = calloc(1, sizeof *client);
-    report(ret_error, SYNOD_NO_MEMORY, 0, "out of memory, descriptors or threads");
+    report(ret_error, SYNOD_NO_MEMORY, 0, "out of memory, file descriptors or threads");
     if (client == NULL)
         return NULL;
     client->bell = -1;

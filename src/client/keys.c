@@ -128,12 +128,12 @@ const char *txn_problem(const struct synod_transaction *txn)
 {
     for (size_t i = 0; i < txn->when_count; i++) {
         if (txn->when[i].target > SYNOD_IF_LEASE || txn->when[i].relation > SYNOD_NOT_EQUAL)
-            return "a comparison has no known target or relation";
+            return "a comparison has an unknown target or relation";
     }
     for (size_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {
         const struct synod_operation *one = operation_at(txn, i);
         if (one->verb > SYNOD_DELETE)
-            return "an operation has no known verb";
+            return "an operation has an unknown verb";
         if (one->verb == SYNOD_PUT && (one->keys.prefix || one->keys.end.size > 0))
             return "a put takes one key, not a range";
     }

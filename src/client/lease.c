@@ -29,7 +29,7 @@ static void confirmed(struct lease *lease, struct parcel *parcel, int64_t ttl_s,
 {
     struct synod_task *task = &lease->task;
     if (ttl_s <= 0 || ttl_s > TASK_HOLD_MS_MAX / 1000) {
-        task_end(task, SYNOD_LOST, 0, "lost: the lease has ended");
+        task_end(task, SYNOD_LOST, 0, "lost: the lease expired or was revoked");
         return;
     }
     uint64_t ttl_ms = (uint64_t)ttl_s * 1000;
@@ -90,7 +90,7 @@ struct synod_task *synod_lease(struct synod *client, int64_t ttl_s)
                                               SYNOD_CALL_READS, .hear = hear_grant};
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     if (ttl_s < 0)
-        return task_invalid(client, "the time of a lease cannot be negative");
+        return task_invalid(client, "a lease TTL cannot be negative");
     struct lease *lease = task_new(client, sizeof *lease);
     if (lease == NULL)
         return NULL;

@@ -12,8 +12,8 @@
 #include <stdio.h>
 #include <synod_lock.pb-c.h>
 
-#define TAKEN "it is taken"
-#define GONE "lost: its key was deleted, or its lease has ended"
+#define TAKEN "the lock is held by another client"
+#define GONE "lost: the lock key was deleted, or its lease expired or was revoked"
 
 enum lock_phase {
     LOCK_WAITING,
@@ -129,7 +129,8 @@ static void join_line(struct lock *lock)
         .hear = hear_place, .refused = on_refusal};
     char tail[24];
     if (lock->request.shared_by != 0) {
-        lock_fail(lock, SYNOD_REFUSED, GRPC_UNIMPLEMENTED, "this cluster has only exclusive locks");
+        lock_fail(lock, SYNOD_REFUSED, GRPC_UNIMPLEMENTED,
+                  "this cluster supports only exclusive locks");
         return;
     }
     snprintf(tail, sizeof tail, "/%" PRIx64, (uint64_t)lock->request.lease);
@@ -233,7 +234,7 @@ struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
 {
     struct synod_lock_options chosen = options != NULL ? *options : (struct synod_lock_options){0};
     if (name.size == 0)
-        return task_invalid(client, "a lock needs a name");
+        return task_invalid(client, "a lock requires a name");
     struct lock *lock = task_new(client, sizeof *lock);
     if (lock == NULL)
         return NULL;

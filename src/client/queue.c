@@ -13,13 +13,13 @@
 #define STREAM "/synod.v1.Stream/"
 #define WAIT_MS 10000 /* of one Take */
 #define ID_SIZE 48
-#define TAKEN_OVER "lost: somebody else has got the job"
+#define TAKEN_OVER "lost: the job was delivered to another worker"
 
 static bool on_refusal(struct synod_task *task, const struct grpc_status *status)
 {
     if (status->code == GRPC_UNIMPLEMENTED)
         task_end(task, SYNOD_REFUSED, status->code,
-                 "this cluster has no queues or topics: they take Synod");
+                 "this cluster does not support queues or topics; they require Synod");
     return task->over;
 }
 
@@ -81,7 +81,7 @@ struct synod_task *synod_publish(struct synod *client, struct synod_bytes name,
     if (options != NULL && options->repeat_id.size > 0)
         repeat_id = to_wire(options->repeat_id);
     else if (getentropy(drawn, sizeof drawn) != 0)
-        return task_invalid(client, "this system draws no random numbers: give a repeat id");
+        return task_invalid(client, "no random source is available: set a repeat ID explicitly");
     field.name = to_wire(synod_text("data"));
     field.value = to_wire(body);
     entry.fields = (Synod__V1__Field *[]){&field};
@@ -130,7 +130,8 @@ static void not_settled(struct synod_task *task)
 {
     task->in_doubt &= task->tries > 0;
     task_end(task, SYNOD_LOST, GRPC_ABORTED,
-             task->in_doubt ? "settled before, or taken over" : TAKEN_OVER);
+             task->in_doubt ? "the job was already settled, or was delivered to another worker"
+                            : TAKEN_OVER);
 }
 
 static void hear_settled(struct synod_task *task, struct parcel *parcel)
@@ -197,7 +198,7 @@ struct synod_task *synod_settle(struct synod_task *job, enum synod_outcome outco
     client_enter(client);
     const char *problem = chosen.transaction != NULL ? txn_problem(chosen.transaction) : NULL;
     if (job->give_back != give_back || job->taken == NULL || outcome > SYNOD_JOB_DEAD)
-        problem = "settling takes a job that you have got, and a SYNOD_JOB_ outcome";
+        problem = "settling requires a job that you received and a SYNOD_JOB_ outcome";
     struct synod_task *task = problem != NULL
                                   ? task_invalid(client, problem)
                                   : settle((struct job *)job, outcomes[outcome], chosen);
@@ -264,7 +265,7 @@ static void hear_job(struct synod_task *task, struct parcel *parcel)
     if (one == NULL && job->request.wait_ms > 0) {
         take(job);
     } else if (one == NULL) {
-        task_end(task, SYNOD_BUSY, 0, "there is no job");
+        task_end(task, SYNOD_BUSY, 0, "no job is available");
     } else if (one->entry == NULL || one->hold_ms < 0 || one->hold_ms > TASK_HOLD_MS_MAX) {
         task_malformed(task);
     } else {
@@ -282,7 +283,7 @@ static void hear_job(struct synod_task *task, struct parcel *parcel)
 static void job_step(struct synod_task *task)
 {
     if (task->held_until_ms != 0 && task_now(task) >= task->held_until_ms)
-        task_end(task, SYNOD_LOST, 0, "lost: the hold could not be extended in time");
+        task_end(task, SYNOD_LOST, 0, "lost: the visibility timeout could not be extended in time");
 }
 
 struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
@@ -351,7 +352,8 @@ static void follow(struct synod_task *task)
 struct synod_task *synod_follow(struct synod *client, struct synod_bytes name, const char *after)
 {
     if (after != NULL && strlen(after) >= ID_SIZE)
-        return task_invalid(client, "an id is two numbers, like 1700000000000-0");
+        return task_invalid(client,
+                            "invalid entry ID; expected two numbers, such as 1700000000000-0");
     struct follower *follower = task_new(client, sizeof *follower);
     if (follower == NULL)
         return NULL;

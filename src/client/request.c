@@ -41,7 +41,7 @@ static void break_off(struct synod_task *task, int code, const char *why)
 void task_malformed(struct synod_task *task)
 {
     forget_heard(task);
-    break_off(task, GRPC_INTERNAL, "malformed answer");
+    break_off(task, GRPC_INTERNAL, "malformed response");
 }
 
 static void on_message(struct grpc_call *call, struct bytes message)
@@ -51,7 +51,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     if ((task->method->flags & SYNOD_CALL_STREAMS) == 0)
         forget_heard(task);
     if (parcel == NULL)
-        break_off(task, GRPC_INTERNAL, "malformed answer, or no memory for it");
+        break_off(task, GRPC_INTERNAL, "malformed response, or out of memory");
     else
         list_push(&task->heard, &parcel->link);
     task_schedule(task);
@@ -84,7 +84,7 @@ static uint8_t *ask(struct synod_task *task, const struct task_method *method, s
     if (room != NULL)
         task->state = REQUEST_UNSENT;
     else if (size > GRPC_MESSAGE_MAX)
-        task_end(task, SYNOD_INVALID, 0, "the request has more than 64 MiB");
+        task_end(task, SYNOD_INVALID, 0, "the request exceeds 64 MiB");
     else
         task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
     return room;
@@ -290,7 +290,7 @@ static void receive(struct synod_task *task)
     } else if (streams(task) && task->method->resume == NULL) {
         task_end(task, SYNOD_DONE, 0, "there are no more replies");
     } else {
-        break_off(task, GRPC_INTERNAL, "the call has ended without an answer");
+        break_off(task, GRPC_INTERNAL, "the call ended without a response");
     }
 }
 
@@ -347,7 +347,7 @@ void task_send(struct synod_task *task)
         grpc_connection_open(connection, &client->grpc);
     if (hopeless(task)) {
         if (connection->failures == 0)
-            grpc_connection_fail(connection, "it does not answer");
+            grpc_connection_fail(connection, "the server is not responding");
         task->deadline_ms = task_now(task);
         break_off(task, GRPC_UNAVAILABLE, connection->error);
     } else if (task_now(task) >= task->deadline_ms) {

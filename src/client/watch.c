@@ -91,7 +91,7 @@ static void cancelled(struct watch *watch, const Etcdserverpb__WatchResponse *re
     if (response->compact_revision != 0 && watch->awaits_deletion) {
         task_ask(task, &existing, &watch->range.base);
     } else if (response->compact_revision != 0) {
-        snprintf(why, sizeof why, "the history before revision %" PRId64 " is gone",
+        snprintf(why, sizeof why, "the history before revision %" PRId64 " has been compacted",
                  response->compact_revision);
         task_end(task, SYNOD_COMPACTED, 0, why);
     } else if (!task_log_in_again(task)) { /* etcd says "permission denied" of an old token */
@@ -178,7 +178,7 @@ struct synod_task *synod_watch(struct synod *client, struct synod_keys keys,
     struct synod_watch_options chosen =
         options != NULL ? *options : (struct synod_watch_options){0};
     if (chosen.revision < 0 || (chosen.existing && chosen.revision != 0))
-        return task_invalid(client, "a watch takes a revision from 1 on, or `existing`");
+        return task_invalid(client, "a watch takes a revision of 1 or higher, or `existing`");
     struct watch *watch = watch_new(client, keys, chosen);
     return watch != NULL ? task_start(&watch->task) : NULL;
 }

@@ -2,7 +2,7 @@
 #include "quorum/quorum.h"
 
 #define ALLOWED                                                                                    \
-    "write majority, q1=N q2=N, weights NAME=N NAME=N ..., or groups NAME+NAME NAME+NAME ..."
+    "use majority, q1=N q2=N, weights NAME=N NAME=N ..., or groups NAME+NAME NAME+NAME ..."
 
 struct parser {
     struct bytes rest; /* what was not read yet */
@@ -57,7 +57,7 @@ static bool parse_number(const struct parser *p, struct bytes word, struct bytes
     *ret_number = number;
     if (good && number >= minimum && number <= maximum)
         return true;
-    refuse(p, word, "it must end with = and a number from ");
+    refuse(p, word, "expected = and a number from ");
     return text_fail(p->error, "%u to %u", minimum, maximum);
 }
 
@@ -69,7 +69,7 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
     while (i < p->members && !bytes_is(name, p->names[i]))
         i++;
     if (i == p->members) {
-        refuse(p, word, "no member has the name \"");
+        refuse(p, word, "unknown member \"");
         text_bytes(p->error, name);
         text_add(p->error, "\"; the members are ");
         quorum_text_members(everybody(p->members), p->names, " ", p->error);
@@ -77,7 +77,7 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
     }
     if (*seen >> i & 1) {
         refuse(p, word, p->names[i]);
-        return text_fail(p->error, " is there twice");
+        return text_fail(p->error, " is listed twice");
     }
     *seen |= (uint64_t)1 << i;
     *ret_place = i;
@@ -90,7 +90,7 @@ static bool all_seen(const struct parser *p, uint64_t seen, const char *remedy)
     uint64_t forgotten = everybody(p->members) & ~seen;
     if (forgotten == 0)
         return true;
-    text_add(p->error, "nothing is said about ");
+    text_add(p->error, "the quorum system omits ");
     quorum_text_members(forgotten, p->names, " ", p->error);
     return text_fail(p->error, "%s", remedy);
 }
@@ -99,7 +99,7 @@ static bool parse_majority(struct parser *p, struct quorum_system *ret_system)
 {
     struct bytes word = next_word(p);
     *ret_system = quorum_majority(p->members);
-    return word.size == 0 || refuse(p, word, "nothing may follow majority");
+    return word.size == 0 || refuse(p, word, "unexpected text after majority");
 }
 
 static bool refuse_counts(const struct parser *p, uint32_t phase1, uint32_t phase2)
@@ -120,16 +120,17 @@ static bool parse_counts(struct parser *p, struct quorum_system *ret_system)
         struct bytes digits = word;
         struct bytes name = bytes_cut(&digits, '=');
         if (!bytes_is(name, "q1") && !bytes_is(name, "q2"))
-            return refuse(p, word, "only q1=N and q2=N may stand here");
+            return refuse(p, word, "expected q1=N or q2=N");
         uint32_t *count = &counts[bytes_is(name, "q2")];
         if (*count != 0)
-            return refuse(p, word, "it is there twice");
+            return refuse(p, word, "specified twice");
         if (!parse_number(p, word, digits, 1, p->members, count))
             return false;
     }
     if (counts[0] == 0 || counts[1] == 0) {
-        text_add(p->error, counts[0] == 0 ? "q1=N is missing: how many members elect a leader"
-                                          : "q2=N is missing: how many members accept a value");
+        text_add(p->error, counts[0] == 0
+                               ? "q1=N is missing: the number of members that elect a leader"
+                               : "q2=N is missing: the number of members that accept a write");
         return false;
     }
     *ret_system = quorum_flexible(p->members, counts[0], counts[1]);
@@ -150,12 +151,12 @@ static bool parse_weights(struct parser *p, struct quorum_system *ret_system)
             return false;
         weights[place] = (uint8_t)weight;
     }
-    if (!all_seen(p, seen, ": give every member a weight, 0 if it is to have no vote"))
+    if (!all_seen(p, seen, ": give every member a weight, or 0 for no vote"))
         return false;
     *ret_system = quorum_weighted(p->members, weights);
     if (quorum_system_valid(ret_system, p->members))
         return true;
-    return text_fail(p->error, "all weights are 0: nobody could decide");
+    return text_fail(p->error, "all weights are 0, so no quorum is possible");
 }
 
 static bool parse_group(const struct parser *p, struct bytes word, uint64_t *seen,
@@ -183,14 +184,14 @@ static bool parse_groups(struct parser *p, struct quorum_system *ret_system)
     uint32_t count = 0;
     uint64_t seen = 0;
     if (p->members > QUORUM_CHECKED_MEMBERS_MAX)
-        return text_fail(
-            p->error,
-            "groups are for up to %u members: with more it cannot be checked that they are safe",
-            QUORUM_CHECKED_MEMBERS_MAX);
+        return text_fail(p->error,
+                         "groups support at most %u members, because larger systems cannot be "
+                         "checked for safety",
+                         QUORUM_CHECKED_MEMBERS_MAX);
     for (struct bytes word = next_word(p); word.size > 0; word = next_word(p))
         if (!parse_group(p, word, &seen, &groups[count++]))
             return false;
-    if (!all_seen(p, seen, ": every member belongs to a group"))
+    if (!all_seen(p, seen, ": every member must belong to a group"))
         return false;
     *ret_system = quorum_hierarchical(groups, count);
     ensure(quorum_system_valid(ret_system, p->members));
@@ -213,7 +214,7 @@ bool quorum_text_parse(const char *line, const char *const *names, uint32_t memb
         return parse_groups(&p, ret_system);
     if (kind.size >= 3 && (memcmp(kind.data, "q1=", 3) == 0 || memcmp(kind.data, "q2=", 3) == 0))
         return parse_counts(&whole, ret_system);
-    return refuse(&p, kind, "this is no quorum system; " ALLOWED);
+    return refuse(&p, kind, "unknown quorum system; " ALLOWED);
 }
 
 static bool print_counts(const struct quorum_system *system, uint32_t members, struct text *text)

@@ -131,13 +131,13 @@ static bool value_set(struct option_value *value, const char *text, enum option_
         break;
     case OPTION_NUMBER:
         if (!quantity_parse(value->option, text, &number))
-            return text_fail(error, "must be a whole number%s",
-                             (value->option->rules & OPTION_UNITS) != 0 ? ", as 1048576 or 8MiB"
-                                                                        : "");
+            return text_fail(
+                error, "must be a whole number%s",
+                (value->option->rules & OPTION_UNITS) != 0 ? ", such as 1048576 or 8MiB" : "");
         break;
     case OPTION_DURATION:
         if (!quantity_parse(value->option, text, &number))
-            return text_fail(error, "must be a duration with units, as 100ms or 1m30s");
+            return text_fail(error, "must be a duration with units, such as 100ms or 1m30s");
         break;
     }
     int64_t given = number;
@@ -371,7 +371,7 @@ void options_reset(struct options *options)
         struct text unread = text_of((char[1]){0}, 1);
         value_clear(value);
         if (preset != NULL && !value_set(value, preset, OPTION_FROM_DEFAULT, &unread))
-            panic("a flag's default does not suit its kind");
+            panic("a flag's default is invalid for its type");
     }
 }
 
@@ -495,7 +495,7 @@ bool options_set(struct options *options, const char *name, const char *text, ch
     struct option_value *value = value_find(options, name);
     struct text error = text_of(ret_error, error_capacity);
     if (value == NULL)
-        return text_fail(&error, "there is no flag --%s", name);
+        return text_fail(&error, "unknown flag --%s", name);
     value_clear(value);
     char *copy = allocated(strdup(text));
     bool suits = value_set(value, copy, OPTION_FROM_CALLER, &error);

@@ -253,9 +253,12 @@ def chains(run, check, pki, root, own):
             got["peer port"], wanted["peer port"] = peer_port_admits(member.peer_port, *presented), wanted["client port"]
         check.equal(f"{name}: accepted by {({True: 'all', False: 'none'}).get(accepted_by, accepted_by)}", got, wanted)
     if run.system == "synod":
-        said = subprocess.run([run.binary, "get", "k", "--endpoints", f"127.0.0.1:{member.secure_port}"], env=run.environment(),
-                              capture_output=True, text=True, check=False, timeout=60).stderr
-        check("a plaintext client is told to use https", "probably needs https://" in said, said)
+        for words in (["get", "k"], ["put", "k", "v"], ["status"]):
+            done = subprocess.run([run.binary, *words, "--endpoints", f"127.0.0.1:{member.secure_port}"], env=run.environment(),
+                                  capture_output=True, text=True, check=False, timeout=60)
+            said = " ".join((done.stdout + done.stderr).split())
+            check(f"a plaintext {words[0]} is told that the server may expect TLS, and which flags to use",
+                  done.returncode == 4 and "may expect TLS; use https:// with --cacert (and --cert and --key" in said, said)
     member.kill()
 
 

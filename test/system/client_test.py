@@ -56,20 +56,20 @@ def demonstration(run, check):
 # (what comes behind `synod member`, exit status, a part of what it says); m3 is down from a `-` on
 MEMBERS = [
     ("list now", 2, "takes no argument"),
-    ("expel m1", 2, 'no "member expel"'),
+    ("expel m1", 2, 'unknown subcommand "member expel"'),
     ("add m4", 2, "--peer-urls"),
     ("add m4 --peer-urls 10.0.0.4:2380", 2, "http://"),
-    ("add m2 --peer-urls http://127.0.0.1:1", 1, "there is a member m2 already"),
+    ("add m2 --peer-urls http://127.0.0.1:1", 1, "member m2 already exists"),
     ("add m4 --peer-urls {m1}", 1, "Peer URLs already exists"),
     ("promote m1", 1, "can only promote a learner member"),
-    ("remove m1 m2", 2, '"m2" is too many'),
-    ("remove m9", 3, "there is no member m9"),
+    ("remove m1 m2", 2, 'unexpected argument "m2"'),
+    ("remove m9", 3, "member m9 not found"),
     ("update m1 --peer-urls {m2}", 1, "Peer URLs already exists"),
     ("-", 0, ""),
-    ("remove m2", 1, "of the 2 members that would be left, 2 must be up, and these are not: m3"),
+    ("remove m2", 1, "a quorum needs 2 of the 2 remaining members; currently down: m3"),
     ("remove m2 --force", 1, "not enough started members"),
-    ("remove m3", 0, "2 members: none may fail"),
-    ("remove m3", 3, "there is no member m3"),
+    ("remove m3", 0, "2 members: the cluster tolerates 0 failures"),
+    ("remove m3", 3, "member m3 not found"),
 ]
 
 
@@ -103,18 +103,18 @@ def no_quorum(run, check):
         check(f"{command}: the outcome is unknown",
               status == 5 and "outcome is unknown" in output, f"{status}: {output}")
     status, output = shell(run, f"{synod} get a")
-    check("get a: nothing was read", status == 4 and "nothing was read" in output,
+    check("get a: nothing was read", status == 4 and "Nothing was read" in output,
           f"{status}: {output}")
     made.members[0].kill()
     status, output = shell(run, f"{synod} put a 4")
-    check("nobody is there: nothing was written", status == 4 and "nothing was written" in output,
+    check("nobody is there: nothing was written", status == 4 and "Nothing was written" in output,
           f"{status}: {output}")
 
 
 def next_endpoint(run, check):
     good, frozen = (run.cluster(size=1, name=name).start().members[0] for name in ("good", "frozen"))
     frozen.send(signal.SIGSTOP)
-    for bad, why in ((frozen.endpoint, "it does not answer"), ("nobody.invalid:2379", "its name is not known")):
+    for bad, why in ((frozen.endpoint, "the server is not responding"), ("nobody.invalid:2379", "cannot resolve the host name")):
         for command in ("put a 1", "watch a --rev 1 --count 1"):
             status, output = shell(run, f"ETCDCTL_ENDPOINTS={bad},{good.endpoint} {run.binary} {command}")
             check(f"{command} goes past an endpoint if {why}", status == 0, output)

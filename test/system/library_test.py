@@ -84,7 +84,7 @@ def deaths(s, blow=signal.SIGKILL):
         s.ends("counter", one)
     s.check("every addition once", s.pairs(b"counter")[0].value, b"60")
     if s.etcd:
-        s.ends("worker says why not", worker, status=1, says="no queues")
+        s.ends("worker says why not", worker, status=1, says="does not support queues")
     else:
         s.ends("worker", worker)
         s.check("no job twice", {pair.version for pair in s.pairs(b"length/")}, {1})

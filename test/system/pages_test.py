@@ -134,7 +134,7 @@ def plain(text):
     text = re.sub(r"(?<![\d.])\d+\.\d+\.\d+(?![\d.])", "VERSION", text.strip())
     text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|(?<=since )\d\d:\d\d", "TIME", text)
     text = re.sub(r"\d{13}-\d+", "ID", text)
-    lines = [" ".join(line.split() if "may fail" in line else map(word, line.split()))
+    lines = [" ".join(line.split() if "tolerates" in line else map(word, line.split()))
              for line in text.splitlines()]
     return "\n".join(lines)
 

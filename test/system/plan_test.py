@@ -51,7 +51,7 @@ def choices(run, check):
         (plan["read_mode"], plan["acks"], len(plan["members"]) > 3, plan["meets_goals"]) for plan in found],
         [("local", "leader", True, True), ("lease", "direct", True, True), ("local", "leader", False, False)])
     told = synod(run, "plan", "-", text="members vir ams  # two\n\nsurvive region\n")
-    check("two sites do not survive one", told.returncode == 1 and "in three" in told.stderr, told.stderr)
+    check("two sites do not survive one", told.returncode == 1 and "in 3 of them" in told.stderr, told.stderr)
     for line in ("members vir/0", "clients vir", "clients vir 50%", "load nan/s", "load 5/s reads", "rtt a b",
                  "survive region+", "still 10", "layout vir* ams*", "layout" + " vir" * 10, "engine paxos",
                  "members mars", "quorum q1=1 q2=1", "member vir", "members " + "x" * 2000, "machines sync",
@@ -66,8 +66,8 @@ def sloppy(run, check):
                   ("layout vir ams tok", "survive 1 member"), ("layout vir ams tok", "survive 1 members")):
         check.equal(f"{lines} is understood", plans(run, *lines)[0]["write_ms"], meant)
     for words, text, remedy in (
-            (("members", "vir", "ams"), None, "in quotes"), (("-",), "members vir\n\0survive 2", "not text"),
-            (("layout vir/3 ams tok",), None, "like this"), (("members vir; survive region",), None, "like this"),
+            (("members", "vir", "ams"), None, "quote it"), (("-",), "members vir\n\0survive 2", "not UTF-8 text"),
+            (("layout vir/3 ams tok",), None, "example:"), (("members vir; survive region",), None, "example:"),
             (("layout vir ams",), None, "survive 0"),
             (("layout vir iow dub ams tok", "quorum q1=2 q2=4", "engine raft"), None, "raft and zab")):
         told = synod(run, "plan", *words, text=text)

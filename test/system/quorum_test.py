@@ -43,8 +43,8 @@ SYSTEMS = [
 CASES = [
     (["explain", "q1=4 q2=2", "--members", "5"], 0, "any 3"),
     (["explain", "q1=4", "q2=2", "--members", "5"], 0, "q1=4 q2=2, with 5 members"),
-    (["explain", "weights a=2 b=1 c=1 d=1", "--members", "a,b,c,d"], 0, "without a b nobody"),
-    (["explain", "q1=2 q2=4", "--members", "5"], 0, "zab refuses it: it could elect two leaders"),
+    (["explain", "weights a=2 b=1 c=1 d=1", "--members", "a,b,c,d"], 0, "without a b, writes stop"),
+    (["explain", "q1=2 q2=4", "--members", "5"], 0, "zab engine does not support it, because two leaders could be elected"),
     (["explain", "majority", "--members", "3"], 0, "any 1"),
     (["explain", "q1=2 q2=2", "--members", "a,b,c,d"], 2, "a b could elect a leader that does not know what c d"),
     (["explain", "q1=2 q2=2"], 2, "--members 5"),

@@ -73,7 +73,8 @@ def under_the_name_etcd(run, check):
     check.equal("--help succeeds, as envtest needs", execute(run, etcd, "--help")[0], 0)
     status, output = execute(run, etcd, "version")
     check("there are no subcommands, as in etcd", status == 1 and "is not a valid flag" in output, output)
-    check("etcd's proxies are refused by name", "has no grpc-proxy" in execute(run, etcd, "grpc-proxy", "start", "--endpoints=a:1")[1])
+    check("etcd's proxies are refused by name",
+          "does not implement grpc-proxy" in execute(run, etcd, "grpc-proxy", "start", "--endpoints=a:1")[1])
     status, output = execute(run, etcd, "--log-level=loud")
     check("a failed start is fatal", status == 1 and output.startswith('{"level":"fatal"'), output)
 

@@ -141,7 +141,7 @@ def command_line(members):
     check.equal("a full queue refuses", synod(members, "queue push cli x")[0], 1)
     lines = synod(members, "queue work cli --drain --backoff 1ms --json -- sh -c", "exit $(cat)")[2].splitlines()
     check.equal("exit codes are outcomes", [json.loads(line)["outcome"] for line in lines], ["done", "dead", "failed", "failed"])
-    check.equal("retry", synod(members, "queue retry cli", ids[1])[:2], (0, "1 back in the queue\n"))
+    check.equal("retry", synod(members, "queue retry cli", ids[1])[:2], (0, "1 requeued\n"))
     check.equal("a command that cannot run stops the worker", synod(members, "queue work cli --backoff 0 -- /none")[0], 1)
     group = json.loads(synod(members, "queue show cli --json")[1])["groups"][0]
     check.equal("show", (group["waiting"], group["dead"], group["settings"]["hold_ms"]), (1, 1, 60000))

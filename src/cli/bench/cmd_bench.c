@@ -9,53 +9,55 @@
 
 static const struct option load_flags[] = {
     {"connections", OPTION_NUMBER, .group = "Load", .preset = "1", .minimum = 1, .maximum = 20000,
-     .help = "connections, spread over the endpoints"},
+     .help = "number of connections, spread over the endpoints"},
     {"streams", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = 10000,
      .help = "requests in flight on each connection"},
     {"total", OPTION_NUMBER, .maximum = INT64_MAX, .help = "stop after this many requests"},
     {"duration", OPTION_DURATION, .preset = "10s", .minimum = MILLION, .maximum = INT64_MAX,
-     .help = "stop after this time, if there is no --total"},
-    {"warmup", OPTION_DURATION, .help = "run this long before measuring"},
+     .help = "stop after this time, unless --total is set"},
+    {"warmup", OPTION_DURATION, .help = "warm-up time before measuring"},
     {"rate", OPTION_NUMBER, .maximum = 10 * MILLION,
-     .help = "requests a second over all connections; without it, as many as are answered"},
-    {"leader-only", OPTION_BOOL, .help = "use only the endpoint that leads"},
+     .help = "total requests per second (default: unlimited)"},
+    {"leader-only", OPTION_BOOL, .help = "send requests only to the leader"},
     {"seed", OPTION_NUMBER, .preset = "1",
-     .help = "of the random keys and values; a run can be repeated"},
-    {"histogram", OPTION_BOOL, .help = "draw the latencies"},
-    {"quiet", OPTION_BOOL, .help = "no progress line"},
+     .help = "seed for random keys and values, for repeatable runs"},
+    {"histogram", OPTION_BOOL, .help = "print a latency histogram"},
+    {"quiet", OPTION_BOOL, .help = "do not print progress"},
     {.name = NULL},
 };
 
 static const struct option key_flags[] = {
     {"keys", OPTION_NUMBER, .group = "Keys and values", .preset = "10000", .minimum = 1,
-     .maximum = INT64_MAX, .help = "how many different keys"},
+     .maximum = INT64_MAX, .help = "number of distinct keys"},
     {"key-size", OPTION_NUMBER, .preset = "16", .minimum = 1, .maximum = BENCH_KEY_MAX,
-     .help = "bytes in a key"},
-    {"value-size", OPTION_NUMBER, .preset = "256", .maximum = 1 << 20, .help = "bytes in a value"},
-    {"prefix", OPTION_STRING, .preset = "bench/", .help = "begins every key"},
-    {"sequential", OPTION_BOOL, .help = "keys in order instead of at random"},
+     .help = "key size in bytes"},
+    {"value-size", OPTION_NUMBER, .preset = "256", .maximum = 1 << 20,
+     .help = "value size in bytes"},
+    {"prefix", OPTION_STRING, .preset = "bench/", .help = "prefix of every key"},
+    {"sequential", OPTION_BOOL, .help = "use keys in sequence instead of at random"},
     {.name = NULL},
 };
 
 static const struct option read_flags[] = {
     {"consistency", OPTION_STRING, .group = "Reads", .preset = "linearizable", .hint = "l|s",
-     .help = "linearizable, or serializable: from the member's own copy"},
-    {"fill", OPTION_BOOL, .help = "first write every key once"},
+     .help = "linearizable, or serializable (served from the member's local state)"},
+    {"fill", OPTION_BOOL, .help = "write every key once before measuring"},
     {"span", OPTION_NUMBER, .preset = "100", .minimum = 1, .maximum = MILLION,
-     .help = "range: keys in one answer"},
+     .help = "range: keys per response"},
     {"reads", OPTION_NUMBER, .preset = "90", .maximum = 100, .hint = "PERCENT",
-     .help = "mixed: how much of the load reads"},
+     .help = "mixed: percentage of requests that are reads"},
     {.name = NULL},
 };
 
 static const struct option watch_flags[] = {
     {"watchers", OPTION_NUMBER, .group = "Watchers", .preset = "100", .minimum = 1,
      .maximum = 10 * MILLION,
-     .help = "watch: how many; each watches one key, so a put makes watchers / keys events"},
+     .help =
+         "watch: number of watchers; each watches one key, so a put causes watchers / keys events"},
     {"watch-streams", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = 10000,
-     .help = "watch: streams on each connection that share the watchers"},
+     .help = "watch: watch streams per connection"},
     {"ttl", OPTION_NUMBER, .group = "Leases", .preset = "60", .minimum = 1,
-     .maximum = INT64_C(9000000000), .hint = "SECONDS", .help = "lease: time to live"},
+     .maximum = INT64_C(9000000000), .hint = "SECONDS", .help = "lease: TTL"},
     {.name = NULL},
 };
 
@@ -65,16 +67,16 @@ static const struct options_spec spec = {
     .arguments = "put | get | range | mixed | watch | lease [grant | keepalive] | lock | queue | "
                  "topic | engines",
     .description =
-        "Runs against any etcd v3 endpoint. connections x streams requests are in flight. With\n"
-        "--rate, a latency counts from when the request was due, so that a stall of the server\n"
-        "shows in every request it delayed. Connections that break are made again; what was in\n"
-        "flight counts as errors. Ctrl-C ends early with the result so far.\n"
-        "lock times handovers, with flags of its own: synod bench lock --help.\n"
-        "engines compares the consensus algorithms, on clusters that it starts itself; it has "
-        "flags of\n"
-        "its own: synod bench engines --help.\n"
-        "queue and topic measure streams, also beside Redis: synod bench queue --help.\n"
-        "Exit codes: 0 done, 1 every request failed, 2 usage, 4 cannot connect.\n",
+        "Works against any etcd v3 endpoint, with connections x streams requests in flight.\n"
+        "With --rate, latency is measured from each request's scheduled time, so a server\n"
+        "stall shows in every request that it delays. Broken connections are reopened, and\n"
+        "their in-flight requests count as errors. Ctrl-C stops early and prints the results\n"
+        "so far.\n\n"
+        "These benchmarks have their own flags (synod bench NAME --help):\n"
+        "  lock           lock handover time\n"
+        "  engines        the consensus algorithms, on temporary local clusters\n"
+        "  queue, topic   streams, optionally compared with Redis\n\n"
+        "Exit codes: 0 success, 1 every request failed, 2 usage error, 4 cannot connect.\n",
     .examples =
         "  synod bench put --connections 100 --streams 10 --total 100000\n"
         "  synod bench get --fill --connections 50 --consistency serializable --duration 5s\n"
@@ -101,13 +103,14 @@ static enum exit_code check_config(const struct options *options, struct bench_c
         config->keys = config->watchers < 10 ? config->watchers : 10;
     if (prefix + digits > config->key_size)
         return usage_error(options,
-                           "%llu keys after the prefix \"%s\" do not fit into %zu bytes: raise "
+                           "%llu keys after the prefix \"%s\" do not fit in %zu bytes: raise "
                            "--key-size or shorten --prefix",
                            (unsigned long long)config->keys, config->prefix, config->key_size);
     if (config->watchers % config->keys != 0)
         return usage_error(options, "--watchers must be a multiple of --keys");
     if (config->kind == BENCH_WATCH && config->value_size < 8)
-        return usage_error(options, "bench watch needs values of 8 bytes, for the time");
+        return usage_error(
+            options, "bench watch needs a --value-size of at least 8 bytes to hold a timestamp");
     if (config->kind == BENCH_WATCH && !options_given(options, "rate"))
         config->rate = 1000;
     return EXIT_CODE_OK;
@@ -124,7 +127,8 @@ static enum exit_code read_config(const struct options *options, struct bench_co
     while ((config->name = loads[config->kind]) != NULL && strcmp(config->name, name) != 0)
         config->kind++;
     if (config->name == NULL)
-        return usage_error(options, "there is no load \"%s\"; there are %s", name, spec.arguments);
+        return usage_error(options, "unknown workload \"%s\"; valid workloads: %s", name,
+                           spec.arguments);
     config->serializable =
         strcmp(consistency, "s") == 0 || strcmp(consistency, "serializable") == 0;
     if (!config->serializable && strcmp(consistency, "l") != 0 &&
@@ -168,7 +172,9 @@ static const struct grpc_endpoint *leader_of(struct session *session)
     }
     targets_free(session, all, session->endpoints_count);
     if (leader == NULL)
-        fprintf(stderr, "synod bench: none of the endpoints leads\n");
+        fprintf(
+            stderr,
+            "synod bench: none of the endpoints is the leader; add the leader to --endpoints\n");
     return leader;
 }
 

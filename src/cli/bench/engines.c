@@ -21,26 +21,27 @@
 
 static const struct option flags[] = {
     {"engines", OPTION_LIST, .group = "Clusters", .hint = "NAME,...",
-     .help = "which ones; without it all"},
+     .help = "engines to compare (default: all)"},
     {"read-modes", OPTION_LIST, .hint = "MODE,...", .preset = "quorum",
-     .help = "far apart, a line for each: quorum, lease, local"},
+     .help = "read modes to compare across regions: quorum, lease, local"},
     {"acks", OPTION_LIST, .hint = "MODE,...", .preset = "leader",
-     .help = "the same for acknowledgements: leader, and direct where that is possible"},
+     .help = "acknowledgement modes to compare across regions: leader, direct (where supported)"},
     {"regions", OPTION_LIST, .hint = "PLACE,...", .preset = "virginia,dublin,tokyo",
-     .help = "a member in each: messages between them take as long as between these cloud regions"},
-    {"far-only", OPTION_BOOL, .help = "leave out the cluster without distances"},
-    {"near-only", OPTION_BOOL, .help = "leave out the one with distances"},
+     .help = "simulate the latency between these cloud regions, with one member in each"},
+    {"far-only", OPTION_BOOL, .help = "skip the local cluster"},
+    {"near-only", OPTION_BOOL, .help = "skip the multi-region cluster"},
     {"port", OPTION_NUMBER, .preset = "12379", .minimum = 1,
-     .maximum = 65535 - 3 * DEMO_MEMBERS_MAX, .help = "the first of three ports for each member"},
+     .maximum = 65535 - 3 * DEMO_MEMBERS_MAX, .help = "first port to use; each member needs three"},
     {"duration", OPTION_DURATION, .group = "Measuring", .preset = "2s", .minimum = 100 * MILLION,
      .maximum = 3600 * 1000 * MILLION,
-     .help = "of each load; far apart at least ten round trips, and the steady load twice that for "
-             "each member"},
+     .help = "duration of each workload; across regions at least 10 round trips, and the steady "
+             "load runs twice that per member"},
     {"passes", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = 15,
-     .help = "of the steady load; each request counts with its median, so that 3 or 5 outvote the "
-             "stalls of a machine"},
-    {"steady-only", OPTION_BOOL, .help = "far apart, leave out the full loads and the death"},
-    {"json", OPTION_BOOL, .help = "one JSON object"},
+     .help = "repetitions of the steady load; each request's median is used, so 3 or 5 filter out "
+             "machine stalls"},
+    {"steady-only", OPTION_BOOL,
+     .help = "across regions, skip the full loads and the failover test"},
+    {"json", OPTION_BOOL, .help = "print the result as one JSON object"},
     {.name = NULL},
 };
 
@@ -48,22 +49,20 @@ static const struct options_spec spec = {
     .command = "bench engines",
     .summary = "compare the consensus algorithms",
     .description =
-        "Starts a cluster for each engine, measures it, and kills its leader, which is the\n"
-        "first member; then the same with members that are far apart.\n"
-        "\n"
-        "  VIA m1, ...   median time of a put through this member while nobody else writes\n"
-        "  ALL AT ONCE   the same while one client writes through each member\n"
-        "  PUTS/S        with 200 puts in flight at each member\n"
-        "  MESSAGES      between members for one put, when nothing else is under way\n"
-        "  SYNCS         of disks, for the same\n"
-        "  DEATH         for how long nobody could write after it\n"
-        "\n"
-        "Far apart, what synod plan predicts stands in brackets. PUT (the median) and GET (the\n"
-        "mean) are those of a steady load: one put a second, and linearizable gets everywhere.\n"
-        "ALL AT ONCE is a mean there.\n"
-        "\n"
-        "All members and the load share this machine: compare the lines, not the figures.\n"
-        "Exit codes: 0 done, 1 a cluster failed, 2 usage.\n",
+        "Starts a cluster for each engine, measures it, and kills its leader (the first\n"
+        "member). Then repeats this with simulated latency between regions.\n\n"
+        "  VIA m1, ...   median put latency through this member, with no other writers\n"
+        "  ALL AT ONCE   the same, with one client writing through each member\n"
+        "  PUTS/S        throughput with 200 puts in flight at each member\n"
+        "  MESSAGES      peer messages per put on an otherwise idle cluster\n"
+        "  SYNCS         disk syncs per put on an otherwise idle cluster\n"
+        "  DEATH         how long writes were unavailable after the leader was killed\n\n"
+        "Across regions, the prediction of synod plan is shown in brackets, and ALL AT ONCE is\n"
+        "a mean. PUT (median) and GET (mean) are measured under a steady load of one put per\n"
+        "second and linearizable gets at every member.\n\n"
+        "All members and the load generator share this machine, so compare rows with each\n"
+        "other and do not rely on the absolute figures.\n"
+        "Exit codes: 0 success, 1 a cluster failed, 2 usage error.\n",
     .examples =
         "  synod bench engines\n"
         "  synod bench engines --regions frankfurt,london,virginia,washington,singapore\n"
@@ -173,7 +172,7 @@ static double scrape(struct demo *demo, const char *name)
             }
         }
         if (answer == NULL || fclose(answer) != 0 || !found)
-            demo_fail(demo, "%s does not tell its metrics", demo->members[i].name);
+            demo_fail(demo, "cannot read the metrics of %s", demo->members[i].name);
     }
     return sum;
 }
@@ -354,7 +353,7 @@ static void print_far(const struct race *race)
 {
     static const char *const kinds[] = {"PUT", "GET", NULL};
     static const char *const loads[] = {">ALL AT ONCE", ">PUTS/S", ">DEATH", NULL};
-    printf("Far apart, in milliseconds (and as planned):\n\n");
+    printf("Across regions, in milliseconds (predicted values in brackets):\n\n");
     for (size_t k = 0; k < (race->steady_only ? 2 : 3); k++) {
         struct table table;
         table_begin(race, &table, kinds[k], kinds[k] == NULL ? loads : NULL);
@@ -422,7 +421,7 @@ static bool run_all(struct race *race, struct results *results)
     for (size_t i = 0; i < results->count; i++) {
         if (terminal_stdout())
             fprintf(stderr, "\r\033[K%s%s, %zu of %zu ...", results->of[i].layout.engine->name,
-                    race->far ? ", far apart" : "", i + 1, results->count);
+                    race->far ? ", across regions" : "", i + 1, results->count);
         bool held = run_engine(race, &results->of[i]);
         if (terminal_stdout())
             fprintf(stderr, "\r\033[K");
@@ -441,7 +440,7 @@ static uint32_t read_set(const struct options *options, const char *flag,
     uint32_t set = count == 0 ? UINT32_MAX : 0;
     for (size_t i = 0; i < count; i++) {
         if (choice_bit(choice, names[i]) == 0) {
-            options_complain(&spec, "--%s: there is no \"%s\"", flag, names[i]);
+            options_complain(&spec, "--%s: unknown value \"%s\"", flag, names[i]);
             return 0;
         }
         set |= choice_bit(choice, names[i]);
@@ -475,7 +474,7 @@ static enum exit_code read_engines(const struct options *options, struct race *r
     }
     if (race->apart.count == 0)
         return usage_error(options,
-                           "direct acks need multipaxos, and another read mode than local");
+                           "direct acks require multipaxos and a read mode other than local");
     return EXIT_CODE_OK;
 }
 
@@ -500,7 +499,7 @@ static enum exit_code read_regions(const struct options *options, struct race *r
 {
     const char *const *names = options_list(options, "regions", &race->members);
     if (race->members < 3 || race->members > TABLE_COLUMNS_MAX - 6)
-        return usage_error(options, "--regions takes 3 to %d places", TABLE_COLUMNS_MAX - 6);
+        return usage_error(options, "--regions takes 3 to %d regions", TABLE_COLUMNS_MAX - 6);
     for (size_t i = 0; i < race->members; i++) {
         race->regions[i] = region_find(names[i]);
         if (race->regions[i] < REGIONS)
@@ -509,7 +508,7 @@ static enum exit_code read_regions(const struct options *options, struct race *r
         struct text text = text_of(known, sizeof known);
         for (uint32_t r = 0; r < REGIONS; r++)
             text_print(&text, " %s", region_names[r]);
-        return usage_error(options, "there is no region \"%s\"; there are%s", names[i], known);
+        return usage_error(options, "unknown region \"%s\"; valid regions:%s", names[i], known);
     }
     map_regions(race);
     return EXIT_CODE_OK;

@@ -11,7 +11,7 @@
 
 static const struct option flags[] = {
     {"waiters", OPTION_NUMBER, .preset = "2", .minimum = 1, .maximum = LOCK_LINE_MAX - 1,
-     .help = "so many stand in line behind the holder, spread over the endpoints"},
+     .help = "number of clients waiting for the lock, spread over the endpoints"},
     {"total", OPTION_NUMBER, .preset = "1000", .minimum = 1, .maximum = 1000000,
      .help = "handovers"},
     {.name = NULL},
@@ -19,11 +19,12 @@ static const struct option flags[] = {
 
 static const struct options_spec spec = {
     .command = "bench lock",
-    .summary = "measure how fast a lock is handed over",
+    .summary = "measure lock handover time",
     .description =
-        "From the holder's Unlock until the next one has its answer, beside a put by the same\n"
-        "holder. Who has unlocked goes to the end of the line. Runs against etcd as well.\n"
-        "Exit codes: 0 done, 1 a request failed, 2 usage, 4 cannot connect.\n",
+        "Measures the time from the holder's Unlock until the next waiter acquires the lock,\n"
+        "and compares it with a put by the same holder. After unlocking, a client rejoins the\n"
+        "wait queue. Also works against etcd.\n"
+        "Exit codes: 0 success, 1 a request failed, 2 usage error, 4 cannot connect.\n",
     .examples = "  synod bench lock\n"
                 "  synod bench lock --waiters 10000 --endpoints m1:2379,m2:2379,m3:2379\n",
     .tables = {flags, session_flags},
@@ -75,7 +76,7 @@ static bool await_holder(struct contest *c)
     for (uint64_t end = uv_now(loop) + c->session->timeout_ms; !c->holder && uv_now(loop) < end;)
         uv_run(loop, UV_RUN_ONCE);
     if (c->holder == NULL)
-        fprintf(stderr, "synod bench lock: nobody got the lock within --timeout\n");
+        fprintf(stderr, "synod bench lock: no client acquired the lock within --timeout\n");
     return c->holder != NULL && await(c, &c->holder->rpc);
 }
 
@@ -173,7 +174,8 @@ static void report(const struct contest *c)
     latency_cells(&table, &c->handovers);
     table_print(&table, stdout);
     table_release(&table);
-    printf("With %zu waiting, a lock is handed over in %.2f puts.\n", c->count - 1, handover / put);
+    printf("With %zu waiting, a lock handover takes as long as %.2f puts.\n", c->count - 1,
+           handover / put);
 }
 
 static enum exit_code run(struct session *session, const struct options *options)

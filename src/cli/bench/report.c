@@ -64,9 +64,10 @@ void report_progress(const struct bench *bench, double share)
         errors += bench->errors[i];
     fputs("\r\033[K", stderr);
     if (share < 1)
-        fprintf(stderr, "%-10s [%.20s] %3.0f %%  %6.1f s  %10s /s  %" PRIu64 " errors",
+        fprintf(stderr, "%-10s [%.20s] %3.0f %%  %6.1f s  %10s /s  %" PRIu64 " error%s",
                 phases[bench->phase], &bar[(int)(20 * (1 - share))], share * 100, seconds,
-                format_count((uint64_t)((double)bench->completed / seconds)).text, errors);
+                format_count((uint64_t)((double)bench->completed / seconds)).text, errors,
+                errors == 1 ? "" : "s");
 }
 
 static void print_setting(const struct bench *bench)
@@ -77,8 +78,8 @@ static void print_setting(const struct bench *bench)
            config->streams == 1 ? "" : "s", bench->endpoints_count,
            bench->endpoints_count == 1 ? "" : "s");
     if (config->kind != BENCH_LEASE_GRANT && config->kind != BENCH_LEASE_KEEP_ALIVE)
-        printf(", %" PRIu64 " keys of %zu B, values of %zu B", config->keys, config->key_size,
-               config->value_size);
+        printf(", %" PRIu64 " key%s of %zu B, values of %zu B", config->keys,
+               config->keys == 1 ? "" : "s", config->key_size, config->value_size);
     if (config->kind == BENCH_GET || config->kind == BENCH_RANGE || config->kind == BENCH_MIXED)
         printf(", %s", config->serializable ? "serializable" : "linearizable");
     if (config->rate != 0)
@@ -91,23 +92,25 @@ static void print_notes(const struct bench *bench)
     const struct bench_config *config = &bench->config;
     double seconds = seconds_until(bench, bench->ended_ns);
     if (config->kind == BENCH_WATCH)
-        printf("%zu of %zu watchers created in %s; %" PRIu64 " of %" PRIu64 " events arrived\n",
-               bench->watchers_created, config->watchers, format_ns((double)bench->setup_ns).text,
-               bench->series[SERIES_EVENT].count, bench->events_expected);
+        printf("%zu of %zu watcher%s created in %s; %" PRIu64 " of %" PRIu64 " event%s arrived\n",
+               bench->watchers_created, config->watchers, config->watchers == 1 ? "" : "s",
+               format_ns((double)bench->setup_ns).text, bench->series[SERIES_EVENT].count,
+               bench->events_expected, bench->events_expected == 1 ? "" : "s");
     if (config->rate != 0 && bench->ended_ns > bench->next_slot_ns) {
         uint64_t behind = (bench->ended_ns - bench->next_slot_ns) / (1000000000u / config->rate);
         if (behind > config->rate / 100)
-            printf("behind the rate by %" PRIu64 " requests at the end\n", behind);
+            printf("finished %" PRIu64 " request%s behind --rate\n", behind,
+                   behind == 1 ? "" : "s");
     }
     for (size_t i = 0; i < bench->messages_count; i++)
         printf("error x %" PRIu64 ": %s (%s)\n", bench->messages[i].count,
                bench->messages[i].status.message,
                grpc_code_name((unsigned)bench->messages[i].status.code));
     if (bench->stalled)
-        printf("gave up: nothing succeeded for a long time\n");
+        printf("aborted: no request has succeeded for too long\n");
     if (bench->interrupted)
         printf("interrupted\n");
-    printf("%.2f s; this program used %.0f %% of one core\n", seconds,
+    printf("%.2f s; the load generator used %.0f %% of one core\n", seconds,
            (double)bench->cpu_us / 1e4 / seconds);
 }
 

@@ -18,30 +18,35 @@
     .maximum = (most)
 
 static const struct option flags[] = {
-    {.group = "Load", NUMBER("publishers", "32", 1, 10000), .help = "connections that publish"},
-    {NUMBER("consumers", "64", 0, 10000), .help = "connections that consume; 0: publish alone"},
-    {NUMBER("batch", "10", 1, 1000), .help = "entries published, taken or settled at once"},
-    {NUMBER("value-size", "128", 8, 1 << 20), .help = "bytes in an entry"},
+    {.group = "Load",
+     NUMBER("publishers", "32", 1, 10000),
+     .help = "number of publisher connections"},
+    {NUMBER("consumers", "64", 0, 10000),
+     .help = "number of consumer connections; 0 only publishes"},
+    {NUMBER("batch", "10", 1, 1000), .help = "entries per publish, read or acknowledgement"},
+    {NUMBER("value-size", "128", 8, 1 << 20), .help = "entry size in bytes"},
     {NUMBER("backlog", NULL, 0, INT32_MAX), .help = "entries to publish before measuring"},
     {NUMBER("rate", NULL, 0, INT32_MAX),
-     .help = "entries published a second; without it, as many as are consumed"},
+     .help = "entries published per second (default: as fast as they are consumed)"},
     {"duration", OPTION_DURATION, .preset = "10s", .minimum = 1000000, .maximum = INT64_MAX,
-     .help = "how long each server is measured"},
+     .help = "measurement time for each server"},
     {"redis", OPTION_STRING, .hint = "URL",
-     .help = "then measure this Redis too: redis[s]://[USER:PASSWORD@]HOST:PORT"},
+     .help = "also measure this Redis server: redis[s]://[USER:PASSWORD@]HOST:PORT"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "bench",
-    .summary = "measure a queue or a topic, also beside Redis",
+    .summary = "measure a queue or a topic, optionally compared with Redis",
     .arguments = "queue | topic",
     .description =
-        "queue: each entry is published (XADD), taken by one consumer (XREADGROUP), settled and\n"
-        "deleted (XACK, XDEL). topic: every consumer reads every entry (XREAD). The latency runs\n"
-        "from publishing to a consumer's hands, so it includes the wait behind a backlog.\n"
-        "The stream is a new one under bench/, and is deleted at the end, also after Ctrl-C.\n"
-        "Exit codes: 0 done, 1 a command failed, 2 usage, 4 cannot connect.\n",
+        "queue: each entry is published (XADD), read by one consumer (XREADGROUP),\n"
+        "acknowledged and deleted (XACK, XDEL). topic: every consumer reads every entry\n"
+        "(XREAD). Latency is measured from publication to delivery, so it includes time spent\n"
+        "in a backlog.\n"
+        "The benchmark creates a stream under bench/ and deletes it at the end, even after\n"
+        "Ctrl-C.\n"
+        "Exit codes: 0 success, 1 a command failed, 2 usage error, 4 cannot connect.\n",
     .examples = "  synod bench queue --redis redis://127.0.0.1:6379\n"
                 "  synod bench queue --backlog 5000000\n"
                 "  synod bench queue --rate 10000 --json\n"
@@ -250,7 +255,7 @@ static void take_answers(struct connection *c)
         c->load->heard_ns = c->dial.heard_ns;
     }
     if (parsed == RESP_BAD)
-        fail(c->load, EXIT_CODE_FAILED, bytes_text("it does not speak Redis's protocol"));
+        fail(c->load, EXIT_CODE_FAILED, bytes_text("the server does not speak the Redis protocol"));
     if (c->dial.why[0] != '\0')
         fail(c->load, EXIT_CODE_UNREACHABLE, bytes_text(c->dial.why));
 }
@@ -309,7 +314,7 @@ static void run_phase(struct load *load, enum phase phase)
         if (!busy)
             load->heard_ns = now;
         if (now - load->heard_ns > patience)
-            fail(load, EXIT_CODE_FAILED, bytes_text("no answer within --timeout"));
+            fail(load, EXIT_CODE_FAILED, bytes_text("no response within --timeout"));
         uv_run(&load->session->client.loop, UV_RUN_ONCE);
     }
 }
@@ -331,7 +336,10 @@ static void run_phases(struct load *load)
     load->target->seconds = (double)(uv_hrtime() - load->began_ns) / 1e9;
     run_phase(load, PHASE_PAUSE);
     if (load->code != EXIT_CODE_OK) {
-        fprintf(stderr, "synod bench: its stream may be left: redis-cli DEL %s\n", load->name);
+        fprintf(stderr,
+                "synod bench: the benchmark's stream may still exist; delete it with: redis-cli "
+                "DEL %s\n",
+                load->name);
         return;
     }
     COMMAND(load->connections, 0, "DEL", load->name);

@@ -5,13 +5,14 @@
 
 static const struct options_spec spec = {
     .command = "alarm",
-    .summary = "show the alarms of the cluster, or disarm them",
+    .summary = "list or disarm cluster alarms",
     .arguments = "list | disarm",
     .description =
-        "NOSPACE: the store has used up its quota, and takes nothing that would make it grow.\n"
-        "CORRUPT: the state of a member differs from that of the others; it does not serve.\n"
-        "An alarm stays until it is disarmed, and comes back if its cause is still "
-        "there.\n" SESSION_EXIT_HELP,
+        "NOSPACE: the store has reached its quota and rejects writes that add data.\n"
+        "CORRUPT: a member's state differs from the others', and that member has stopped\n"
+        "serving.\n"
+        "An alarm stays active until you disarm it, and is raised again if its cause "
+        "remains.\n" SESSION_EXIT_HELP,
     .examples = "  synod alarm list\n"
                 "  synod del old/ --prefix && synod compact now && synod alarm disarm\n",
     .arguments_min = 1,
@@ -51,7 +52,7 @@ static enum exit_code alarms(struct session *session, const struct options *opti
     const char *verb = options->arguments[0];
     bool disarm = strcmp(verb, "disarm") == 0;
     if (!disarm && strcmp(verb, "list") != 0)
-        return usage_error(options, "there is no \"alarm %s\": list or disarm", verb);
+        return usage_error(options, "unknown subcommand \"alarm %s\"; use list or disarm", verb);
     enum exit_code code = session_call(session, &rpc_list, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
@@ -65,7 +66,8 @@ static enum exit_code alarms(struct session *session, const struct options *opti
             code = session_call(session, &rpc_disarm, &request.base);
         if (code == EXIT_CODE_OK && !session->json)
             print_safely(stdout, "%s at member %" PRIx64 ": %s\n", alarm_name(alarm),
-                         alarm->memberid, disarm ? "disarmed" : "`synod status` says what to do");
+                         alarm->memberid,
+                         disarm ? "disarmed" : "run `synod status` for the remedy");
     }
     if (code == EXIT_CODE_OK && session->json)
         print_json(list);

@@ -7,18 +7,18 @@
 
 static const struct option flags[] = {
     {"cluster", OPTION_BOOL, .group = "Flags",
-     .help = "ask all members that the cluster lists, not only the endpoints given"},
+     .help = "defragment all cluster members, not only the given endpoints"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "defrag",
-    .summary = "have members give back the space that a compaction has freed",
+    .summary = "release space freed by compaction (needed only for etcd)",
     .description =
-        "Members of Synod do that by themselves as they compact, and answer at once. This is for\n"
-        "scripts that were written for etcd, and for members of etcd, which may need a longer\n"
-        "--timeout. The endpoints are asked one after the other.\n"
-        "Exit codes: 0 all are done, 1 some are not, 2 usage, 4 none answered.\n",
+        "Synod members release space automatically during compaction, and respond immediately.\n"
+        "This command exists for scripts written for etcd, and for etcd members, which may\n"
+        "need a longer --timeout. Endpoints are processed one at a time.\n"
+        "Exit codes: 0 all succeeded, 1 some failed, 2 usage error, 4 none responded.\n",
     .examples = "  synod compact now && synod defrag --cluster\n",
     .tables = {flags, session_flags},
 };

@@ -8,43 +8,39 @@
 
 static const struct option flags[] = {
     {"era", OPTION_NUMBER, .group = "Engine and quorums", .maximum = UINT32_MAX, .preset = "0",
-     .help = "change only if the cluster is still in this era; 0: whichever it is in"},
+     .help =
+         "apply the change only if this is the current era (configuration number); 0 means any"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "member",
-    .summary = "show the members, change them, and how they agree",
+    .summary = "manage cluster membership, leader priority, engine and quorums",
     .arguments = "list | add NAME | promote MEMBER | remove MEMBER | update MEMBER |\n"
                  "        rank MEMBER N | engine [NAME] | quorum [SYSTEM] | acks [MODE]",
     .description =
-        "list says who has a vote, who only learns, who has not started yet, and who is down.\n"
-        "A MEMBER is named by its name or its id; before it has started it only has an id.\n"
-        "add tells the cluster of a new member, and prints the command that starts it. To replace "
-        "a\n"
-        "member that is lost, remove it first, then add another.\n"
-        "remove refuses if too few of the others are up to go on without it.\n"
-        "update is for a member that moves: afterwards start it with its new addresses.\n"
-        "rank says who is to lead: of the members that can, one of the highest rank does, when it "
-        "has\n"
-        "kept up for ten seconds. 1 is usual. One of rank 0 is a witness, for a small machine at a "
-        "third\n"
-        "site: it votes, and leads only if nobody else can.\n"
-        "engine says which consensus algorithm the cluster runs; with a NAME (synod help serve) "
-        "it\n"
-        "goes on with that one. quorum says which members must agree, and what that survives; "
-        "with\n"
-        "a SYSTEM (synod help quorum) it changes that. Clients need not stop: writes wait for a "
-        "new\n"
-        "leader, some milliseconds. Every such change begins an era; eras are counted, and the log "
-        "is\n"
-        "one.\n"
-        "acks says whom members tell that they have accepted a write: the leader, or with the "
-        "MODE\n"
-        "direct every voter. Then a write from afar takes one round trip to the leader instead of\n"
-        "two. It needs multipaxos, and no member with --read-mode local; leader turns it off.\n"
-        "Exit codes: 0 done, 1 refused, 2 usage, 3 no such member, 4 cannot connect: nothing was\n"
-        "written, 5 no answer in time: it may have been done, or may still be.\n",
+        "MEMBER is a name or an ID. A member that has never started has only an ID.\n\n"
+        "  list      show voters and learners, and which members are down or not yet started\n"
+        "  add       add a member and print the command that starts it. To replace a failed\n"
+        "            member, remove it first\n"
+        "  promote   make a learner a voting member\n"
+        "  remove    remove a member; refused if the remaining members would have no quorum\n"
+        "  update    change a member's peer URLs; then restart it with the new addresses\n"
+        "  rank      set leader priority (default 1). An eligible member of the highest rank\n"
+        "            becomes the leader once it has kept up for 10 s. Rank 0 makes a witness,\n"
+        "            for a small machine at a third site: it votes, but leads only if no other\n"
+        "            member can\n"
+        "  engine    show the consensus algorithm, or switch to NAME (synod help serve)\n"
+        "  quorum    show the quorum system and its fault tolerance, or switch to SYSTEM\n"
+        "            (synod help quorum)\n"
+        "  acks      show or set where members send acknowledgements: to the leader (MODE leader)\n"
+        "            or to every voter (MODE direct). With direct, a write from a remote region\n"
+        "            takes one round trip to the leader instead of two. It requires multipaxos,\n"
+        "            and that no member uses --read-mode local\n\n"
+        "Reconfiguration is online: writes pause for a few milliseconds during the election.\n"
+        "Each change starts a new era (a numbered configuration) in the same log.\n\n"
+        "Exit codes: 0 success, 1 rejected, 2 usage error, 3 member not found, 4 cannot\n"
+        "connect (nothing was written), 5 timed out (the change may still take effect).\n",
     .examples = "  synod member list\n"
                 "  synod member add m4 --peer-urls http://10.0.0.4:2380\n"
                 "  synod member add m4 --peer-urls http://10.0.0.4:2380 --learner\n"
@@ -168,7 +164,7 @@ static void print_quorums(const Synod__AgreementResponse *response)
     else
         print_safely(stdout, "%s\n",
                      response->quorums[0] != '\0' ? response->quorums
-                                                  : "there is no text for them");
+                                                  : "the quorum system has no text form");
     printf("\nera %" PRIu32 ", since slot %" PRIu64 "\n", response->era, response->slot);
 }
 
@@ -181,7 +177,7 @@ static enum exit_code member_agree(struct session *session, const struct options
     struct text text = text_of(line, sizeof line);
     options_join(options, 1, &text);
     if (text.truncated)
-        return usage_error(options, "that is too long");
+        return usage_error(options, "the arguments are too long");
     Synod__AgreementRequest ask = SYNOD__AGREEMENT_REQUEST__INIT;
     Synod__ChangeRequest change = SYNOD__CHANGE_REQUEST__INIT;
     change.era = (uint32_t)options_number(options, "era");
@@ -192,8 +188,9 @@ static enum exit_code member_agree(struct session *session, const struct options
         return code;
     const Synod__AgreementResponse *response = session_response(session);
     if (acks && strcmp(line, "direct") == 0 && !response->direct_acks) {
-        fprintf(stderr,
-                "synod member: the member that was asked is too old for that: upgrade it\n");
+        fprintf(
+            stderr,
+            "synod member: the member at this endpoint is too old for this command; upgrade it\n");
         return EXIT_CODE_FAILED;
     }
     if (session->json)

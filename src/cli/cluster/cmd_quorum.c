@@ -5,28 +5,26 @@
 
 static const struct option flags[] = {
     {"members", OPTION_LIST, .group = "Flags", .hint = "N|A,B,...",
-     .help = "how many members the cluster has (they are called m1, m2, ...), or their names"},
-    {"json", OPTION_BOOL, .help = "one JSON object"},
+     .help = "number of members (named m1, m2, ...), or a list of their names"},
+    {"json", OPTION_BOOL, .help = "print the result as one JSON object"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "quorum",
-    .summary = "explain who must agree, before you choose it",
+    .summary = "explain the fault tolerance of a quorum system",
     .arguments = "explain SYSTEM",
     .description =
-        "Members agree twice: some elect a leader, and some accept each write. A quorum system\n"
-        "says how many, or which. SYSTEM is one of\n"
-        "\n"
+        "A quorum system defines which members can elect a leader, and which must accept each\n"
+        "write. SYSTEM is one of:\n\n"
         "  majority                      more than half of the members, for both\n"
         "  q1=4 q2=2                     any 4 elect a leader, any 2 accept a write\n"
         "  weights m1=2 m2=1 m3=1 m4=1   members with more than half of the weight, for both\n"
         "  groups eu=m1+m2+m3 us=m4+m5+m6 ap=m7+m8+m9\n"
-        "                                a majority in a majority of the groups, for both\n"
-        "\n"
-        "explain shows how many members may fail and how many each write waits for, beside the\n"
-        "same for a majority. It asks no cluster and changes nothing.\n"
-        "Exit codes: 0 it can be used, 2 it is not safe, or the command line is wrong.\n",
+        "                                a majority in a majority of the groups, for both\n\n"
+        "explain shows how many failures the system tolerates and how many members each write\n"
+        "waits for, compared with a majority. It does not contact or change any cluster.\n"
+        "Exit codes: 0 the system is safe, 2 it is unsafe, or usage error.\n",
     .examples = "  synod quorum explain \"q1=4 q2=2\" --members 5\n"
                 "  synod quorum explain \"weights a=2 b=1 c=1 d=1\" --members a,b,c,d\n"
                 "  synod quorum explain \"groups m1+m2+m3 m4+m5+m6 m7+m8+m9\" --members 9 --json\n",
@@ -49,7 +47,8 @@ static bool read_members(const struct options *options, struct cluster *cluster)
     int64_t number = (int64_t)count;
     bool counted = count == 1 && number_parse(names[0], &number);
     if (number < 1 || number > QUORUM_CHECKED_MEMBERS_MAX) {
-        options_complain(&spec, "say who the members are, 1 to %d: --members 5 or --members a,b,c",
+        options_complain(&spec,
+                         "specify 1 to %d members, for example --members 5 or --members a,b,c",
                          QUORUM_CHECKED_MEMBERS_MAX);
         return false;
     }
@@ -83,7 +82,8 @@ static enum exit_code quorum(struct options *options)
     struct cluster cluster;
     struct quorum_system system;
     if (strcmp(options->arguments[0], "explain") != 0)
-        return usage_error(options, "there is no \"quorum %s\"", options->arguments[0]);
+        return usage_error(options, "unknown subcommand \"quorum %s\"; use explain",
+                           options->arguments[0]);
     if (!read_members(options, &cluster) || !read_system(options, &cluster, &system))
         return EXIT_CODE_USAGE;
     quorum_show(&system, cluster.names, cluster.count, options_bool(options, "json"));

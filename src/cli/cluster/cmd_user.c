@@ -71,20 +71,20 @@ static enum exit_code users_list(struct session *session, const char *path,
 
 static const struct option flags[] = {
     {"no-password", OPTION_BOOL, .group = "Users",
-     .help = "add: he proves who he is by a certificate with his name alone"},
+     .help = "add: create a user who authenticates only with a client certificate (common name)"},
     {.name = NULL},
 };
 
 static const struct options_spec user_spec = {
     .command = "user",
-    .summary = "add and change users, and what roles they have",
+    .summary = "manage users and their roles",
     .arguments = "list | get NAME | add NAME[:PASSWORD] | passwd NAME[:PASSWORD] | delete NAME |\n"
                  "        grant NAME ROLE | revoke NAME ROLE",
     .description =
-        "A user may do what his roles may (synod help role); with the role root he may do\n"
-        "everything. Nobody is asked who he is before: synod auth enable.\n"
-        "A password that is not behind the name is read from the terminal, or is the first line\n"
-        "of standard input.\n" SESSION_EXIT_HELP,
+        "A user has the permissions of all granted roles (synod help role). The root role\n"
+        "grants full access. Permissions are enforced only after `synod auth enable`.\n"
+        "If PASSWORD is omitted, it is read from the terminal or from the first line of\n"
+        "standard input.\n" SESSION_EXIT_HELP,
     .examples = "  synod user add root\n"
                 "  synod user grant root root\n"
                 "  synod user add backup < /run/secrets/backup\n"
@@ -108,10 +108,11 @@ static enum exit_code read_password(const struct options *options, struct login 
     *ret_login = (struct login){.name = ""};
     if (!login_split(options->arguments[1], ret_login))
         return usage_error(options, "name or password is too long");
-    snprintf(question, sizeof question, "New password of %s", ret_login->name);
+    snprintf(question, sizeof question, "New password for %s", ret_login->name);
     if (strchr(options->arguments[1], ':') != NULL || password_read(question, ret_login->password))
         return EXIT_CODE_OK;
-    return usage_error(options, "there is no password: give NAME:PASSWORD, or a line of input");
+    return usage_error(options,
+                       "no password given; use NAME:PASSWORD, or pass it on standard input");
 }
 
 static enum exit_code user_add(struct session *session, const struct options *options)
@@ -143,7 +144,7 @@ static enum exit_code user_passwd(struct session *session, const struct options 
     request.password = login.password;
     if (code != EXIT_CODE_OK)
         return code;
-    return users_change(session, &rpc_user_passwd, &request.base, "user %s has a new password",
+    return users_change(session, &rpc_user_passwd, &request.base, "password of user %s changed",
                         login.name);
 }
 
@@ -163,13 +164,13 @@ static enum exit_code user(struct session *session, const struct options *option
     if (count == 2 && strcmp(verb, "delete") == 0)
         return users_change(session, &rpc_user_delete, &names.base, "user %s deleted", names.user);
     if (count == 3 && (strcmp(verb, "grant") == 0 || strcmp(verb, "grant-role") == 0))
-        return users_change(session, &rpc_user_grant, &names.base, "user %s has the role %s",
+        return users_change(session, &rpc_user_grant, &names.base, "user %s was granted role %s",
                             names.user, names.role);
     if (count == 3 && (strcmp(verb, "revoke") == 0 || strcmp(verb, "revoke-role") == 0))
-        return users_change(session, &rpc_user_revoke, &names.base,
-                            "user %s does not have the role %s any more", names.user, names.role);
-    return usage_error(options, "\"%s\" with %d arguments is nothing that it can do", verb,
-                       count - 1);
+        return users_change(session, &rpc_user_revoke, &names.base, "user %s no longer has role %s",
+                            names.user, names.role);
+    return usage_error(options, "unknown subcommand \"%s\", or wrong number of arguments (%d)",
+                       verb, count - 1);
 }
 
 const struct subcommand cmd_user = {&user_spec, .in_session = user};
@@ -178,13 +179,13 @@ const struct subcommand cmd_user = {&user_spec, .in_session = user};
 
 static const struct options_spec role_spec = {
     .command = "role",
-    .summary = "add and change roles, and which keys they may read and write",
+    .summary = "manage roles and their key permissions (RBAC)",
     .arguments = "list | get NAME | add NAME | delete NAME |\n"
                  "        grant NAME read|write|readwrite KEY [RANGE_END] | revoke NAME KEY "
                  "[RANGE_END]",
     .description =
-        "Permissions add up, over all roles of a user. revoke takes back a permission for exactly\n"
-        "the keys that it was granted for. The role root may do everything.\n" SESSION_EXIT_HELP,
+        "A user's permissions are the union of all granted roles. revoke must name exactly the\n"
+        "key or range that was granted. The root role grants full access.\n" SESSION_EXIT_HELP,
     .examples = "  synod role add reader\n"
                 "  synod role grant reader read config/ --prefix\n"
                 "  synod role revoke reader config/ --prefix\n",
@@ -215,7 +216,7 @@ static void print_permission(const Authpb__Permission *permission)
     print_safely(stdout, "%-9s  ", kind_name(permission->permtype));
     print_escaped(stdout, bytes_pb(permission->key));
     if (end.size == 1 && end.data[0] == 0) {
-        printf(" and all keys behind it");
+        printf(" and all later keys");
     } else if (end.size > 0) {
         printf(" up to, not including, ");
         print_escaped(stdout, end);
@@ -267,7 +268,7 @@ static enum exit_code role_grant(struct session *session, const struct options *
     while (kind < COUNT_OF(kinds) && strcmp(options->arguments[2], kinds[kind]) != 0)
         kind++;
     if (kind == COUNT_OF(kinds))
-        return usage_error(options, "\"%s\" is neither read, write nor readwrite",
+        return usage_error(options, "invalid permission \"%s\"; use read, write or readwrite",
                            options->arguments[2]);
     enum exit_code code = read_keys(options, 3, &range);
     if (code != EXIT_CODE_OK)
@@ -277,7 +278,7 @@ static enum exit_code role_grant(struct session *session, const struct options *
     permission.range_end = range.end;
     request.name = options->arguments[1];
     request.perm = &permission;
-    return users_change(session, &rpc_role_grant, &request.base, "role %s may %s these keys",
+    return users_change(session, &rpc_role_grant, &request.base, "role %s can now %s these keys",
                         request.name, kind == 2 ? "read and write" : kinds[kind]);
 }
 
@@ -292,8 +293,8 @@ static enum exit_code role_revoke(struct session *session, const struct options 
     request.role = options->arguments[1];
     request.key = range.key;
     request.range_end = range.end;
-    return users_change(session, &rpc_role_revoke, &request.base,
-                        "role %s does not have that permission any more", request.role);
+    return users_change(session, &rpc_role_revoke, &request.base, "permission revoked from role %s",
+                        request.role);
 }
 
 static enum exit_code role(struct session *session, const struct options *options)
@@ -315,8 +316,8 @@ static enum exit_code role(struct session *session, const struct options *option
         return role_grant(session, options);
     if (count >= 3 && (strcmp(verb, "revoke") == 0 || strcmp(verb, "revoke-permission") == 0))
         return role_revoke(session, options);
-    return usage_error(options, "\"%s\" with %d arguments is nothing that it can do", verb,
-                       count - 1);
+    return usage_error(options, "unknown subcommand \"%s\", or wrong number of arguments (%d)",
+                       verb, count - 1);
 }
 
 const struct subcommand cmd_role = {&role_spec, .in_session = role};
@@ -325,11 +326,12 @@ const struct subcommand cmd_role = {&role_spec, .in_session = role};
 
 static const struct options_spec auth_spec = {
     .command = "auth",
-    .summary = "let the cluster ask its clients who they are, or no more",
+    .summary = "enable or disable authentication",
     .arguments = "enable | disable | status",
-    .description = "Before it can be enabled there must be a user root with the role root.\n"
-                   "Disabled, everybody may do everything; users and roles stay as they "
-                   "are.\n" SESSION_EXIT_HELP,
+    .description =
+        "Before you enable authentication, create the user root and grant it the root role.\n"
+        "While authentication is disabled, every client has full access. Users and roles are\n"
+        "kept.\n" SESSION_EXIT_HELP,
     .examples = "  synod auth enable\n"
                 "  synod auth disable --user root\n",
     .arguments_min = 1,
@@ -366,14 +368,13 @@ static enum exit_code auth(struct session *session, const struct options *option
     const char *verb = options->arguments[0];
     Etcdserverpb__AuthEnableRequest request = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
     if (strcmp(verb, "enable") == 0)
-        return users_change(session, &rpc_auth_enable, &request.base,
-                            "from now on clients have to say who they are");
+        return users_change(session, &rpc_auth_enable, &request.base, "authentication enabled");
     if (strcmp(verb, "disable") == 0)
         return users_change(session, &rpc_auth_disable, &request.base,
-                            "from now on everybody may do everything");
+                            "authentication disabled: every client has full access");
     if (strcmp(verb, "status") == 0)
         return auth_status(session);
-    return usage_error(options, "\"%s\" is neither enable, disable nor status", verb);
+    return usage_error(options, "unknown subcommand \"%s\"; use enable, disable or status", verb);
 }
 
 const struct subcommand cmd_auth = {&auth_spec, .in_session = auth};

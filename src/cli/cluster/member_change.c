@@ -9,14 +9,15 @@
 #include <stdlib.h>
 
 const struct option member_change_flags[] = {
-    {"peer-urls", OPTION_LIST, .group = "Changes of members", .hint = "URL,...",
-     .help = "add, update: where the other members reach it"},
+    {"peer-urls", OPTION_LIST, .group = "Membership changes", .hint = "URL,...",
+     .help = "add, update: the member's peer URLs"},
     {"client-urls", OPTION_LIST, .hint = "URL,...",
-     .help = "add: where it will take clients, for the command that starts it (default: the host "
-             "of --peer-urls, and the port before)"},
+     .help = "add: the client URLs for the printed start command (default: the host of "
+             "--peer-urls, with the port minus 1)"},
     {"learner", OPTION_BOOL,
-     .help = "add: it learns everything, but has no vote until it is promoted"},
-    {"force", OPTION_BOOL, .help = "remove: without asking whether enough of the others are up"},
+     .help = "add: add the member as a learner, which does not vote until it is promoted"},
+    {"force", OPTION_BOOL,
+     .help = "remove: skip the check that the remaining members have a quorum"},
     {.name = NULL},
 };
 
@@ -94,14 +95,17 @@ static void print_added(const struct change *change, const Etcdserverpb__Member 
         print_json(added->id, after, &command);
     } else {
         print_change(change->who, "added", added->id, after);
-        printf("\nStart it on its machine, without data:\n\n");
+        printf("\nStart it on its machine with an empty data directory:\n\n");
         serve_command_print(&command, stdout);
-        print_safely(stdout, "\nIts data goes to ./%s.etcd unless you add --data-dir.\n",
+        print_safely(stdout, "\nThe data directory is ./%s.etcd unless you add --data-dir.\n",
                      change->who);
         if (added->n_peerurls > 0 && strncmp(added->peerurls[0], "https://", 8) == 0)
-            printf("It needs certificates, by the flags for TLS that the other members have.\n");
+            printf("Add its certificates, using the same TLS flags as the other members.\n");
         if (added->islearner)
-            print_safely(stdout, "\nIt has no vote until: synod member promote %s\n", change->who);
+            print_safely(
+                stdout,
+                "\nIt is a learner and does not vote until you run: synod member promote %s\n",
+                change->who);
     }
     serve_command_release(&command);
 }
@@ -175,8 +179,8 @@ static enum exit_code remove_member(struct change *change)
     if (!change->member->islearner && !options_bool(change->options, "force") &&
         !others_suffice(change, &why)) {
         print_safely(stderr,
-                     "synod member: %s is not removed: %s.\nWith --force it is, if the cluster "
-                     "agrees.\n",
+                     "synod member: cannot remove %s: %s.\n"
+                     "Use --force to skip this check; the cluster may still reject the change.\n",
                      change->label, room);
         return EXIT_CODE_FAILED;
     }
@@ -184,7 +188,7 @@ static enum exit_code remove_member(struct change *change)
     request.id = change->member->id;
     enum exit_code code = carry_out(change, &rpc_member_remove, &request.base, "removed");
     if (code == EXIT_CODE_OK && why.size > 0 && !change->session->json)
-        print_safely(stdout, "But %s\n", room);
+        print_safely(stdout, "Note: %s\n", room);
     return code;
 }
 
@@ -198,7 +202,7 @@ static enum exit_code rank(struct change *change)
     const char *text = change->options->arguments_count == 3 ? change->options->arguments[2] : "";
     int64_t number;
     if (!number_parse(text, &number) || number < 0 || number > UINT8_MAX)
-        return usage_error(change->options, "rank needs a member and a number from 0 to 255");
+        return usage_error(change->options, "rank requires a member and a number from 0 to 255");
     Synod__ChangeRequest request = SYNOD__CHANGE_REQUEST__INIT;
     request.member = change->member->id;
     request.rank = (uint32_t)number;
@@ -213,7 +217,8 @@ static enum exit_code rank(struct change *change)
         return EXIT_CODE_OK;
     }
     print_safely(stdout, "%s has rank %" PRIu32 "%s\n", change->label, request.rank,
-                 request.rank == 0 ? ": it is a witness, and leads only if nobody else can" : "");
+                 request.rank == 0 ? ": it is a witness, and leads only if no other member can"
+                                   : "");
     return EXIT_CODE_OK;
 }
 
@@ -255,11 +260,11 @@ static enum exit_code find_member(struct change *change, bool adds)
         return EXIT_CODE_OK;
     }
     if (adds)
-        print_safely(stderr, "synod member: there is a member %s already\n", change->who);
+        print_safely(stderr, "synod member: member %s already exists\n", change->who);
     else
         print_safely(stderr,
-                     "synod member: there is no member %s; before it has started it only has an "
-                     "id: synod member list\n",
+                     "synod member: member %s not found; a member that has never started has only "
+                     "an ID (see synod member list)\n",
                      change->who);
     return adds ? EXIT_CODE_FAILED : EXIT_CODE_NOTHING;
 }
@@ -290,21 +295,21 @@ enum exit_code member_change(struct session *session, const struct options *opti
             verb = &verbs[i];
     }
     if (verb == NULL)
-        return usage_error(options, "there is no \"member %s\"", options->arguments[0]);
+        return usage_error(options, "unknown subcommand \"member %s\"", options->arguments[0]);
     struct change change = {.session = session, .options = options};
     change.peer_urls = (char *const *)options_list(options, "peer-urls", &change.peer_urls_count);
     if (options->arguments_count < 2)
-        return usage_error(options, "%s needs a member's name%s", verb->name,
-                           verb->run == add ? "" : " or id");
+        return usage_error(options, "%s requires a member name%s", verb->name,
+                           verb->run == add ? "" : " or ID");
     int most = verb->run == rank ? 3 : 2;
     if (options->arguments_count > most)
-        return usage_error(options, "%s takes one member, and \"%s\" is too many", verb->name,
+        return usage_error(options, "%s takes one member; unexpected argument \"%s\"", verb->name,
                            options->arguments[most]);
     change.who = options->arguments[1];
     if (change.who[0] == '\0' || (verb->run == add && strpbrk(change.who, "=,") != NULL))
-        return usage_error(options, "\"%s\" cannot be a member's name", change.who);
+        return usage_error(options, "invalid member name \"%s\"", change.who);
     if (verb->addressed && change.peer_urls_count == 0)
-        return usage_error(options, "%s needs --peer-urls", verb->name);
+        return usage_error(options, "%s requires --peer-urls", verb->name);
     if (!urls_good(options, "peer-urls") || !urls_good(options, "client-urls"))
         return EXIT_CODE_USAGE;
     return run(verb, &change);

@@ -80,15 +80,11 @@ void membership_describe(const struct membership *list, struct text *out)
     bool waits = false;
     for (size_t i = 0; i < list->count; i++)
         waits |= !list->members[i]->islearner && list->members[i]->name[0] == '\0';
-    text_print(out, "%" PRIu32 " member%s: %s", voters, voters == 1 ? "" : "s",
-               waits ? "when all have started, " : "");
-    if (spare > 0)
-        text_print(out, "any %" PRIu32 " may fail", spare);
-    else
-        text_add(out, "none may fail");
+    text_print(out, "%" PRIu32 " member%s: the cluster tolerates %" PRIu32 " failure%s%s", voters,
+               voters == 1 ? "" : "s", spare, spare == 1 ? "" : "s",
+               waits ? " once all have started" : "");
     if (learners > 0)
-        text_print(out, "; %" PRIu32 " learner%s no vote", learners,
-                   learners == 1 ? " has" : "s have");
+        text_print(out, "; %" PRIu32 " non-voting learner%s", learners, learners == 1 ? "" : "s");
 }
 
 bool membership_can_lose(const struct membership *list, const Etcdserverpb__Member *member,
@@ -102,20 +98,19 @@ bool membership_can_lose(const struct membership *list, const Etcdserverpb__Memb
     for (size_t i = 0; i < list->count; i++)
         there += list->members[i] != member && !list->members[i]->islearner && up[i];
     if (left == 0)
-        text_add(ret_why, "no other member has a vote");
+        text_add(ret_why, "it is the only voting member");
     if (there == left)
         return left > 0;
     text_print(ret_why,
-               "of the %" PRIu32 " member%s that %s left, %" PRIu32
-               " must be up, and these are not:",
-               left, left == 1 ? "" : "s", there < needed ? "would be" : "are", needed);
+               "a quorum needs %" PRIu32 " of the %" PRIu32 " remaining member%s; currently down:",
+               needed, left, left == 1 ? "" : "s");
     for (size_t i = 0; i < list->count; i++) {
         if (list->members[i] == member || list->members[i]->islearner || up[i])
             continue;
         text_add(ret_why, " ");
         member_label(list->members[i], ret_why);
     }
-    text_add(ret_why, there == needed ? "; no other may fail" : "");
+    text_add(ret_why, there == needed ? "; no further failure is safe" : "");
     return there >= needed;
 }
 

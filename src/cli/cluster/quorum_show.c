@@ -97,19 +97,19 @@ static void print_comparison(const struct explanation *const *systems, size_t co
     static const char *const alone[] = {"", "MAJORITY", NULL};
     struct table table;
     table_init(&table, count == 1 ? alone : titles);
-    table_cell(&table, "Each write waits for, the leader included");
+    table_cell(&table, "Acknowledgements per write, including the leader");
     for (size_t i = 0; i < count; i++)
         add_waits(&table, systems[i], voters);
-    table_cell(&table, "Members that may fail, and writes go on");
+    table_cell(&table, "Failures tolerated");
     for (size_t i = 0; i < count; i++)
         table_cell(&table, "%s", "");
-    table_cell(&table, "  if the leader is not among them");
+    table_cell(&table, "  if the leader survives");
     for (size_t i = 0; i < count; i++)
         add_tolerance(&table, &systems[i]->writing);
-    table_cell(&table, "  if the leader is among them");
+    table_cell(&table, "  if the leader is one of them");
     for (size_t i = 0; i < count; i++)
         add_tolerance(&table, &systems[i]->electing);
-    table_cell(&table, "Can be used with every engine");
+    table_cell(&table, "Supported by every engine");
     for (size_t i = 0; i < count; i++)
         table_cell(&table, "%s", systems[i]->electors_meet ? "yes" : "no");
     table_print(&table, stdout);
@@ -130,22 +130,25 @@ static void print_notes(const struct explanation *e, const struct explanation *m
                         const struct voters *voters)
 {
     bool one = e->electing.any == 0;
-    print_set("\nToo many: without ", e->electing.fatal, voters);
+    print_set("\nWorst case: without ", e->electing.fatal, voters);
     if (e->writing.any > e->electing.any)
-        printf(", if %s led,", one ? "it" : "one of them");
-    printf(" nobody can write until %s is back.\n", one ? "it" : "one of them");
+        printf(", if %s was the leader", one ? "it" : "one of them");
+    printf(", writes stop until %s returns.\n", one ? "it" : "one of them");
     if (e->electing.best > e->electing.any) {
-        print_set("At best: without ", e->electing.spared, voters);
-        printf(" the others go on.\n");
+        print_set("Best case: without ", e->electing.spared, voters);
+        printf(", the cluster stays available.\n");
     }
     uint32_t copies = waits_least(e, voters);
     if (copies < waits_least(majority, voters))
-        printf("A write may be acknowledged when only %" PRIu32 " disk%s it: if %s lost for good, "
-               "so is the write.\n",
-               copies, copies == 1 ? " has" : "s have", copies == 1 ? "that is" : "these are");
+        printf("A write may be acknowledged when only %" PRIu32
+               " disk%s it. If %s permanently lost, so is the write.\n",
+               copies, copies == 1 ? " has" : "s have",
+               copies == 1 ? "that disk is" : "those disks are");
     for (size_t i = 0; !e->electors_meet && engines_all[i] != NULL; i++)
         if (engines_all[i]->electors_meet)
-            print_safely(stdout, "The engine %s refuses it: it could elect two leaders at once.\n",
+            print_safely(stdout,
+                         "The %s engine does not support it, because two leaders could be elected "
+                         "at once.\n",
                          engines_all[i]->name);
 }
 

@@ -5,17 +5,17 @@
 
 static const struct option flags[] = {
     {"physical", OPTION_BOOL, .group = "Flags",
-     .help = "return only when the old data is gone from memory and disk"},
+     .help = "wait until the compacted data is removed from memory and disk"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "compact",
-    .summary = "forget the history before a revision",
+    .summary = "discard key history before a revision",
     .arguments = "REVISION",
     .description =
-        "The newest version of every key stays, and so does what was current at REVISION.\n"
-        "\"now\" stands for the present revision.\n" SESSION_EXIT_HELP,
+        "Keeps the latest version of every key, and every version that was current at REVISION\n"
+        "or later. Use \"now\" for the current revision.\n" SESSION_EXIT_HELP,
     .examples = "  synod compact 1000\n"
                 "  synod compact now\n",
     .arguments_min = 1,
@@ -44,8 +44,8 @@ static enum exit_code compact(struct session *session, const struct options *opt
     if (strcmp(revision, "now") == 0)
         code = read_revision(session, &request.revision);
     else if (!number_parse(revision, &request.revision) || request.revision <= 0)
-        code =
-            usage_error(options, "REVISION is a positive number or \"now\", not \"%s\"", revision);
+        code = usage_error(options, "REVISION must be a positive number or \"now\", not \"%s\"",
+                           revision);
     request.physical = options_bool(options, "physical");
     if (code == EXIT_CODE_OK)
         code = session_call(session, &rpc_compact, &request.base);
@@ -57,7 +57,7 @@ static enum exit_code compact(struct session *session, const struct options *opt
         json_i64(&json, "compact_revision", request.revision);
         json_end(&json);
     } else {
-        printf("history before revision %" PRId64 " is forgotten\n", request.revision);
+        printf("compacted history before revision %" PRId64 "\n", request.revision);
     }
     return EXIT_CODE_OK;
 }

@@ -4,7 +4,7 @@
 #include "cli/keys/keys.h"
 
 static const struct option flags[] = {
-    {"prev", OPTION_BOOL, .group = "Output", .help = "also print what was deleted"},
+    {"prev", OPTION_BOOL, .group = "Output", .help = "also print the deleted keys and values"},
     {.name = NULL},
 };
 
@@ -12,8 +12,8 @@ static const struct options_spec spec = {
     .command = "del",
     .summary = "delete one key, a prefix or a range",
     .arguments = "KEY [RANGE_END]",
-    .description = "Deleting what does not exist is no failure: it is gone either way, and the "
-                   "count says 0.\n" SESSION_EXIT_HELP,
+    .description = "Deleting a key that does not exist succeeds, and reports 0 keys "
+                   "deleted.\n" SESSION_EXIT_HELP,
     .examples = "  synod del greeting\n"
                 "  synod del service/ --prefix --prev\n"
                 "  synod del a m                             keys from a up to, not including, m\n",

@@ -5,20 +5,20 @@
 #include "cli/keys/keys.h"
 
 static const struct option flags[] = {
-    {"limit", OPTION_NUMBER, .maximum = INT64_MAX, .help = "at most this many"},
+    {"limit", OPTION_NUMBER, .maximum = INT64_MAX, .help = "maximum number of keys to return"},
     {"rev", OPTION_NUMBER, .maximum = INT64_MAX, .hint = "REVISION",
-     .help = "as it was at this revision"},
+     .help = "read at this revision"},
     {"sort", OPTION_STRING, .hint = "FIELD",
      .help = "sort by key, version, create, modify or value"},
-    {"order", OPTION_STRING, .hint = "ascend|descend", .help = "which way to sort"},
+    {"order", OPTION_STRING, .hint = "ascend|descend", .help = "sort order"},
     {"serializable", OPTION_BOOL,
-     .help = "answer from the member's own copy: faster, works without a leader, may be old"},
-    {"keys-only", OPTION_BOOL, .group = "Output", .help = "keys, one a line"},
-    {"count-only", OPTION_BOOL, .help = "only how many keys there are"},
+     .help = "read the member's local state: faster and works without a leader, but may be stale"},
+    {"keys-only", OPTION_BOOL, .group = "Output", .help = "print only the keys, one per line"},
+    {"count-only", OPTION_BOOL, .help = "print only the number of keys"},
     {"value-only", OPTION_BOOL,
-     .help = "the exact bytes of the values; each followed by a newline if they are several or "
-             "stdout is a terminal"},
-    {"long", OPTION_BOOL, .help = "also revisions, version and lease"},
+     .help = "print only the raw values; a newline follows each if there are several or stdout is "
+             "a terminal"},
+    {"long", OPTION_BOOL, .help = "also print revisions, version and lease"},
     {.name = NULL},
 };
 
@@ -27,14 +27,15 @@ static const struct options_spec spec = {
     .summary = "read one key, a prefix or a range",
     .arguments = "KEY [RANGE_END]",
     .description =
-        "Prints a table on a terminal, and otherwise key and value between tabs. Bytes that are\n"
-        "not printable are escaped (\\n, \\xff); --value-only and --json keep them exact.\n"
-        "Exit codes: 0 found (and --count-only always), 1 refused by the server, 2 usage,\n"
-        "3 no such key, 4 cannot connect or no answer in time.\n",
+        "Prints a table on a terminal, and tab-separated keys and values otherwise.\n"
+        "Unprintable bytes are escaped (\\n, \\xff); --value-only and --json preserve them\n"
+        "exactly.\n"
+        "Exit codes: 0 found (always with --count-only), 1 rejected by the server, 2 usage\n"
+        "error, 3 key not found, 4 cannot connect or timed out.\n",
     .examples = "  synod get greeting\n"
                 "  synod get service/ --prefix --long\n"
                 "  synod get a m --limit 10                  keys from a up to, not including, m\n"
-                "  synod get '' --prefix --count-only        how many keys are there?\n"
+                "  synod get '' --prefix --count-only        count all keys\n"
                 "  synod get config --as-of 10m              as it was ten minutes ago\n"
                 "  synod get config --rev 42 --value-only > settings.json\n",
     .arguments_min = 1,
@@ -72,7 +73,7 @@ static enum exit_code read_revision(struct session *session, const struct option
     if (!options_given(options, "as-of"))
         return EXIT_CODE_OK;
     if (*ret_revision != 0)
-        return usage_error(options, "give --rev or --as-of, not both");
+        return usage_error(options, "--rev cannot be combined with --as-of");
     return revision_as_of(session, options, ret_revision);
 }
 
@@ -119,7 +120,8 @@ static void print_pairs(const Etcdserverpb__RangeResponse *response, bool detail
         table_print_tabs(&table, stdout);
     table_release(&table);
     if (response->more && terminal_stdout())
-        printf("(%zu of %" PRId64 " keys)\n", response->n_kvs, response->count);
+        printf("(%zu of %" PRId64 " key%s)\n", response->n_kvs, response->count,
+               response->count == 1 ? "" : "s");
 }
 
 static enum exit_code print_answer(const struct session *session, const struct options *options)

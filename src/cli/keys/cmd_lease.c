@@ -6,9 +6,9 @@
 
 static const struct option flags[] = {
     {"id", OPTION_STRING, .group = "Flags", .hint = "ID",
-     .help = "grant: choose the lease's id (hexadecimal) instead of having one chosen"},
-    {"keys", OPTION_BOOL, .help = "ttl: also list the keys attached"},
-    {"once", OPTION_BOOL, .help = "keep-alive: renew one time, then end"},
+     .help = "grant: use this lease ID (hexadecimal) instead of a generated one"},
+    {"keys", OPTION_BOOL, .help = "ttl: also list the attached keys"},
+    {"once", OPTION_BOOL, .help = "keep-alive: renew once and exit"},
     {.name = NULL},
 };
 
@@ -17,12 +17,13 @@ static const struct options_spec spec = {
     .summary = "grant, renew, inspect and revoke leases",
     .arguments = "grant TTL | keep-alive ID | ttl ID | revoke ID | list",
     .description =
-        "A lease is a promise to be alive: keys attached to it (put --lease ID) are deleted when\n"
-        "it is revoked or not renewed for TTL seconds. Ids are hexadecimal.\n"
-        "keep-alive renews three times in each TTL until Ctrl-C or until the lease is gone.\n"
-        "Exit codes: 0 done, 1 refused by the server, 2 usage, 3 no such lease (ttl, keep-alive),\n"
-        "4 cannot connect, or no answer in time, 5 the same after a grant or revoke was sent: it\n"
-        "may have been done, or may still be.\n",
+        "Keys attached to a lease (put --lease ID) are deleted when the lease is revoked, or\n"
+        "is not renewed for TTL seconds. Lease IDs are hexadecimal.\n"
+        "keep-alive renews the lease three times per TTL, until Ctrl-C or until the lease\n"
+        "ends.\n"
+        "Exit codes: 0 success, 1 rejected by the server, 2 usage error, 3 lease not found\n"
+        "(ttl, keep-alive), 4 cannot connect or timed out, 5 no response to a grant or revoke\n"
+        "(it may still take effect).\n",
     .examples = "  synod lease grant 30\n"
                 "  synod put service/a 10.0.0.1:80 --lease 32695410dcc0ca06\n"
                 "  synod lease keep-alive 32695410dcc0ca06\n"
@@ -56,9 +57,9 @@ static enum exit_code lease_grant(struct session *session, const struct options 
     const char *id = options_string(options, "id");
     if (options->arguments_count < 2 || !number_parse(options->arguments[1], &request.ttl) ||
         request.ttl <= 0)
-        return usage_error(options, "grant needs a TTL in seconds");
+        return usage_error(options, "grant requires a TTL in seconds");
     if (id[0] != '\0' && !lease_parse(id, &request.id))
-        return usage_error(options, "\"%s\" is not a lease's id", id);
+        return usage_error(options, "invalid lease ID \"%s\"; expected a hexadecimal number", id);
     enum exit_code code = session_call(session, &rpc_lease_grant, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
@@ -104,7 +105,7 @@ static enum exit_code lease_ttl(struct session *session, const struct options *o
     if (session->json) {
         print_ttl_json(response);
     } else if (response->ttl < 0) {
-        fprintf(stderr, "synod lease: there is no lease %" PRIx64 "\n", (uint64_t)id);
+        fprintf(stderr, "synod lease: lease %" PRIx64 " not found\n", (uint64_t)id);
     } else {
         printf("lease %" PRIx64 " has %" PRId64 " of %" PRId64 " s left\n", (uint64_t)id,
                response->ttl, response->grantedttl);
@@ -175,9 +176,9 @@ static enum exit_code lease(struct session *session, const struct options *optio
     bool revoke = strcmp(verb, "revoke") == 0;
     bool ttl = strcmp(verb, "ttl") == 0;
     if (!revoke && !ttl && strcmp(verb, "keep-alive") != 0 && strcmp(verb, "keepalive") != 0)
-        return usage_error(options, "there is no \"lease %s\"", verb);
+        return usage_error(options, "unknown subcommand \"lease %s\"", verb);
     if (options->arguments_count != 2 || !lease_parse(options->arguments[1], &id))
-        return usage_error(options, "%s needs the id of a lease", verb);
+        return usage_error(options, "%s requires a lease ID", verb);
     if (revoke)
         return lease_revoke(session, id);
     return ttl ? lease_ttl(session, options, id) : lease_keep_alive(session, options, id);

@@ -11,34 +11,33 @@
 
 static const struct option flags[] = {
     {"prefix", OPTION_STRING, .group = "Mirror", .hint = "KEY",
-     .help = "only keys that begin with this"},
+     .help = "mirror only keys with this prefix"},
     {"dest-prefix", OPTION_STRING, .hint = "KEY",
-     .help = "at the destination they begin with this instead"},
-    {"no-dest-prefix", OPTION_BOOL, .help = "or with nothing instead"},
+     .help = "replace --prefix with this prefix at the destination"},
+    {"no-dest-prefix", OPTION_BOOL, .help = "remove --prefix from keys at the destination"},
     {"rev", OPTION_NUMBER, .maximum = INT64_MAX, .hint = "REVISION",
-     .help = "copy nothing first: go on with the changes from this revision"},
-    {"dest-cacert", OPTION_STRING, .group = "The destination", .hint = "FILE",
-     .help = "as --cacert"},
-    {"dest-cert", OPTION_STRING, .hint = "FILE", .help = "as --cert"},
-    {"dest-key", OPTION_STRING, .hint = "FILE", .help = "as --key"},
+     .help = "skip the initial copy and mirror changes from this revision"},
+    {"dest-cacert", OPTION_STRING, .group = "Destination", .hint = "FILE",
+     .help = "like --cacert, for the destination"},
+    {"dest-cert", OPTION_STRING, .hint = "FILE", .help = "like --cert, for the destination"},
+    {"dest-key", OPTION_STRING, .hint = "FILE", .help = "like --key, for the destination"},
     {"dest-user", OPTION_STRING, .env = "SYNOD_DEST_USER", .hint = "NAME[:PASSWORD]",
-     .help = "as --user"},
+     .help = "like --user, for the destination"},
     {"dest-password", OPTION_STRING, .env = "SYNOD_DEST_PASSWORD", .hint = "TEXT",
-     .help = "as --password"},
+     .help = "like --password, for the destination"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "make-mirror",
-    .summary = "copy keys to another cluster, and then every change of them",
+    .summary = "continuously mirror keys to another cluster",
     .arguments = "DESTINATION[,...]",
-    .description = "The source is --endpoints; either side may be an etcd. Changes arrive in "
-                   "order, those of one\n"
-                   "revision together (up to 128 keys or 1 MiB). Revisions, leases and users are "
-                   "not copied, and\n"
-                   "keys that only the destination has stay. Runs until Ctrl-C, or until a write "
-                   "fails; then it\n"
-                   "prints the --rev with which to go on.\n" SESSION_EXIT_HELP,
+    .description =
+        "The source is --endpoints. Either cluster may be etcd. Changes are applied in order,\n"
+        "and those of one revision atomically (up to 128 keys or 1 MiB). Revisions, leases and\n"
+        "users are not copied. Keys that exist only at the destination are kept.\n"
+        "Runs until Ctrl-C or until a write fails, and then prints the --rev to resume "
+        "from.\n" SESSION_EXIT_HELP,
     .examples = "  synod make-mirror 10.1.0.1:2379,10.1.0.2:2379,10.1.0.3:2379\n"
                 "  synod make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix dublin/config/\n",
     .arguments_min = 1,
@@ -142,7 +141,8 @@ static void mirror_report(const struct mirror *mirror, const char *what_next, in
         json_i64(&json, "next_revision", revision);
         json_end(&json);
     } else {
-        printf("%" PRIu64 " keys written; %s %" PRId64 "\n", mirror->written, what_next, revision);
+        printf("%" PRIu64 " key%s written; %s %" PRId64 "\n", mirror->written,
+               mirror->written == 1 ? "" : "s", what_next, revision);
     }
     fflush(stdout);
 }
@@ -154,8 +154,8 @@ static enum exit_code mirror_check(struct mirror *mirror, const struct options *
     enum exit_code code = copying_same_cluster(mirror->source, &mirror->destination, &same);
     size_t shorter = strnlen(mirror->prefix, strlen(mirror->prefix_new));
     if (same && memcmp(mirror->prefix, mirror->prefix_new, shorter) == 0)
-        return usage_error(options, "source and destination have the same cluster id: --prefix and "
-                                    "--dest-prefix must not overlap");
+        return usage_error(options, "source and destination have the same cluster ID, so --prefix "
+                                    "and --dest-prefix must not overlap");
     return code;
 }
 
@@ -169,7 +169,7 @@ static enum exit_code mirror_run(struct mirror *mirror, const struct options *op
         return mirror->code;
     mirror_report(mirror, "following the changes from revision", from.revision);
     enum exit_code code = watcher_run(mirror->source, &mirror->range, &from, on_events, mirror);
-    mirror_report(mirror, "to go on: --rev", from.revision);
+    mirror_report(mirror, "resume with --rev", from.revision);
     return code != EXIT_CODE_OK ? code : mirror->code;
 }
 
@@ -179,7 +179,7 @@ static enum exit_code make_mirror(struct session *source, const struct options *
     bool replaced = options_given(options, "dest-prefix");
     bool dropped = options_bool(options, "no-dest-prefix");
     if (replaced && dropped)
-        return usage_error(options, "use --dest-prefix or --no-dest-prefix, not both");
+        return usage_error(options, "--dest-prefix cannot be combined with --no-dest-prefix");
     mirror.prefix_new =
         replaced || dropped ? options_string(options, "dest-prefix") : mirror.prefix;
     enum exit_code code = range_of_prefix(options, mirror.prefix, &mirror.range);

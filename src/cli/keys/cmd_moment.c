@@ -11,16 +11,16 @@ static const struct rpc_method rpc_as_of = {"/synod.v1.Clock/AsOf",
                                             &synod__v1__moment_response__descriptor, NULL};
 
 const struct option as_of_flags[] = {
-    {"as-of", OPTION_STRING, .group = "The past", .hint = "TIME",
-     .help = "as it was then: 2026-12-24T18:00:00.5Z (or +01:00; without a zone, local time), "
-             "@SECONDS since 1970, or how long ago: 10m"},
+    {"as-of", OPTION_STRING, .group = "Historical reads", .hint = "TIME",
+     .help = "read as of this time: 2026-12-24T18:00:00.5Z (or +01:00; local time without a zone), "
+             "@SECONDS since 1970, or an age such as 10m"},
     {.name = NULL},
 };
 
 const struct option commit_wait_flags[] = {
-    {"commit-wait", OPTION_BOOL, .group = "Order by clocks",
-     .help = "return only when the revision's moment is over on every clock, so that whatever "
-             "follows has a later time"},
+    {"commit-wait", OPTION_BOOL, .group = "Commit timestamps",
+     .help = "wait until the commit timestamp has passed on every clock, so that later events have "
+             "later timestamps"},
     {.name = NULL},
 };
 
@@ -100,8 +100,8 @@ enum exit_code write_and_wait(struct session *session, const struct options *opt
     code = ask_moment(session, header != NULL ? header->revision : 0, true);
     if (code != EXIT_CODE_OK)
         fprintf(stderr,
-                "synod %s: the write is made, only the wait failed; to wait again: synod moment "
-                "--commit-wait\n",
+                "synod %s: the write succeeded, but the commit wait failed; retry it with: synod "
+                "moment --commit-wait\n",
                 session->command);
     protobuf_c_message_free_unpacked(session_take_response(session), NULL);
     session->rpc.response = written;
@@ -110,13 +110,13 @@ enum exit_code write_and_wait(struct session *session, const struct options *opt
 
 static const struct options_spec spec = {
     .command = "moment",
-    .summary = "when a revision was made, or which one a time has",
+    .summary = "show a revision's commit timestamp, or the revision at a given time",
     .arguments = "[REVISION]",
     .description =
-        "Prints a revision (without one, the current), its moment in UTC, and how far the true\n"
-        "time may have been from that.\n" SESSION_EXIT_HELP,
+        "Prints a revision (by default the current one), its commit timestamp in UTC, and the\n"
+        "uncertainty of that timestamp.\n" SESSION_EXIT_HELP,
     .examples = "  synod moment 42\n"
-                "  synod moment --as-of 1h                   the revision of an hour ago\n",
+                "  synod moment --as-of 1h                   the revision one hour ago\n",
     .arguments_max = 1,
     .tables = {as_of_flags, commit_wait_flags, session_flags},
 };
@@ -151,7 +151,7 @@ static enum exit_code moment(struct session *session, const struct options *opti
     int64_t revision = 0;
     if (options->arguments_count == 1 &&
         (as_of || !number_parse(options->arguments[0], &revision) || revision < 1))
-        return usage_error(options, "give either a revision, from 1 on, or --as-of TIME");
+        return usage_error(options, "specify either a revision (1 or higher) or --as-of TIME");
     enum exit_code code = as_of ? revision_as_of(session, options, &revision) : EXIT_CODE_OK;
     if (code == EXIT_CODE_OK && (wait || !as_of))
         code = ask_moment(session, revision, wait);

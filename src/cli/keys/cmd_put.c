@@ -7,12 +7,13 @@
 
 static const struct option flags[] = {
     {"lease", OPTION_STRING, .group = "Flags", .hint = "ID",
-     .help = "attach the key to this lease (hexadecimal): it is deleted when the lease ends"},
+     .help =
+         "attach the key to this lease (hexadecimal ID); the key is deleted when the lease ends"},
     {"file", OPTION_STRING, .hint = "FILE",
-     .help = "take the value from a file (- is standard input)"},
-    {"prev", OPTION_BOOL, .help = "also print what was there before"},
-    {"ignore-value", OPTION_BOOL, .help = "keep the value, change the lease only"},
-    {"ignore-lease", OPTION_BOOL, .help = "keep the lease, change the value only"},
+     .help = "read the value from a file (- for standard input)"},
+    {"prev", OPTION_BOOL, .help = "also print the previous value"},
+    {"ignore-value", OPTION_BOOL, .help = "keep the current value and change only the lease"},
+    {"ignore-lease", OPTION_BOOL, .help = "keep the current lease and change only the value"},
     {.name = NULL},
 };
 
@@ -20,8 +21,8 @@ static const struct options_spec spec = {
     .command = "put",
     .summary = "set a key",
     .arguments = "KEY [VALUE]",
-    .description = "Without VALUE and --file the value is read from standard input.\n"
-                   "Prints the revision at which the key now stands.\n" SESSION_EXIT_HELP,
+    .description = "Without VALUE or --file, the value is read from standard input.\n"
+                   "Prints the revision of the write.\n" SESSION_EXIT_HELP,
     .examples = "  synod put greeting hello\n"
                 "  synod put config --file settings.json\n"
                 "  synod put service/a 10.0.0.1:80 --lease 32695410dcc0ca06\n"
@@ -55,7 +56,7 @@ static enum exit_code read_value(const struct options *options, ProtobufCBinaryD
     const char *file = options_string(options, "file");
     *ret_owned = NULL;
     if (options->arguments_count == 2 && file[0] != '\0')
-        return usage_error(options, "give VALUE or --file, not both");
+        return usage_error(options, "VALUE cannot be combined with --file");
     if (options->arguments_count == 2) {
         *ret_value = pb_text(options->arguments[1]);
         return EXIT_CODE_OK;
@@ -74,7 +75,8 @@ static enum exit_code put(struct session *session, const struct options *options
     uint8_t *owned = NULL;
     const char *lease = options_string(options, "lease");
     if (lease[0] != '\0' && !lease_parse(lease, &request.lease))
-        return usage_error(options, "\"%s\" is not a lease's id", lease);
+        return usage_error(options, "invalid lease ID \"%s\"; expected a hexadecimal number",
+                           lease);
     request.key = pb_text(options->arguments[0]);
     request.prev_kv = options_bool(options, "prev");
     request.ignore_value = options_bool(options, "ignore-value");

@@ -7,24 +7,24 @@
 
 static const struct option flags[] = {
     {"file", OPTION_STRING, .group = "Flags", .preset = "-", .hint = "FILE",
-     .help = "read the transaction from a file; - is standard input"},
+     .help = "read the transaction from a file (- for standard input)"},
     {"require", OPTION_BOOL,
-     .help = "exit with 1 if the comparisons did not hold (the else lines have run all the same)"},
+     .help = "exit with 1 if a comparison fails (the else operations still run)"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "txn",
-    .summary = "compare and change several keys in one step",
+    .summary = "compare and update several keys atomically",
     .description =
-        "The transaction is text, one item a line:\n\n"
-        "  if   value|version|create|mod|lease KEY =|!=|<|> OPERAND   all must hold\n"
-        "  then put KEY VALUE [--lease ID]                            done if they do\n"
-        "  else get|del KEY [RANGE_END] [--prefix]                    done if they do not\n\n"
-        "Lines that begin with # are comments. Words with blanks are quoted: \"two words\"; in\n"
-        "quotes \\n \\t \\r \\\" \\\\ and \\xff stand for bytes. A key that does not exist has\n"
-        "version, create and mod 0.\n" SESSION_EXIT_HELP,
-    .examples = "  synod txn <<END                  create the key only if it is not there\n"
+        "A transaction has one item per line:\n\n"
+        "  if   value|version|create|mod|lease KEY =|!=|<|> OPERAND   all must be true\n"
+        "  then put KEY VALUE [--lease ID]                            runs if they are\n"
+        "  else get|del KEY [RANGE_END] [--prefix]                    runs otherwise\n\n"
+        "Lines that start with # are comments. Quote words that contain spaces: \"two words\".\n"
+        "Inside quotes, the escapes \\n \\t \\r \\\" \\\\ and \\xff are recognized. For a key\n"
+        "that does not exist, version, create and mod are 0.\n" SESSION_EXIT_HELP,
+    .examples = "  synod txn <<END                  create the key only if it does not exist\n"
                 "  if   version greeting = 0\n"
                 "  then put greeting \"hello, world\"\n"
                 "  else get greeting\n"
@@ -104,8 +104,8 @@ static void print_answer(const struct session *session)
         json_end(&json);
         return;
     }
-    printf("%s\n", response->succeeded ? "the comparisons held: then"
-                                       : "the comparisons did not hold: else");
+    printf("%s\n", response->succeeded ? "comparisons succeeded: ran then"
+                                       : "comparisons failed: ran else");
     for (size_t i = 0; i < response->n_responses; i++)
         print_result(response->responses[i]);
 }

@@ -3,26 +3,27 @@
 
 static const struct option flags[] = {
     {"rev", OPTION_NUMBER, .group = "Watching", .maximum = INT64_MAX, .hint = "REVISION",
-     .help = "begin with this revision, out of the history; without it, with what comes next"},
-    {"prev", OPTION_BOOL, .help = "also print what was there before"},
-    {"no-put", OPTION_BOOL, .help = "only deletions"},
-    {"no-delete", OPTION_BOOL, .help = "only puts"},
-    {"count", OPTION_NUMBER, .maximum = INT64_MAX, .help = "end after this many events"},
+     .help = "start at this revision (default: the next change)"},
+    {"prev", OPTION_BOOL, .help = "also print the previous value"},
+    {"no-put", OPTION_BOOL, .help = "print only deletions"},
+    {"no-delete", OPTION_BOOL, .help = "print only puts"},
+    {"count", OPTION_NUMBER, .maximum = INT64_MAX, .help = "exit after this many events"},
     {.name = NULL},
 };
 
 static const struct options_spec spec = {
     .command = "watch",
-    .summary = "print changes as they happen",
+    .summary = "watch keys and print their changes",
     .arguments = "KEY [RANGE_END]",
     .description =
-        "One line for each event: revision, put or delete, key, value. --json prints one object a\n"
-        "line. Goes on over failures of members. Ends with Ctrl-C, exit code 0.\n"
-        "Exit codes: 0 ended, 1 refused or cancelled by the server, 2 usage, 4 no member "
-        "reachable.\n",
+        "Prints one line per event: revision, put or delete, key, value. --json prints one\n"
+        "object per line. The watch resumes on another member after a failure. Stop it with\n"
+        "Ctrl-C.\n"
+        "Exit codes: 0 stopped, 1 rejected or cancelled by the server, 2 usage error, 4 no\n"
+        "member is reachable.\n",
     .examples = "  synod watch config\n"
                 "  synod watch service/ --prefix --prev\n"
-                "  synod watch '' --prefix --rev 1            the whole history, then what comes\n"
+                "  synod watch '' --prefix --rev 1            all history, then new changes\n"
                 "  synod watch job --count 1 && ./run-job\n",
     .arguments_min = 1,
     .arguments_max = 2,

@@ -5,8 +5,8 @@
 #include "cli/keys/keys.h"
 
 const struct option range_flags[] = {
-    {"prefix", OPTION_BOOL, .group = "Keys", .help = "every key that begins with KEY"},
-    {"from-key", OPTION_BOOL, .help = "every key from KEY on"},
+    {"prefix", OPTION_BOOL, .group = "Keys", .help = "select all keys with the prefix KEY"},
+    {"from-key", OPTION_BOOL, .help = "select all keys greater than or equal to KEY"},
     {.name = NULL},
 };
 
@@ -29,7 +29,7 @@ enum exit_code range_read(const struct options *options, struct range *ret_range
     bool from_key = options_bool(options, "from-key");
     bool has_end = options->arguments_count == 2;
     if ((prefix ? 1 : 0) + (from_key ? 1 : 0) + (has_end ? 1 : 0) > 1)
-        return usage_error(options, "use one of RANGE_END, --prefix and --from-key, not several");
+        return usage_error(options, "use only one of RANGE_END, --prefix and --from-key");
     enum exit_code code = range_of_prefix(options, key, ret_range);
     if (from_key) {
         ret_range->end = pb_bytes(bytes_of("", 1));

@@ -69,7 +69,7 @@ static bool quoted_word(struct txn_text *txn, const char **at, const char *end,
         out[ret_word->len++] = (uint8_t)byte;
     }
     if (*at == end)
-        return fail(txn, "quotes are not closed");
+        return fail(txn, "missing closing quote");
     ++*at;
     return true;
 }
@@ -113,7 +113,7 @@ static bool read_lease(struct txn_text *txn, ProtobufCBinaryData word, int64_t *
     snprintf(text, sizeof text, "%.*s", (int)word.len, (const char *)word.data);
     if (word.len < sizeof text && lease_parse(text, ret_id))
         return true;
-    return fail(txn, "\"%s\" is not a lease's id", text);
+    return fail(txn, "invalid lease ID \"%s\"", text);
 }
 
 static bool read_operand(struct txn_text *txn, Etcdserverpb__Compare *compare,
@@ -146,15 +146,15 @@ static bool parse_compare(struct txn_text *txn, const struct words *words)
     size_t target = 0;
     size_t result = 0;
     if (words->count != 5)
-        return fail(txn, "a comparison is: if TARGET KEY OPERATOR OPERAND");
+        return fail(txn, "expected: if TARGET KEY OPERATOR OPERAND");
     while (target < 5 && !is_word(words->word[1], targets[target]))
         target++;
     while (result < 4 && !is_word(words->word[3], results[result]))
         result++;
     if (target == 5)
-        return fail(txn, "compare value, version, create, mod or lease of a key");
+        return fail(txn, "TARGET must be value, version, create, mod or lease");
     if (result == 4)
-        return fail(txn, "the operators are = != < >");
+        return fail(txn, "OPERATOR must be one of = != < >");
     Etcdserverpb__Compare *compare = arena_alloc(&txn->arena, sizeof *compare);
     etcdserverpb__compare__init(compare);
     compare->target = (Etcdserverpb__Compare__CompareTarget)target;
@@ -169,7 +169,7 @@ static bool parse_range(struct txn_text *txn, const struct words *words,
                         ProtobufCBinaryData *ret_key, ProtobufCBinaryData *ret_end)
 {
     if (words->count < 3 || words->count > 4)
-        return fail(txn, "this is: get|del KEY [RANGE_END] [--prefix]");
+        return fail(txn, "expected: get|del KEY [RANGE_END] [--prefix]");
     *ret_key = words->word[2];
     if (words->count == 3)
         return true;
@@ -190,7 +190,7 @@ static bool parse_put(struct txn_text *txn, const struct words *words,
     operation->request_put = put;
     bool has_lease = words->count == 6 && is_word(words->word[4], "--lease");
     if (words->count != 4 && !has_lease)
-        return fail(txn, "this is: put KEY VALUE [--lease ID]");
+        return fail(txn, "expected: put KEY VALUE [--lease ID]");
     put->key = words->word[2];
     put->value = words->word[3];
     return !has_lease || read_lease(txn, words->word[5], &put->lease);
@@ -216,7 +216,7 @@ static bool parse_operation(struct txn_text *txn, const struct words *words,
         operation->request_delete_range = del;
         return parse_range(txn, words, &del->key, &del->range_end);
     }
-    return fail(txn, "the operations are put, get and del");
+    return fail(txn, "the operation must be put, get or del");
 }
 
 static bool parse_line(struct txn_text *txn, const char *at, const char *end)
@@ -230,7 +230,7 @@ static bool parse_line(struct txn_text *txn, const char *at, const char *end)
         return parse_compare(txn, &words);
     bool then = is_word(words.word[0], "then");
     if (!then && !is_word(words.word[0], "else"))
-        return fail(txn, "a line begins with if, then or else");
+        return fail(txn, "a line must start with if, then or else");
     Etcdserverpb__RequestOp *operation = arena_alloc(&txn->arena, sizeof *operation);
     etcdserverpb__request_op__init(operation);
     if (then)
@@ -261,7 +261,7 @@ bool txn_text_parse(struct txn_text *txn, char *text, size_t size)
         at = newline != NULL ? newline + 1 : end;
     }
     if (txn->request.n_compare + txn->request.n_success + txn->request.n_failure == 0)
-        return fail(txn, "nothing to do");
+        return fail(txn, "the transaction is empty");
     return true;
 }
 

@@ -5,9 +5,9 @@
 const struct option claim_flags[] = {
     {"ttl", OPTION_DURATION, .group = "Time", .preset = "10s", .minimum = (int64_t)SECOND,
      .maximum = (int64_t)(86400 * SECOND),
-     .help = "of our lease: so long after our death the others go on without us"},
+     .help = "lease TTL: how long other clients wait if this process dies"},
     {"wait", OPTION_DURATION, .maximum = INT64_MAX,
-     .help = "give up after waiting so long for others (default: never)"},
+     .help = "give up after waiting this long (default: wait forever)"},
     {.name = NULL},
 };
 
@@ -49,7 +49,8 @@ static void judge(struct claim *claim, const struct synod_reply *reply)
         code = EXIT_CODE_LOST;
     if (code != EXIT_CODE_OK)
         claim_end(claim, (int)code,
-                  code == EXIT_CODE_BUSY ? "it is taken; --line shows by whom" : reply->message);
+                  code == EXIT_CODE_BUSY ? "held by another client; use --line to see the holder"
+                                         : reply->message);
 }
 
 static void turn(struct claim *claim)
@@ -70,7 +71,7 @@ static void turn(struct claim *claim)
     if (claim->holding && synod_held_ms(claim->task) == 0)
         claim_end(claim, EXIT_CODE_LOST, "lost: the lease could not be renewed in time");
     if (claim->give_up_ms != 0 && now_ms() >= claim->give_up_ms)
-        claim_end(claim, EXIT_CODE_BUSY, "gave up waiting");
+        claim_end(claim, EXIT_CODE_BUSY, "timed out waiting");
     if (synod_outage_ms(session->synod, &outage) >
         claim->ttl_s * 1000 + (int64_t)session->timeout_ms)
         claim_end(claim, EXIT_CODE_UNREACHABLE, outage.message);
@@ -149,7 +150,9 @@ enum exit_code claim_run(struct session *session, const struct options *options,
     }
     claim_end(&claim, EXIT_CODE_OK, NULL);
     if (claim.task != NULL && synod_finish(synod_release(claim.task), NULL) != SYNOD_OK)
-        fprintf(stderr, "synod %s: no answer to the release: the lease will run out instead\n",
+        fprintf(stderr,
+                "synod %s: no response to the release request; it takes effect when the lease "
+                "expires\n",
                 session->command);
     return (enum exit_code)claim.code;
 }

@@ -7,11 +7,12 @@
 
 static const struct option flags[] = {
     {"parties", OPTION_NUMBER, .group = "arrive", .minimum = 1, .maximum = BARRIER_PARTIES_MAX,
-     .help = "how many have to arrive"},
+     .help = "number of parties to wait for"},
     {"as", OPTION_STRING, .hint = "PARTY",
-     .help = "our name: who comes back under it counts once (default: a new one)"},
+     .help =
+         "name of this party; arrivals under the same name count once (default: a unique name)"},
     {"phase", OPTION_NUMBER, .preset = "1", .minimum = 1, .maximum = INT64_MAX,
-     .help = "in which we arrive; one that is open lets us pass at once"},
+     .help = "phase to arrive in; a phase that is already open does not block"},
     {.name = NULL},
 };
 
@@ -19,18 +20,22 @@ static const struct options_spec spec = {
     .command = "barrier",
     .arguments = "arrive NAME [-- COMMAND...] | close NAME [-- COMMAND...] | open NAME | "
                  "wait NAME | show NAME",
-    .summary = "wait until all have arrived, or until somebody opens",
+    .summary = "wait until all parties arrive or a barrier is opened",
     .description =
-        "arrive waits until --parties have arrived in --phase. With COMMAND it is a double\n"
-        "barrier: all begin together, and each arrives in the next phase when its COMMAND has\n"
-        "succeeded. A party that dies or gives up while it waits counts no more.\n"
-        "close shuts a single barrier until open, and wait waits for that. With COMMAND it is\n"
-        "shut for as long as that runs, and our death opens it. Only the last close counts, so\n"
-        "commands that may overlap need a lock instead. open also sets a barrier with\n"
-        "phases back to the first. show tells the phase and who has arrived.\n"
-        "close and open leave an ordinary key with a value alone, and exit with 2.\n"
-        "Exit codes: 0 passed, COMMAND's if it failed; 75 --wait is over, 76 the lease was lost,\n"
-        "1 refused, 2 usage, 3 nothing to show, 4 cannot connect, 5 no answer to close or open.\n",
+        "  arrive   wait until --parties have arrived in --phase. With COMMAND it is a double\n"
+        "           barrier: all parties start together, and each arrives in the next phase when\n"
+        "           its COMMAND succeeds. A party that dies or times out is no longer counted\n"
+        "  close    close a single barrier until it is opened. With COMMAND, it is closed\n"
+        "           while COMMAND runs, and opens if this process dies. Only the latest close\n"
+        "           counts, so use a lock for commands that may overlap\n"
+        "  open     open the barrier, or reset a barrier with phases to its first phase\n"
+        "  wait     wait until a closed barrier opens\n"
+        "  show     print the phase and the parties that have arrived\n\n"
+        "If NAME is an ordinary key with a value, close and open leave it unchanged and exit\n"
+        "with 2.\n"
+        "Exit codes: 0 passed, or COMMAND's code if it failed; 75 --wait expired, 76 lease\n"
+        "lost, 1 rejected, 2 usage error, 3 nothing to show, 4 cannot connect, 5 no response\n"
+        "to close or open.\n",
     .examples = "  ./map 7 && synod barrier arrive job42 --parties 16 --as shard7 && ./reduce 7\n"
                 "  synod barrier arrive load-test --parties 5 -- ./run-load\n"
                 "  synod barrier close schema -- ./migrate\n"
@@ -145,7 +150,9 @@ static enum exit_code change(struct session *session, const struct options *opti
     const Etcdserverpb__RangeResponse *read = session_response(session);
     struct bytes value = read->n_kvs == 0 ? bytes_text("") : bytes_pb(read->kvs[0]->value);
     if (value.size != 0 && !(open && barrier_phase_of(value) != 0))
-        return usage_error(options, "that key holds a value: take another NAME, or delete the key");
+        return usage_error(
+            options,
+            "NAME is an ordinary key with a value; choose another NAME, or delete the key");
     return options->arguments_count > 2 ? claim_run(session, options, close_meanwhile)
                                         : set_open(session, options, open);
 }
@@ -155,8 +162,9 @@ static enum exit_code run(struct session *session, const struct options *options
     const char *verb = options->arguments[0];
     bool command = options->arguments_count > 2;
     if (strcmp(verb, "arrive") == 0)
-        return options_given(options, "parties") ? claim_run(session, options, arrive)
-                                                 : usage_error(options, "arrive needs --parties");
+        return options_given(options, "parties")
+                   ? claim_run(session, options, arrive)
+                   : usage_error(options, "arrive requires --parties");
     if (options_given(options, "parties") || options_given(options, "phase"))
         return usage_error(options, "only arrive takes --parties and --phase");
     if (strcmp(verb, "close") == 0 || (strcmp(verb, "open") == 0 && !command))
@@ -167,7 +175,8 @@ static enum exit_code run(struct session *session, const struct options *options
         return claim_run(session, options, await_opening);
     if (strcmp(verb, "show") == 0)
         return show_barrier(session, options->arguments[1]);
-    return usage_error(options, "\"%s\" is none of arrive, close, open, wait, show", verb);
+    return usage_error(options, "unknown subcommand \"%s\"; use arrive, close, open, wait or show",
+                       verb);
 }
 
 const struct subcommand cmd_barrier = {&spec, .in_session = run};

@@ -6,18 +6,19 @@
 #include <unistd.h>
 
 #define COMMAND_HELP                                                                               \
-    "COMMAND, and all that it has started, is killed before anybody else can take over by\n"       \
-    "our lease running out; and at once if our key is deleted or this process dies. A\n"           \
-    "machine that freezes kills nothing: so COMMAND gets SYNOD_TOKEN, which grows from\n"          \
-    "holder to holder, to show where it writes (and SYNOD_LOCK_KEY, SYNOD_LEASE).\n"               \
-    "Without COMMAND it prints the token and holds until Ctrl-C.\n"                                \
-    "Exit codes: COMMAND's; 75 not had by --try or --wait, 76 lost, 1 refused, 2 usage,\n"         \
-    "3 nobody to show, 4 cannot connect.\n"
+    "COMMAND and its child processes are killed before the lease can expire, and\n"                \
+    "immediately if the lock key is deleted or this process dies. A frozen machine cannot\n"       \
+    "kill anything, so COMMAND also receives a fencing token in SYNOD_TOKEN, which\n"              \
+    "increases with each holder. Pass it to the systems that COMMAND writes to.\n"                 \
+    "SYNOD_LOCK_KEY and SYNOD_LEASE are also set.\n"                                               \
+    "Without COMMAND, prints the token and holds it until Ctrl-C.\n"                               \
+    "Exit codes: COMMAND's code; 75 not acquired (--try, --wait), 76 lost, 1 rejected,\n"          \
+    "2 usage error, 3 nothing to show, 4 cannot connect.\n"
 
 static const struct option line_flags[] = {
-    {"try", OPTION_BOOL, .help = "do not wait for others"},
+    {"try", OPTION_BOOL, .help = "fail immediately instead of waiting"},
     {"line", OPTION_BOOL,
-     .help = "show who holds and who waits; without NAME, all that are in use"},
+     .help = "show the holders and the wait queue; without NAME, list all names in use"},
     {.name = NULL},
 };
 
@@ -47,8 +48,8 @@ static void acquire(struct claim *claim, uint32_t shared_by, const char *value, 
     if (claim->session->json)
         print_holder(claim->session, bytes_synod(held->bytes), held->token, bytes_text(value));
     else if (argv[0] == NULL)
-        print_safely(stdout, "%s is ours, with token %" PRId64 "; Ctrl-C gives it up\n", name,
-                     held->token);
+        print_safely(stdout, "%s acquired with token %" PRId64 "; press Ctrl-C to release it\n",
+                     name, held->token);
     fflush(stdout);
     (void)claim_hold(claim, argv);
 }
@@ -98,9 +99,9 @@ static enum exit_code run(struct session *session, const struct options *options
 
 static const struct option lock_flags[] = {
     {"shared", OPTION_BOOL,
-     .help = "as a reader: with any number of readers, but never with an exclusive holder"},
+     .help = "acquire a shared (read) lock, which excludes only exclusive holders"},
     {"permits", OPTION_NUMBER, .minimum = 1, .maximum = LOCK_LINE_MAX,
-     .help = "as one of at most so many holders"},
+     .help = "act as a semaphore with at most this many holders"},
     {.name = NULL},
 };
 
@@ -108,8 +109,8 @@ static const struct options_spec lock_spec = {
     .command = "lock",
     .arguments = "NAME [-- COMMAND...]",
     .summary = "run a command while holding a lock",
-    .description = "First come, first served, in one line with etcdctl lock and etcd's "
-                   "clients.\n" COMMAND_HELP,
+    .description = "Locks are granted in request order, and are compatible with etcdctl lock and "
+                   "etcd clients.\n" COMMAND_HELP,
     .examples = "  synod lock deploy -- ./deploy.sh\n"
                 "  synod lock nightly --try -- ./backup.sh\n"
                 "  synod lock reboot --permits 2 -- ./upgrade.sh\n"
@@ -133,7 +134,7 @@ static void take_lock(struct claim *claim)
 static enum exit_code run_lock(struct session *session, const struct options *options)
 {
     if (options_bool(options, "shared") && options_given(options, "permits"))
-        return usage_error(options, "take either --shared or --permits");
+        return usage_error(options, "--shared cannot be combined with --permits");
     return run(session, options, false, take_lock);
 }
 
@@ -149,10 +150,10 @@ static const struct option elect_flags[] = {
 static const struct options_spec elect_spec = {
     .command = "elect",
     .arguments = "NAME [VALUE [-- COMMAND...]]",
-    .summary = "run a command while leading an election, or see who leads",
+    .summary = "run a command as the elected leader, or show the leader",
     .description =
-        "With VALUE it is a candidate, and the oldest candidate leads. Without, it prints the\n"
-        "leader's value. These are the elections of etcdctl elect and etcd's "
+        "With VALUE, campaigns in the election; the oldest candidate is the leader. Without\n"
+        "VALUE, prints the leader's value. Compatible with etcdctl elect and etcd "
         "clients.\n" COMMAND_HELP,
     .examples = "  synod elect scheduler $(hostname):8080 -- ./scheduler\n"
                 "  synod elect scheduler\n"

@@ -45,7 +45,7 @@ static void finish(const struct session *session, struct json *json, struct tabl
 static enum exit_code found(const struct session *session, size_t count)
 {
     if (count == 0 && !session->json)
-        printf("nobody holds, nobody waits\n");
+        printf("no holders or waiters\n");
     return count == 0 ? EXIT_CODE_NOTHING : EXIT_CODE_OK;
 }
 
@@ -60,7 +60,7 @@ static enum exit_code show_all(struct session *session)
     const Synod__V1__ListLocksResponse *response = session_response(session);
     if (code != EXIT_CODE_OK)
         return code;
-    table_init(&table, (const char *const[]){"NAME", ">IN LINE", "FIRST", NULL});
+    table_init(&table, (const char *const[]){"NAME", ">CLIENTS", "FIRST", NULL});
     if (session->json) {
         json = json_begin();
         json_bool(&json, "more", response->more);
@@ -81,7 +81,7 @@ static enum exit_code show_all(struct session *session)
     }
     finish(session, &json, &table);
     if (response->more && !session->json)
-        printf("There may be more: name the one that you are looking for.\n");
+        printf("The list may be incomplete. Specify a NAME to see a particular one.\n");
     return found(session, response->n_locks + (size_t)response->more);
 }
 
@@ -124,7 +124,7 @@ enum exit_code show_lock(struct session *session, const char *name, bool electio
     if (code != EXIT_CODE_OK)
         return code;
     Etcdserverpb__RangeResponse *line = session_take_response(session);
-    table_init(&table, (const char *const[]){"STATE", "MODE", ">TOKEN", "LEASE", "ASKED (UTC)",
+    table_init(&table, (const char *const[]){"STATE", "MODE", ">TOKEN", "LEASE", "REQUESTED (UTC)",
                                              election ? "VALUE" : "WHO", NULL});
     if (session->json) {
         json = json_answer(line->header);
@@ -174,7 +174,7 @@ static void print_arrivals(struct session *session, const char *name, uint64_t p
     } else if (phase == 0) {
         print_safely(stdout, "%s is closed\n", name);
     } else if (phase == 1 && arrivals->n_kvs == 0) {
-        print_safely(stdout, "%s is not closed, and nobody has arrived\n", name);
+        print_safely(stdout, "%s is not closed, and no party has arrived\n", name);
     } else {
         print_safely(stdout, "%s is in phase %" PRIu64 "; arrived: %zu\n", name, phase,
                      arrivals->n_kvs);

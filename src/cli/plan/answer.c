@@ -117,7 +117,7 @@ static void cells(const struct plan_world *world, const struct plan_times *times
 static void print_table(const struct plan_world *world, const struct plan_choices *choices)
 {
     static const char *const titles[] = {
-        "", ">write ms", ">linearizable ms", ">stale ms", ">a year", ">members", NULL};
+        "", ">write ms", ">linearizable ms", ">stale ms", ">downtime", ">members", NULL};
     char text[TEXT_MAX] = "";
     struct table table;
     table_init(&table, titles);
@@ -126,8 +126,8 @@ static void print_table(const struct plan_world *world, const struct plan_choice
         cells(world, NULL, kind, text);
         table_cell(&table, "%s", text);
     }
-    table_cell(&table, "still");
-    table_cell(&table, "that may go");
+    table_cell(&table, "per year");
+    table_cell(&table, "may fail");
     for (uint32_t i = 0; i < choices->count; i++) {
         const struct plan_choice *choice = &choices->of[i];
         label(world, &choice->layout, text);
@@ -154,40 +154,43 @@ static void print_merit(const struct question *q, const struct plan_choices *cho
     printf("%c  %s, %s, %s reads%s: ", 'A' + (int)i, layout->engine->name, quorums,
            plan_read_mode(layout->reads), layout->direct_acks ? ", direct acks" : "");
     if (choice->merit != PLAN_SMALLEST)
-        fputs(choice->merit == PLAN_FASTEST ? "the fastest for this load" : "if writes matter",
-              stdout);
+        fputs(choice->merit == PLAN_FASTEST ? "fastest for this load" : "best for writes", stdout);
     else if (i > 0)
         printf("saves %u machines", choices->of[0].layout.count - layout->count);
     else
-        printf("the smallest");
+        printf("fewest members");
     if (choice->standstill > q->goals.standstill)
-        printf(", and breaks your limit of %g minutes", q->goals.standstill);
+        printf(", but exceeds your downtime limit of %g minutes", q->goals.standstill);
     printf(".\n");
     if (layout->engine->owner != NULL && !layout->ordered)
-        printf("   Writes may be faster, as the members' ids fall; a layout line says how.\n");
+        printf("   Write latency depends on the order of the member IDs; set it with a layout "
+               "line.\n");
 }
 
 static void print_limits(const struct plan_world *world, const struct plan_choice *choice)
 {
     const struct plan_layout *layout = &choice->layout;
     int spare = may_go(world, layout);
-    printf("\nA may stop when %d member%s down", spare + 1, spare == 0 ? " is" : "s are");
+    printf("\nLayout A can become unavailable when %d member%s down", spare + 1,
+           spare == 0 ? " is" : "s are");
     for (uint32_t site = 0; site < world->count; site++)
         if (!plan_survives_site(layout, site))
             printf(", or all of %s", world->sites[site].name);
     if (plan_survives(world, layout, PLAN_REGION, 0))
-        printf("; it survives any one site");
+        printf("; it survives the loss of any one site");
     if (!isinf(plan_failover(world, layout, false)))
-        printf(".\nWrites pause for about %.2f s when the leader is killed, %.2f s when it falls "
-               "silent",
+        printf(".\n"
+               "Writes pause for about %.2f s when the leader is killed, %.2f s when it stops "
+               "responding",
                plan_failover(world, layout, false) / 1000,
                plan_failover(world, layout, true) / 1000);
-    printf(".\nIt takes about %s writes a second; the limit is %s.\n",
+    printf(".\n"
+           "It sustains about %s writes per second, limited by %s.\n",
            format_count((uint64_t)choice->times.writes_max).text, choice->times.limit);
-    printf("The first request of a connection takes two stale reads longer.\n");
+    printf("The first request on a connection takes longer, by the time of two stale reads.\n");
     if (layout->reads != PLAN_QUORUM)
-        printf(
-            "Its reads rely on clocks that drift less than 1%%; to do without: read-mode quorum\n");
+        printf("Its reads assume clock drift below 1%%. To avoid that assumption, add: read-mode "
+               "quorum\n");
 }
 
 void answer_print(const struct question *q, const struct plan_choices *choices)
@@ -200,7 +203,7 @@ void answer_print(const struct question *q, const struct plan_choices *choices)
     for (uint32_t i = 0; i < choices->count; i++)
         print_merit(q, choices, i);
     print_limits(world, &choices->of[0]);
-    printf("\nTo start A, with the addresses of your machines for the hosts m1 to m%u:\n",
+    printf("\nTo start layout A, replace the hosts m1 to m%u with your machines' addresses:\n",
            layout->count);
     for (uint32_t i = 0; i < layout->count; i++) {
         printf("\n  # in %s", site_of(world, layout, i));
@@ -214,7 +217,8 @@ void answer_print(const struct question *q, const struct plan_choices *choices)
         printf("\n  %s\n", texts[0]);
     }
     for (uint32_t i = 0, count = change_commands(layout, texts); i < count; i++)
-        printf("%s  %s\n", i == 0 ? "\n  # once they run, on one of their machines\n" : "",
+        printf("%s  %s\n",
+               i == 0 ? "\n  # once the cluster is running, on any member's machine\n" : "",
                texts[i]);
 }
 

@@ -8,36 +8,34 @@
 
 static const struct options_spec spec = {
     .command = "plan",
-    .summary = "choose where members stand, and see what clients will wait",
+    .summary = "plan member placement across regions and predict latency",
     .arguments = "FILE|LINE...",
     .description =
-        "Compares layouts of three, five and seven members with every leader, quorum system,\n"
-        "engine and read mode, and prints the best with the command that starts each member.\n"
-        "It changes nothing. Say one thing a line, in a file (- is standard input) or in quotes:\n"
-        "\n"
-        "  members   vir/3 iow ams tok     sites where they may stand; /3: in three zones\n"
+        "Compares layouts of 3, 5 and 7 members with every leader, quorum system, engine and\n"
+        "read mode. Prints the best layouts and the command that starts each member. It\n"
+        "changes nothing. Give one setting per line in a file (- for standard input), or one\n"
+        "per quoted argument:\n\n"
+        "  members   vir/3 iow ams tok     candidate sites; /3 means three zones\n"
         "  clients   vir 60% ams 40%       default: evenly at all sites\n"
         "  load      50/s reads 90% value 256\n"
-        "                                  the default; add steady if writes come evenly spaced\n"
+        "                                  the default; add steady if writes are evenly spaced\n"
         "  survive   region                or zone, region+1, or 2 members; default: 1\n"
-        "  still     10m                   without writes, a year at most\n"
+        "  still     10m                   maximum write downtime per year\n"
         "  rtt       cloud                 the default, for the regions below\n"
-        "  rtt       office ams 9ms        any other round trip; within a site it is 1ms\n"
-        "  rtt       from 10.0.0.1:2379    as that cluster measures them: each member is a site\n"
-        "  machines  sync 300us uplink 125MB/s disk 200MB/s\n"
-        "\n"
-        "To narrow the choice:\n"
-        "\n"
-        "  layout    vir* ams tok          just these members, in the order of their ids; * leads\n"
-        "  quorum    majority              with a layout also any other, over m1, m2, ...\n"
+        "  rtt       office ams 9ms        any other round trip; 1ms within a site\n"
+        "  rtt       from 10.0.0.1:2379    measured by that cluster; each member is a site\n"
+        "  machines  sync 300us uplink 125MB/s disk 200MB/s\n\n"
+        "To narrow the search:\n\n"
+        "  layout    vir* ams tok          exactly these members, in ID order; * is the leader\n"
+        "  quorum    majority              with a layout, any quorum system over m1, m2, ...\n"
         "  engine    raft zab\n"
         "  read-mode quorum lease\n"
-        "  acks      leader                or direct\n"
-        "\n"
-        "Regions, also by their first three letters: virginia, iowa, washington (also sea),\n"
-        "toronto, saopaulo, dublin, london, amsterdam, frankfurt, pune, singapore, tokyo, sydney.\n"
-        "The flags for connections are for \"rtt from\".\n"
-        "Exit codes: 0 done, 1 no layout meets the goals, 2 usage, 4 cannot measure.\n",
+        "  acks      leader                or direct\n\n"
+        "Regions (the first three letters are enough): virginia, iowa, washington (also sea),\n"
+        "toronto, saopaulo, dublin, london, amsterdam, frankfurt, pune, singapore, tokyo,\n"
+        "sydney.\n"
+        "The connection flags apply only to \"rtt from\".\n"
+        "Exit codes: 0 success, 1 no layout meets the goals, 2 usage error, 4 cannot measure.\n",
     .examples =
         "  synod plan \"members vir iow ams tok\" \"clients vir 70% tok 30%\" \"survive region\"\n"
         "  synod plan \"layout vir* ams tok\" \"engine raft\" \"read-mode local\" --json\n"
@@ -56,16 +54,17 @@ static enum exit_code read_argument(struct question *q, const struct options *op
     size_t size = strlen(argument);
     bool file = strcmp(argument, "-") == 0 || access(argument, F_OK) == 0;
     if (!file && strchr(argument, ' ') == NULL)
-        return usage_error(
-            options, "there is no file \"%s\"; a line goes in quotes: \"members vir ams tok\"",
-            argument);
+        return usage_error(options,
+                           "file \"%s\" not found; to pass a setting as an argument, quote it: "
+                           "\"members vir ams tok\"",
+                           argument);
     if (!file)
         data = allocated(strdup(argument));
     else if (!read_text(argument, spec.command, &data, &size))
         return EXIT_CODE_USAGE;
     bool good = strlen((char *)data) == size;
     if (!good)
-        snprintf(q->error, sizeof q->error, "%s is not text in UTF-8", argument);
+        snprintf(q->error, sizeof q->error, "%s is not UTF-8 text", argument);
     for (char *rest = (char *)data; good && rest != NULL;)
         good = question_read(q, strsep(&rest, "\n"));
     free(data);
@@ -104,7 +103,8 @@ static enum exit_code measure(struct question *q, struct options *options)
             code = usage_error(options, "%s", q->error);
     if (survey.best == NULL) {
         print_safely(stderr,
-                     "synod plan: %s tells no round trips; see: synod status --endpoints %s\n",
+                     "synod plan: %s reports no round-trip times; check it with: synod status "
+                     "--endpoints %s\n",
                      q->endpoint, q->endpoint);
         code = EXIT_CODE_UNREACHABLE;
     }
@@ -116,16 +116,16 @@ static enum exit_code measure(struct question *q, struct options *options)
 static const char *obstacle(const struct question *q, const struct plan_choices *choices)
 {
     if (choices->count > 0)
-        return "no layout stands still as seldom as that: allow more sites or zones, or more "
-               "minutes";
+        return "no layout meets the downtime limit: allow more sites or zones, or raise the "
+               "\"still\" limit";
     if (choices->layouts > 0)
-        return "no layout takes so many writes, or these modes do not go together: direct acks "
-               "need multipaxos, and no local reads; raft and zab need a q1 of more than half";
+        return "no layout sustains this write rate, or the modes are incompatible: direct acks "
+               "require multipaxos and no local reads; raft and zab require a q1 of more than half";
     if (q->goals.domain == PLAN_NOTHING)
-        return "no layout survives that: it takes 2N+1 members to lose N, and at most three stand "
-               "at a site; to ask for nothing: survive 0";
-    return "no layout survives that: to lose one site or zone it takes members in three, and in "
-           "four to lose a member as well";
+        return "no layout survives that: tolerating N failures takes 2N+1 members, with at most 3 "
+               "per site; to drop the requirement, use: survive 0";
+    return "no layout survives that: losing one site or zone requires members in 3 of them, or in "
+           "4 to also lose a member";
 }
 
 static enum exit_code run(struct options *options)

@@ -84,9 +84,9 @@ static bool site(struct question *q, const char *name, uint32_t *ret_site)
             return true;
     }
     if (name[0] == '\0' || strlen(name) >= PLAN_NAME_MAX || !bytes_printable(bytes_text(name)))
-        return wrong(q, "a site's name has 1 to %d printable characters", PLAN_NAME_MAX - 1);
+        return wrong(q, "a site name must have 1 to %d printable characters", PLAN_NAME_MAX - 1);
     if (world->count == PLAN_SITES_MAX)
-        return wrong(q, "there can be %d sites at most: leave some out", PLAN_SITES_MAX);
+        return wrong(q, "too many sites: the maximum is %d", PLAN_SITES_MAX);
     snprintf(world->sites[world->count++].name, PLAN_NAME_MAX, "%s", name);
     return true;
 }
@@ -178,7 +178,7 @@ static bool read_survive(struct question *q, char **words)
     const char *first = strsep(&more, "+");
     int64_t spare = 0;
     if (q->survives) /* it would silently replace the other */
-        return wrong(q, "say in one line what is to be survived, like: survive region+1");
+        return wrong(q, "use a single survive line, such as: survive region+1");
     q->survives = true;
     q->goals.domain = is(first, "region") ? PLAN_REGION
                       : is(first, "zone") ? PLAN_ZONE
@@ -276,16 +276,17 @@ bool question_read(struct question *q, const char *line)
     char *rest = NULL;
     size_t count = 0;
     if (snprintf(copy, sizeof copy, "%.*s", (int)strcspn(line, "#"), line) >= QUESTION_LINE_MAX)
-        return wrong(q, "a line has %d characters at most", QUESTION_LINE_MAX - 1);
+        return wrong(q, "line too long: the maximum is %d characters", QUESTION_LINE_MAX - 1);
     while ((words[count] = strtok_r(count == 0 ? copy : NULL, " ,\t\r", &rest)) != NULL)
         count++;
     for (size_t i = 0; i < COUNT_OF(lines); i++) {
         if (!is(words[0], lines[i].name))
             continue;
-        (void)wrong(q, "\"%s\": write it like this: %s %s", line, lines[i].name, lines[i].example);
+        (void)wrong(q, "invalid line \"%s\"; example: %s %s", line, lines[i].name,
+                    lines[i].example);
         return count > 1 && lines[i].read(q, words + 1);
     }
-    return count == 0 || wrong(q, "no line begins with \"%s\"", words[0]);
+    return count == 0 || wrong(q, "unknown setting \"%s\"", words[0]);
 }
 
 bool question_measured(struct question *q, const char *from, const char *to, double rtt)
@@ -310,8 +311,9 @@ static bool finish_rtt(struct question *q, uint32_t a, uint32_t b)
     if (*rtt >= 0 || to->zones == 0 || (from->zones == 0 && from->clients == 0))
         return true;
     if (a != b && (region_of(from->name) == REGIONS || region_of(to->name) == REGIONS))
-        return wrong(q, "how far is %s from %s? Add a line like: rtt %s %s 20ms", from->name,
-                     to->name, from->name, to->name);
+        return wrong(
+            q, "the round-trip time between %s and %s is unknown. Add a line like: rtt %s %s 20ms",
+            from->name, to->name, from->name, to->name);
     *rtt = a == b ? PLAN_WITHIN_A_SITE
                   : region_round_trip_ms(region_of(from->name), region_of(to->name));
     return true;
@@ -325,7 +327,8 @@ static bool finish_quorums(struct question *q)
     if (q->goals.majority || q->quorums[0] == '\0')
         return true;
     if (fixed->count == 0)
-        return wrong(q, "these quorums need their members. Add a line like: layout vir* ams tok");
+        return wrong(q,
+                     "this quorum system requires a layout. Add a line like: layout vir* ams tok");
     return quorum_text_parse(q->quorums, plan_member_names, fixed->count, &fixed->quorums, &error);
 }
 
@@ -335,7 +338,7 @@ bool question_finish(struct question *q)
     double clients = 0;
     uint32_t zones = 0;
     if (world->count == 0)
-        return wrong(q, "where may members stand? Add a line like: members vir ams tok");
+        return wrong(q, "no candidate sites given. Add a line like: members vir ams tok");
     for (uint32_t i = 0; i < q->goals.fixed.count; i++) {
         struct plan_site *at = &world->sites[q->goals.fixed.sites[i]];
         at->zones += at->zones == 0;
@@ -345,7 +348,7 @@ bool question_finish(struct question *q)
         zones += world->sites[a].zones;
     }
     if (clients != 0 && fabs(clients - 100) > 2)
-        return wrong(q, "the clients add up to %g%%: make it 100%%", clients);
+        return wrong(q, "the client shares add up to %g%%, but must add up to 100%%", clients);
     for (uint32_t a = 0; a < world->count; a++) {
         world->sites[a].clients =
             clients == 0 ? 1.0 / world->count : world->sites[a].clients / clients;

@@ -48,7 +48,7 @@ void cli_host_init(struct cli_host *host, struct synod *client)
     host->synod = client != NULL ? client : synod_open(&(struct synod_config){0}, NULL);
     if (host->synod == NULL || uv_loop_init(&host->loop) != 0 ||
         uv_poll_init(&host->loop, &host->readable, synod_fd(host->synod)) != 0)
-        panic("cannot make an event loop");
+        panic("cannot create an event loop");
     host->grpc = &host->synod->grpc;
     net_loop_init(&host->net, &host->loop, cli_mem());
     uv_prepare_init(&host->loop, &host->before_sleep);

@@ -78,7 +78,7 @@ enum exit_code login_read(const struct options *options, struct login *ret_login
                    : usage_error(options, "--user takes NAME or NAME:PASSWORD");
     if (ret_login->password[0] == '\0')
         snprintf(ret_login->password, sizeof ret_login->password, "%s", password);
-    snprintf(question, sizeof question, "Password of %s", ret_login->name);
+    snprintf(question, sizeof question, "Password for %s", ret_login->name);
     if (ret_login->password[0] != '\0')
         return EXIT_CODE_OK;
     if (password_read(question, ret_login->password)) {

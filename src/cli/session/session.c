@@ -9,25 +9,25 @@
 const struct option session_flags[] = {
     {"endpoints", OPTION_LIST, .group = "Connection", .preset = "127.0.0.1:2379",
      .env = "SYNOD_ENDPOINTS", .env_other = "ETCDCTL_ENDPOINTS", .hint = "HOST:PORT,...",
-     .help = "members to talk to, as host:port or URLs; the next is tried when one fails"},
+     .help = "member addresses, as host:port or URLs; if one fails, the next is tried"},
     {"cacert", OPTION_STRING, .env = "SYNOD_CACERT", .env_other = "ETCDCTL_CACERT", .hint = "FILE",
-     .help = "TLS: believe members whose certificates these authorities signed (default: the "
-             "system's)"},
+     .help = "TLS: verify server certificates with this CA bundle (default: the system's CAs)"},
     {"cert", OPTION_STRING, .env = "SYNOD_CERT", .env_other = "ETCDCTL_CERT", .hint = "FILE",
-     .help = "TLS: our own certificate, where members ask for one"},
+     .help = "TLS: client certificate file"},
     {"key", OPTION_STRING, .env = "SYNOD_KEY", .env_other = "ETCDCTL_KEY", .hint = "FILE",
-     .help = "TLS: the key of that certificate"},
+     .help = "TLS: client private key file"},
     {"insecure-skip-tls-verify", OPTION_BOOL, .env = "SYNOD_INSECURE_SKIP_TLS_VERIFY",
-     .env_other = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", .help = "TLS: believe whoever answers"},
+     .env_other = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY",
+     .help = "TLS: skip verification of the server's certificate (insecure)"},
     {"timeout", OPTION_DURATION, .preset = "5s", .env = "SYNOD_TIMEOUT",
      .env_other = "ETCDCTL_COMMAND_TIMEOUT", .minimum = 1000000,
-     .maximum = INT64_C(604800000000000), .help = "how long to wait for an answer"},
-    {"json", OPTION_BOOL, .help = "print JSON, for programs"},
-    {"user", OPTION_STRING, .group = "Who you are, for a cluster that asks", .env = "SYNOD_USER",
-     .env_other = "ETCDCTL_USER", .hint = "NAME[:PASSWORD]", .help = "a user (synod help user)"},
+     .maximum = INT64_C(604800000000000), .help = "request timeout"},
+    {"json", OPTION_BOOL, .help = "print JSON"},
+    {"user", OPTION_STRING, .group = "Authentication", .env = "SYNOD_USER",
+     .env_other = "ETCDCTL_USER", .hint = "NAME[:PASSWORD]",
+     .help = "user name (see synod help user)"},
     {"password", OPTION_STRING, .env = "SYNOD_PASSWORD", .env_other = "ETCDCTL_PASSWORD",
-     .hint = "TEXT",
-     .help = "his password, if it is not behind his name; without any you are asked for it"},
+     .hint = "TEXT", .help = "password, unless given in --user; prompted for if omitted"},
     {.name = NULL},
 };
 
@@ -38,7 +38,7 @@ const struct option session_flags[] = {
 METHOD(range, "KV/Range", range_response, NULL);
 METHOD(put, "KV/Put", put_response, "read the key");
 METHOD(delete_range, "KV/DeleteRange", delete_range_response, "read the keys");
-METHOD(txn, "KV/Txn", txn_response, "read its keys");
+METHOD(txn, "KV/Txn", txn_response, "read the affected keys");
 METHOD(compact, "KV/Compact", compaction_response, "compact again");
 METHOD(lease_grant, "Lease/LeaseGrant", lease_grant_response, "synod lease list");
 METHOD(lease_revoke, "Lease/LeaseRevoke", lease_revoke_response, "synod lease list");
@@ -84,7 +84,7 @@ static void on_rpc_end(struct grpc_call *call, const struct grpc_status *status)
     rpc->done = true;
     if (status->code == GRPC_OK && rpc->response == NULL) {
         rpc->status.code = GRPC_INTERNAL;
-        snprintf(rpc->status.message, sizeof rpc->status.message, "malformed answer");
+        snprintf(rpc->status.message, sizeof rpc->status.message, "malformed response");
     }
 }
 
@@ -339,12 +339,12 @@ void session_explain(const struct session *session, const struct rpc_method *met
     if (code != EXIT_CODE_OK)
         session_print_error(session, &session->rpc.status);
     if (code == EXIT_CODE_IN_DOUBT)
-        fprintf(
-            stderr,
-            "The outcome is unknown: it may have been done, or may still be. To find out: %s.\n",
-            method->find_out);
+        fprintf(stderr,
+                "The outcome is unknown: the request may have taken effect, or may still do so. To "
+                "check: %s.\n",
+                method->find_out);
     else if (code == EXIT_CODE_UNREACHABLE)
-        fprintf(stderr, "So nothing was %s.\n", method->find_out == NULL ? "read" : "written");
+        fprintf(stderr, "Nothing was %s.\n", method->find_out == NULL ? "read" : "written");
 }
 
 /* --- Answers as JSON -------------------------------------------------------------------------- */

@@ -11,8 +11,8 @@
 /* --endpoints, --timeout, --json, --user, --password, and what TLS takes */
 extern const struct option session_flags[];
 #define SESSION_EXIT_HELP                                                                          \
-    "Exit codes: 0 done, 1 refused by the server, 2 usage, 4 cannot connect: nothing was\n"        \
-    "written, 5 no answer in time: it may have been done, or may still be.\n"
+    "Exit codes: 0 success, 1 rejected by the server, 2 usage error, 4 cannot connect\n"           \
+    "(nothing was written), 5 timed out (the request may still take effect).\n"
 
 struct rpc_method {
     const char *path;

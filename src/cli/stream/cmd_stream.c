@@ -16,82 +16,86 @@ static const char *keep_choice(size_t i)
 }
 
 static const struct option stream_flags[] = {
-    {.group = "New entries",
-     .name = "delay",
-     DURATION,
-     .help = "let them enter only after so long"},
+    {.group = "New entries", .name = "delay", DURATION, .help = "delay delivery by this long"},
     {"id", OPTION_STRING, .hint = "ID",
-     .help = "a repeat id: with the same one again, within the window, nothing is added"},
-    {"watch", OPTION_BOOL, .group = "show", .help = "a live view, with rates, until interrupted"},
-    {"prefix", OPTION_BOOL, .help = "all streams whose names begin with NAME"},
+     .help = "deduplication ID; a repeat within --repeat-window adds nothing"},
+    {"watch", OPTION_BOOL, .group = "show",
+     .help = "refresh continuously and show rates, until Ctrl-C"},
+    {"prefix", OPTION_BOOL, .help = "show all streams with the prefix NAME"},
     {"keep", OPTION_STRING, .group = "set: the stream (0: no limit)", .choice = keep_choice,
      .hint = "WHAT",
-     .help = "a queue keeps entries until all groups are done, a topic all within its limits"},
+     .help = "retention; a queue keeps entries until all groups finish, and a topic keeps all "
+             "within its limits"},
     {.name = "max-length",
      NUMBER(INT64_MAX),
-     .help = "entries; beyond it a queue refuses, and a topic loses its oldest"},
-    {.name = "max-bytes", NUMBER(INT64_MAX), .help = "the same for their size"},
-    {.name = "max-age", DURATION, .help = "a topic loses older entries when a new one comes"},
+     .help = "maximum entries; a full queue rejects new entries, and a topic drops its oldest"},
+    {.name = "max-bytes",
+     NUMBER(INT64_MAX),
+     .help = "maximum total size, enforced like --max-length"},
+    {.name = "max-age",
+     DURATION,
+     .help = "a topic drops entries older than this when a new one arrives"},
     {.name = "repeat-window",
      DURATION,
-     .help = "how long repeat ids are remembered; at first 100s"},
+     .help = "how long deduplication IDs are remembered (initially 100s)"},
     {.name = NULL},
 };
 
 static const struct option queue_flags[] = {
     {"group", OPTION_STRING, .group = "set and work: the group (0: no limit)", .hint = "NAME",
-     .help = "each group gets every job (default: the only one, or else \"workers\")"},
+     .help =
+         "consumer group; each group receives every job (default: the only group, or \"workers\")"},
     {.name = "hold",
      DURATION,
      .preset = "30s",
-     .help = "a job returns when its worker has been silent for so long"},
+     .help = "visibility timeout: a job is redelivered if its worker is silent for this long"},
     {.name = "max-deliveries",
      NUMBER(UINT32_MAX),
-     .help = "after so many attempts a job is a dead letter"},
+     .help = "attempts before a job becomes a dead letter"},
     {"dead", OPTION_STRING, .hint = "NAME",
-     .help = "the stream for dead letters; without one they stay, marked dead"},
+     .help = "dead-letter stream; without one, dead jobs stay in place and are marked dead"},
     {.name = "max-pending",
      NUMBER(UINT32_MAX),
-     .help = "jobs under way at once; 1 keeps their order"},
+     .help = "maximum jobs in progress; 1 preserves their order"},
     {.group = "work",
      .name = "jobs",
      NUMBER(256),
      .minimum = 1,
      .preset = "1",
-     .help = "commands that run at once"},
+     .help = "number of commands to run in parallel"},
     {.name = "backoff",
      DURATION,
      .preset = "1s",
-     .help = "before the second attempt; doubles with each of the next ten"},
-    {"drain", OPTION_BOOL, .help = "end when no job is waiting, delayed or held"},
+     .help = "delay before the second attempt; doubles for each of the next 10"},
+    {"drain", OPTION_BOOL, .help = "exit when no job is waiting, delayed or held"},
     {.name = NULL},
 };
 
 static const struct option topic_flags[] = {
     {"from", OPTION_STRING, .group = "follow", .hint = "ID",
-     .help = "begin behind this entry (default: with the next new one)"},
-    {"all", OPTION_BOOL, .help = "begin with the oldest that is kept"},
-    {.name = "count", NUMBER(UINT32_MAX), .help = "end after so many entries"},
+     .help = "start after this entry ID (default: the next new entry)"},
+    {"all", OPTION_BOOL, .help = "start at the oldest retained entry"},
+    {.name = "count", NUMBER(UINT32_MAX), .help = "exit after this many entries"},
     {.name = NULL},
 };
 
 #define SHARED_HELP                                                                                \
-    "Each TEXT is an entry; - is standard input. If a member fails, the next one is asked, and\n"  \
-    "nothing is added twice. Redis's clients see the same streams.\n\n" SESSION_EXIT_HELP          \
-    "3: no such stream or group.\n"
+    "Each TEXT is one entry (- for standard input). If a member fails, the request is\n"           \
+    "retried on the next one without adding duplicates. Redis clients see the same\n"              \
+    "streams.\n\n" SESSION_EXIT_HELP "Exit code 3 means that the stream or group was not found.\n"
 
 static const struct options_spec queue_spec = {
     .command = "queue",
     .arguments = "push NAME TEXT... | work NAME -- COMMAND... | show [NAME] | set NAME | retry "
                  "NAME [ID...] | delete NAME",
-    .summary = "push jobs, work on them, and look after their queue",
+    .summary = "push and process jobs, and manage job queues",
     .description =
-        "work runs COMMAND for each job, with the job on its standard input (as JSON if it has\n"
-        "several fields) and SYNOD_JOB, SYNOD_DELIVERY and SYNOD_TOKEN set. Exit code 0: done; 65: "
-        "a\n"
-        "dead letter; any other: again, each time later. The hold is extended while it runs; if\n"
-        "that fails, it is killed before anybody else can get the job. Interrupt once to finish\n"
-        "the running jobs, twice to kill them. retry gives dead letters back to their "
+        "work runs COMMAND for each job. The job is on standard input (as JSON if it has\n"
+        "several fields), and SYNOD_JOB, SYNOD_DELIVERY and SYNOD_TOKEN are set. Exit code 0\n"
+        "completes the job, 65 makes it a dead letter, and any other code retries it with\n"
+        "backoff. The visibility timeout is extended while COMMAND runs. If that fails,\n"
+        "COMMAND is killed before another worker can receive the job. Press Ctrl-C once to\n"
+        "finish the running jobs, or twice to kill them. retry returns dead letters to their\n"
         "group.\n\n" SHARED_HELP,
     .examples = "  synod queue push images cat.png dog.png\n"
                 "  synod queue work images --jobs 4 -- ./resize\n"
@@ -105,10 +109,10 @@ static const struct options_spec queue_spec = {
 static const struct options_spec topic_spec = {
     .command = "topic",
     .arguments = "publish NAME TEXT... | follow NAME | show [NAME] | set NAME | delete NAME",
-    .summary = "publish messages that everybody sees in one order, and follow them",
+    .summary = "publish and follow totally ordered messages",
     .description =
-        "follow prints the id and the text of each entry. When its member fails it goes on at\n"
-        "another, without a gap and without repeating anything.\n\n" SHARED_HELP,
+        "follow prints the ID and text of each entry. If its member fails, it resumes on\n"
+        "another member without gaps or duplicates.\n\n" SHARED_HELP,
     .examples = "  synod topic publish deploys 'api 1.4 is out'\n"
                 "  synod topic follow deploys --all\n"
                 "  synod topic set deploys --max-age 24h\n",
@@ -182,7 +186,8 @@ static enum exit_code set(struct session *session, const struct options *options
     if (code == EXIT_CODE_OK)
         code = stream_configure(session, options, group);
     if (code == EXIT_CODE_OK && stream_show(session, options) != EXIT_CODE_OK)
-        fprintf(stderr, "synod %s: it is set, but cannot be shown\n", session->command);
+        fprintf(stderr, "synod %s: the settings were applied, but cannot be displayed\n",
+                session->command);
     return code;
 }
 
@@ -209,7 +214,7 @@ static enum exit_code publish_one(struct session *session, const struct options 
 static enum exit_code publish(struct session *session, const struct options *options)
 {
     if (options_given(options, "id") && options->arguments_count > 3)
-        return usage_error(options, "--id is for one entry");
+        return usage_error(options, "--id requires exactly one entry");
     enum exit_code code =
         options->spec == &queue_spec ? stream_configure(session, options, NULL) : EXIT_CODE_OK;
     for (int i = 2; code == EXIT_CODE_OK && i < options->arguments_count; i++) {
@@ -245,10 +250,9 @@ static enum exit_code retry(struct session *session, const struct options *optio
     }
     if (code != EXIT_CODE_OK)
         return code;
-    printf(session->json ? "{\"retried\":%" PRIu64 "}\n" : "%" PRIu64 " back in the queue\n",
-           count);
+    printf(session->json ? "{\"retried\":%" PRIu64 "}\n" : "%" PRIu64 " requeued\n", count);
     if (count < request.n_ids)
-        fputs("synod queue: not all of these ids are those of dead jobs\n", stderr);
+        fputs("synod queue: some of these IDs do not belong to dead jobs\n", stderr);
     return count < request.n_ids ? EXIT_CODE_NOTHING : code;
 }
 
@@ -302,7 +306,7 @@ static enum exit_code run_verb(struct session *session, const struct options *op
     }
     if (options->spec == &queue_spec && options_given(options, "group") &&
         options_string(options, "group")[0] == '\0')
-        return usage_error(options, "--group needs a name");
+        return usage_error(options, "--group requires a name");
     return verb->run(session, options);
 }
 
@@ -313,7 +317,8 @@ static enum exit_code run(struct session *session, const struct options *options
             (verb->only == NULL || verb->only == options->spec))
             return run_verb(session, options, verb);
     }
-    return usage_error(options, "there is no \"%s %s\"", session->command, options->arguments[0]);
+    return usage_error(options, "unknown subcommand \"%s %s\"", session->command,
+                       options->arguments[0]);
 }
 
 const struct subcommand cmd_queue = {&queue_spec, .in_session = run};

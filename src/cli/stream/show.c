@@ -133,7 +133,7 @@ static void print_settings(const Synod__V1__StreamInfo *stream)
     print_duration("repeat-window", stream->settings->repeat_window_ms);
     print_duration("max-age", stream->settings->max_age_ms);
     puts(stream->settings->queue && stream->settings->max_age_ms != 0
-             ? " (no effect: a queue drops no job)"
+             ? " (no effect: a queue never drops jobs)"
              : "");
     for (size_t i = 0; i < stream->n_groups; i++) {
         const Synod__V1__GroupSettings *settings = stream->groups[i]->settings;
@@ -144,10 +144,13 @@ static void print_settings(const Synod__V1__StreamInfo *stream)
         print_limit("max-pending", settings->max_pending);
         fputs(settings->dead.len > 0 ? " --dead " : "", stdout);
         print_escaped(stdout, bytes_pb(settings->dead));
-        puts(settings->hold_ms == 0 ? " (no hold: jobs of dead workers must be claimed)" : "");
+        puts(settings->hold_ms == 0
+                 ? " (no visibility timeout: jobs of failed workers must be claimed)"
+                 : "");
     }
     if (stream->groups_count > stream->n_groups)
-        printf("and %" PRIu64 " more groups\n", stream->groups_count - stream->n_groups);
+        printf("and %" PRIu64 " more group%s\n", stream->groups_count - stream->n_groups,
+               stream->groups_count - stream->n_groups == 1 ? "" : "s");
 }
 
 /* All fields by their names in the schema. Only messages are repeated there. */

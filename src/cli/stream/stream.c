@@ -49,7 +49,8 @@ enum exit_code stream_choose_group(struct session *session, const struct options
     bool chosen = stream->n_groups <= 1;
     for (size_t i = 0; i < stream->n_groups; i++)
         chosen |= bytes_equal(bytes_pb(stream->groups[i]->name), bytes_text(*ret_group));
-    return chosen ? code : usage_error(options, "it has several groups: name one with --group");
+    return chosen ? code
+                  : usage_error(options, "the stream has several groups; select one with --group");
 }
 
 void json_fields(struct json *json, const char *key, const struct synod_entry *entry)
@@ -106,7 +107,7 @@ enum exit_code stream_follow(struct session *session, const struct options *opti
     struct follower f = {session->json, options_number(options, "count")};
     bool all = options_bool(options, "all");
     if (all && options_given(options, "from"))
-        return usage_error(options, "--from and --all exclude each other");
+        return usage_error(options, "--from cannot be combined with --all");
     const char *after =
         all || options_given(options, "from") ? options_string(options, "from") : NULL;
     struct synod_task *task =

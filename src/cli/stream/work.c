@@ -185,7 +185,8 @@ static void on_guard(uv_timer_t *timer)
             continue;
         bool held = synod_held_ms(slot->task) > 0;
         if (!slot->lost && !held)
-            fprintf(stderr, "synod queue: the hold of job %s could not be extended in time\n",
+            fprintf(stderr,
+                    "synod queue: the visibility timeout of job %s could not be extended in time\n",
                     slot->id);
         slot->lost |= !held || stream_interrupts() > 1;
         if (slot->lost)

@@ -277,7 +277,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
     if (room == NULL) {
         grpc_call_cancel(call);
         call_end_with(call, GRPC_INTERNAL,
-                      call->status.oversized ? "the answer has more than 64 MiB: ask for less"
+                      call->status.oversized ? "the response exceeds 64 MiB: request less data"
                                              : GRPC_NO_MEMORY);
         return 0;
     }
@@ -301,7 +301,7 @@ static int on_stream_close(nghttp2_session *session, int32_t stream, uint32_t er
         call->on_end(call, &call->status);
     } else if (call->http_status != 0 && call->http_status != 200) {
         char message[64];
-        snprintf(message, sizeof message, "HTTP status %u instead of a gRPC answer",
+        snprintf(message, sizeof message, "received HTTP status %u instead of a gRPC response",
                  call->http_status);
         call_end_with(call, GRPC_UNAVAILABLE, message);
     } else {

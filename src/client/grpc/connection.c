@@ -50,7 +50,7 @@ static bool session_leave(struct grpc_connection *connection, ssize_t result)
         return true;
     grpc_connection_fail(connection, result == NGHTTP2_ERR_NOMEM
                                          ? GRPC_NO_MEMORY
-                                         : "the server breaks the rules of HTTP/2");
+                                         : "HTTP/2 protocol error from the server");
     return false;
 }
 
@@ -181,11 +181,11 @@ static void on_timer(struct grpc_timer *timer)
                !list_empty(&connection->dirty)) {
         connection_dialled(connection); /* it is our turn to speak: we were away */
     } else if (connection->state == GRPC_CONNECTING) {
-        grpc_connection_fail(connection,
-                             connection->accepted ? "it does not answer" : "connecting timed out");
+        grpc_connection_fail(connection, connection->accepted ? "the server is not responding"
+                                                              : "connection timed out");
         connection->refusals = 0;
     } else if (connection->probed) {
-        grpc_connection_fail(connection, "the server does not answer");
+        grpc_connection_fail(connection, "the server is not responding");
     } else if (silence < connection->probe_ms || list_empty(&connection->calls)) {
         wake_in(connection, connection->probe_ms - silence % connection->probe_ms);
     } else {

@@ -37,9 +37,11 @@ static bool may_need_tls(const struct grpc_connection *connection)
 static void fail_with_tls_hint(struct grpc_connection *connection)
 {
     grpc_connection_fail(connection, connection->endpoints[connection->endpoint].url.local ? HUNG_UP
-                                         " without a reply: the socket probably needs unixs://"
+                                         " without a reply: it may expect TLS; use unixs:// with "
+                                         "--cacert (and --cert and --key for mutual TLS)"
                                                                                            : HUNG_UP
-                                         " without a reply: the port probably needs https://");
+                                         " without a reply: it may expect TLS; use https:// with "
+                                         "--cacert (and --cert and --key for mutual TLS)");
 }
 
 /* A call of OpenSSL has not succeeded: that is the end, unless it only needs more input. */
@@ -97,7 +99,7 @@ static void connect_to(struct grpc_connection *connection, const struct lookup *
         begin_tls(connection, url);
     grpc_client_clock(connection->client); /* names and certificates take their time */
     if (lookup->count == 0) {
-        grpc_connection_fail(connection, "its name is not known");
+        grpc_connection_fail(connection, "cannot resolve the host name");
         return;
     }
     if (connection->state != GRPC_CONNECTING)

@@ -67,16 +67,16 @@ static void it_is_said_how_many_may_fail(void **state)
     (void)state;
     struct cluster cluster;
     cluster_make(&cluster, 1);
-    described_as(&cluster, "1 member: none may fail");
+    described_as(&cluster, "1 member: the cluster tolerates 0 failures");
     cluster_make(&cluster, 2);
-    described_as(&cluster, "2 members: none may fail");
+    described_as(&cluster, "2 members: the cluster tolerates 0 failures");
     cluster_make(&cluster, 3);
-    described_as(&cluster, "3 members: any 1 may fail");
+    described_as(&cluster, "3 members: the cluster tolerates 1 failure");
     cluster_make(&cluster, 4);
-    described_as(&cluster, "3 members: any 1 may fail; 1 learner has no vote");
+    described_as(&cluster, "3 members: the cluster tolerates 1 failure; 1 non-voting learner");
     cluster_make(&cluster, 5);
     cluster.members[3].islearner = false;
-    described_as(&cluster, "5 members: when all have started, any 2 may fail");
+    described_as(&cluster, "5 members: the cluster tolerates 2 failures once all have started");
 }
 
 static void nobody_leaves_who_is_needed(void **state)
@@ -89,9 +89,8 @@ static void nobody_leaves_who_is_needed(void **state)
     const struct membership *list = &cluster.list;
     bool up[MEMBERS] = {true, true, true, true, false};
     assert_true(membership_can_lose(list, &cluster.members[0], up, &why));
-    assert_string_equal(
-        room,
-        "of the 3 members that are left, 2 must be up, and these are not: a5; no other may fail");
+    assert_string_equal(room, "a quorum needs 2 of the 3 remaining members; currently down: a5; no "
+                              "further failure is safe");
     text_cut(&why, 0);
     assert_true(membership_can_lose(list, &cluster.members[4], up, &why));
     assert_string_equal(room, "");
@@ -100,12 +99,11 @@ static void nobody_leaves_who_is_needed(void **state)
     assert_true(membership_can_lose(list, &cluster.members[1], up, &why)); /* it is down anyway */
     text_cut(&why, 0);
     assert_false(membership_can_lose(list, &cluster.members[0], up, &why));
-    assert_string_equal(room, "of the 3 members that would be left, 2 must be up, and these are "
-                              "not: m2 a5");
+    assert_string_equal(room, "a quorum needs 2 of the 3 remaining members; currently down: m2 a5");
     cluster_make(&cluster, 1);
     text_cut(&why, 0);
     assert_false(membership_can_lose(list, &cluster.members[0], up, &why));
-    assert_string_equal(room, "no other member has a vote");
+    assert_string_equal(room, "it is the only voting member");
 }
 
 static void started_with(const struct cluster *cluster, size_t added, const char *name,

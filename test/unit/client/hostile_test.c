@@ -69,7 +69,7 @@ static void a_silent_member_is_left(void **state)
     (void)synod_watch(s.client, synod_key("k"), NULL);
     server_accept(&s);
     server_accept(&s);
-    assert_non_null(strstr(s.client->connection.error, "does not answer"));
+    assert_non_null(strstr(s.client->connection.error, "is not responding"));
 }
 
 static void nonsense_leaves_the_outcome_open(void **state)

@@ -83,40 +83,39 @@ static void wrong_lines_are_refused_with_the_reason(void **state)
         const char *line;
         const char *why;
     } wrong[] = {
-        {"", "\"\": this is no quorum system; write majority, q1=N q2=N, "
+        {"", "\"\": unknown quorum system; use majority, q1=N q2=N, "
              "weights NAME=N NAME=N ..., or groups NAME+NAME NAME+NAME ..."},
-        {"most", "\"most\": this is no quorum system; write majority, q1=N q2=N, "
+        {"most", "\"most\": unknown quorum system; use majority, q1=N q2=N, "
                  "weights NAME=N NAME=N ..., or groups NAME+NAME NAME+NAME ..."},
-        {"majority 4", "\"4\": nothing may follow majority"},
-        {"q1=3", "q2=N is missing: how many members accept a value"},
-        {"q2=3", "q1=N is missing: how many members elect a leader"},
-        {"q1=3 q3=2", "\"q3=2\": only q1=N and q2=N may stand here"},
-        {"q1=3 q1=3", "\"q1=3\": it is there twice"},
-        {"q1=3 q2=", "\"q2=\": it must end with = and a number from 1 to 4"},
-        {"q1=3 q2", "\"q2\": it must end with = and a number from 1 to 4"},
-        {"q1=0 q2=4", "\"q1=0\": it must end with = and a number from 1 to 4"},
-        {"q1=5 q2=4", "\"q1=5\": it must end with = and a number from 1 to 4"},
-        {"q1=3x q2=4", "\"q1=3x\": it must end with = and a number from 1 to 4"},
-        {"q1=4294967297 q2=4", "\"q1=4294967297\": it must end with = and a number from 1 to 4"},
+        {"majority 4", "\"4\": unexpected text after majority"},
+        {"q1=3", "q2=N is missing: the number of members that accept a write"},
+        {"q2=3", "q1=N is missing: the number of members that elect a leader"},
+        {"q1=3 q3=2", "\"q3=2\": expected q1=N or q2=N"},
+        {"q1=3 q1=3", "\"q1=3\": specified twice"},
+        {"q1=3 q2=", "\"q2=\": expected = and a number from 1 to 4"},
+        {"q1=3 q2", "\"q2\": expected = and a number from 1 to 4"},
+        {"q1=0 q2=4", "\"q1=0\": expected = and a number from 1 to 4"},
+        {"q1=5 q2=4", "\"q1=5\": expected = and a number from 1 to 4"},
+        {"q1=3x q2=4", "\"q1=3x\": expected = and a number from 1 to 4"},
+        {"q1=4294967297 q2=4", "\"q1=4294967297\": expected = and a number from 1 to 4"},
         {"q1=2 q2=2", "not safe: m1 m2 could elect a leader that does not know what m3 m4 "
                       "accepted; q1 and q2 must add up to more than the 4 members"},
         {"q1=1 q2=3", "not safe: m1 could elect a leader that does not know what m2 m3 m4 "
                       "accepted; q1 and q2 must add up to more than the 4 members"},
-        {"weights m1=1 m5=1",
-         "\"m5=1\": no member has the name \"m5\"; the members are m1 m2 m3 m4"},
-        {"weights m1=1 m1=2", "\"m1=2\": m1 is there twice"},
-        {"weights m1=256", "\"m1=256\": it must end with = and a number from 0 to 255"},
-        {"weights m1", "\"m1\": it must end with = and a number from 0 to 255"},
-        {"weights m1=1 m3=1", "nothing is said about m2 m4: give every member a weight, 0 if it is "
-                              "to have no vote"},
-        {"weights m1=0 m2=0 m3=0 m4=0", "all weights are 0: nobody could decide"},
-        {"groups", "nothing is said about m1 m2 m3 m4: every member belongs to a group"},
-        {"groups m1+m2 m3", "nothing is said about m4: every member belongs to a group"},
-        {"groups m1+m2 m2+m3+m4", "\"m2+m3+m4\": m2 is there twice"},
+        {"weights m1=1 m5=1", "\"m5=1\": unknown member \"m5\"; the members are m1 m2 m3 m4"},
+        {"weights m1=1 m1=2", "\"m1=2\": m1 is listed twice"},
+        {"weights m1=256", "\"m1=256\": expected = and a number from 0 to 255"},
+        {"weights m1", "\"m1\": expected = and a number from 0 to 255"},
+        {"weights m1=1 m3=1",
+         "the quorum system omits m2 m4: give every member a weight, or 0 for no vote"},
+        {"weights m1=0 m2=0 m3=0 m4=0", "all weights are 0, so no quorum is possible"},
+        {"groups", "the quorum system omits m1 m2 m3 m4: every member must belong to a group"},
+        {"groups m1+m2 m3", "the quorum system omits m4: every member must belong to a group"},
+        {"groups m1+m2 m2+m3+m4", "\"m2+m3+m4\": m2 is listed twice"},
         {"groups a=m1+m2 b=m3+m4+",
-         "\"b=m3+m4+\": no member has the name \"\"; the members are m1 m2 m3 m4"},
-        {"groups a=", "\"a=\": no member has the name \"\"; the members are m1 m2 m3 m4"},
-        {"groups m1 m2 m3 m4 m1", "\"m1\": m1 is there twice"},
+         "\"b=m3+m4+\": unknown member \"\"; the members are m1 m2 m3 m4"},
+        {"groups a=", "\"a=\": unknown member \"\"; the members are m1 m2 m3 m4"},
+        {"groups m1 m2 m3 m4 m1", "\"m1\": m1 is listed twice"},
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         char why[512];
@@ -134,13 +133,14 @@ static void groups_of_more_than_can_be_checked_are_refused(void **state)
     struct text error = text_of(why, sizeof why);
     struct quorum_system system;
     assert_false(quorum_text_parse("groups m1+m2", names, 21, &system, &error));
-    assert_string_equal(why, "groups are for up to 20 members: with more it cannot be checked that "
-                             "they are safe");
+    assert_string_equal(
+        why,
+        "groups support at most 20 members, because larger systems cannot be checked for safety");
     error = text_of(why, sizeof why); /* one group more than there are members */
     assert_false(quorum_text_parse("groups m1 m2 m3 m4 m5 m6 m7 m8 m9 m10 m11 m12 m13 m14 m15 m16 "
                                    "m17 m18 m19 m20 m20",
                                    names, 20, &system, &error));
-    assert_string_equal(why, "\"m20\": m20 is there twice");
+    assert_string_equal(why, "\"m20\": m20 is listed twice");
 }
 
 static void other_systems_have_no_text(void **state)
