@@ -1,5 +1,5 @@
 /* The service of leases. Renewals are not in the log: the lessor times them
- * (replica/serving/lessor.c). */
+ * (local/internal.h). */
 #include "machine/state.h"
 #include "service/kv/command.h"
 
@@ -7,16 +7,18 @@
 
 static void code_lease(struct codec *c, struct command *command)
 {
-    code_u64(c, (uint64_t *)&LEASE_COMMAND(command)->id);
+    struct command_lease *lease = LEASE_COMMAND(command);
+    code_u64(c, (uint64_t *)&lease->id);
     if (command->kind == COMMAND_LEASE_GRANT)
-        code_signed(c, &LEASE_COMMAND(command)->ttl);
+        code_signed(c, &lease->ttl);
 }
 
 static enum refusal check_grant(const struct command *command)
 {
-    if (LEASE_COMMAND(command)->ttl > LEASE_TTL_MAX)
+    const struct command_lease *lease = LEASE_COMMAND(command);
+    if (lease->ttl > LEASE_TTL_MAX)
         return REFUSAL_LEASE_TTL_TOO_LARGE;
-    return LEASE_COMMAND(command)->id == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
+    return lease->id == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
 }
 
 static uint64_t cost_grant(const struct command *command)
@@ -39,13 +41,13 @@ static enum refusal authorize_revoke(const struct authority *authority,
 
 static enum refusal apply_lease(struct machine *machine, const struct command *command)
 {
-    LEASE_RESULT(&machine->result)->id = LEASE_COMMAND(command)->id;
-    LEASE_RESULT(&machine->result)->ttl = LEASE_COMMAND(command)->ttl;
+    const struct command_lease *lease = LEASE_COMMAND(command);
+    LEASE_RESULT(&machine->result)->id = lease->id;
+    LEASE_RESULT(&machine->result)->ttl = lease->ttl;
     if (command->kind == COMMAND_LEASE_GRANT)
-        return store_lease_grant(machine->store, LEASE_COMMAND(command)->id,
-                                 LEASE_COMMAND(command)->ttl);
+        return store_lease_grant(machine->store, lease->id, lease->ttl);
     store_begin(machine->store);
-    enum refusal refusal = store_lease_revoke(machine->store, LEASE_COMMAND(command)->id);
+    enum refusal refusal = store_lease_revoke(machine->store, lease->id);
     store_commit(machine->store);
     return refusal;
 }
@@ -57,38 +59,38 @@ static void describe(struct text *fields, const struct command *command)
 
 static void code_expire(struct codec *c, struct command *command)
 {
-    code_u16(c, &EXPIRE_COMMAND(command)->node);
-    code_u64(c, &EXPIRE_COMMAND(command)->round);
-    uint64_t *ids = code_list(c, &EXPIRE_COMMAND(command)->ids, &EXPIRE_COMMAND(command)->count,
-                              sizeof *ids, 16);
+    struct command_expire *expire = EXPIRE_COMMAND(command);
+    code_u16(c, &expire->node);
+    code_u64(c, &expire->round);
+    uint64_t *ids = code_list(c, &expire->ids, &expire->count, sizeof *ids, 16);
     if (codec_reads(c))
-        EXPIRE_COMMAND(command)->generations =
-            arena_alloc(c->arena, EXPIRE_COMMAND(command)->count * sizeof *ids);
-    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
+        expire->generations = arena_alloc(c->arena, expire->count * sizeof *ids);
+    for (uint32_t i = 0; i < expire->count; i++) {
         code_u64(c, &ids[i]);
-        code_u64(c, (uint64_t *)&EXPIRE_COMMAND(command)->generations[i]);
+        code_u64(c, (uint64_t *)&expire->generations[i]);
     }
-    if (code_more(c, true)) /* not in those that were written before eras counted */
-        code_u32(c, &EXPIRE_COMMAND(command)->era);
+    if (code_more(c, true)) /* absent in entries of older releases */
+        code_u32(c, &expire->era);
 }
 
-/* A member that lost the office between proposing and now may have timed the lease wrongly. */
+/* A member that is no longer the lessor may have missed renewals, so its commands are ignored. */
 static bool from_lessor(const struct machine *machine, const struct command *command)
 {
+    const struct command_expire *expire = EXPIRE_COMMAND(command);
     const struct command_lessor *lessor = &machine->cluster.lessor;
-    return EXPIRE_COMMAND(command)->node == lessor->node &&
-           EXPIRE_COMMAND(command)->round == lessor->round &&
-           EXPIRE_COMMAND(command)->era == lessor->era;
+    return expire->node == lessor->node && expire->round == lessor->round &&
+           expire->era == lessor->era;
 }
 
 static enum refusal apply_expire(struct machine *machine, const struct command *command)
 {
+    const struct command_expire *expire = EXPIRE_COMMAND(command);
     if (!from_lessor(machine, command))
         return REFUSAL_NONE;
-    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
-        int64_t id = EXPIRE_COMMAND(command)->ids[i];
+    for (uint32_t i = 0; i < expire->count; i++) {
+        int64_t id = expire->ids[i];
         /* It may have been revoked and granted anew meanwhile. */
-        if (!store_lease_is(machine->store, id, EXPIRE_COMMAND(command)->generations[i]))
+        if (!store_lease_is(machine->store, id, expire->generations[i]))
             continue;
         store_begin(machine->store);
         store_lease_revoke(machine->store, id);
@@ -99,33 +101,32 @@ static enum refusal apply_expire(struct machine *machine, const struct command *
 
 static void code_checkpoint(struct codec *c, struct command *command)
 {
-    code_u16(c, &EXPIRE_COMMAND(command)->node);
-    code_u64(c, &EXPIRE_COMMAND(command)->round);
-    code_u32(c, &EXPIRE_COMMAND(command)->era);
-    uint64_t *ids = code_list(c, &EXPIRE_COMMAND(command)->ids, &EXPIRE_COMMAND(command)->count,
-                              sizeof *ids, 10);
+    struct command_expire *expire = EXPIRE_COMMAND(command);
+    code_u16(c, &expire->node);
+    code_u64(c, &expire->round);
+    code_u32(c, &expire->era);
+    uint64_t *ids = code_list(c, &expire->ids, &expire->count, sizeof *ids, 10);
     if (codec_reads(c)) {
-        EXPIRE_COMMAND(command)->generations =
-            arena_alloc(c->arena, EXPIRE_COMMAND(command)->count * sizeof *ids);
-        EXPIRE_COMMAND(command)->remaining =
-            arena_alloc(c->arena, EXPIRE_COMMAND(command)->count * sizeof *ids);
+        expire->generations = arena_alloc(c->arena, expire->count * sizeof *ids);
+        expire->remaining = arena_alloc(c->arena, expire->count * sizeof *ids);
     }
-    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
+    for (uint32_t i = 0; i < expire->count; i++) {
         code_u64(c, &ids[i]);
-        code_varint(c, (uint64_t *)&EXPIRE_COMMAND(command)->generations[i]);
-        code_varint(c, (uint64_t *)&EXPIRE_COMMAND(command)->remaining[i]);
-        code_check(c, (uint64_t)EXPIRE_COMMAND(command)->remaining[i] <= (uint64_t)LEASE_TTL_MAX);
+        code_varint(c, (uint64_t *)&expire->generations[i]);
+        code_varint(c, (uint64_t *)&expire->remaining[i]);
+        code_check(c, (uint64_t)expire->remaining[i] <= (uint64_t)LEASE_TTL_MAX);
     }
 }
 
 static enum refusal apply_checkpoint(struct machine *machine, const struct command *command)
 {
+    const struct command_expire *expire = EXPIRE_COMMAND(command);
     if (!from_lessor(machine, command))
         return REFUSAL_NONE;
-    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++) {
-        int64_t id = EXPIRE_COMMAND(command)->ids[i];
-        if (store_lease_is(machine->store, id, EXPIRE_COMMAND(command)->generations[i]))
-            store_lease_checkpoint(machine->store, id, EXPIRE_COMMAND(command)->remaining[i]);
+    for (uint32_t i = 0; i < expire->count; i++) {
+        int64_t id = expire->ids[i];
+        if (store_lease_is(machine->store, id, expire->generations[i]))
+            store_lease_checkpoint(machine->store, id, expire->remaining[i]);
     }
     return REFUSAL_NONE;
 }

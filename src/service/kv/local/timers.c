@@ -151,10 +151,11 @@ int64_t *lease_ids(struct replica *replica, struct arena *arena, uint32_t *ret_c
 /* Proposes an EXPIRE or a CHECKPOINT, which counts only while this member stays the lessor. */
 static void propose_as_lessor(struct lessor *l, struct command *command)
 {
+    struct command_expire *expire = EXPIRE_COMMAND(command);
     struct command_lessor claim = replica_lessor(l->replica);
-    EXPIRE_COMMAND(command)->node = claim.node;
-    EXPIRE_COMMAND(command)->round = claim.round;
-    EXPIRE_COMMAND(command)->era = claim.era;
+    expire->node = claim.node;
+    expire->round = claim.round;
+    expire->era = claim.era;
     replica_propose(l->replica, command);
 }
 
@@ -187,6 +188,7 @@ static bool checkpoint_due(struct lessor *l, uint64_t now)
     struct command command = {
         .kind = COMMAND_LEASE_CHECKPOINT,
         .payload = EXPIRE_PAYLOAD(.ids = ids, .generations = generations, .remaining = remaining)};
+    struct command_expire *batch = EXPIRE_COMMAND(&command);
     uint32_t visited = 0;
     for (; visited < CHECKPOINT_BATCH_MAX; visited++) {
         struct lease_timer *timer = checkpoint_next(l);
@@ -199,11 +201,11 @@ static bool checkpoint_due(struct lessor *l, uint64_t now)
         if (left >= timer_logged_ttl(timer))
             continue;
         timer->checkpointed = true;
-        ids[EXPIRE_COMMAND(&command)->count] = timer->lease.id;
-        generations[EXPIRE_COMMAND(&command)->count] = timer->generation;
-        remaining[EXPIRE_COMMAND(&command)->count++] = left;
+        ids[batch->count] = timer->lease.id;
+        generations[batch->count] = timer->generation;
+        remaining[batch->count++] = left;
     }
-    if (EXPIRE_COMMAND(&command)->count > 0)
+    if (batch->count > 0)
         propose_as_lessor(l, &command);
     return visited == CHECKPOINT_BATCH_MAX;
 }
@@ -268,10 +270,9 @@ static void expire_due(struct lessor *l, uint64_t now)
     }
     if (count == 0)
         return;
-    struct command command = {.kind = COMMAND_LEASE_EXPIRE};
-    EXPIRE_COMMAND(&command)->ids = ids;
-    EXPIRE_COMMAND(&command)->generations = generations;
-    EXPIRE_COMMAND(&command)->count = count;
+    struct command command = {
+        .kind = COMMAND_LEASE_EXPIRE,
+        .payload = EXPIRE_PAYLOAD(.ids = ids, .generations = generations, .count = count)};
     propose_as_lessor(l, &command);
 }
 
