@@ -129,13 +129,15 @@ static bool read_lists(BIO *file, STACK_OF(X509_CRL) * lists)
         return false;
     if (sk_X509_CRL_num(lists) > 0)
         return true;
-    int size = BIO_tell(file);
     (void)BIO_reset(file);
     while ((list = d2i_X509_CRL_bio(file, NULL)) != NULL) {
         if (sk_X509_CRL_push(lists, list) <= 0)
             panic("out of memory");
-        if (BIO_tell(file) == size)
+        int offset = BIO_tell(file);
+        char next;
+        if (BIO_read(file, &next, 1) != 1)
             return true;
+        (void)BIO_seek(file, offset);
     }
     return false;
 }
