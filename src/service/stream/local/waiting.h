@@ -1,27 +1,31 @@
-/* Waiting for streams at one member: consumers for something to take, readers for new entries,
- * subscribers for broadcasts. Waiting is never in the log. Every front waits through these calls,
- * and so do the simulator's clients.
+/* Blocking stream operations on one member: consumers wait for deliveries, readers for new entries,
+ * and subscribers for broadcasts. Waiting is never in the log. All front ends and the simulator's
+ * clients use these calls.
  *
- * They are requests (request.h): `done` comes exactly once, perhaps before the call returns, unless
- * replica_cancel comes first. Arguments are copied. A wait ends with NO_LEADER, and nothing was
- * changed, when the member has been without a leader for as long as a request may take. */
+ * Each call starts a request (replica/request.h). `done` is called exactly once, possibly before
+ * the call returns, unless replica_cancel comes first. Arguments are copied. When the member has
+ * had no leader for the request timeout, a wait ends with NO_LEADER and has changed nothing. */
 #ifndef SYNOD_SERVICE_STREAM_LOCAL_WAITING_H
 #define SYNOD_SERVICE_STREAM_LOCAL_WAITING_H
 
 #include "replica/request.h"
 #include "service/stream/read.h"
 
-/* As replica_submit for a TAKE with one taker, but it waits up to `wait_ms` (0: not at all;
- * STREAM_NEVER) for something to take. Finding nothing is a linearizable read. It may also record
- * in the log that the consumer is alive, which never fails the request. All who wait for the same
- * share one TAKE. The result has this taker's deliveries, none if the time is up, or the refusal,
- * also when the group goes meanwhile. What is taken for a request that was cancelled is given back,
- * if the group has a hold. A history never waits. */
+/* Like replica_submit for a TAKE with one taker, but waits up to `wait_ms` for a delivery (0: does
+ * not wait; STREAM_NEVER: no limit). A TAKE that reads a consumer's history never waits.
+ *
+ * The result has this taker's deliveries, none after a timeout, or a refusal, such as when the
+ * group is deleted during the wait. An empty result is a linearizable read. The call may also log
+ * that the consumer is alive; a failure of that write never fails the request.
+ *
+ * Requests with the same arguments share one TAKE. Entries that were taken for a cancelled request
+ * are returned to the group, if it has a visibility timeout. */
 void stream_take(struct replica *replica, struct request *request, const struct command *command,
                  uint64_t wait_ms);
 
-/* Done with OK and no result when the local state has an entry behind `after` in one of the
- * streams, which need not exist yet, or after `wait_ms`. The front then checks rights and reads. */
+/* Finishes with OK and no result when one of the streams has an entry after its `after` in the
+ * local state, or after `wait_ms`. The streams need not exist yet. The caller then checks
+ * permissions and reads the entries. */
 void stream_await_entries(struct replica *replica, struct request *request,
                           const struct stream_source *sources, uint32_t count, uint64_t wait_ms);
 
@@ -29,26 +33,27 @@ void stream_await_entries(struct replica *replica, struct request *request,
  * in flight. */
 void stream_end_wait(struct request *request);
 
-/* The front's, as is all that it points to, unchanged until stream_unsubscribe. */
+/* The caller owns it and everything it points to, and changes neither until stream_unsubscribe. */
 struct subscription {
-    /* Done with OK and a result (a refusal if `who` may not read the channel) once it hears what is
-     * broadcast from now on, and nothing older. Those made together are done in their order. */
+    /* Finishes with OK and a result when the subscription is active. It then receives all later
+     * broadcasts and no earlier one. The result is a refusal if `request.who` may not read the
+     * channel. Subscriptions that are made together finish in order. */
     struct request request;
     struct bytes channel;
-    /* NULL; or `channel` is a pattern, and this says what it matches. */
+    /* If not NULL, `channel` is a pattern and this function matches it. */
     bool (*matches)(struct bytes pattern, struct bytes channel);
-    /* In the log's order, at most once each, if `request.who` may read the channel at that moment.
-     * It may end any subscription. */
+    /* Called in log order, at most once per broadcast, if `request.who` may read the channel at
+     * that time. It may end any subscription. */
     void (*on_message)(struct subscription *subscription, struct bytes channel,
                        struct bytes payload);
-    /* the replica's */
+    /* Private. */
     struct list link;
     struct name_watch *watch;
 };
 
-/* `request` is initialised, and the three fields behind it are set. */
+/* The caller initializes `request` and sets `channel`, `matches` and `on_message`. */
 void stream_subscribe(struct replica *replica, struct subscription *subscription);
-/* At any time after stream_subscribe, also a second time. */
+/* May be called at any time after stream_subscribe, and more than once. */
 void stream_unsubscribe(struct replica *replica, struct subscription *subscription);
 
 #endif
