@@ -47,6 +47,10 @@ foreach(module ${modules})
     endforeach()
 endforeach()
 
+# The example service of src/service/README.md.
+file(GLOB_RECURSE counter CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/service/counter/*.c)
+target_sources(replica_counter_test PRIVATE ${counter})
+
 # test/engine/**/*.txt: transcripts of the engines, and the program that runs them.
 if(TARGET synod_consensus)
     add_executable(engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine/transcript.c)
