@@ -21,6 +21,9 @@ foreach(module ${modules})
     if(module STREQUAL journal OR module STREQUAL replica) # in the simulated world
         target_link_libraries(test_${module} INTERFACE synod_sim synod_plan)
     endif()
+    if(module STREQUAL front_etcd) # behind the whole API
+        target_link_libraries(test_${module} INTERFACE synod_front_synod)
+    endif()
     if(module STREQUAL consensus) # in the host that transcripts have, too
         target_link_libraries(test_${module} INTERFACE synod_transcript)
     endif()
@@ -100,7 +103,8 @@ if(SYNOD_FUZZ)
                 add_executable(${stem} ${target})
                 target_include_directories(${stem} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit)
                 target_compile_options(${stem} PRIVATE -Wno-missing-prototypes)
-                target_link_libraries(${stem} PRIVATE synod_${module} synod_sim synod_world)
+                target_link_libraries(${stem} PRIVATE synod_${module} synod_sim synod_world
+                    $<$<STREQUAL:${module},front_etcd>:synod_front_synod>)
                 target_link_options(${stem} PRIVATE -fsanitize=fuzzer)
             endif()
         endforeach()

@@ -3,6 +3,7 @@
 
 #include "front/etcd/etcd.h"
 #include "front/redis/front.h"
+#include "front/synod/synod.h"
 #include "front/zookeeper/front.h"
 
 const char member_etcd_version[] = ETCD_API_VERSION;
@@ -117,7 +118,7 @@ bool fronts_open(struct local_member *m)
         .replica = m->replica,
         .mem = mem_system(),
         .monitor = m->monitor,
-        .api = &etcd_api,
+        .api = &synod_api,
         .client_urls = c->client_urls.of,
         .client_urls_count = (uint32_t)c->client_urls.count,
         .hosts = c->dashboard_hosts.of,

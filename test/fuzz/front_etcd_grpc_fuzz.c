@@ -5,7 +5,8 @@
  * preface and headers, as the body of a call of one of the methods, in pieces. Small mutations of
  * raw bytes seldom survive HPACK, so the second form is where the handlers get their exercise. */
 #include "front/etcd/etcd.h"
-#include "front/server/call.h"
+#include "front/grpc/http2.h"
+#include "front/synod/synod.h"
 
 #include "front_etcd/support_replica.c" /* NOLINT(bugprone-suspicious-include) */
 
@@ -28,7 +29,7 @@ static void rig_open(struct rig *rig, uint8_t choice)
     rig->replica->hold = (choice & 0x80) != 0;
     fake_replica_put(rig->replica, "a", "1");
     fake_replica_put(rig->replica, "a", "2");
-    struct front_config config = {.api = &etcd_api,
+    struct front_config config = {.api = &synod_api,
                                   .loop = &rig->loop,
                                   .replica = rig->replica,
                                   .mem = fake_mem(),
@@ -98,7 +99,7 @@ static void call_headers(const struct front *front, struct buffer *out, uint8_t 
     struct buffer block;
     const struct method *method = &front->methods[choice % front->methods_count];
     buffer_init(&block, fake_mem(), 4096);
-    (void)snprintf(path, sizeof path, "/%s/%s", method->service->type->name, method->name);
+    (void)snprintf(path, sizeof path, "/%s/%s", method->service, method->name);
     hpack_field(&block, ":method", "POST");
     hpack_field(&block, ":scheme", "http");
     hpack_field(&block, ":path", path);

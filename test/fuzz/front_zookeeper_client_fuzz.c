@@ -35,7 +35,7 @@ static void say(struct front_socket *socket, struct bytes said)
     static const uint8_t new_session[32] = {[3] = 28};
     struct buffer packet;
     buffer_init(&packet, &rig.mem, INT32_MAX);
-    if (socket->raw == NULL && (said.size < 2 || said.data[0] != 0 || said.data[1] != 0))
+    if (socket->transport == NULL && (said.size < 2 || said.data[0] != 0 || said.data[1] != 0))
         buffer_append(&packet, bytes_of(new_session, sizeof new_session));
     if (said.size > 0 && said.data[0] != 0) {
         jute_int(&packet, (int32_t)(2 * sizeof(int32_t) + said.size - 1));

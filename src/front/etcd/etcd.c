@@ -1,29 +1,5 @@
-/* The services that are offered, and what their handlers keep between calls. */
+/* The state that the handlers keep between calls, and its metrics. */
 #include "front/etcd/handler.h"
-
-/* The busiest first. Each table stands at the end of the file with its handlers. */
-static const struct grpc_service offered[] = {
-    {&etcdserverpb__kv__descriptor, range_methods, NULL},
-    {&etcdserverpb__kv__descriptor, kv_methods, NULL},
-    {&etcdserverpb__watch__descriptor, watch_methods, NULL},
-    {&synod__v1__stream__descriptor, stream_methods, stream_reword},
-    {&etcdserverpb__lease__descriptor, lease_methods, NULL},
-    {&v3lockpb__lock__descriptor, etcd_lock_methods, election_reword},
-    {&v3electionpb__election__descriptor, election_methods, election_reword},
-    {&synod__v1__lock__descriptor, lock_methods, NULL},
-    {&synod__v1__lock__descriptor, lock_list_methods, NULL},
-    {&synod__v1__barrier__descriptor, barrier_methods, NULL},
-    {&etcdserverpb__cluster__descriptor, cluster_methods, NULL},
-    {&etcdserverpb__maintenance__descriptor, maintenance_methods, NULL},
-    {&etcdserverpb__maintenance__descriptor, snapshot_methods, NULL},
-    {&etcdserverpb__auth__descriptor, auth_methods, NULL},
-    {&synod__v1__clock__descriptor, clock_methods, NULL},
-    {&synod__v1__import__descriptor, import_methods, NULL},
-    {&synod__v1__tree__descriptor, tree_methods, NULL},
-    {&synod__cluster__descriptor, agreement_methods, NULL},
-    {&grpc__health__v1__health__descriptor, health_methods, NULL},
-    {0},
-};
 
 static double under_way(const struct front *front, const struct method *method)
 {
@@ -68,7 +44,7 @@ static void write_single_methods(const struct front *front, struct buffer *out)
                 "Open streams of watches.", under_way(front, named(front, "Watch")));
 }
 
-static void etcd_metrics(struct front *front, struct buffer *out)
+void etcd_metrics(struct front *front, struct buffer *out)
 {
     static const char name[] = "synod_front_reads_total";
     static const char *const kinds[READ_KINDS] = {"quorum", "lease", "bounded", "serializable"};
@@ -88,7 +64,7 @@ static void etcd_metrics(struct front *front, struct buffer *out)
     lock_metrics_write(front, out);
 }
 
-static void *etcd_open(struct front *front)
+struct etcd *etcd_open(struct front *front)
 {
     struct etcd *etcd = mem_zero(front->mem, sizeof *etcd);
     etcd->front = front;
@@ -97,11 +73,9 @@ static void *etcd_open(struct front *front)
     return etcd;
 }
 
-static void etcd_free(struct front *front)
+void etcd_free(struct front *front)
 {
     struct etcd *etcd = etcd_of(front);
     watch_events_release(&etcd->watch_events);
     mem_free(front->mem, etcd, sizeof *etcd);
 }
-
-const struct front_api etcd_api = {offered, etcd_open, etcd_metrics, etcd_free};

@@ -1,10 +1,9 @@
-/* etcd's version 3 API, and Synod's own services beside it. The handlers turn calls into the
- * replica's requests and results into messages; they decide nothing. */
+/* etcd's version 3 API. The handlers turn calls into replica requests, and results into messages.
+ * front/synod serves them together with Synod's own services. */
 #ifndef SYNOD_FRONT_ETCD_ETCD_H
 #define SYNOD_FRONT_ETCD_ETCD_H
 
-#include "front/server/server.h"
-
-extern const struct front_api etcd_api;
+/* The version of etcd's API that clients are told. */
+#define ETCD_API_VERSION "3.6.0"
 
 #endif

@@ -3,7 +3,8 @@
 #define SYNOD_FRONT_ETCD_HANDLER_H
 
 #include "front/etcd/etcd.h"
-#include "front/server/call.h"
+#include "front/grpc/encoding.h"
+#include "front/grpc/grpc.h"
 #include "service/kv/local/lessor.h"
 #include "service/lock/local/locks.h"
 #include "service/users/command.h"
@@ -12,11 +13,7 @@
 #include <health.pb-c.h>
 #include <synod.pb-c.h>
 #include <synod_barrier.pb-c.h>
-#include <synod_clock.pb-c.h>
-#include <synod_import.pb-c.h>
 #include <synod_lock.pb-c.h>
-#include <synod_stream.pb-c.h>
-#include <synod_tree.pb-c.h>
 
 /* --- watch_events.c ----------------------------------------------------------------------------*/
 
@@ -63,11 +60,14 @@ static inline struct etcd *etcd_of(const struct front *front)
     return front->api_state;
 }
 
-extern const struct method range_methods[], kv_methods[], watch_methods[], stream_methods[],
-    lease_methods[], etcd_lock_methods[], election_methods[], lock_methods[], lock_list_methods[],
-    barrier_methods[], cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[],
-    clock_methods[], import_methods[], tree_methods[], agreement_methods[], health_methods[];
-grpc_reword_fn stream_reword, election_reword;
+extern const struct method range_methods[], kv_methods[], watch_methods[], lease_methods[],
+    etcd_lock_methods[], election_methods[], lock_methods[], lock_list_methods[], barrier_methods[],
+    cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[], health_methods[];
+reword_fn election_reword;
+
+struct etcd *etcd_open(struct front *front);
+void etcd_metrics(struct front *front, struct buffer *out);
+void etcd_free(struct front *front);
 
 void lock_metrics_write(struct front *front, struct buffer *out);
 /* The command that grants a lease; with `id` 0 a new one. Its time to live may be longer. */
@@ -77,6 +77,15 @@ void when_readable(struct call *call, bool serializable, call_then_fn then);
 /* Afterwards: as call_read_holds. Counts the read by its kind, and tells the age if there is one.
  */
 bool read_stands(struct call *call, bool serializable);
+
+/* --- failure.c ---------------------------------------------------------------------------------*/
+
+extern const struct failure failure_no_leader, failure_not_leader, failure_stopped,
+    failure_deadline, failure_too_many_requests, failure_upload_stalled, failure_not_taken;
+
+/* Not for REFUSAL_NONE, nor for STATUS_OK. */
+struct failure failure_of_refusal(enum refusal refusal);
+struct failure failure_of_status(enum status status);
 
 /* --- convert.c: what comes out borrows the bytes of what went in -------------------------------*/
 

@@ -150,7 +150,7 @@ static void call_hash_woken(struct call *call)
     if (!call_passes(call, store_hash_next(front_store(call->front), hasher, HASH_SLICE)))
         return;
     reply.hash = hasher->crc;
-    if (call_method(call)->types->output == reply.base.descriptor) {
+    if (method_types(call_method(call))->output == reply.base.descriptor) {
         reply.hash_revision = hasher->revision;
         /* Before the first compaction etcd says -1. */
         reply.compact_revision = hasher->compacted > 0 ? hasher->compacted : -1;

@@ -107,7 +107,7 @@ void reply_now(struct call *call, ProtobufCMessage *message)
 void reply_done(struct call *call, const struct result *result)
 {
     (void)result;
-    reply_now(call, message_new(&call->front->arena, call_method(call)->types->output));
+    reply_now(call, message_new(&call->front->arena, method_types(call_method(call))->output));
 }
 
 /* --- Results -----------------------------------------------------------------------------------*/

@@ -1,4 +1,4 @@
-/* How messages are written: in frames, as protobuf, as JSON. Nothing here knows a connection. */
+/* The encodings of messages: gRPC framing, protobuf and JSON. None of this uses a connection. */
 #ifndef SYNOD_FRONT_GRPC_ENCODING_H
 #define SYNOD_FRONT_GRPC_ENCODING_H
 
@@ -9,11 +9,11 @@
 
 /* --- Framing -----------------------------------------------------------------------------------*/
 
-/* Framing: gRPC's messages inside a stream of bytes. Each is preceded by five bytes: whether it is
- * compressed, and its length, big-endian. Messages arrive cut at any place.
+/* gRPC precedes each message with five bytes: a compression flag, and the length in big-endian
+ * order. A message may arrive split at any position.
  *
- * Invariant: what is held is never larger than what has arrived, whatever the length says,
- * and never larger than the limit. */
+ * The buffer never grows beyond the bytes that have arrived, whatever the length says, nor beyond
+ * its limit. */
 
 #define FRAMING_HEAD_SIZE 5
 
@@ -22,7 +22,7 @@ struct framing {
     uint8_t head_size;
     bool delivered;        /* the message in the buffer was handed out */
     bool gzip;             /* compressed messages are delivered, to be given to gzip_decompress */
-    uint32_t size;         /* of the message, when the head is complete */
+    uint32_t size;         /* of the message, once its header is complete */
     struct buffer message; /* a message of which the first part arrived earlier */
 };
 
@@ -35,10 +35,11 @@ enum framing_event {
 
 void framing_init(struct framing *framing, struct mem *mem, size_t size_max);
 void framing_release(struct framing *framing);
-/* Takes bytes from the front of `input`. After COMPRESSED or TOO_LARGE it is of no use any more. */
+/* Takes bytes from the front of `input`. After COMPRESSED or TOO_LARGE it must not be used again.
+ */
 enum framing_event framing_next(struct framing *framing, struct bytes *input,
                                 struct bytes *ret_message);
-/* Is a message only half there? */
+/* Has only a part of a message arrived? */
 bool framing_partial(const struct framing *framing);
 /* Is the message that was delivered last compressed? */
 static inline bool framing_compressed(const struct framing *framing)
@@ -48,7 +49,7 @@ static inline bool framing_compressed(const struct framing *framing)
 /* Appends the content of one or more gzip members. TOO_LARGE: it exceeds the buffer's limit.
  * INVALID: the input is damaged or truncated. */
 enum status gzip_decompress(struct bytes input, struct buffer *out) MUST_CHECK;
-/* Writes a head for an uncompressed message. */
+/* Writes the header of an uncompressed message. */
 void framing_head_store(uint8_t at[FRAMING_HEAD_SIZE], uint32_t size);
 
 /* Writes `text` as grpc-message wants it: bytes outside of printable ASCII, and '%', as %XX.
@@ -59,7 +60,7 @@ bool grpc_timeout_parse(struct bytes text, uint64_t *ret_ns);
 
 /* --- Protobuf ----------------------------------------------------------------------------------*/
 
-/* Fields of an encoded protobuf message, one by one, read where they lie. */
+/* Fields of an encoded protobuf message, one by one, read in place. */
 
 enum wire {
     WIRE_VARINT = 0,
@@ -75,26 +76,24 @@ struct field_seen {
     struct bytes content;
 };
 
-/* False at the end, and for nonsense, which the reader remembers. */
+/* False at the end, and for malformed input, which sets r->failed. */
 bool field_next(struct reader *r, struct field_seen *ret);
-/* NULL for bytes that are no such message, or that would unfold to far more than they are. */
+/* Decodes a message. NULL: it is malformed, or would need more than 32 MiB. */
 void *message_unfold(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
                      struct bytes message);
 
 /* --- JSON --------------------------------------------------------------------------------------*/
 
-/* Messages as JSON, both ways, by protobuf's descriptors and in the manner of etcd's gateway:
- * fields have the names of the schema, numbers of 64 bits are text, bytes base64, enumerations
- * names, and what has its default is left out. */
+/* Converts between protobuf and JSON by descriptor, as etcd's gateway does: fields have their names
+ * from the schema, 64-bit numbers are strings, bytes are base64, enumerations are names, and
+ * default values are omitted. */
 
-/* Appends the encoded message that an object describes. Fields that are not known are passed over,
- * and names may be written in camel case. False: `error` says which field is wrong. */
+/* Appends the encoded message that an object describes. Unknown fields are skipped, and names may
+ * be in camel case. False: `error` names the invalid field. */
 bool json_to_message(const json_t *object, const ProtobufCMessageDescriptor *type,
                      struct buffer *out, struct text *error);
-/* Appends the object that an encoded message is. False: it is malformed. */
+/* Appends an encoded message as a JSON object. False: it is malformed. */
 bool message_to_json(struct bytes message, const ProtobufCMessageDescriptor *type,
                      struct buffer *out);
-/* Appends a text with its quotes. */
-void json_quoted(struct buffer *out, struct bytes text);
 
 #endif

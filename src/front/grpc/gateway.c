@@ -81,26 +81,6 @@ static bool origin_allowed(const struct front_socket *socket, const struct http_
 
 /* --- Errors -----------------------------------------------------------------------------------*/
 
-static unsigned status_of(enum grpc_code code)
-{
-    static const uint16_t statuses[GRPC_CODES] = {
-        [GRPC_OK] = 200,
-        [GRPC_CANCELED] = 499,
-        [GRPC_INVALID_ARGUMENT] = 400,
-        [GRPC_DEADLINE_EXCEEDED] = 504,
-        [GRPC_NOT_FOUND] = 404,
-        [GRPC_PERMISSION_DENIED] = 403,
-        [GRPC_RESOURCE_EXHAUSTED] = 429,
-        [GRPC_FAILED_PRECONDITION] = 400,
-        [GRPC_ABORTED] = 409,
-        [GRPC_OUT_OF_RANGE] = 400,
-        [GRPC_UNIMPLEMENTED] = 501,
-        [GRPC_UNAVAILABLE] = 503,
-        [GRPC_UNAUTHENTICATED] = 401,
-    };
-    return statuses[code] == 0 ? 500 : statuses[code];
-}
-
 /* As etcd 3.4 and 3.5 say it, and as 3.6 does. */
 static void add_error(struct buffer *json, enum grpc_code code, const char *text)
 {
@@ -113,13 +93,13 @@ static void add_error(struct buffer *json, enum grpc_code code, const char *text
 
 /* --- Requests ---------------------------------------------------------------------------------*/
 
-/* The largest message as JSON, where keys and values are a third longer. */
-static size_t request_text_max(const struct front *front)
+/* Keys and values are a third longer in JSON. */
+size_t json_request_max(const struct front *front)
 {
     return (size_t)(front->config.request_bytes_max + FRONT_MESSAGE_SLACK) * 3 / 2;
 }
 
-static struct json_call *json_call_new(struct stream *stream)
+static void json_call_new(struct stream *stream)
 {
     struct io_thread *io = stream->session->io;
     struct json_call *json = mem_zero(io->mem, sizeof *json);
@@ -128,10 +108,9 @@ static struct json_call *json_call_new(struct stream *stream)
     buffer_init(&json->text, io->mem, MESSAGE_BYTES_MAX * 2);
     framing_init(&json->framing, io->mem, MESSAGE_BYTES_MAX);
     timer_init(&json->stall, NULL);
-    framing_init(&stream->framing, io->mem, request_text_max(io->front));
-    stream->is_json = true;
-    stream->json = json;
-    return json;
+    framing_init(&rpc_of(stream)->framing, io->mem, json_request_max(io->front));
+    stream->ignores_certificate = true; /* a browser presents its certificate for any page */
+    rpc_of(stream)->json = json;
 }
 
 /* Unlike gRPC's own header, this one may have any number of digits, and 0 means no timeout. */
@@ -142,8 +121,8 @@ static bool read_timeout(struct stream *stream, struct bytes text)
     uint64_t count = read_digits(&r, 10, INT64_MAX);
     const uint8_t one[2] = {'1', read_u8(&r)};
     bool valid = reader_done(&r) && grpc_timeout_parse(bytes_of(one, sizeof one), &unit_ns);
-    stream->timed =
-        valid && count > 0 && !__builtin_mul_overflow(count, unit_ns, &stream->timeout_ns);
+    rpc_of(stream)->timed =
+        valid && count > 0 && !__builtin_mul_overflow(count, unit_ns, &rpc_of(stream)->timeout_ns);
     return valid || text.size == 0;
 }
 
@@ -151,7 +130,7 @@ static struct failure check_request(struct stream *stream, const struct http_req
                                     const struct method *method)
 {
     const struct front_socket *socket = stream->session->socket;
-    if (method == NULL || socket->pages_only)
+    if (method == NULL || socket->protocol != socket->io->front->clients)
         return (struct failure){GRPC_NOT_FOUND, "Not Found"};
     if (!origin_allowed(socket, request))
         return (struct failure){GRPC_PERMISSION_DENIED,
@@ -174,16 +153,16 @@ void json_call_begin(struct stream *stream, const struct http_request *request)
 {
     const struct method *method = route_find(stream->session->io->front, request->path);
     struct failure failure = check_request(stream, request, method);
-    json_call_new(stream)->headless = bytes_is(request->method, "HEAD");
+    json_call_new(stream);
     if (failure.code != GRPC_OK) {
         stream_fail(stream, failure);
         return;
     }
     struct bytes token = http_request_token(request);
     if (token.size > 0)
-        stream_set_token(stream, token);
-    stream->requires_leader = request->requires_leader;
-    stream_begin_call(stream, method);
+        http_set_token(stream, token);
+    rpc_of(stream)->requires_leader = request->requires_leader;
+    rpc_begin_call(rpc_of(stream), method);
 }
 
 void json_call_reject(struct json_call *json, const char *why)
@@ -196,17 +175,17 @@ void json_call_reject(struct json_call *json, const char *why)
 bool json_call_must_yield(const struct json_call *json)
 {
     const struct front_session *session = json->stream->session;
-    return json->iteration == session->io->iteration && session->json_cost >= ITERATION_COST_MAX;
+    return json->iteration == session->io->iteration && session->parse_cost >= ITERATION_COST_MAX;
 }
 
 static void count_message(struct json_call *json, size_t size)
 {
     struct front_session *session = json->stream->session;
     json->iteration = session->io->iteration;
-    if (session->json_iteration != json->iteration)
-        session->json_cost = 0;
-    session->json_iteration = json->iteration;
-    session->json_cost += max_u64(size, MESSAGE_COST_MIN);
+    if (session->parse_iteration != json->iteration)
+        session->parse_cost = 0;
+    session->parse_iteration = json->iteration;
+    session->parse_cost += max_u64(size, MESSAGE_COST_MIN);
 }
 
 static bool convert_request(struct json_call *json, struct bytes text)
@@ -217,8 +196,8 @@ static bool convert_request(struct json_call *json, struct bytes text)
     struct text error = text_of(why, sizeof why);
     count_message(json, text.size);
     json_t *object = json_load_request(text, io->mem, &error);
-    bool valid = object != NULL &&
-                 json_to_message(object, stream->method->types->input, &json->request, &error);
+    bool valid = object != NULL && json_to_message(object, method_types(stream->method)->input,
+                                                   &json->request, &error);
     uint64_t size_max = io->front->config.request_bytes_max + FRONT_MESSAGE_SLACK;
     json_decref(object);
     if (valid && json->request.size <= size_max)
@@ -241,7 +220,7 @@ static bool is_space(uint8_t c)
 
 bool json_call_next(struct json_call *json, struct bytes *input, struct bytes *ret_message)
 {
-    struct buffer *partial = &json->stream->framing.message;
+    struct buffer *partial = &rpc_of(json->stream)->framing.message;
     while (partial->size == 0 && input->size > 0 && is_space(input->data[0]))
         *input = bytes_from(*input, 1);
     if (input->size == 0)
@@ -292,7 +271,7 @@ static bool add_message(struct json_call *json, struct bytes message)
     const struct method *method = json->stream->method;
     if (method->stream)
         buffer_text(&json->text, "{\"result\":");
-    bool valid = message_to_json(message, method->types->output, &json->text);
+    bool valid = message_to_json(message, method_types(method)->output, &json->text);
     if (method->stream)
         buffer_text(&json->text, "}\n");
     return valid && !json->text.failed;
@@ -338,7 +317,7 @@ static void add_end(struct json_call *json)
         buffer_text(&json->text, is_line ? "}\n" : "");
     }
     if (json->status == 0)
-        json->status = status_of(stream->code);
+        json->status = http_status_of(stream->code);
     json->complete = true;
     framing_release(&json->framing);
     framing_init(&json->framing, json->text.mem, MESSAGE_BYTES_MAX);
@@ -359,10 +338,18 @@ void json_call_produce(struct json_call *json)
     (void)hold(json);
 }
 
+struct http_response json_call_response(const struct json_call *json)
+{
+    static const struct http_header challenge[] = {{"WWW-Authenticate", "Bearer"}, {0}};
+    return (struct http_response){json->status, HTTP_TYPE_JSON,
+                                  json->status == 401 ? challenge : NULL,
+                                  buffer_bytes(&json->text)};
+}
+
 void json_call_free(struct json_call *json)
 {
     struct front_session *session = json->stream->session;
-    json->stream->json = NULL;
+    rpc_of(json->stream)->json = NULL;
     timer_clear(&session->io->timers, &json->stall);
     (void)input_hold(session, 0, json->held);
     framing_release(&json->framing);

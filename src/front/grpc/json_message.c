@@ -1,8 +1,8 @@
 /* No message is ever unfolded: JSON becomes the encoded form at once, and back. */
 #include "front/grpc/encoding.h"
 #include "front/grpc/json_text.h"
-#include "front/http/http.h"
 
+#include "front/server/exposition.h"
 #include "front/server/users/token.h"
 
 #include <ctype.h>
@@ -193,23 +193,6 @@ bool json_to_message(const json_t *object, const ProtobufCMessageDescriptor *typ
 }
 
 /* --- Messages into JSON -----------------------------------------------------------------------*/
-
-/* Texts are UTF-8, which needs no escapes but for the quote, the backslash and control characters.
- */
-void json_quoted(struct buffer *out, struct bytes text)
-{
-    buffer_u8(out, '"');
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = text.data[i];
-        if (c == '"' || c == '\\')
-            buffer_u8(out, '\\');
-        if (c >= ' ')
-            buffer_u8(out, c);
-        else
-            buffer_print(out, "\\u%04x", c);
-    }
-    buffer_u8(out, '"');
-}
 
 static void add_base64(struct buffer *out, struct bytes bytes)
 {

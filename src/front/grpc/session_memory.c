@@ -1,5 +1,5 @@
 /* Blocks of nghttp2's. Those inside the pages have no header: none is ever freed by itself. */
-#include "front/server/call.h"
+#include "front/grpc/http2.h"
 
 #include <sys/mman.h>
 

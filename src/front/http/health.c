@@ -24,12 +24,12 @@ static unsigned checks_of(struct bytes path)
 
 /* --- What is wrong ----------------------------------------------------------------------------*/
 
-static const char *alarm_problem(struct http_front *front, struct bytes query)
+static const char *alarm_problem(struct http_pages *pages, struct bytes query)
 {
     static const char *const names[] = {"NONE", "NOSPACE", "CORRUPT"};
     static const char *const problems[] = {NULL, "ALARM NOSPACE", "ALARM CORRUPT"};
     uint32_t count;
-    const struct alarm *alarms = machine_alarms(replica_machine(front->config.replica), &count);
+    const struct alarm *alarms = machine_alarms(replica_machine(pages->front->replica), &count);
     for (uint32_t i = 0; i < count; i++) {
         unsigned kind = alarms[i].kind;
         if (kind <= ALARM_CORRUPT && !http_query_has(query, "exclude", names[kind]))
@@ -52,12 +52,12 @@ static const char *read_problem(enum status status)
     }
 }
 
-static const char *check_problem(struct http_front *front, const struct replica_status *status,
+static const char *check_problem(struct http_pages *pages, const struct replica_status *status,
                                  enum check check, enum status read)
 {
     switch (check) {
     case CHECK_DATA_CORRUPTION:
-        return status->diverged || alarm_problem(front, bytes_text("exclude=NOSPACE")) != NULL
+        return status->diverged || alarm_problem(pages, bytes_text("exclude=NOSPACE")) != NULL
                    ? "alarm activated: CORRUPT"
                    : NULL;
     case CHECK_SERIALIZABLE_READ:
@@ -71,20 +71,10 @@ static const char *check_problem(struct http_front *front, const struct replica_
 
 /* --- Answers ----------------------------------------------------------------------------------*/
 
-static bool check_wanted(const struct http_request *request, unsigned check)
+static bool check_wanted(const struct route_request *request, unsigned check)
 {
     return (checks_of(request->path) & 1U << check) != 0 &&
            !http_query_has(request->query, "exclude", check_names[check]);
-}
-
-bool http_health_needs_read(struct http_front *front, const struct http_request *request)
-{
-    if (!bytes_is(request->path, "/health"))
-        return check_wanted(request, CHECK_LINEARIZABLE_READ);
-    struct replica_status status;
-    replica_status(front->config.replica, &status);
-    /* Without a leader the answer is known; a probe should not wait for the timeout to get it. */
-    return !http_query_has(request->query, "serializable", "true") && status.leader != 0;
 }
 
 static void count_check(struct health_count *count, bool holds)
@@ -94,8 +84,8 @@ static void count_check(struct health_count *count, bool holds)
     count->holds = holds;
 }
 
-unsigned http_probe_write(struct http_front *front, const struct http_request *request,
-                          enum status read, struct buffer *out)
+static unsigned write_probe(struct http_pages *pages, const struct route_request *request,
+                            enum status read, struct buffer *out)
 {
     struct replica_status status;
     bool failed = false;
@@ -104,13 +94,13 @@ unsigned http_probe_write(struct http_front *front, const struct http_request *r
         buffer_text(out, "404 page not found\n");
         return 404;
     }
-    replica_status(front->config.replica, &status);
+    replica_status(pages->front->replica, &status);
     for (unsigned check = 0; check < CHECKS; check++) {
         if (!check_wanted(request, check))
             continue;
-        const char *problem = check_problem(front, &status, (enum check)check, read);
+        const char *problem = check_problem(pages, &status, (enum check)check, read);
         failed |= problem != NULL;
-        count_check(&front->checks[readiness][check], problem == NULL);
+        count_check(&pages->checks[readiness][check], problem == NULL);
         if (problem == NULL)
             buffer_print(out, "[+]%s ok\n", check_names[check]);
         else
@@ -124,17 +114,17 @@ unsigned http_probe_write(struct http_front *front, const struct http_request *r
     return 200;
 }
 
-unsigned http_health_write(struct http_front *front, struct bytes query, enum status read,
-                           struct buffer *out)
+static unsigned write_health(struct http_pages *pages, struct bytes query, enum status read,
+                             struct buffer *out)
 {
     struct replica_status status;
-    replica_status(front->config.replica, &status);
-    const char *problem = alarm_problem(front, query);
+    replica_status(pages->front->replica, &status);
+    const char *problem = alarm_problem(pages, query);
     if (problem == NULL && status.leader == 0 && !http_query_has(query, "serializable", "true"))
         problem = "RAFT NO LEADER";
     if (read == STATUS_OK && (status.diverged || !status.serving))
         read = status.diverged ? STATUS_CORRUPT : STATUS_STOPPED;
-    count_check(&front->health, problem == NULL && read == STATUS_OK);
+    count_check(&pages->health, problem == NULL && read == STATUS_OK);
     if (problem != NULL)
         buffer_print(out, "{\"health\":\"false\",\"reason\":\"%s\"}\n", problem);
     else if (read != STATUS_OK)
@@ -142,7 +132,73 @@ unsigned http_health_write(struct http_front *front, struct bytes query, enum st
                      read_problem(read));
     else
         buffer_text(out, "{\"health\":\"true\",\"reason\":\"\"}");
-    return front->health.holds ? 200 : 503;
+    return pages->health.holds ? 200 : 503;
+}
+
+/* --- Requests ---------------------------------------------------------------------------------*/
+
+typedef void respond_fn(struct call *call, const struct route_request *request, enum status read);
+
+/* A request that waits for a linearizable read. */
+struct waiting {
+    respond_fn *respond;
+    struct route_request request;
+    uint8_t text[]; /* its path and query */
+};
+
+static void on_read(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = container_of(request, struct call, request);
+    const struct waiting *waiting = call->state;
+    (void)result;
+    waiting->respond(call, &waiting->request, status);
+}
+
+static void respond_after_read(struct call *call, const struct route_request *request,
+                               respond_fn *respond)
+{
+    struct waiting *waiting =
+        call_state(call, sizeof *waiting + request->path.size + request->query.size);
+    waiting->respond = respond;
+    waiting->request.owner = request->owner;
+    waiting->request.path = bytes_copy(waiting->text, request->path);
+    waiting->request.query = bytes_copy(waiting->text + request->path.size, request->query);
+    call_read(call, on_read);
+}
+
+static void respond_probe(struct call *call, const struct route_request *request, enum status read)
+{
+    struct buffer body;
+    buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
+    unsigned status = write_probe(request->owner, request, read, &body);
+    http_respond_page(call, (struct http_response){status, .type = HTTP_TYPE_TEXT}, &body);
+}
+
+static void respond_health(struct call *call, const struct route_request *request, enum status read)
+{
+    struct buffer body;
+    buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
+    unsigned status = write_health(request->owner, request->query, read, &body);
+    http_respond_page(call, (struct http_response){status, .type = HTTP_TYPE_JSON}, &body);
+}
+
+void http_probe(struct call *call, const struct route_request *request)
+{
+    if (check_wanted(request, CHECK_LINEARIZABLE_READ))
+        respond_after_read(call, request, respond_probe);
+    else
+        respond_probe(call, request, STATUS_OK);
+}
+
+/* Without a leader the result is known, so the probe does not wait for the read to time out. */
+void http_health(struct call *call, const struct route_request *request)
+{
+    struct replica_status status;
+    replica_status(call->front->replica, &status);
+    if (status.leader != 0 && !http_query_has(request->query, "serializable", "true"))
+        respond_after_read(call, request, respond_health);
+    else
+        respond_health(call, request, STATUS_OK);
 }
 
 /* --- Metrics ----------------------------------------------------------------------------------*/
@@ -150,12 +206,12 @@ unsigned http_health_write(struct http_front *front, struct bytes query, enum st
 #define CHECK_LABELS "name=\"%s\",type=\"%s\""
 
 /* Of the checks that somebody has asked for: a counter of all results, or a gauge of the last. */
-static void write_checks(const struct http_front *front, struct buffer *out, enum metric_type type,
+static void write_checks(const struct http_pages *pages, struct buffer *out, enum metric_type type,
                          const char *name, const char *help)
 {
     metric_head(out, type, name, help);
     for (unsigned i = 0; i < 2 * CHECKS; i++) {
-        const struct health_count *count = &front->checks[i / CHECKS][i % CHECKS];
+        const struct health_count *count = &pages->checks[i / CHECKS][i % CHECKS];
         const char *check = check_names[i % CHECKS];
         const char *page = i < CHECKS ? "livez" : "readyz";
         if (count->good + count->bad == 0)
@@ -171,14 +227,14 @@ static void write_checks(const struct http_front *front, struct buffer *out, enu
     }
 }
 
-void http_health_metrics(const struct http_front *front, struct buffer *out)
+void http_health_metrics(const struct http_pages *pages, struct buffer *out)
 {
     metric_counter(out, "etcd_server_health_success", "Times that /health said yes.",
-                   front->health.good);
+                   pages->health.good);
     metric_counter(out, "etcd_server_health_failures", "Times that /health said no.",
-                   front->health.bad);
-    write_checks(front, out, METRIC_GAUGE, "etcd_server_healthcheck",
+                   pages->health.bad);
+    write_checks(pages, out, METRIC_GAUGE, "etcd_server_healthcheck",
                  "Whether a check held the last time.");
-    write_checks(front, out, METRIC_COUNTER, "etcd_server_healthchecks_total",
+    write_checks(pages, out, METRIC_COUNTER, "etcd_server_healthchecks_total",
                  "Checks, by result.");
 }

@@ -477,7 +477,7 @@ static double seconds(struct timeval time)
     return (double)time.tv_sec + (double)time.tv_usec / 1e6;
 }
 
-static void write_process(const struct http_front *front, struct buffer *out)
+static void write_process(const struct http_pages *pages, struct buffer *out)
 {
     const struct descriptors descriptors = process_descriptors();
     struct rusage usage = {0};
@@ -485,7 +485,7 @@ static void write_process(const struct http_front *front, struct buffer *out)
     (void)getrusage(RUSAGE_SELF, &usage);
     (void)getrlimit(RLIMIT_AS, &addresses);
     metric_gauge(out, "process_start_time_seconds", "When the member began to listen, since 1970.",
-                 front->started_s);
+                 pages->started_s);
     metric_real(out, METRIC_COUNTER, "process_cpu_seconds_total", "Processor time.",
                 seconds(usage.ru_utime) + seconds(usage.ru_stime));
     metric_gauge(out, "process_resident_memory_bytes", "Resident memory.", 1024 * figure("VmRSS:"));
@@ -494,7 +494,7 @@ static void write_process(const struct http_front *front, struct buffer *out)
     metric_gauge(out, "process_virtual_memory_max_bytes", "The limit of address space.",
                  addresses.rlim_cur);
     metric_gauge(out, "synod_memory_used_bytes", "Memory asked for by the modules.",
-                 front->config.mem->used);
+                 pages->front->config.mem->used);
     metric_gauge(out, "process_open_fds", "Open descriptors.", descriptors.open);
     metric_gauge(out, "os_fd_used", "Open descriptors.", descriptors.open);
     metric_gauge(out, "process_max_fds", "The limit of descriptors.", descriptors.most);
@@ -503,12 +503,12 @@ static void write_process(const struct http_front *front, struct buffer *out)
 
 /* --- The page ----------------------------------------------------------------------------------*/
 
-void http_metrics_write(struct http_front *front, struct buffer *out)
+void http_metrics_write(struct http_pages *pages, struct buffer *out)
 {
     struct replica_status status;
-    struct replica *replica = front->config.replica;
+    struct replica *replica = pages->front->config.replica;
     replica_status(replica, &status);
-    write_versions(front->config.api_version, out);
+    write_versions(pages->api_version, out);
     write_server(&status, out);
     write_members(&status, replica_machine(replica), out);
     write_alarms(replica_machine(replica), out);
@@ -520,11 +520,10 @@ void http_metrics_write(struct http_front *front, struct buffer *out)
     write_journal(&status.journal, out);
     write_consensus(&status, out);
     write_stages(&status.counts.stages, out);
-    write_peers(&status, front->config.monitor, replica_now(replica), out);
+    write_peers(&status, pages->front->config.monitor, replica_now(replica), out);
     write_round_trips(&status, out);
-    http_health_metrics(front, out);
-    write_process(front, out);
-    write_verdict(front->config.monitor, out);
-    if (front->config.metrics != NULL)
-        front->config.metrics(front->config.owner, out);
+    http_health_metrics(pages, out);
+    write_process(pages, out);
+    write_verdict(pages->front->config.monitor, out);
+    front_metrics_write(pages->front, out);
 }

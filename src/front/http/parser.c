@@ -216,6 +216,7 @@ static enum http_parsed parse_head(struct bytes head, struct http_request *reque
     enum http_parsed parsed = parse_request_line(line, request);
     if (parsed != HTTP_PARSED_REQUEST)
         return parsed;
+    request->fields = head;
     while (take_line(&head, &line) && line.size > 0) {
         if (!parse_field(line, request, &counts))
             return HTTP_PARSED_BAD;
@@ -286,8 +287,17 @@ enum http_parsed http_parse_body(struct bytes input, const struct http_request *
     return HTTP_PARSED_REQUEST;
 }
 
-/* Takes parameters up to the next one of this name; false if there is none. */
-static bool query_next(struct bytes *query, const char *name, struct bytes *ret_value)
+void http_request_headers(const struct http_request *request, struct buffer *out)
+{
+    struct bytes fields = request->fields;
+    struct bytes line;
+    while (take_line(&fields, &line) && line.size > 0) {
+        buffer_sized(out, bytes_cut(&line, ':'));
+        buffer_sized(out, trim(line));
+    }
+}
+
+bool http_query_next(struct bytes *query, const char *name, struct bytes *ret_value)
 {
     while (query->size > 0) {
         *ret_value = bytes_cut(query, '&');
@@ -300,7 +310,7 @@ static bool query_next(struct bytes *query, const char *name, struct bytes *ret_
 bool http_query_has(struct bytes query, const char *name, const char *value)
 {
     struct bytes found;
-    while (query_next(&query, name, &found)) {
+    while (http_query_next(&query, name, &found)) {
         if (value == NULL || bytes_is(found, value))
             return true;
     }
@@ -311,7 +321,7 @@ bool http_query_number(struct bytes query, const char *name, int64_t *ret_number
 {
     struct bytes text;
     uint64_t size;
-    if (!query_next(&query, name, &text) || text.size == 0)
+    if (!http_query_next(&query, name, &text) || text.size == 0)
         return false;
     bool negative = text.data[0] == '-';
     if (!parse_size(bytes_of(text.data + negative, text.size - negative), 10, &size))

@@ -143,7 +143,7 @@ void redis_push(struct redis_client *client)
     if (client->call->held > BEHIND_MAX || client->front->out.bytes.failed) {
         client->front->carrier->calls_cut++;
         call_log_limit(client->call, LIMIT_OUTPUT);
-        call_fail(client->call, failure_not_taken);
+        call_fault(client->call, FAULT_UNREAD);
     } else if (client->pushes.size > 0 ||
                (client->begun_count > 0 && has_flag(redis_oldest(client), REDIS_BEFORE_PUSHES))) {
         buffer_append(&client->pushes, push);
@@ -266,10 +266,11 @@ void redis_tell(struct redis_request *request, enum status status, const struct 
         request->command->tell(request, result, out);
     }
     if (status != STATUS_OK)
-        audit(request, failure_of_status(status).code);
+        audit(request, call_failure(request->client->call, status, REFUSAL_NONE).code);
     else
-        audit(request,
-              result->refusal == REFUSAL_NONE ? GRPC_OK : failure_of_refusal(result->refusal).code);
+        audit(request, result->refusal == REFUSAL_NONE
+                           ? GRPC_OK
+                           : call_failure(request->client->call, STATUS_OK, result->refusal).code);
 }
 
 /* Results come in order; only a refusal by this member can overtake them. */

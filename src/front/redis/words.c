@@ -59,7 +59,8 @@ bool redis_allowed(struct redis_request *request, enum refusal refusal)
         return true;
     if (refusal < COUNT_OF(errors) && errors[refusal] != NULL)
         return redis_fail(request, errors[refusal]);
-    return redis_fail_for(request, "ERR %w", bytes_text(failure_of_refusal(refusal).text));
+    return redis_fail_for(request, "ERR %w",
+                          bytes_text(call_failure(request->client->call, STATUS_OK, refusal).text));
 }
 
 /* Libraries repeat a command after TRYAGAIN, so that is said only where it cannot count twice. */

@@ -123,7 +123,7 @@ void call_hold(struct call *call, size_t more, size_t less)
         struct call *slowest = container_of(holders->next, struct call, holding);
         front->calls_cut++;
         call_log_limit(slowest, LIMIT_OUTPUT);
-        call_cut(slowest, failure_not_taken);
+        call_cut(slowest, FAULT_UNREAD);
     }
 }
 
@@ -144,7 +144,7 @@ static uint8_t *io_extend(struct call *call, size_t size)
 static void io_push(struct call *call)
 {
     if (!call->stream.session->io->posts) {
-        stream_push(&call->stream);
+        call->stream.ops->push(&call->stream);
         return;
     }
     struct buffer *posting = &call->front->posting;
@@ -216,36 +216,6 @@ void answer_drop(struct call *call)
     mem_free(front->mem, answer, sizeof *answer);
 }
 
-/* --- Messages out -----------------------------------------------------------------------------*/
-
-/* Sends the message, which takes `packed` bytes, and its further fields. */
-static void call_pack(struct call *call, const ProtobufCMessage *message, size_t packed,
-                      struct bytes fields)
-{
-    size_t size = packed + fields.size;
-    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE + size);
-    if (at == NULL)
-        return;
-    framing_head_store(at, (uint32_t)size);
-    io_count(&call->front->core, call_method(call), METHOD_SENT, 1);
-    (void)protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
-    (void)bytes_copy(at + FRAMING_HEAD_SIZE + packed, fields);
-    call_push(call);
-}
-
-bool call_begin_message(struct call *call, uint64_t size)
-{
-    if (size > INT32_MAX)
-        call_refuse(call, REFUSAL_READS_TOO_MUCH);
-    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE);
-    if (at == NULL)
-        return false;
-    framing_head_store(at, (uint32_t)size);
-    io_count(&call->front->core, call_method(call), METHOD_SENT, 1);
-    call_push(call);
-    return true;
-}
-
 void call_write(struct call *call, struct bytes bytes)
 {
     uint8_t *at = bytes.size == 0 ? NULL : call_extend(call, bytes.size);
@@ -253,23 +223,4 @@ void call_write(struct call *call, struct bytes bytes)
         return;
     memcpy(at, bytes.data, bytes.size);
     call_push(call);
-}
-
-void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields)
-{
-    if (!call->finished)
-        call_pack(call, message, protobuf_c_message_get_packed_size(message), fields);
-}
-
-void call_reply(struct call *call, const ProtobufCMessage *message)
-{
-    if (call->finished)
-        return;
-    size_t size = protobuf_c_message_get_packed_size(message);
-    /* What only reads has read no more than it may. */
-    if (call->written && size > answer_bytes_max(call->front))
-        call_fail(call, failure_answer_lost);
-    else
-        call_pack(call, message, size, BYTES_EMPTY);
-    call_finish(call);
 }

@@ -112,7 +112,7 @@ static void call_needs_leader(struct call *call)
 {
     struct front *front = call->front;
     if (call_method(call)->duplex ? front_leaderless(front) : front_status(front)->leader == 0) {
-        call_fail(call, failure_no_leader);
+        call_fault(call, FAULT_NO_LEADER);
         return;
     }
     if (method_lasts(call_method(call)))
@@ -165,13 +165,9 @@ static void handler_leave(struct front *front)
 
 static void call_handle(struct call *call, struct bytes message)
 {
-    const struct method *method = call_method(call);
     struct front *front = handler_enter(call);
-    const void *request = method->request != NULL ? call_decode(call, message) : NULL;
-    if (request != NULL)
-        method->request(call, request);
-    else if (method->message != NULL)
-        method->message(call, message);
+    if (call_method(call)->message != NULL)
+        call_method(call)->message(call, message);
     handler_leave(front);
 }
 
@@ -195,7 +191,7 @@ void call_message(struct call *call, struct bytes message)
     call->message_size = message.size;
     if (!input_admits(call->stream.session, message.size)) {
         call_log_limit(call, LIMIT_INPUT_SHARE);
-        call_fail(call, failure_too_many_requests);
+        call_fault(call, FAULT_OVERLOADED);
     } else if (call_method(call)->fresh) {
         call_put_off(call, message);
     } else {
@@ -212,11 +208,10 @@ void call_hear(struct call *call, enum news news, struct bytes bytes)
         call_needs_leader(call);
         break;
     case NEWS_MESSAGE:
-        /* The I/O thread does not touch the header again until the core asks for more. */
-        if (framing_compressed(&call->stream.framing))
-            decompress_message(call, bytes);
-        else
-            call_message(call, bytes);
+        call_message(call, bytes);
+        break;
+    case NEWS_COMPRESSED:
+        decompress_message(call, bytes);
         break;
     case NEWS_HALF_CLOSED:
         if (!call->finished && call_method(call)->half_closed != NULL)
@@ -270,6 +265,12 @@ void call_ping(struct call *call)
     call_order(call, (struct mail){.kind = ORDER_PING}, BYTES_EMPTY);
 }
 
+void call_metadata(struct call *call, struct bytes bytes)
+{
+    if (!call->finished)
+        call_order(call, (struct mail){.kind = ORDER_METADATA}, bytes);
+}
+
 void call_run_woken(struct call *call)
 {
     struct front *front = handler_enter(call);
@@ -281,44 +282,6 @@ void call_run_woken(struct call *call)
         call_method(call)->woken(call);
     answer_make_way(call);
     handler_leave(front);
-}
-
-bool call_understands(struct call *call, enum status decoded)
-{
-    if (decoded == STATUS_TOO_LARGE)
-        call_refuse(call, REFUSAL_TOO_MANY_OPS);
-    else if (decoded != STATUS_OK)
-        call_fail_text(call, GRPC_INTERNAL,
-                       "grpc: error unmarshalling request: the message is malformed");
-    return decoded == STATUS_OK;
-}
-
-/* Decoded, such a name or password would end there, and be another one. */
-static bool has_text_with_nul(const ProtobufCMessageDescriptor *descriptor, struct bytes message)
-{
-    struct reader r = reader_of(message);
-    struct field_seen seen;
-    while (field_next(&r, &seen)) {
-        const ProtobufCFieldDescriptor *field =
-            protobuf_c_message_descriptor_get_field(descriptor, (unsigned)seen.number);
-        if (field != NULL && field->type == PROTOBUF_C_TYPE_STRING && seen.content.size > 0 &&
-            memchr(seen.content.data, 0, seen.content.size) != NULL)
-            return true;
-    }
-    return false;
-}
-
-void *call_decode(struct call *call, struct bytes message)
-{
-    const ProtobufCMessageDescriptor *descriptor = call_method(call)->types->input;
-    if (has_text_with_nul(descriptor, message)) {
-        call_fail_text(call, GRPC_INVALID_ARGUMENT,
-                       "synod: a name or password has a NUL byte in it");
-        return NULL;
-    }
-    void *decoded = message_unfold(&call->front->arena, descriptor, message);
-    (void)call_understands(call, decoded != NULL ? STATUS_OK : STATUS_INVALID);
-    return decoded;
 }
 
 /* --- The end ----------------------------------------------------------------------------------*/
@@ -349,9 +312,10 @@ void call_gave_all(struct call *call)
         call_drained(call);
 }
 
-void call_cut(struct call *call, struct failure failure)
+void call_cut(struct call *call, enum fault fault)
 {
-    call_end_with(call, failure.code, bytes_text(failure.text));
+    const struct failure *failure = call->stream.session->errors->faults[fault];
+    call_end_with(call, failure->code, bytes_text(failure->text));
     call_end(call);
     ensure(call->held == 0);
 }
@@ -367,20 +331,25 @@ void call_fail_text(struct call *call, enum grpc_code code, const char *text)
     call_fail(call, (struct failure){code, text});
 }
 
-/* With the status, or else the refusal, in the words of the call's service. */
-static void call_fail_for(struct call *call, enum status status, enum refusal refusal)
+void call_fault(struct call *call, enum fault fault)
 {
-    const struct grpc_service *service = call_method(call)->service;
+    call_fail(call, *call->stream.session->errors->faults[fault]);
+}
+
+struct failure call_failure(const struct call *call, enum status status, enum refusal refusal)
+{
+    const struct error_texts *errors = call->stream.session->errors;
+    ensure(status != STATUS_OK || refusal != REFUSAL_NONE);
     struct failure failure =
-        status != STATUS_OK ? failure_of_status(status) : failure_of_refusal(refusal);
-    if (service != NULL && service->reword != NULL)
-        service->reword(call, status, refusal, &failure);
-    call_fail(call, failure);
+        status != STATUS_OK ? errors->of_status(status) : errors->of_refusal(refusal);
+    if (call_method(call)->reword != NULL)
+        call_method(call)->reword(call, status, refusal, &failure);
+    return failure;
 }
 
 void call_refuse(struct call *call, enum refusal refusal)
 {
-    call_fail_for(call, STATUS_OK, refusal);
+    call_fail(call, call_failure(call, STATUS_OK, refusal));
 }
 
 bool call_passes(struct call *call, enum refusal refusal)
@@ -485,18 +454,6 @@ bool call_recent(const struct call *call)
     return replica_recent(call->front->replica);
 }
 
-bool call_tell_age(struct call *call)
-{
-    uint64_t age;
-    char room[24];
-    struct text text = text_of(room, sizeof room);
-    if (call->finished || !replica_age(call->front->replica, &age))
-        return false;
-    text_u64(&text, (age + MILLISECOND - 1) / MILLISECOND);
-    call_order(call, (struct mail){.kind = ORDER_AGE}, bytes_of(room, text.size));
-    return true;
-}
-
 bool call_read_holds(struct call *call)
 {
     if (replica_read_holds(call->front->replica, &call->request))
@@ -512,6 +469,6 @@ struct call *call_done(struct request *request, enum status status)
     enum refusal refusal = call->written ? REFUSAL_NONE : access_method(call);
     if (status == STATUS_OK)
         return call_passes(call, refusal) ? call : NULL;
-    call_fail_for(call, status, REFUSAL_NONE);
+    call_fail(call, call_failure(call, status, REFUSAL_NONE));
     return NULL;
 }

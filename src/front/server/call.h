@@ -1,9 +1,8 @@
-/* Calls: one gRPC call, as the handlers of methods see it, on the core thread. What its I/O thread
- * works with, the HTTP/2 stream, is the first part of the same block (connection.h); the handlers
- * leave it alone.
+/* Calls, as handlers see them on the core thread. A call is one request, one stream of messages, or
+ * one whole raw connection. Its first member, the stream, belongs to the I/O thread.
  *
- * Invariant: a call ends exactly once, with a code; after call_finish or call_fail nothing
- * that its handlers do reaches the client. */
+ * A call ends exactly once, with a code. Nothing that a handler does after call_finish or call_fail
+ * reaches the client, so a response may safely race with a deadline, a disconnect or a shutdown. */
 #ifndef SYNOD_FRONT_SERVER_CALL_H
 #define SYNOD_FRONT_SERVER_CALL_H
 
@@ -11,181 +10,179 @@
 
 #define CALL_ROOM 128
 
-/* How a handler goes on when the replica has done what it asked for. If that failed or was refused,
- * so has the call, and these are not called. */
+/* Continuations of a replica request. If the request fails or is refused, the call fails instead.
+ */
 typedef void (*call_then_fn)(struct call *call);
 typedef void (*call_applied_fn)(struct call *call, const struct result *result);
 
 struct call {
-    struct stream stream; /* the core reads only its session, its method and its counts */
+    struct stream stream; /* the core reads only its constant fields and its counters */
     struct front *front;
-    struct list woken;    /* or among those who wait for room on their connection, */
-    bool crowded;         /* which this says */
-    bool busy;            /* messages wait until call_resume, */
-    bool unheard;         /* or until the client has read what it was told */
-    bool finished;        /* for the handlers; the I/O thread may still have work with it */
-    bool over;            /* its handler has given back what it held */
+    struct list woken;    /* in front->woken, or in session->crowded */
+    bool crowded;         /* it is the latter */
+    bool busy;            /* further messages wait for call_resume */
+    bool unheard;         /* further messages wait until the client reads its output */
+    bool finished;        /* for the handlers; the I/O thread may still be sending */
+    bool over;            /* method->over has run */
     bool written;         /* it has submitted a write */
-    struct login *login;  /* whose token it shows; NULL: nobody's, or nobody has looked */
-    struct principal who; /* whom access.c has found */
-    bool proved;          /* to be that user by a password, on a raw connection: it owns the name */
-    struct password_job *password; /* that it waits for */
-    size_t input_held;             /* by its handler, of the budget for input */
-    char *audit;                   /* what the audit log will say; NULL: nothing */
+    struct login *login;  /* of its token; NULL: none, or not checked yet */
+    struct principal who; /* the user that access.c has identified */
+    bool proved;          /* a raw connection logged in with a password; it owns who.name */
+    struct password_job *password; /* the job that it waits for */
+    size_t input_held;             /* of the input budget, by its handler */
+    char *audit;                   /* the fields of its audit log line; or NULL */
     struct list listening;         /* in front->listening */
-    bool needs_leader;             /* while it is there */
-    struct answer *answer;         /* output that is kept until there is room */
-    struct list holding;           /* in front->holders, */
-    size_t held;                   /* with so many bytes */
-    size_t message_size;           /* of the current message, */
-    uint8_t *message;              /* and it, while it waits for a fresh state */
-    struct blob *compressed;       /* a gzip message that waits for a later loop iteration */
+    bool needs_leader;             /* while it is in that list */
+    struct answer *answer;         /* output that waits for capacity */
+    struct list holding;           /* in front->holders */
+    size_t held;                   /* of the output budget */
+    size_t message_size;           /* of the current message */
+    uint8_t *message;              /* a copy of it, while it waits for a linearizable state */
+    struct blob *compressed;       /* a message that waits for a later loop iteration */
     struct list deferred;          /* in front->deferred while it does */
-    struct request request;        /* the one that is under way, if any */
-    call_then_fn then;             /* what follows it; */
-    call_applied_fn applied;       /* without that, this */
+    struct request request;        /* its replica request in progress, if any */
+    call_then_fn then;             /* the continuation of that request */
+    call_applied_fn applied;       /* used if `then` is NULL */
     void *state;                   /* the handler's; freed with the call */
     size_t state_size;
-    _Alignas(16) uint8_t room[CALL_ROOM];
+    _Alignas(16) uint8_t room[CALL_ROOM]; /* holds a small state */
 };
-
-/* A new block; the I/O thread sets up its own part. */
-void call_init(struct call *call, struct front *front);
-/* What its I/O thread has to tell. */
-void call_hear(struct call *call, enum news news, struct bytes bytes);
-/* The end of the turn, for a call that was woken. */
-void call_run_woken(struct call *call);
-
-/* decompress.c: passes a gzip message to call_message, now or in a later loop iteration. */
-void decompress_message(struct call *call, struct bytes compressed);
-/* Drops the call's waiting message, if it has one. */
-void decompress_cancel(struct call *call);
-/* Once per loop iteration: renews the allowance and spends it on waiting messages first. */
-void decompress_resume(struct front *front);
 
 static inline const struct method *call_method(const struct call *call)
 {
     return call->stream.method;
 }
 
-/* Memory for the handler, zeroed; lives as long as the call. Once. */
-void *call_state(struct call *call, size_t size);
-/* Could the request be read? If not, the call has failed. */
-bool call_understands(struct call *call, enum status decoded);
-/* The request as a message in the front's arena; NULL: malformed, and the call has failed. */
-void *call_decode(struct call *call, struct bytes message);
-/* Sends a message, and behind it fields with higher numbers that are encoded already. */
-void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields);
-/* Begins a message of this size, whose bytes the handler writes itself; false: it is too large, and
- * the call has failed. */
-bool call_begin_message(struct call *call, uint64_t size);
-void call_write(struct call *call, struct bytes bytes);
-/* The same where the bytes are made: room for them, NULL if the call is over; and that they are
- * there. */
-uint8_t *call_extend(struct call *call, size_t size);
-void call_push(struct call *call);
-/* Sends the one message of a unary call and ends it well. */
-void call_reply(struct call *call, const ProtobufCMessage *message);
-void call_finish(struct call *call);
-void call_fail(struct call *call, struct failure failure);
-void call_fail_text(struct call *call, enum grpc_code code, const char *text);
-void call_refuse(struct call *call, enum refusal refusal);
-/* Is it NONE? If not, the call has failed with it. */
-bool call_passes(struct call *call, enum refusal refusal);
-/* Does it hold? If not, the call has failed, and the client is told the rule. */
-bool call_demands(struct call *call, bool holds, const char *rule);
-/* For answer.c: an order for the I/O thread; that nothing is kept any more; and the end of a call
- * that is not on the stack, which lets go of everything at once. */
+/* --- For the rest of the server ----------------------------------------------------------------*/
+
+void call_init(struct call *call, struct front *front);
+/* Handles news from the call's I/O thread. */
+void call_hear(struct call *call, enum news news, struct bytes bytes);
+void call_run_woken(struct call *call);
+/* Sends an order to the call's I/O thread. */
 void call_order(struct call *call, struct mail order, struct bytes bytes);
+/* All of call->answer has gone to the I/O thread. */
 void call_gave_all(struct call *call);
-void call_cut(struct call *call, struct failure failure);
-/* Hands the handler a message: one that came, or that it has put off itself. */
+/* Fails a call whose handler is not on the stack, and releases its memory at once. */
+void call_cut(struct call *call, enum fault fault);
+
+/* decompress.c: passes a compressed message to call_message, now or in a later loop iteration. */
+void decompress_message(struct call *call, struct bytes compressed);
+/* Drops the call's waiting message, if it has one. */
+void decompress_cancel(struct call *call);
+/* Once per loop iteration: renews the allowance and spends it on waiting messages first. */
+void decompress_resume(struct front *front);
+
+/* Wakes calls that wait for capacity on this call's connection. */
+void answer_make_way(struct call *call);
+/* Sends as much of call->answer as there is capacity for, and then the end of a finished call. */
+void answer_go_on(struct call *call);
+void answer_drop(struct call *call);
+
+/* --- Input and state ---------------------------------------------------------------------------*/
+
+/* Allocates the handler's state, zeroed. It lives as long as the call. At most once per call. */
+void *call_state(struct call *call, size_t size);
+/* Passes a message to the handler: a new one, or one that the handler postponed. */
 void call_message(struct call *call, struct bytes message);
-/* Lets the messages come that waited while the call was busy. */
+/* Clears `busy`, so that further messages arrive. */
 void call_resume(struct call *call);
-/* Has method->woken called before the turn ends. */
+/* Schedules method->woken for the end of this loop iteration. */
 void call_wake(struct call *call);
-/* Has method->alive called when the client's library answers a ping. Without HTTP/2 there are none:
- * then the open connection is the answer. */
+/* Calls method->alive when the client answers a ping. On a transport without pings, the open
+ * connection counts as the answer. */
 void call_ping(struct call *call);
-/* Its client waits for news, and could not tell that none can come. So the call is ended when its
- * member has no leader, if it needs one; a raw one also when its user has to log in again. */
+/* Marks a call whose client waits for events and cannot notice that none will come. The call fails
+ * if it needs a leader and there is none. A raw call also fails when its user must log in again. */
 void call_listen(struct call *call, bool needs_leader);
-/* The handler holds so much more, and less, of the budget for input. False: its connection exceeds
- * its share, and the call holds more than FRONT_INPUT_SMALL. */
+/* The handler holds `more` bytes more and `less` bytes less of the input budget. False: the
+ * connection exceeds its share, and the call holds more than FRONT_INPUT_SMALL. */
 bool call_hold_input(struct call *call, size_t more, size_t less);
 /* A raw call has `size` bytes of a request and needs the rest; 0: it does not wait for its client.
  * If the request is large and the rest does not arrive, the connection is closed. */
 void call_await_input(struct call *call, size_t size);
 /* Logs that a limit ends the call, with the client's address. Rate-limited. */
 void call_log_limit(struct call *call, enum limit limit);
-/* How many bytes of its output wait. */
-size_t call_output_waiting(const struct call *call);
 
-/* The call's request, ready to be given to the replica in the name of the client. */
+/* --- Ending a call -----------------------------------------------------------------------------*/
+
+void call_finish(struct call *call);
+void call_fail(struct call *call, struct failure failure);
+void call_fail_text(struct call *call, enum grpc_code code, const char *text);
+/* These two fail the call with the text that its API has for the error. */
+void call_fault(struct call *call, enum fault fault);
+void call_refuse(struct call *call, enum refusal refusal);
+/* True for REFUSAL_NONE. Otherwise the call has failed with the refusal. */
+bool call_passes(struct call *call, enum refusal refusal);
+/* Returns `holds`. If that is false, the call has failed as invalid, with `rule` as its text. */
+bool call_demands(struct call *call, bool holds, const char *rule);
+/* The API's code and text for a status, or for the refusal if the status is STATUS_OK. */
+struct failure call_failure(const struct call *call, enum status status, enum refusal refusal);
+
+/* --- Requests to the replica -------------------------------------------------------------------*/
+
+/* These two return the call's request, ready to be submitted on behalf of its user. */
 struct request *call_then(struct call *call, call_then_fn then);
 struct request *call_when_applied(struct call *call, call_applied_fn applied);
-/* Submits a write after all checks that are made before anything is replicated. */
+/* Submits a write, after the checks that precede replication. */
 void call_submit(struct call *call, const struct command *command, call_applied_fn applied);
-/* Those checks alone, for a write that somebody else submits. False: the call has failed. */
+/* Only those checks, for a write that is submitted elsewhere. False: the call has failed. */
 bool call_may_submit(struct call *call, const struct command *command);
 /* Waits until the local state is linearizable. */
 void call_when_fresh(struct call *call, call_then_fn then);
-/* May a read that takes older states read the local one now? */
+/* May a serializable read use the local state now? */
 bool call_recent(const struct call *call);
-/* The end of the call will say how old the local state is. False: this member has no bound. */
-bool call_tell_age(struct call *call);
-/* After the state was read, then or later: is that linearizable, if it has to
- * be? If not, the read has been asked for again, and the handler will be called once more. */
+/* Call this after reading the state. False: the read is not linearizable after all. It was then
+ * requested again, and the continuation will run once more. */
 bool call_read_holds(struct call *call);
-/* For handlers that look at status and result themselves. `done` may begin with call_done, which
- * returns NULL if the call has failed with that status. */
+/* For handlers that examine the status and result themselves. `done` may begin with call_done,
+ * which returns NULL if it has failed the call. */
 void call_ask(struct call *call, request_done_fn done);
 void call_read(struct call *call, request_done_fn done);
 struct call *call_done(struct request *request, enum status status);
-/* CORRUPT if this member must not serve; NONE. */
+/* REFUSAL_CORRUPT if this member must not serve, otherwise REFUSAL_NONE. */
 enum refusal call_standing(struct call *call);
 
-/* --- Room for answers --------------------------------------------------------------------------*/
+/* --- Output (answer.c) -------------------------------------------------------------------------*/
 
-/* How much may wait for clients, and what is kept until there is room for it.
+/* Output waits in two places. The I/O thread has up to the connection's share of the output budget,
+ * plus one piece. A handler that can produce its output in pieces asks for capacity first, and uses
+ * no memory while there is none. Output that had to be produced at once (a transaction's response,
+ * a large value) is held on the core and sent piece by piece. When held output exceeds the budget,
+ * the call whose client has not read for the longest time fails.
  *
- * Output waits in two places. On its I/O thread (connection.h) there is as much as the connection's
- * share of what may wait in all, give or take a piece; who makes output in pieces asks for room
- * first, and costs nothing while there is none. What was made nevertheless, because it had to be
- * made at once (the answer of a transaction, a large value), is kept here and follows piece by
- * piece. If calls hold too much of that and of what they work with, the one goes whose client has
- * taken nothing for longest.
- *
- * Invariant: who does not read waits for himself; nobody else waits for him. */
+ * So backpressure is per connection: a slow reader never delays other clients. */
 
-/* An answer that is made at once may have so much, */
+/* A response that is produced at once may have this size, */
 #define ANSWER_BYTES_MAX ((size_t)8 * 1024 * 1024)
-/* or two of the largest values, if that is more. */
+/* or that of two of the largest values, if that is more. */
 uint64_t answer_bytes_max(const struct front *front);
-/* While so much of a call waits, no further message is taken. Answers come by the thousand
- * when a client opens its watches or renews its leases, and calls as well. */
+/* A call gets no further message while this much of its output is unread. A client that opens its
+ * watches or renews its leases causes thousands of responses at once. */
 #define ANSWERS_HIGH ((size_t)32 * 1024)
-/* Output is made in pieces of about this size, if it can be. */
+/* The preferred size of a piece of output. */
 #define ANSWER_PIECE ((size_t)64 * 1024)
 
-/* Would the command's answer be too large, or take too long to read? Asked before the command
- * enters the log, of the state as it is here. What becomes true only later shows when it was
- * carried out: then it stands, and its answer is lost (failure_answer_lost). */
+/* Would the command's response be too large, or take too long to read? This is checked on the local
+ * state before the command enters the log. If the response grows afterwards, the command is still
+ * applied and only its response is lost. */
 bool answer_too_large(struct front *front, const struct command *command);
 
-/* Is there room for another piece? */
+void call_write(struct call *call, struct bytes bytes);
+/* Writes without a copy: call_extend returns space, or NULL if the call has ended. Fill the space,
+ * then call call_push. */
+uint8_t *call_extend(struct call *call, size_t size);
+void call_push(struct call *call);
+/* Passes bytes that are not output, such as a response header, to the transport. */
+void call_metadata(struct call *call, struct bytes bytes);
+/* How many bytes of the call's output are unread. */
+size_t call_output_waiting(const struct call *call);
+/* Is there capacity for another piece? */
 bool call_room(const struct call *call);
-/* The same; if there is none, the call will be woken when there is. */
+/* The same. If there is none, the call is woken when there is. */
 bool call_has_room(struct call *call);
-/* Something of the connection's output may have been taken: wakes calls that wait for that. */
-void answer_make_way(struct call *call);
-
-/* The call holds so much more, or less, for as long as its client makes it; nothing of either: the
- * client has taken something. */
+/* The call holds `more` bytes more and `less` bytes less until its client reads. If both are 0, it
+ * records that the client has read something. */
 void call_hold(struct call *call, size_t more, size_t less);
-/* Gives out what there is room for; after the last of it, the end, if the call has come to it. */
-void answer_go_on(struct call *call);
-void answer_drop(struct call *call);
 
 #endif

@@ -1,5 +1,5 @@
-/* gzip requests. They are decompressed on the core thread, one at a time, so that no queue between
- * threads holds more than clients have sent.
+/* Compressed requests. They are decompressed on the core thread, one at a time, so that no queue
+ * between threads holds more than clients have sent.
  *
  * 2 KB can expand to 2 MiB before the client is authenticated. So each loop iteration decompresses
  * a bounded amount. Further messages wait in order of arrival, and count against the input budget.
@@ -21,20 +21,12 @@ static void decompress_now(struct call *call, struct bytes compressed)
     struct front_session *session = call->stream.session;
     struct buffer message;
     buffer_init(&message, front->mem, front->config.request_bytes_max + FRONT_MESSAGE_SLACK);
-    enum status status = gzip_decompress(compressed, &message);
-    front->decompressed_bytes += status == STATUS_TOO_LARGE ? message.limit : message.size;
-    if (status == STATUS_OK) {
+    bool valid = call->stream.ops->decompress(call, compressed, &message);
+    front->decompressed_bytes += message.failed ? message.limit : message.size;
+    if (valid) {
         (void)input_hold(session, message.size, 0);
         call_message(call, buffer_bytes(&message));
         (void)input_hold(session, 0, message.size);
-    } else if (status == STATUS_TOO_LARGE) {
-        char why[96];
-        snprintf(why, sizeof why, "grpc: received message after decompression larger than max %zu",
-                 message.limit);
-        call_fail_text(call, GRPC_RESOURCE_EXHAUSTED, why);
-    } else {
-        call_fail_text(call, GRPC_INTERNAL,
-                       "grpc: failed to decompress the message: invalid gzip data");
     }
     buffer_release(&message);
 }
@@ -50,7 +42,7 @@ static void defer(struct call *call, struct bytes compressed)
     if (!input_admits(session, compressed.size)) {
         decompress_cancel(call);
         call_log_limit(call, LIMIT_INPUT_SHARE);
-        call_fail(call, failure_too_many_requests);
+        call_fault(call, FAULT_OVERLOADED);
     }
 }
 

@@ -1,81 +1,80 @@
-/* The front's own shape, shared by its files: front > I/O threads > sockets > sessions > streams,
- * calls.
+/* The state of the server, shared with transports and handlers.
  *
- * A socket is a client's connection, carried by an I/O thread; when its first bytes say HTTP/2
- * it has a session; a session has streams, each of which is half of a call. Nothing is written from
- * inside a callback: whoever has something to send touches its socket, and what was touched is
- * written once, at the end of the turn. */
+ * A front has I/O threads. An I/O thread has sockets. A socket has one session, which has streams.
+ * A stream is the I/O thread's half of a call.
+ *
+ * Callbacks never write to a socket. They touch it, and each touched socket is written once at the
+ * end of the loop iteration. */
 #ifndef SYNOD_FRONT_SERVER_FRONT_H
 #define SYNOD_FRONT_SERVER_FRONT_H
 
-#include "front/http/http.h"
+#include "front/server/exposition.h"
 #include "front/server/io_thread.h"
 #include "front/server/users/users.h"
 
 #include <inttypes.h>
-#include <nghttp2/nghttp2.h>
 #include <stdio.h>
 
 #define FRONT_READ_SIZE ((size_t)64 * 1024)
-/* About as much is given to a socket in one turn; the rest waits where it is accounted for. */
+/* A socket writes about this much per loop iteration. The rest waits where it is accounted for. */
 #define FRONT_GATHER_SIZE ((size_t)256 * 1024)
-/* A streaming call makes no more output while so much of its own waits. */
+/* A streaming call produces no more output while this much of its own is unread. */
 #define FRONT_OUTPUT_HIGH ((size_t)256 * 1024)
-/* So little input is taken even when others have used up the budget for it. */
+/* Input up to this size is accepted even when other connections have used up the budget. */
 #define FRONT_INPUT_SMALL ((size_t)8 * 1024)
 #define FRONT_LEADER_CHECK_MS 250
-#define FRONT_MESSAGE_SLACK ((uint64_t)512 * 1024) /* above a write's size, as etcd has it */
+/* A message may exceed the largest write by this much. */
+#define FRONT_MESSAGE_SLACK ((uint64_t)512 * 1024)
 
 struct front {
     struct front_config config;
     uv_loop_t *loop;
     struct replica *replica;
     struct mem *mem;
-    struct http_front *http;
+    struct front_protocol *clients;    /* the API's protocol on client listeners */
+    struct front_protocol *monitoring; /* the API's protocol on the metrics listeners */
     struct method methods[METHODS_MAX];
     uint32_t methods_count;
     void *api_state;
-    nghttp2_session_callbacks *callbacks; /* of all sessions */
-    nghttp2_option *options;
 
     struct front_listener *listeners;
-    struct io_thread core;     /* on this thread */
+    struct io_thread core;     /* runs on the core thread */
     struct io_thread *threads; /* the others */
     uint32_t threads_count;
     uint32_t threads_left;        /* not ended yet */
     uint32_t thread_next;         /* for the next connection */
-    uv_async_t wake;              /* there is news; open while there are other I/O threads */
-    _Atomic uint32_t connections; /* of all I/O threads; here and below */
+    uv_async_t wake;              /* signals news; open while there are other I/O threads */
+    _Atomic uint32_t connections; /* this and the next two are totals over all I/O threads */
     _Atomic uint32_t calls;
-    _Atomic uint64_t input_bytes; /* held of requests that still arrive, or wait */
+    _Atomic uint64_t input_bytes; /* in use of the input budget */
 
-    struct list woken;     /* calls that want to go on before the turn ends */
-    struct list holders;   /* calls that hold memory; whose client took something last is last */
-    uint64_t held_bytes;   /* by all of them */
-    uint64_t calls_cut;    /* that ended because they held it, since the start */
-    struct list listening; /* calls, by call_listen */
+    struct list woken;     /* calls to resume before this loop iteration ends */
+    struct list holders;   /* calls that hold output, least recently read first */
+    uint64_t held_bytes;   /* by all holders */
+    uint64_t calls_cut;    /* calls that were failed to free that memory */
+    struct list listening; /* see call_listen */
     struct timer leader_timer;
 
-    struct list deferred;      /* calls whose gzip message waits, oldest first */
+    struct list deferred;      /* calls whose compressed message waits, oldest first */
     size_t decompressed_bytes; /* in this loop iteration */
 
-    struct arena arena; /* for handlers: emptied when the outermost one returns */
+    struct arena arena; /* for handlers; reset when the outermost one returns */
     uint32_t handlers_running;
-    struct arena slice;    /* for one step of their work: who needs it empties it first */
-    struct buffer posting; /* a message on its way to another I/O thread */
+    struct arena slice;    /* scratch space for one step of a handler; reset it before use */
+    struct buffer posting; /* output on its way to another I/O thread */
     struct logins logins;
     struct passwords passwords;
 
-    struct replica_status status; /* taken once a turn */
+    struct replica_status status; /* cached for one loop iteration */
     bool status_fresh;
     uint64_t rejecting_ms; /* no TLS failure is logged before this time */
     bool closing;
-    uint32_t handles; /* what must have ended before the front may be freed */
+    uint32_t handles; /* must all be closed before the front is freed */
     void (*closed)(void *owner);
     void *closed_owner;
 };
 
-/* Makes sure that the end of this turn comes, even if nothing else happens in the loop. */
+/* Keeps the loop from sleeping before it has run front_turn. */
 static inline void front_wake(struct front *front)
 {
     io_wake(&front->core);
@@ -96,7 +95,7 @@ static inline const struct users *front_users(const struct front *front)
     return machine_users(front_machine(front));
 }
 
-/* Timers of the core thread. */
+/* The timers of the core thread. */
 static inline struct timers *front_timers(struct front *front)
 {
     return &front->core.timers;
@@ -107,50 +106,45 @@ static inline uint32_t front_connections(const struct front *front)
     return atomic_load_explicit(&front->connections, memory_order_relaxed);
 }
 
-/* Input budget of an HTTP/1.1 connection, which has one request or response at a time: it holds
- * `now` bytes instead of `before`. False: that exceeds its share. `front` is a struct front: this
- * is also http.h's hook. */
-bool front_hold(void *front, size_t now, size_t before);
+/* The texts of errors for a protocol that has none, on a front that has no API. */
+extern const struct error_texts generic_errors;
 
-/* The I/O thread that is to have the next connection. */
+/* Copies a method into the table of those that have statistics, and returns the copy. */
+struct method *front_add_method(struct front *front, const struct method *method);
+/* The I/O thread for the next connection. */
 struct io_thread *front_io_for(struct front *front);
-/* An I/O thread that is not the first has come to its end. */
+/* An I/O thread other than the core's has ended. */
 void front_io_ended(struct front *front, struct io_thread *io);
-/* The replica's status, at most one turn old. */
+/* The replica's status, at most one loop iteration old. */
 const struct replica_status *front_status(struct front *front);
-/* No leader has been known for longer than a takeover lasts. */
+/* Has no leader been known for longer than an election takes? */
 bool front_leaderless(struct front *front);
 bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind);
-/* This member's state is not what the others agreed on, or somebody said so. */
+/* Has this member's state diverged, or does it have a CORRUPT alarm? */
 bool front_corrupt(struct front *front);
-/* NONE if the command may be submitted. `size` is that of the request that it came in. */
+/* REFUSAL_NONE if the command may be submitted. `size` is the size of its request. */
 enum refusal front_admit(struct front *front, const struct command *command, size_t size);
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields);
-/* The end of a turn: runs the calls that were woken, writes what sockets have, calls the I/O
- * threads. */
+/* Ends a loop iteration: resumes woken calls, writes touched sockets, signals the I/O threads. */
 void front_turn(struct front *front);
 /* A handle of the loop was closed, or an I/O thread has ended. */
 void front_handle_closed(struct front *front);
-/* The sum over all I/O threads of what io_count was told. */
+/* The sum of an io_count statistic over all I/O threads. */
 uint64_t front_counted(const struct front *front, const struct method *method, unsigned stat);
 void front_add_durations(const struct front *front, const struct method *method,
                          struct histogram *took);
-/* Writes the front's own metrics (http.h's hook). */
-void front_metrics_write(void *owner, struct buffer *out);
-
-/* A page of HTTP: the request and the answer are as over HTTP/1.1. */
-extern const struct method page_method;
+/* Appends the metrics of the server, its API and its protocols. Must be called by a handler. */
+void front_metrics_write(struct front *front, struct buffer *out);
 
 /* --- Listeners ---------------------------------------------------------------------------------*/
 
 struct front_listener {
     struct front *front;
     struct net_address address;
-    struct front_protocol *protocol; /* NULL: the first bytes tell */
+    struct front_protocol *protocol;
     bool open;
-    bool pages_only;
-    bool plain; /* is spoken there; */
-    bool tls;   /* is spoken there */
+    bool plain; /* accepts connections without TLS */
+    bool tls;   /* accepts connections with TLS */
     union net_handle handle;
 };
 

@@ -55,54 +55,21 @@ bool input_hold(struct front_session *session, size_t more, size_t less)
     return more < less || !input_full(session);
 }
 
-bool front_hold(void *owner, size_t now, size_t before)
-{
-    struct front *front = owner;
-    atomic_fetch_add_explicit(&front->input_bytes, (uint64_t)now - before, memory_order_relaxed);
-    return now < before || within_share(front, now);
-}
-
 /* --- Stalled uploads ---------------------------------------------------------------------------*/
 
-/* Each check returns whether the socket needs another one. */
-
-static bool check_streams(struct front_socket *socket)
+bool input_stalled(struct front_socket *socket, uint8_t *silent_checks)
 {
-    struct front_session *session = socket->websocket != NULL ? socket->websocket : socket->session;
-    bool uploading = false;
-    list_each (at, &session->streams) {
-        struct stream *stream = container_of(at, struct stream, link);
-        if (stream->framing.message.size == 0)
-            continue;
-        uploading = true;
-        if (!stream->held && ++stream->silent_checks > STALL_CHECKS) {
-            limit_log_socket(socket, LIMIT_UPLOAD_STALL, "");
-            stream_fail_input(stream, failure_upload_stalled);
-        }
-    }
-    return uploading;
-}
-
-/* HTTP/1.1 and raw connections cannot drop one request and continue, so they are closed. */
-static bool check_connection(struct front_socket *socket)
-{
-    const struct stream *raw = socket->raw;
-    bool holds = raw != NULL ? raw->held || session_held(socket->session) > 0
-                             : http_session_uploading(socket->http);
-    bool awaited = raw != NULL ? !raw->held && raw->awaits_input : holds;
-    if (!awaited || ++socket->silent_checks <= STALL_CHECKS)
-        return holds;
+    if (++*silent_checks <= STALL_CHECKS)
+        return false;
     limit_log_socket(socket, LIMIT_UPLOAD_STALL, "");
-    front_socket_close(socket);
-    return false;
+    return true;
 }
 
 static void on_stall_check(struct timer *timer)
 {
     struct front_socket *socket = container_of(timer, struct front_socket, stall_timer);
-    bool streams = socket->websocket != NULL || (socket->session != NULL && socket->raw == NULL);
     bool reading = !socket->io->waiting && !socket->stream.writing;
-    if (!reading || (streams ? check_streams(socket) : check_connection(socket)))
+    if (!reading || socket->transport->check_uploads(socket))
         input_watch(socket);
 }
 

@@ -272,7 +272,7 @@ void io_go_on(struct io_thread *io)
     while (!list_empty(&woken)) {
         struct stream *stream = container_of(woken.next, struct stream, woken);
         list_remove(&stream->woken);
-        stream_run_woken(stream);
+        stream->ops->woken(stream);
     }
 }
 
@@ -438,7 +438,7 @@ void io_release(struct io_thread *io)
     while (!list_empty(&io->calls_free)) {
         struct stream *stream = container_of(io->calls_free.next, struct stream, link);
         list_remove(&stream->link);
-        mem_free(io->mem, container_of(stream, struct call, stream), sizeof(struct call));
+        mem_free(io->mem, container_of(stream, struct call, stream), stream->ops->size);
     }
     heap_release(&io->timers.heap);
     buffer_release(&io->gather);

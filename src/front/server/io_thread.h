@@ -1,16 +1,13 @@
-/* I/O threads: who carries connections. The first I/O thread runs on the core thread and accepts;
- * with
- * --front-threads there are others, each a thread with a loop of its own, and connections that turn
- * out to speak HTTP/2 are moved to them. An I/O thread has everything that has to do with the
- * network: sockets, HTTP/2, gRPC's framing, deadlines of calls. The handlers of the methods, and
- * all that they touch, stay on the core thread.
+/* I/O threads do all network work: sockets, TLS, the transports, and the deadlines of calls. The
+ * first one runs on the core thread and accepts connections. --front-threads adds others, each with
+ * its own loop, and connections move to them once their transport is known. Handlers, and all state
+ * that they use, stay on the core thread.
  *
- * Between the two travel the messages named here, through mailboxes if the I/O thread
- * is a thread of its own, as plain calls if it is the core's. Either way neither side looks into
- * the other.
+ * An I/O thread sends news to the core, and the core sends orders back. Both are function calls on
+ * the first I/O thread, and messages in mailboxes on the others.
  *
- * Invariant: after the core has released a call it never speaks of it again, and after a
- * I/O thread has said that a call is gone it never speaks of it again. */
+ * An I/O thread never mentions a call after NEWS_GONE, and the core never mentions it after
+ * ORDER_RELEASED. So the I/O thread can free the call when that order arrives. */
 #ifndef SYNOD_FRONT_SERVER_IO_THREAD_H
 #define SYNOD_FRONT_SERVER_IO_THREAD_H
 
@@ -21,8 +18,8 @@
 
 /* --- Timers ------------------------------------------------------------------------------------*/
 
-/* Timers: all deadlines of the front (calls, handshakes, notifications) in one heap over one timer
- * of the loop, which is only armed when there is something to wait for. */
+/* All deadlines of an I/O thread are in one heap, behind one timer of its loop. That timer is armed
+ * only while the heap is not empty. */
 
 struct timer {
     struct heap_item item;
@@ -31,12 +28,12 @@ struct timer {
 
 struct timers {
     struct heap heap;
-    uint64_t armed_ms; /* when the loop's timer goes off; 0: it does not */
-    uint64_t count;    /* decides between equal deadlines: first set, first fired */
+    uint64_t armed_ms; /* when the loop's timer fires; 0: it is not armed */
+    uint64_t count;    /* orders equal deadlines: first set, first fired */
     uv_timer_t handle;
 };
 
-/* The handle is part of the loop until it is closed by the owner, who then frees the heap. */
+/* The owner must close the handle, and then release the heap. */
 void timers_init(struct timers *timers, uv_loop_t *loop, struct mem *mem);
 void timer_init(struct timer *timer, void (*fire)(struct timer *timer));
 /* Fires once, this many milliseconds from now and never earlier; replaces an earlier deadline. */
@@ -45,11 +42,9 @@ void timer_clear(struct timers *timers, struct timer *timer);
 
 /* --- Mailboxes ---------------------------------------------------------------------------------*/
 
-/* Mailboxes: how two threads of the front tell each other things. One thread posts messages, the
- * other empties the box, all at once; what a message carries is copied into the box, so that
- * neither ever frees what the other allocated.
- *
- * Invariant: messages come out once each, in the order in which they were posted. */
+/* One thread posts messages to a mailbox, and another empties it. The bytes of a message are copied
+ * into the mailbox, so neither thread frees what the other allocated. Each message is delivered
+ * exactly once, in the order of posting. */
 
 struct mail {
     void *about;
@@ -69,24 +64,25 @@ struct mailbox {
 
 /* What an I/O thread tells the core about a call. */
 enum news {
-    NEWS_LEADER,          /* the client wants a leader to be known */
-    NEWS_MESSAGE,         /* a message of the client's */
-    NEWS_HALF_CLOSED,     /* it has said all that it had to say */
+    NEWS_LEADER,          /* the call requires a leader */
+    NEWS_MESSAGE,         /* a message from the client */
+    NEWS_COMPRESSED,      /* the same, compressed */
+    NEWS_HALF_CLOSED,     /* the client sends no more */
     NEWS_DRAINED,         /* all output was taken */
     NEWS_ALIVE,           /* the client has answered a ping */
-    NEWS_CANCELLED,       /* the call ended on the I/O thread: out of time, or a broken message */
+    NEWS_CANCELLED,       /* the transport failed the call: a deadline or a bad message */
     NEWS_GONE,            /* the stream is closed */
     NEWS_LIMIT,           /* not about a call: a limit to log, and the fields of the line */
-    NEWS_IO_THREAD_ENDED, /* about the I/O thread: the thread has come to its end */
+    NEWS_IO_THREAD_ENDED, /* not about a call: the thread has ended */
 };
 
 /* What the core tells an I/O thread: about a call, or about the I/O thread as a whole. */
 enum order {
-    ORDER_OUTPUT,   /* framed bytes for the client */
-    ORDER_AGE,      /* of the state that was read, in milliseconds: goes with the end */
+    ORDER_OUTPUT,   /* bytes for the client */
+    ORDER_METADATA, /* bytes for the transport itself */
     ORDER_FINISH,   /* the end: code and text */
     ORDER_NEXT,     /* the message was handled, and the next may come */
-    ORDER_PING,     /* find out whether the client is there */
+    ORDER_PING,     /* check that the client is alive */
     ORDER_RELEASED, /* the core has forgotten the call */
     ORDER_ADOPT,    /* a connection: its descriptor, and what was read of it */
     ORDER_STOP,     /* no new calls; streams end */
@@ -107,13 +103,13 @@ enum limit {
     LIMIT_PIPELINE,
     LIMIT_RESETS,
     LIMIT_PINGS,
-    LIMIT_HTTP2,
+    LIMIT_PROTOCOL,
     LIMITS,
 };
 
 #define METHODS_MAX 96
 
-/* What is counted: of connections, under no method; and of the calls of each method. */
+/* Statistics: of connections, which have no method, and of each method's calls. */
 enum io_stat {
     CONNECTIONS_ACCEPTED,
     CONNECTIONS_REFUSED,
@@ -134,47 +130,47 @@ struct io_thread {
     uv_loop_t *loop;
     struct mem *mem;
     struct net_loop net;
-    bool posts; /* what it and the core say to each other goes by messages */
+    bool posts; /* it communicates with the core through mailboxes */
     struct timers timers;
     uv_prepare_t prepare;
-    uv_idle_t idle; /* runs while there is something to do at the end of the turn */
+    uv_idle_t idle; /* keeps the loop from sleeping while work is pending */
 
     struct list sockets;
     struct list dirty;  /* sockets that have something to write */
-    struct list woken;  /* streams whose input goes on before the turn ends */
+    struct list woken;  /* streams to resume before this iteration ends */
     uint64_t iteration; /* of the loop, from 1 */
     struct list calls_free;
     uint32_t calls_free_count;
     uint32_t blocks; /* calls that were not released yet */
     uint8_t *read_buffer;
-    struct buffer gather; /* what one socket writes this turn */
+    struct buffer gather; /* the output of the socket that is being written */
     bool stopping;
     bool closing;
     bool waiting;     /* nothing is read until the core has caught up */
     bool ending;      /* its handles are being closed */
-    bool ended;       /* the core knows that nothing is left of it */
-    uint32_t handles; /* of the loop's that are not closed yet */
+    bool ended;       /* the core has heard that it ended */
+    uint32_t handles; /* not closed yet */
     _Atomic uint64_t stats[METHODS_MAX + 1][IO_STATS]; /* by method.number; the core reads them */
     struct {
         uint64_t next_ms;    /* nothing is logged before this time */
         uint32_t suppressed; /* events since the last line */
     } limit_logs[LIMITS];
 
-    /* Of an I/O thread that posts. */
-    struct mailbox orders; /* for the I/O thread; */
+    /* Only if it posts. */
+    struct mailbox orders; /* to the I/O thread */
     struct mailbox news;   /* from it */
-    bool orders_posted;    /* since the I/O thread was last woken; the core's */
-    bool news_posted;      /* since the core was last woken; the I/O thread's */
+    bool orders_posted;    /* since the last signal; used by the core only */
+    bool news_posted;      /* since the last signal; used by the I/O thread only */
     uv_async_t wake;       /* there are orders */
 
-    /* Of an I/O thread that is a thread. */
+    /* Only if it has a thread of its own. */
     uv_loop_t own_loop;
     struct mem own_mem;
     uv_thread_t thread;
     bool running;
 };
 
-/* Only one thread writes, so this is no more than an addition. `method` may be NULL. */
+/* Only one thread writes, so this needs no atomic addition. `method` may be NULL. */
 static inline void io_count(struct io_thread *io, const struct method *method, unsigned stat,
                             uint64_t more)
 {
@@ -185,19 +181,19 @@ static inline void io_count(struct io_thread *io, const struct method *method, u
 
 /* `loop` is the core's for the first I/O thread. */
 void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct mem *mem);
-/* One on a thread of its own; `mem` is a template of what allocates for any thread. */
+/* Starts an I/O thread of its own. `mem` is a template of a thread-safe allocator. */
 enum status io_start(struct io_thread *io, struct front *front, const struct mem *mem) MUST_CHECK;
-/* Makes the I/O thread one that posts. */
+/* Makes the I/O thread communicate through mailboxes. */
 enum status io_open_boxes(struct io_thread *io, const struct mem *mem) MUST_CHECK;
 /* After it has ended. */
 void io_release(struct io_thread *io);
-/* Closes every connection; the rest ends when nothing is under way any more. */
+/* Closes every connection. The I/O thread ends when its last call is released. */
 void io_close(struct io_thread *io);
 void io_stop(struct io_thread *io);
-/* Makes sure that the end of this turn comes, even if nothing else happens in the loop. */
+/* Keeps the loop from sleeping before the end of this iteration has run. */
 void io_wake(struct io_thread *io);
-/* The end of a turn: input that had to wait goes on; then sockets are written, and the core is
- * called if there is news. */
+/* The end of a loop iteration: resumes woken streams; then writes touched sockets, and signals the
+ * core if there is news. */
 void io_go_on(struct io_thread *io);
 void io_flush(struct io_thread *io);
 bool io_busy(const struct io_thread *io);
@@ -206,16 +202,16 @@ void io_handle_closed(struct io_thread *io);
 /* Ends an I/O thread that is closing, once nothing of it is left. */
 void io_check_end(struct io_thread *io);
 
-/* On the I/O thread: to the core. */
+/* On the I/O thread: sends news to the core. */
 void io_tell(struct io_thread *io, enum news news, struct call *call, struct bytes bytes);
 /* The same, on an I/O thread that posts, for any mail. */
 void io_post(struct io_thread *io, const struct mail *mail, struct bytes bytes);
-/* On the core: about a call, whose I/O thread is told. */
+/* On the core: sends an order to an I/O thread. */
 void io_order(struct io_thread *io, const struct mail *order, struct bytes bytes);
-/* What the other side has posted. */
+/* Handle what the other side has posted. */
 void io_read_orders(struct io_thread *io);
 void io_read_news(struct io_thread *io);
-/* On the core, at the end of its turn: lets the I/O thread know of what was posted. */
+/* On the core, at the end of a loop iteration: wakes the I/O thread if orders were posted. */
 void io_signal(struct io_thread *io);
 
 #endif

@@ -32,7 +32,7 @@ static const struct {
                                        "right after starting them"},
     [LIMIT_PINGS] = {"pings", "closed a client connection: it sent too many pings; raise the "
                               "client's keepalive interval"},
-    [LIMIT_HTTP2] = {"http2", "closed a client connection: it broke a rule or limit of HTTP/2"},
+    [LIMIT_PROTOCOL] = {"http2", "closed a client connection: it broke a rule or limit of HTTP/2"},
 };
 
 void limit_log_write(struct front *front, enum limit limit, const char *fields)

@@ -51,10 +51,11 @@ static const char *listener_open(struct front_listener *listener, uint32_t index
     if (listener->address.tls && listener->front->config.tls == NULL)
         return "TLS needs --cert-file and --key-file, or --auto-tls";
     struct front_listener *there = listener_there(listener);
+    if (there != NULL && there->protocol == listener->front->clients &&
+        listener->protocol == listener->front->monitoring)
+        return "it is an address for clients, who get the metrics there too";
     if (there != NULL && there->protocol != listener->protocol)
         return "it is in use for another protocol; choose another port";
-    if (there != NULL && there->pages_only != listener->pages_only)
-        return "it is an address for clients, who get the metrics there too";
     struct front_listener *serving = there != NULL ? there : listener;
     serving->plain |= !listener->address.tls;
     serving->tls |= listener->address.tls;
@@ -76,9 +77,12 @@ enum status front_listeners_open(struct front *front, struct text *error)
     for (uint32_t i = 0; i < count; i++) {
         const char *url = front->config.listen_urls[i];
         front->listeners[i].front = front;
-        front->listeners[i].pages_only = i + front->config.pages_urls_count >= count;
-        if (front->config.listen_protocols != NULL)
-            front->listeners[i].protocol = front->config.listen_protocols[i];
+        struct front_protocol *const *named = front->config.listen_protocols;
+        bool monitoring = i + front->config.pages_urls_count >= count;
+        front->listeners[i].protocol = named != NULL && named[i] != NULL ? named[i]
+                                       : monitoring                      ? front->monitoring
+                                                                         : front->clients;
+        ensure(front->listeners[i].protocol != NULL);
         const char *problem = listener_open(&front->listeners[i], i);
         if (problem == NULL)
             continue;

@@ -1,8 +1,6 @@
-/* The server's metrics: calls by method under gRPC's usual names and etcd's, connections, budgets.
- * doc/operations/metrics.md says how to read each. */
+/* The server's metrics: connections, budgets and certificates. doc/operations/metrics.md describes
+ * each. */
 #include "front/server/call.h"
-
-#define LABELS_MAX 192
 
 uint64_t front_counted(const struct front *front, const struct method *method, unsigned stat)
 {
@@ -22,79 +20,6 @@ void front_add_durations(const struct front *front, const struct method *method,
         took->buckets[i] += count;
         took->count += count;
     }
-}
-
-static const char *method_labels(const struct method *method, char labels[LABELS_MAX])
-{
-    const char *stream = method->duplex ? "bidi_stream" : "server_stream";
-    (void)snprintf(labels, LABELS_MAX, "grpc_method=\"%s\",grpc_service=\"%s\",grpc_type=\"%s\"",
-                   method->name, method->service->type->name, method->stream ? stream : "unary");
-    return labels;
-}
-
-static void write_by_method(const struct front *front, struct buffer *out, const char *name,
-                            const char *help, enum io_stat stat)
-{
-    char labels[LABELS_MAX];
-    metric_head(out, METRIC_COUNTER, name, help);
-    for (size_t i = 0; i < front->methods_count; i++)
-        metric_sample(out, name, method_labels(&front->methods[i], labels),
-                      (double)front_counted(front, &front->methods[i], stat));
-}
-
-/* A rate misses the first failures unless it has seen a zero before them. Methods that nobody
- * calls are spared these lines, which would be most of the page. */
-static void write_handled(const struct front *front, struct buffer *out)
-{
-    static const char name[] = "grpc_server_handled_total";
-    char labels[LABELS_MAX];
-    metric_head(out, METRIC_COUNTER, name, "Calls that came to an end, by method and code.");
-    for (size_t i = 0; i < front->methods_count; i++) {
-        unsigned codes =
-            front_counted(front, &front->methods[i], METHOD_STARTED) > 0 ? GRPC_CODES : 1;
-        method_labels(&front->methods[i], labels);
-        for (unsigned code = 0; code < codes; code++)
-            metric_labelled(out, name,
-                            (double)front_counted(front, &front->methods[i], METHOD_HANDLED + code),
-                            "grpc_code=\"%s\",%s", grpc_code_name(code), labels);
-    }
-}
-
-static void write_durations(const struct front *front, struct buffer *out)
-{
-    static const char name[] = "grpc_server_handling_seconds";
-    char labels[LABELS_MAX];
-    struct histogram unary = {0};
-    metric_head(out, METRIC_HISTOGRAM, name, "Calls, from headers to end, by method.");
-    for (size_t i = 0; i < front->methods_count; i++) {
-        struct histogram took = {0};
-        front_add_durations(front, &front->methods[i], &took);
-        if (took.count > 0 && !front->methods[i].waits) /* to wait for a lock is not to be slow */
-            metric_buckets(out, name, method_labels(&front->methods[i], labels), &took,
-                           SHORT_FIRST_NS / 1e9, 1e9);
-        if (!method_lasts(&front->methods[i]))
-            front_add_durations(front, &front->methods[i], &unary);
-    }
-    metric_seconds(out, "synod_front_call_duration_seconds", "Unary calls, from headers to end.",
-                   &unary, SHORT_FIRST_NS);
-}
-
-static void write_calls(const struct front *front, struct buffer *out)
-{
-    static const char name[] = "etcd_server_client_requests_total";
-    uint64_t started[2] = {0};
-    for (size_t i = 0; i < front->methods_count; i++)
-        started[front->methods[i].stream] +=
-            front_counted(front, &front->methods[i], METHOD_STARTED);
-    metric_head(out, METRIC_COUNTER, name, "Calls begun, by type.");
-    metric_sample(out, name, "type=\"unary\"", (double)started[0]);
-    metric_sample(out, name, "type=\"stream\"", (double)started[1]);
-    write_by_method(front, out, "grpc_server_started_total", "Calls begun.", METHOD_STARTED);
-    write_by_method(front, out, "grpc_server_msg_received_total", "Messages from clients.",
-                    METHOD_RECEIVED);
-    write_by_method(front, out, "grpc_server_msg_sent_total", "Messages to clients.", METHOD_SENT);
-    write_handled(front, out);
-    write_durations(front, out);
 }
 
 /* So that somebody is warned before clients and members turn away. */
@@ -123,13 +48,10 @@ static void write_protocols(struct front *front, struct buffer *out)
     }
 }
 
-void front_metrics_write(void *owner, struct buffer *out)
+void front_metrics_write(struct front *front, struct buffer *out)
 {
-    struct front *front = owner;
-    if (front->config.api != NULL) {
-        write_calls(front, out);
+    if (front->config.api != NULL)
         front->config.api->metrics(front, out);
-    }
     write_certificates(front, out);
     write_protocols(front, out);
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
@@ -143,7 +65,8 @@ void front_metrics_write(void *owner, struct buffer *out)
                    front_counted(front, NULL, CONNECTIONS_REFUSED));
     metric_counter(out, "synod_front_connections_abused_total", "Closed for flooding.",
                    front_counted(front, NULL, CONNECTIONS_ABUSED));
-    metric_gauge(out, "synod_front_calls", "Calls under way.", front->calls);
+    metric_gauge(out, "synod_front_calls", "Calls under way.",
+                 front->calls - (front->calls > 0)); /* not the one that asks */
     metric_gauge(out, "synod_front_input_bytes", "Held of requests that still arrive, or wait.",
                  front->input_bytes);
     metric_gauge(out, "synod_front_held_bytes", "Held of answers that wait for their clients.",

@@ -1,12 +1,42 @@
-/* Without HTTP/2's windows, a client is slowed down by not reading its socket. That has two
- * exceptions. Libraries write a whole pipeline before they read any answer, so while a write is
- * stuck, reading goes on, within the budget for input. And only reading shows that a client has
- * gone, so now and then a piece is read in any case. */
+/* The raw transport: a connection that is one call, whose messages are the bytes as they arrive.
+ *
+ * Backpressure means not reading the socket, with two exceptions. Client libraries write a whole
+ * pipeline before they read any response, so reading continues during a blocked write, within the
+ * input budget. And only a read shows that a client has gone, so one is made every second. */
 #include "front/server/call.h"
 
 #define BACKLOG_HIGH ((size_t)256 * 1024)
 #define BACKLOG_MAX ((size_t)64 * 1024 * 1024)
 #define PROBE_MS 1000
+
+struct raw {
+    struct call call;
+    struct buffer backlog; /* input that waits while the call is busy */
+    size_t backlog_taken;  /* the part of it that the call has received */
+};
+
+static size_t backlog_left(const struct raw *raw)
+{
+    return raw->backlog.size - raw->backlog_taken;
+}
+
+/* --- The stream -------------------------------------------------------------------------------*/
+
+static void on_push(struct stream *stream)
+{
+    stream->session->socket->aborted = stream->code != GRPC_OK;
+    front_socket_touch(stream->session->socket);
+}
+
+static void on_close(struct stream *stream)
+{
+    struct raw *raw = container_of(stream, struct raw, call.stream);
+    (void)input_hold(stream->session, 0, raw->backlog.size);
+    buffer_release(&raw->backlog);
+}
+
+static const struct stream_ops raw_ops = {
+    .size = sizeof(struct raw), .push = on_push, .close = on_close, .next = on_push};
 
 static void on_probe(struct timer *timer)
 {
@@ -14,83 +44,114 @@ static void on_probe(struct timer *timer)
     (void)net_stream_read(&socket->stream, !socket->ending);
 }
 
-struct stream *raw_open(struct front_socket *socket)
+static void hand_over(struct raw *raw, enum news news, struct bytes bytes)
 {
-    socket->session = front_session_open_plain(socket);
-    struct stream *stream = stream_new(socket->session, 1);
-    stream->method = &socket->protocol->method;
-    stream->responding = true; /* there are no headers to send */
-    timer_init(&stream->deadline, on_probe);
-    return stream;
+    raw->call.stream.held = true;
+    stream_tell(&raw->call.stream, news, bytes);
 }
 
-static size_t backlog_left(const struct stream *stream)
+static void hand_over_backlog(struct raw *raw)
 {
-    return stream->backlog.size - stream->backlog_taken;
-}
-
-void raw_read(struct stream *stream, bool allowed)
-{
-    struct front_socket *socket = stream->session->socket;
-    bool full = !socket->stream.writing && backlog_left(stream) >= BACKLOG_HIGH;
-    (void)net_stream_read(&socket->stream, allowed && !full && !socket->ending);
-    if (full)
-        timer_set(&socket->io->timers, &stream->deadline, PROBE_MS);
-}
-
-static void hand_over(struct stream *stream, enum news news, struct bytes bytes)
-{
-    stream->held = true;
-    stream_tell(stream, news, bytes);
-}
-
-void raw_receive(struct stream *stream, struct bytes bytes)
-{
-    struct io_thread *io = stream->session->io;
-    if (stream->finished)
+    struct buffer *backlog = &raw->backlog;
+    size_t size = (size_t)min_u64(backlog_left(raw), FRONT_READ_SIZE);
+    hand_over(raw, NEWS_MESSAGE, bytes_of(backlog->data + raw->backlog_taken, size));
+    raw->backlog_taken += size;
+    if (raw->backlog_taken < backlog->size / 2)
         return;
-    input_watch(stream->session->socket);
-    if (!stream->held && backlog_left(stream) == 0) {
-        hand_over(stream, NEWS_MESSAGE, bytes);
-        return;
-    }
-    buffer_append(&stream->backlog, bytes);
-    bool room =
-        input_hold(stream->session, bytes.size, 0) || stream->backlog.size <= FRONT_INPUT_SMALL;
-    if (!room || backlog_left(stream) > BACKLOG_MAX) {
-        limit_log_socket(stream->session->socket, LIMIT_INPUT_SHARE, "");
-        stream_fail(stream, failure_too_many_requests);
-    } else {
-        raw_read(stream, !io->waiting);
-    }
-}
-
-static void hand_over_backlog(struct stream *stream)
-{
-    struct buffer *backlog = &stream->backlog;
-    size_t size = backlog_left(stream) < FRONT_READ_SIZE ? backlog_left(stream) : FRONT_READ_SIZE;
-    hand_over(stream, NEWS_MESSAGE, bytes_of(backlog->data + stream->backlog_taken, size));
-    stream->backlog_taken += size;
-    if (stream->backlog_taken < backlog->size / 2)
-        return;
-    (void)input_hold(stream->session, 0, stream->backlog_taken);
-    buffer_consume(backlog, stream->backlog_taken);
-    stream->backlog_taken = 0;
+    (void)input_hold(raw->call.stream.session, 0, raw->backlog_taken);
+    buffer_consume(backlog, raw->backlog_taken);
+    raw->backlog_taken = 0;
     if (backlog->size == 0)
         buffer_release(backlog);
 }
 
-void raw_produce(struct stream *stream)
+/* --- The connection ---------------------------------------------------------------------------*/
+
+static void raw_open(struct front_socket *socket)
 {
-    struct front_socket *socket = stream->session->socket;
-    if (!stream->held && !stream->finished) {
-        if (backlog_left(stream) > 0)
-            hand_over_backlog(stream);
-        else if (socket->ending)
-            hand_over(stream, NEWS_HALF_CLOSED, BYTES_EMPTY);
-    }
-    if (stream->output.size == 0)
-        return;
-    buffer_append(&socket->io->gather, buffer_bytes(&stream->output));
-    stream_output_taken(stream, stream->output.size);
+    struct raw *raw = container_of(stream_new(socket->session, &raw_ops), struct raw, call.stream);
+    raw->call.stream.method = &socket->protocol->method;
+    buffer_init(&raw->backlog, socket->io->mem, SIZE_MAX / 2);
+    timer_init(&raw->call.stream.deadline, on_probe);
+    timer_clear(&socket->io->timers, &socket->timer);
+    socket->state = raw;
 }
+
+static void raw_read(struct front_socket *socket, bool allowed)
+{
+    struct raw *raw = socket->state;
+    bool full = !socket->stream.writing && backlog_left(raw) >= BACKLOG_HIGH;
+    (void)net_stream_read(&socket->stream, allowed && !full && !socket->ending);
+    if (full)
+        timer_set(&socket->io->timers, &raw->call.stream.deadline, PROBE_MS);
+}
+
+static void raw_input(struct front_socket *socket, struct bytes bytes)
+{
+    struct raw *raw = socket->state;
+    struct stream *stream = &raw->call.stream;
+    if (stream->finished)
+        return;
+    input_watch(socket);
+    if (!stream->held && backlog_left(raw) == 0) {
+        hand_over(raw, NEWS_MESSAGE, bytes);
+        return;
+    }
+    buffer_append(&raw->backlog, bytes);
+    bool fits =
+        input_hold(stream->session, bytes.size, 0) || raw->backlog.size <= FRONT_INPUT_SMALL;
+    if (!fits || backlog_left(raw) > BACKLOG_MAX) {
+        limit_log_socket(socket, LIMIT_INPUT_SHARE, "");
+        stream_fault(stream, FAULT_OVERLOADED);
+    } else {
+        raw_read(socket, !socket->io->waiting);
+    }
+}
+
+static bool raw_output(struct front_socket *socket)
+{
+    struct raw *raw = socket->state;
+    struct stream *stream = &raw->call.stream;
+    if (!stream->held && !stream->finished) {
+        if (backlog_left(raw) > 0)
+            hand_over_backlog(raw);
+        else if (socket->ending)
+            hand_over(raw, NEWS_HALF_CLOSED, BYTES_EMPTY);
+    }
+    if (stream->output.size > 0) {
+        buffer_append(&socket->io->gather, buffer_bytes(&stream->output));
+        stream_output_taken(stream, stream->output.size);
+    }
+    /* Taking the output can make the call end, or write more. */
+    return !stream->finished || stream->output.size > 0;
+}
+
+static void raw_written(struct front_socket *socket)
+{
+    if (socket->ending)
+        front_socket_expire(socket, LIMIT_IDLE, SOCKET_HANDSHAKE_MS);
+}
+
+/* A raw connection cannot drop one request and continue, so it is closed. */
+static bool raw_check_uploads(struct front_socket *socket)
+{
+    const struct stream *stream = &((struct raw *)socket->state)->call.stream;
+    if (stream->held || !stream->awaits_input || !input_stalled(socket, &socket->silent_checks))
+        return stream->held || socket->session->input_bytes > 0;
+    front_socket_close(socket);
+    return false;
+}
+
+static void raw_close(struct front_socket *socket)
+{
+    (void)socket; /* the state is the stream's block, which the core releases */
+}
+
+const struct transport raw_transport = {.open = raw_open,
+                                        .input = raw_input,
+                                        .output = raw_output,
+                                        .close = raw_close,
+                                        .check_uploads = raw_check_uploads,
+                                        .read = raw_read,
+                                        .written = raw_written,
+                                        .half_close = true};

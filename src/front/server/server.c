@@ -1,4 +1,4 @@
-/* The front as a whole: its beginning, the end of each turn of the loop, and its end. */
+/* Opening and closing the server, and the work at the end of each loop iteration. */
 #include "front/server/call.h"
 
 #define MIB (UINT64_C(1024) * 1024)
@@ -92,7 +92,7 @@ static void on_leader_check(struct timer *timer)
     list_each (at, &front->listening) {
         struct call *call = container_of(at, struct call, listening);
         if (leaderless && call->needs_leader)
-            call_fail(call, failure_no_leader);
+            call_fault(call, FAULT_NO_LEADER);
         else if (call_method(call)->raw)
             (void)call_passes(call, access_any_user(call));
     }
@@ -184,17 +184,13 @@ static void config_complete(struct front_config *config)
     config->bcrypt_cost = (uint32_t)or_else(config->bcrypt_cost, 10);
 }
 
-static void add_service(struct front *front, const struct grpc_service *service)
+struct method *front_add_method(struct front *front, const struct method *method)
 {
-    for (const struct method *row = service->methods; row->name != NULL; row++) {
-        ensure(front->methods_count < METHODS_MAX);
-        struct method *method = &front->methods[front->methods_count++];
-        *method = *row;
-        method->service = service;
-        method->types = protobuf_c_service_descriptor_get_method_by_name(service->type, row->name);
-        method->number = front->methods_count;
-        ensure(method->types != NULL);
-    }
+    ensure(front->methods_count < METHODS_MAX);
+    struct method *copy = &front->methods[front->methods_count++];
+    *copy = *method;
+    copy->number = front->methods_count;
+    return copy;
 }
 
 enum status front_open(const struct front_config *config, struct text *error,
@@ -216,28 +212,11 @@ enum status front_open(const struct front_config *config, struct text *error,
     buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
     logins_init(&front->logins, front->mem);
     list_init(&front->passwords.waiting);
-    if (config->api != NULL) {
-        for (const struct grpc_service *at = config->api->services; at->type != NULL; at++)
-            add_service(front, at);
+    if (config->api != NULL)
         front->api_state = config->api->open(front);
-    }
     io_open(&front->core, front, front->loop, front->mem);
     front->handles = 1; /* that I/O thread */
-    /* Keys and values are a third longer in JSON. */
-    size_t body_bytes = (size_t)(front->config.request_bytes_max + FRONT_MESSAGE_SLACK) * 3 / 2;
-    front->http =
-        http_front_new(&(struct http_front_config){.replica = config->replica,
-                                                   .monitor = config->monitor,
-                                                   .mem = config->mem,
-                                                   .api_version = ETCD_API_VERSION,
-                                                   .owner = front,
-                                                   .metrics = front_metrics_write,
-                                                   .post = config->no_gateway ? NULL : gateway_post,
-                                                   .body_bytes_max = body_bytes,
-                                                   .hold = front_hold});
-    enum status status = front_session_setup(front);
-    if (status == STATUS_OK)
-        status = front_start_threads(front, error);
+    enum status status = front_start_threads(front, error);
     if (status == STATUS_OK)
         status = front_listeners_open(front, error);
     if (status != STATUS_OK) {
@@ -274,10 +253,8 @@ static void front_free(struct front *front)
     mem_free(front->mem, front->threads, front->config.threads * sizeof *front->threads);
     if (front->config.api != NULL)
         front->config.api->free(front);
-    front_session_teardown(front);
     mem_free(front->mem, front->listeners,
              (front->config.listen_urls_count + 1) * sizeof *front->listeners);
-    http_front_free(front->http);
     arena_release(&front->arena);
     arena_release(&front->slice);
     buffer_release(&front->posting);

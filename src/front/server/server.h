@@ -1,9 +1,11 @@
-/* The server: what every protocol stands on. It owns the connections of clients, makes calls of
- * what they send, bounds their memory, and knows who they are. This header is for who runs it;
- * call.h is for who answers calls.
+/* The client server. It owns client connections, runs their requests as calls, bounds their memory
+ * and authenticates their users. It knows no protocol: transports (connection.h) parse the bytes,
+ * and APIs provide the handlers and the error texts.
  *
- * All of it runs on the loop's thread, which is the core thread; unless it is told to let other
- * threads carry the connections, which changes nothing that a client or a handler could see. */
+ * This header is for the code that opens and stops the server. Handlers include call.h.
+ *
+ * Handlers always run on the core thread, the thread of `front_config.loop`. Additional I/O threads
+ * change nothing that a client or a handler can observe. */
 #ifndef SYNOD_FRONT_SERVER_SERVER_H
 #define SYNOD_FRONT_SERVER_SERVER_H
 
@@ -15,82 +17,91 @@
 #include "store/store.h"
 #include "world/world.h"
 
-#include <protobuf-c/protobuf-c.h>
 #include <uv.h>
 
 struct call;
 struct front;
 struct monitor;
+struct transport;
 
 /* --- Failures --------------------------------------------------------------------------------- */
 
-/* What a call that was not carried out is answered with. The text is part of the API: clients
- * compare it letter by letter, and look at the code second. */
+/* The outcome of a failed call. Every protocol uses gRPC's status codes to classify outcomes, for
+ * example in the audit log. */
 struct failure {
     enum grpc_code code;
-    const char *text; /* is copied when a call fails with it */
+    const char *text; /* copied when a call fails with it */
 };
 
-/* Why the state machine refused. Not for REFUSAL_NONE. */
-struct failure failure_of_refusal(enum refusal refusal);
-/* Why the replica did not bring a request to an end. Not for STATUS_OK. */
-struct failure failure_of_status(enum status status);
+/* The reasons for which the server itself fails a call. */
+enum fault {
+    FAULT_NO_LEADER,      /* the call requires a leader, and none is known */
+    FAULT_STOPPED,        /* the member is shutting down */
+    FAULT_DEADLINE,       /* the client's deadline has passed */
+    FAULT_OVERLOADED,     /* the connection exceeds its share of the input budget */
+    FAULT_UPLOAD_STALLED, /* the rest of the request did not arrive */
+    FAULT_UNREAD,         /* the client did not read its response, and the memory was needed */
+    FAULTS,
+};
 
-extern const struct failure failure_no_leader;
-extern const struct failure failure_not_leader;
-extern const struct failure failure_stopped;
-extern const struct failure failure_deadline;
-extern const struct failure failure_too_many_requests;
-extern const struct failure failure_upload_stalled;
-/* The answer of a write, which stands, is too large; or one was not taken while others waited. */
-extern const struct failure failure_answer_lost;
-extern const struct failure failure_not_taken;
+/* An API's translation of errors into the codes and texts that its clients expect. */
+struct error_texts {
+    const struct failure *faults[FAULTS];
+    struct failure (*of_status)(enum status status);    /* never called with STATUS_OK */
+    struct failure (*of_refusal)(enum refusal refusal); /* never called with REFUSAL_NONE */
+};
+
+/* Adjusts the translation of a status, or else of a refusal, for one method. */
+typedef void reword_fn(const struct call *call, enum status status, enum refusal refusal,
+                       struct failure *failure);
 
 /* --- Methods -----------------------------------------------------------------------------------*/
 
-/* Who may call a method, while users are asked for who they are. */
+/* Who may call a method while authentication is enabled. */
 enum access {
-    ACCESS_ROOT,  /* what the table does not say is for root alone */
-    ACCESS_USER,  /* any of them */
-    ACCESS_ASKED, /* it depends on what is asked for: its handler asks (access.c), or the machine */
-    ACCESS_ANYBODY, /* nobody has to say who he is */
+    ACCESS_ROOT,    /* the default */
+    ACCESS_USER,    /* any authenticated user */
+    ACCESS_ASKED,   /* depends on the request: the handler or the state machine checks it */
+    ACCESS_ANYBODY, /* no authentication */
 };
 
+/* The handlers of one kind of call. */
 struct method {
     const char *name;
-    const char *route; /* where it is posted as JSON; NULL: nowhere */
+    const char *route; /* a path under which the API also offers the method, or NULL */
     enum access access;
-    bool stream; /* more than one message in at least one direction, */
-    bool duplex; /* or in both */
-    /* It has one request, and answers when something has happened, however long that takes. */
-    bool waits;
-    /* Its one message waits until the local state is linearizable. Who may ask is judged on that:
-     * a member that was cut off does not know yet whether anybody has to say who he is. */
+    bool stream; /* more than one message in at least one direction */
+    bool duplex; /* more than one message in both directions */
+    bool waits;  /* one request, whose response may take arbitrarily long */
+    /* The request waits until the local state is linearizable, and is authorized on that state. A
+     * partitioned member may not know yet that authentication was enabled. */
     bool fresh;
-    bool raw; /* not in the table: it is a whole connection of another protocol */
-    /* A message arrived. A unary call gets one at most; a call that is `busy` gets none. */
+    bool raw; /* the call is a whole connection; see front_protocol */
+    /* A message arrived. A unary call gets at most one. A call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
-    /* In its place: gets the message decoded, as the type that proto/ names. */
+    /* For an API that decodes messages: its `message` handler calls this one. */
     void (*request)(struct call *call, const void *message);
-    /* Streams: the client has said all that it had to say. NULL: the call ends well. */
+    /* Streams: the client sends no more. If NULL, the call then ends successfully. */
     void (*half_closed)(struct call *call);
-    /* A call with a state asked to be woken, or its output has drained. May be NULL. */
+    /* The following are optional. The first three run only for a call that has a state.
+     * The call asked to be woken, or its output has drained. */
     void (*woken)(struct call *call);
-    /* The call is over, for whatever reason: give back what `state` holds. May be NULL. */
+    /* The call has ended, for any reason: release what `state` holds. */
     void (*over)(struct call *call);
-    /* After `over`, when the stream is closed and stream.delivered is final. May be NULL. */
+    /* After `over`, when the stream is closed and stream.delivered is final. */
     void (*gone)(struct call *call);
     /* The client has answered call_ping. */
     void (*alive)(struct call *call);
-    const char *old_route; /* as older clients have it */
+    const char *old_route; /* a second path, used by older clients */
 
-    /* The server fills in these. */
-    const struct grpc_service *service;
-    const ProtobufCMethodDescriptor *types;
-    uint32_t number; /* by which it is counted, from 1 */
+    /* Set when the method is registered. */
+    const char *service;
+    const void *schema; /* the API's description of the messages */
+    reword_fn *reword;  /* may be NULL */
+    uint32_t number;    /* its row in the statistics, from 1 */
 };
 
-/* May a call go on for ever? Then it is not timed, and does not hold up a member that stops. */
+/* Can a call last indefinitely? Then it is not timed, and it does not delay a shutdown. */
 static inline bool method_lasts(const struct method *method)
 {
     return method->stream || method->waits;
@@ -101,101 +112,93 @@ static inline bool method_takes_several(const struct method *method)
     return method->duplex || method->raw;
 }
 
-/* Changes what a status, or else a refusal, is usually answered with. */
-typedef void grpc_reword_fn(const struct call *call, enum status status, enum refusal refusal,
-                            struct failure *failure);
+/* --- Protocols and APIs ------------------------------------------------------------------------*/
 
-/* Some or all methods of a service of proto/. */
-struct grpc_service {
-    const ProtobufCServiceDescriptor *type;
-    const struct method *methods; /* the last has no name */
-    grpc_reword_fn *reword;       /* may be NULL */
+/* Initializes the method of a protocol that has no transports of its own. */
+#define RAW_METHOD .access = ACCESS_ASKED, .stream = true, .raw = true
+
+/* What a listener speaks. */
+struct front_protocol {
+    /* `method.name` is the URL scheme, to which TLS adds an "s". */
+    struct method method;
+    /* The transports to try on a new connection, in order, terminated by NULL. Without this list,
+     * each connection is one call of `method`, whose messages are the bytes as they arrive. */
+    const struct transport *const *transports;
+    const struct error_texts *errors; /* NULL: those of the front's API */
+    uint8_t first_byte;               /* identifies its clients on the shared port */
+    bool pooled;                      /* clients may connect long before their first request */
+    bool counts; /* without TLS, the call begins on accept, with an empty message */
+    /* Appends the protocol's metrics, if it has a listener. May be NULL. */
+    void (*metrics)(struct front_protocol *protocol, struct front *front, struct buffer *out);
 };
 
-/* What is served over gRPC and as JSON; all else is UNIMPLEMENTED, in the words of grpc-go. */
+/* What is served on the listeners that name no protocol. */
 struct front_api {
-    const struct grpc_service *services; /* the last has no type */
-    void *(*open)(struct front *front);  /* returns front->api_state */
+    const struct error_texts *errors;
+    /* Sets front->clients and front->monitoring, and returns front->api_state. */
+    void *(*open)(struct front *front);
     void (*metrics)(struct front *front, struct buffer *out);
     void (*free)(struct front *front);
 };
 
 /* --- The server --------------------------------------------------------------------------------*/
 
-/* The version of etcd's API that this front speaks, as clients ask for it. */
-#define ETCD_API_VERSION "3.6.0"
-
-/* Which changes of clients are noted in the log. */
+/* Which changes are written to the audit log. */
 enum audit_mode {
     AUDIT_NONE,
-    AUDIT_ADMIN, /* all but those of keys and leases */
+    AUDIT_ADMIN, /* all except changes of keys and leases */
     AUDIT_ALL,
-};
-
-/* What the method of every front_protocol has. */
-#define RAW_METHOD .access = ACCESS_ASKED, .stream = true, .raw = true
-
-/* Another protocol, whose connections this front carries. */
-struct front_protocol {
-    struct method method; /* its name is the scheme of the protocol's URLs; with an "s", in TLS */
-    uint8_t first_byte;   /* by which its clients are known on a port that is shared */
-    bool pooled;          /* they connect long before they have something to say */
-    bool counts; /* its connections: without TLS a call begins at once, with an empty message */
-    /* Appends its metrics, if it has a listener. May be NULL. */
-    void (*metrics)(struct front_protocol *protocol, struct front *front, struct buffer *out);
 };
 
 struct front_config {
     uv_loop_t *loop;
     struct world *world; /* for log lines; may be NULL */
     struct replica *replica;
-    struct monitor *monitor; /* for the status; may be NULL */
+    struct monitor *monitor; /* for the status document; may be NULL */
     struct mem *mem;
-    const struct front_api *api; /* may be NULL */
-    /* The dashboard may act under the host names of the advertised URLs, and under `hosts`. */
+    const struct front_api *api; /* may be NULL if every listener names its protocol */
+    /* The dashboard may send requests under the host names of these URLs, and under `hosts`. */
     const char *const *client_urls;
     uint32_t client_urls_count;
     const char *const *hosts;
     size_t hosts_count;
-    /* http://host:port, host an address or localhost; or unix:///path. At the same address https
-     * may be spoken too. */
+    /* SCHEME://HOST:PORT, where HOST is an address or localhost; or unix:///path. One address may
+     * be listed both with and without TLS. */
     const char *const *listen_urls;
     uint32_t listen_urls_count;
-    uint32_t pages_urls_count; /* the last so many of them show health and metrics, and no API */
-    /* For each URL the protocol that alone is spoken there, or NULL; the array may be NULL. */
+    uint32_t pages_urls_count; /* this many URLs at the end serve only health and metrics */
+    /* For each URL its protocol, or NULL for the API. The array itself may be NULL. */
     struct front_protocol *const *listen_protocols;
-    struct front_protocol *shared_protocol; /* is spoken beside gRPC; may be NULL */
-    struct net_tls *tls;                    /* for https; borrowed; NULL: none */
-    const struct net_tls *members_tls;      /* only to tell when its certificate ends; or NULL */
-    /* Zero means the default that is named. */
+    struct front_protocol *shared_protocol; /* also accepted on the API's listeners; may be NULL */
+    struct net_tls *tls;                    /* borrowed; NULL: no TLS */
+    const struct net_tls *members_tls;      /* only for the certificate expiry metric; or NULL */
+    /* Zero selects the default, which ends each comment. */
     uint64_t request_bytes_max;    /* of a write; 1.5 MiB */
     uint32_t txn_ops_max;          /* 128 */
-    uint32_t streams_max;          /* calls at once on a connection; 65536 */
+    uint32_t streams_max;          /* concurrent calls on a connection; 65536 */
     uint32_t connections_max;      /* 16384 */
     uint64_t progress_interval_ns; /* between notifications to idle watches; 10 minutes */
-    uint64_t leaderless_ns_max;    /* ends calls that require a leader; 3 seconds */
-    uint64_t input_bytes_max;      /* of requests that still arrive, or wait, in all; 256 MiB */
-    uint64_t upload_stall_ms; /* an unfinished request expires after this silence; 15 seconds */
-    /* Of answers that wait for clients, in all; a sixteenth of the replica's quota, but at least 16
-     * MiB and at most 256. */
-    uint64_t output_bytes_max;
-    uint64_t token_ttl_s;  /* of a token that is not used; 300 */
-    const struct jwt *jwt; /* makes and takes tokens; NULL: simple ones */
+    uint64_t leaderless_ns_max;    /* until calls that require a leader fail; 3 seconds */
+    uint64_t input_bytes_max;      /* the input budget; 256 MiB */
+    uint64_t upload_stall_ms;      /* an unfinished request expires after this silence; 15 s */
+    uint64_t output_bytes_max;     /* the output budget; 1/16 of the quota, from 16 to 256 MiB */
+    uint64_t token_ttl_s;          /* of an unused token; 300 */
+    const struct jwt *jwt;         /* NULL: simple tokens */
     enum audit_mode audit;
-    bool no_gateway;      /* no JSON over HTTP/1.1 */
-    uint32_t bcrypt_cost; /* of new passwords: each more doubles the work; 10 */
-    /* Connections of clients are carried by so many threads besides the core's; 0: by that one. */
-    uint32_t threads;
-    struct mem threads_mem; /* a template: its functions are for any thread */
+    bool no_gateway;        /* disables the API's JSON gateway */
+    uint32_t bcrypt_cost;   /* of new passwords; 10 */
+    uint32_t threads;       /* I/O threads besides the core thread */
+    struct mem threads_mem; /* a template for their allocators; must be thread-safe */
 };
 
-/* Listens on every URL. On failure `error` says which address and why. */
+/* Listens on every URL. On failure, `error` names the address and the cause. */
 enum status front_open(const struct front_config *config, struct text *error,
                        struct front **ret_front) MUST_CHECK;
-/* No new connections and calls: every connection gets a GOAWAY without an error, streams end. What
- * was submitted is still answered. */
+/* Begins a graceful shutdown: accepts no new connections or calls, and ends streams. Requests that
+ * were submitted are still answered. */
 void front_stop(struct front *front);
-/* Ends everything now; frees the front when the loop has let go of it, then calls `closed`. */
+/* Closes every connection now. Frees the front once the loop has released it, then calls `closed`.
+ */
 void front_close(struct front *front, void (*closed)(void *owner), void *owner);
 
 #endif

@@ -1,19 +1,15 @@
-/* All sockets of an I/O thread read into one buffer and gather what they write in one buffer; only
- * what the system did not take at once is copied into the stream's own. So an idle connection costs
- * its structures and nothing else. */
-#include "front/grpc/gateway.h"
+/* Client sockets: accepting, choosing a transport, reading and writing.
+ *
+ * All sockets of an I/O thread share one read buffer and one gather buffer. Only output that the
+ * kernel did not take at once is copied, so an idle connection has no buffers. */
 #include "front/server/call.h"
 
-#define HANDSHAKE_MS 5000  /* from connecting, or a request's first byte, to its header's end */
-#define IDLE_HTTP_MS 60000 /* HTTP/1.1 between requests */
 #define KEEPALIVE_S 60
-#define WRITE_STALL_MS 60000 /* the peer took nothing for so long */
-#define PROBES_MAX 16u       /* connections more, for HTTP/1.1: who asks what is wrong is heard */
-#define REJECTING_MS 1000    /* between log lines about TLS failures */
+#define WRITE_STALL_MS 60000
+#define PROBES_MAX 16u    /* connections beyond the limit, so that health checks still answer */
+#define REJECTING_MS 1000 /* between log lines about TLS failures */
 
-static const uint8_t preface[3] = {'P', 'R', 'I'};
-
-static void close_after(struct front_socket *socket, enum limit limit, uint64_t ms)
+void front_socket_expire(struct front_socket *socket, enum limit limit, uint64_t ms)
 {
     socket->timer_limit = limit;
     socket->unsent = socket->stream.writing ? net_stream_unsent(&socket->stream) : 0;
@@ -24,22 +20,18 @@ static void on_timer(struct timer *timer)
 {
     struct front_socket *socket = container_of(timer, struct front_socket, timer);
     if (socket->stream.writing && net_stream_unsent(&socket->stream) < socket->unsent) {
-        close_after(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS); /* slow, but not stalled */
+        front_socket_expire(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS); /* slow, but not stalled */
         return;
     }
     limit_log_socket(socket, socket->timer_limit, "");
     front_socket_close(socket);
 }
 
-static void on_http_output(void *owner)
-{
-    front_socket_touch(owner);
-}
-
-static struct front_socket *socket_new(struct io_thread *io)
+static struct front_socket *socket_new(struct io_thread *io, struct front_protocol *protocol)
 {
     struct front_socket *socket = mem_zero(io->mem, sizeof *socket);
     socket->io = io;
+    socket->protocol = protocol;
     list_init(&socket->dirty);
     list_push(&io->sockets, &socket->link);
     timer_init(&socket->timer, on_timer);
@@ -61,96 +53,51 @@ static void on_closed(struct net_stream *stream)
         io_handle_closed(io);
 }
 
-static void log_http_limit(struct front_socket *socket)
-{
-    static const enum limit limits[] = {[HTTP_LIMIT_SIZE] = LIMIT_REQUEST_SIZE,
-                                        [HTTP_LIMIT_HOLD] = LIMIT_INPUT_SHARE,
-                                        [HTTP_LIMIT_PIPELINE] = LIMIT_PIPELINE};
-    enum http_limit limit = http_session_limit(socket->http);
-    if (limit != HTTP_LIMIT_NONE)
-        limit_log_socket(socket, limits[limit], "");
-}
-
 void front_socket_close(struct front_socket *socket)
 {
     if (socket->closing)
         return;
     socket->closing = true;
-    if (socket->http != NULL)
-        log_http_limit(socket);
     list_remove(&socket->dirty);
-    timer_clear(&socket->io->timers, &socket->timer);
-    timer_clear(&socket->io->timers, &socket->stall_timer);
     if (socket->session != NULL)
         front_session_close(socket->session);
-    gateway_close(socket->gateway);
-    if (socket->http != NULL)
-        http_session_free(socket->http);
+    timer_clear(&socket->io->timers, &socket->timer);
+    timer_clear(&socket->io->timers, &socket->stall_timer);
     socket->session = NULL;
-    socket->raw = NULL;
-    socket->gateway = NULL;
-    socket->http = NULL;
+    socket->transport = NULL;
+    socket->state = NULL;
     net_stream_close(&socket->stream);
 }
 
-/* --- Receiving --------------------------------------------------------------------------------*/
+/* --- Choosing a transport ---------------------------------------------------------------------*/
 
-/* The timeouts of an HTTP/1.1 connection that has no call. */
-static void watch_http(struct front_socket *socket, bool was_idle)
+/* NULL: more bytes are needed. */
+static const struct transport *recognize(const struct front_protocol *protocol, struct bytes first)
 {
-    if (gateway_busy(socket->gateway))
-        return;
-    /* A head may take so long to arrive, but a page may wait longer for what it shows. */
-    if (http_session_idle(socket->http) || http_session_waiting(socket->http)) {
-        close_after(socket, LIMIT_IDLE, IDLE_HTTP_MS);
-    } else if (http_session_uploading(socket->http)) {
-        timer_clear(&socket->io->timers, &socket->timer); /* a body only has to make progress */
-        input_watch(socket);
-    } else if (was_idle || !heap_contains(&socket->timer.item)) {
-        close_after(socket, LIMIT_HANDSHAKE, HANDSHAKE_MS);
+    if (protocol->transports == NULL)
+        return &raw_transport;
+    for (const struct transport *const *at = protocol->transports; *at != NULL; at++) {
+        enum recognition seen = (*at)->recognize != NULL ? (*at)->recognize(first) : RECOGNIZED_YES;
+        if (seen != RECOGNIZED_NO)
+            return seen == RECOGNIZED_YES ? *at : NULL;
     }
+    panic("the last transport of a protocol must accept any input");
 }
 
-static void receive_http(struct front_socket *socket, struct bytes bytes)
+static void open_transport(struct front_socket *socket, const struct transport *transport)
 {
-    bool was_idle = http_session_idle(socket->http);
-    if (!http_session_receive(socket->http, bytes) && socket->websocket == NULL)
-        socket->ending = true;
-    front_socket_touch(socket);
-    watch_http(socket, was_idle);
+    socket->transport = transport;
+    socket->session = front_session_open(socket, transport == &raw_transport);
+    transport->open(socket);
 }
 
-static void receive_known(struct front_socket *socket, struct bytes bytes)
+static void pass_input(struct front_socket *socket, struct bytes bytes)
 {
-    if (bytes.size == 0 || socket->ending)
-        return;
-    if (socket->raw != NULL) {
-        raw_receive(socket->raw, bytes);
-    } else if (socket->session != NULL) {
-        if (!front_session_receive(socket->session, bytes))
-            socket->ending = true;
-        front_socket_touch(socket);
-    } else if (socket->websocket != NULL) {
-        gateway_websocket_receive(socket->gateway, bytes);
-        front_socket_touch(socket);
-        if (gateway_congested(socket->gateway))
-            front_socket_read(socket, false);
-    } else {
-        receive_http(socket, bytes);
-    }
+    if (bytes.size > 0 && !socket->ending)
+        socket->transport->input(socket, bytes);
 }
 
-static void socket_open_session(struct front_socket *socket)
-{
-    if (socket->protocol == NULL) {
-        socket->session = front_session_open(socket);
-        return;
-    }
-    socket->raw = raw_open(socket);
-    timer_clear(&socket->io->timers, &socket->timer);
-}
-
-/* Lets another I/O thread have the connection, with what was read of it; false: it stays here. */
+/* Moves the connection, with what was read from it, to another I/O thread. False: it stays here. */
 static bool socket_move(struct front_socket *socket, struct bytes bytes)
 {
     struct io_thread *io = front_io_for(socket->io->front);
@@ -169,8 +116,7 @@ static bool socket_move(struct front_socket *socket, struct bytes bytes)
     return true;
 }
 
-/* Somebody is turned away. */
-static void refusing(struct front_socket *socket)
+static void log_refusal(struct front_socket *socket)
 {
     char line[64];
     io_count(socket->io, NULL, CONNECTIONS_REFUSED, 1);
@@ -178,47 +124,46 @@ static void refusing(struct front_socket *socket)
     limit_log_socket(socket, LIMIT_CONNECTIONS, line);
 }
 
-/* Looks at the first bytes; what was looked at is handed on to whoever they are for. */
-static void receive_unknown(struct front_socket *socket, struct bytes bytes)
+static void receive_first(struct front_socket *socket, struct bytes bytes)
 {
     const struct front *front = socket->io->front;
-    struct front_protocol *shared = socket->pages_only ? NULL : front->config.shared_protocol;
-    if (socket->protocol == NULL && shared != NULL && socket->sniffed_size == 0 && bytes.size > 0 &&
-        bytes.data[0] == shared->first_byte)
+    struct front_protocol *shared = front->config.shared_protocol;
+    if (bytes.size == 0)
+        return;
+    struct bytes rest = bytes;
+    struct bytes more = bytes_take(&rest, SOCKET_SNIFF_MAX - socket->sniffed_size);
+    memcpy(socket->sniffed + socket->sniffed_size, more.data, more.size);
+    struct bytes first = bytes_of(socket->sniffed, socket->sniffed_size + more.size);
+    if (socket->protocol == front->clients && shared != NULL && first.data[0] == shared->first_byte)
         socket->protocol = shared;
-    size_t at = 0;
-    while (at < bytes.size && socket->sniffed_size + at < sizeof preface &&
-           bytes.data[at] == preface[socket->sniffed_size + at])
-        at++;
-    if (socket->sniffed_size + at < sizeof preface && at == bytes.size) {
-        memcpy(socket->sniffed + socket->sniffed_size, bytes.data, at);
-        socket->sniffed_size = (uint8_t)(socket->sniffed_size + at);
+    const struct transport *transport = recognize(socket->protocol, first);
+    if (transport == NULL) {
+        ensure(first.size < SOCKET_SNIFF_MAX);
+        socket->sniffed_size = (uint8_t)first.size;
         return;
     }
-    if (socket->protocol != NULL || socket->sniffed_size + at == sizeof preface) {
-        if (front_connections(front) > front->config.connections_max) {
-            refusing(socket);
-            front_socket_close(socket);
-            return;
-        }
-        if (!socket->pages_only && socket_move(socket, bytes))
-            return;
-        socket_open_session(socket);
-    } else {
-        socket->http = http_session_new(socket->io->front->http, socket, on_http_output);
+    if (!transport->local && front_connections(front) > front->config.connections_max) {
+        log_refusal(socket);
+        front_socket_close(socket);
+        return;
     }
-    receive_known(socket, bytes_of(socket->sniffed, socket->sniffed_size));
-    receive_known(socket, bytes);
+    if (!transport->local && socket->protocol != front->monitoring && socket_move(socket, bytes))
+        return;
+    open_transport(socket, transport);
+    pass_input(socket, bytes_of(socket->sniffed, socket->sniffed_size));
+    pass_input(socket, bytes);
 }
+
+/* --- Reading ----------------------------------------------------------------------------------*/
 
 void front_socket_receive(struct front_socket *socket, struct bytes bytes)
 {
     io_count(socket->io, NULL, BYTES_RECEIVED, bytes.size);
     socket->silent_checks = 0;
-    if (socket->session == NULL && socket->http == NULL)
-        receive_unknown(socket, bytes);
+    if (socket->transport == NULL)
+        receive_first(socket, bytes);
     else
-        receive_known(socket, bytes);
+        pass_input(socket, bytes);
 }
 
 static uv_buf_t on_room(struct net_stream *stream)
@@ -232,8 +177,8 @@ static void on_read(struct net_stream *stream, struct bytes bytes)
     front_socket_receive(container_of(stream, struct front_socket, stream), bytes);
 }
 
-/* TLS failed: he does not speak it, could not show who he is, or does not believe us. */
-static void rejecting(struct front_socket *socket, int error)
+/* The client does not speak TLS, has no valid certificate, or does not trust this member's. */
+static void log_tls_failure(struct front_socket *socket, int error)
 {
     struct front *front = socket->io->front;
     uint64_t now = uv_now(socket->io->loop);
@@ -254,22 +199,23 @@ static void rejecting(struct front_socket *socket, int error)
 static void on_lost(struct net_stream *stream, int error)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
+    bool may_read = socket->transport != NULL && socket->transport->half_close;
     if (error == UV_EPROTO)
-        rejecting(socket, error);
-    if (error != UV_EOF || socket->raw == NULL || stream->secure != NULL || socket->ending) {
+        log_tls_failure(socket, error);
+    if (error != UV_EOF || !may_read || stream->secure != NULL || socket->ending) {
         front_socket_close(socket);
         return;
     }
-    front_socket_stop(socket); /* it may still listen, as netcat does */
-    close_after(socket, LIMIT_IDLE, HANDSHAKE_MS);
+    front_socket_stop(socket); /* the client may still read, as netcat does */
+    front_socket_expire(socket, LIMIT_IDLE, SOCKET_HANDSHAKE_MS);
 }
 
 void front_socket_read(struct front_socket *socket, bool on)
 {
-    if (socket->raw != NULL)
-        raw_read(socket->raw, on);
+    if (socket->transport != NULL && socket->transport->read != NULL)
+        socket->transport->read(socket, on);
     else if (!socket->closing && !socket->stream.writing)
-        (void)net_stream_read(&socket->stream, on && !gateway_congested(socket->gateway));
+        (void)net_stream_read(&socket->stream, on);
 }
 
 /* --- Writing ----------------------------------------------------------------------------------*/
@@ -286,15 +232,13 @@ static void on_written(struct net_stream *stream)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
     timer_clear(&socket->io->timers, &socket->timer);
-    if (socket->http != NULL && !gateway_busy(socket->gateway))
-        close_after(socket, LIMIT_IDLE, IDLE_HTTP_MS);
-    else if (socket->raw != NULL && socket->ending)
-        close_after(socket, LIMIT_IDLE, HANDSHAKE_MS);
+    if (socket->transport != NULL && socket->transport->written != NULL)
+        socket->transport->written(socket);
     front_socket_read(socket, !socket->io->waiting);
     front_socket_touch(socket);
 }
 
-/* If the system takes only a part, nothing more is asked for until the rest is gone. */
+/* If the kernel takes only a part, reading pauses until the rest is written. */
 static bool socket_write(struct front_socket *socket, struct bytes bytes)
 {
     uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.size);
@@ -302,94 +246,59 @@ static bool socket_write(struct front_socket *socket, struct bytes bytes)
     int waits = net_stream_write(&socket->stream, &buf, 1, true);
     if (waits > 0) {
         (void)net_stream_read(&socket->stream, false);
-        close_after(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS);
+        front_socket_expire(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS);
     }
     return waits >= 0;
 }
 
-/* Fills io->gather; false: the connection is of no use any more. */
-static bool socket_produce(struct front_socket *socket)
-{
-    struct buffer *gather = &socket->io->gather;
-    buffer_clear(gather);
-    if (socket->raw != NULL)
-        raw_produce(socket->raw);
-    else if (socket->session != NULL)
-        return front_session_produce(socket->session);
-    bool was_busy = gateway_busy(socket->gateway);
-    if (socket->gateway != NULL)
-        gateway_produce(socket->gateway);
-    if (was_busy)
-        watch_http(socket, true);
-    if (socket->http != NULL) {
-        struct buffer *output = http_session_output(socket->http);
-        buffer_append(gather, buffer_bytes(output));
-        buffer_release(output);
-        if (http_session_uploading(socket->http))
-            input_watch(socket); /* a pipelined request begins when the one before it is answered */
-    }
-    return true;
-}
-
-static bool socket_done(const struct front_socket *socket)
-{
-    if (socket->raw != NULL)
-        return socket->raw->finished;
-    if (socket->session != NULL)
-        return front_session_done(socket->session);
-    if (socket->http != NULL && http_session_waiting(socket->http))
-        return false;
-    return socket->ending || (socket->http != NULL && http_session_ended(socket->http));
-}
-
 void front_socket_flush(struct front_socket *socket)
 {
-    if (socket->raw != NULL && socket->raw->code != GRPC_OK) {
-        front_socket_close(socket); /* which frees one without a descriptor at once */
+    const struct transport *transport = socket->transport;
+    if (socket->aborted || (transport == NULL && socket->ending)) {
+        front_socket_close(socket); /* frees a detached socket at once */
         return;
     }
-    if (socket->stream.writing || socket->closing)
+    if (transport == NULL || socket->stream.writing)
         return;
-    bool alive = socket_produce(socket);
+    buffer_clear(&socket->io->gather);
+    bool open = transport->output(socket);
     struct bytes bytes = buffer_bytes(&socket->io->gather);
-    if (bytes.size > 0 && !socket_write(socket, bytes))
-        alive = false;
-    if (!alive || (!socket->stream.writing && socket_done(socket)))
+    if ((bytes.size > 0 && !socket_write(socket, bytes)) || (!open && !socket->stream.writing)) {
         front_socket_close(socket);
-    else if (socket->raw == NULL && bytes.size >= FRONT_GATHER_SIZE)
+        return;
+    }
+    if (bytes.size >= FRONT_GATHER_SIZE)
         front_socket_touch(socket); /* there may be more */
-    else if (socket->raw != NULL || socket->websocket != NULL)
-        front_socket_read(socket, !socket->io->waiting);
+    if (transport->read != NULL)
+        transport->read(socket, !socket->io->waiting);
 }
 
-/* --- Beginning and end ------------------------------------------------------------------------*/
+/* --- Opening and stopping ---------------------------------------------------------------------*/
 
 static const struct net_events events = {
     .room = on_room, .read = on_read, .written = on_written, .lost = on_lost, .closed = on_closed};
 
-/* A connection too many is taken out of the kernel's queue and closed without a word, so that its
- * client can try another member at once. */
+/* A connection over the limit is accepted and closed, so that its client can try another member at
+ * once. */
 void front_socket_accept(const struct front_listener *listener, uv_stream_t *queue)
 {
     struct front *front = listener->front;
     struct io_thread *io = &front->core;
     struct net_tls *tls = listener->tls ? front->config.tls : NULL;
     struct front_protocol *protocol = listener->protocol;
-    uint32_t probes = protocol == NULL ? PROBES_MAX : 0;
-    struct front_socket *socket = socket_new(io);
+    uint32_t probes = protocol == front->clients || protocol == front->monitoring ? PROBES_MAX : 0;
+    struct front_socket *socket = socket_new(io, protocol);
     io->handles++;
     int error = net_stream_accept(&socket->stream, &io->net, queue, &events);
     if (io->stopping || front_connections(front) >= front->config.connections_max + probes) {
         if (!io->stopping)
-            refusing(socket);
+            log_refusal(socket);
         socket->uncounted = true;
         front_socket_close(socket);
         return;
     }
     atomic_fetch_add_explicit(&front->connections, 1, memory_order_relaxed);
     io_count(io, NULL, CONNECTIONS_ACCEPTED, 1);
-    socket->pages_only = listener->pages_only;
-    socket->protocol = protocol;
     if (tls != NULL)
         net_stream_secure(&socket->stream, tls, listener->plain);
     if (error != 0 || net_stream_read(&socket->stream, true) != 0) {
@@ -397,29 +306,28 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
         return;
     }
     net_stream_tune(&socket->stream, KEEPALIVE_S);
-    if (protocol == NULL || !protocol->pooled || tls != NULL)
-        close_after(socket, LIMIT_HANDSHAKE, HANDSHAKE_MS);
-    if (protocol != NULL && protocol->counts && tls == NULL && !socket_move(socket, BYTES_EMPTY)) {
-        socket_open_session(socket);
-        raw_receive(socket->raw, BYTES_EMPTY);
+    if (!protocol->pooled || tls != NULL)
+        front_socket_expire(socket, LIMIT_HANDSHAKE, SOCKET_HANDSHAKE_MS);
+    if (protocol->counts && tls == NULL && !socket_move(socket, BYTES_EMPTY)) {
+        open_transport(socket, &raw_transport);
+        raw_transport.input(socket, BYTES_EMPTY);
     }
 }
 
 void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
                         struct front_protocol *protocol, struct bytes bytes)
 {
-    struct front_socket *socket = socket_new(io);
+    struct front_socket *socket = socket_new(io, protocol);
     io->handles++;
     if (net_stream_enter(&socket->stream, &io->net, passage, &events) != 0) {
         front_socket_close(socket);
         return;
     }
-    close_after(socket, LIMIT_HANDSHAKE, HANDSHAKE_MS);
-    socket->protocol = protocol;
-    socket_open_session(socket);
-    if (socket->raw != NULL && bytes.size == 0)
-        raw_receive(socket->raw, bytes);
-    receive_known(socket, bytes); /* counted where they were read */
+    front_socket_expire(socket, LIMIT_HANDSHAKE, SOCKET_HANDSHAKE_MS);
+    const struct transport *transport = recognize(protocol, bytes);
+    ensure(transport != NULL); /* the accepting thread has recognized the same bytes */
+    open_transport(socket, transport);
+    transport->input(socket, bytes); /* they were counted where they were read */
     if (!io->waiting && net_stream_read(&socket->stream, true) != 0)
         front_socket_close(socket);
     else if (io->stopping)
@@ -428,7 +336,7 @@ void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
 
 struct front_socket *front_socket_detached(struct io_thread *io)
 {
-    struct front_socket *socket = socket_new(io);
+    struct front_socket *socket = socket_new(io, io->front->clients);
     atomic_fetch_add_explicit(&io->front->connections, 1, memory_order_relaxed);
     net_stream_detached(&socket->stream, &io->net, &events);
     return socket;
@@ -444,10 +352,9 @@ void front_socket_stop(struct front_socket *socket)
 {
     if (socket->closing)
         return;
-    if (socket->session != NULL && socket->raw == NULL)
-        front_session_stop(socket->session);
+    if (socket->transport != NULL && socket->transport->stop != NULL)
+        socket->transport->stop(socket);
     else
         socket->ending = true;
-    gateway_stop(socket->gateway);
     front_socket_touch(socket);
 }

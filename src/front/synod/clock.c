@@ -1,5 +1,5 @@
 /* The service synod.v1.Clock: from revisions to their moments and back, and commit wait. */
-#include "front/etcd/handler.h"
+#include "front/synod/internal.h"
 
 struct question {
     struct moment moment; /* as far as it is known */

@@ -1,5 +1,6 @@
 /* The service synod.Cluster: how the cluster is, how it agrees, and changing that. */
-#include "front/etcd/handler.h"
+#include "front/http/pages.h"
+#include "front/synod/internal.h"
 
 static void call_cluster_health(struct call *call, const void *message)
 {
@@ -7,8 +8,8 @@ static void call_cluster_health(struct call *call, const void *message)
     Synod__HealthResponse reply = SYNOD__HEALTH_RESPONSE__INIT;
     struct buffer document;
     buffer_init(&document, call->front->mem, ANSWER_BYTES_MAX);
-    http_status_write(call->front->http,
-                      bytes_of(request->query, strnlen(request->query, HTTP_HEAD_MAX)), &document);
+    http_status_write(call->front, bytes_of(request->query, strnlen(request->query, HTTP_HEAD_MAX)),
+                      &document);
     reply.json = (ProtobufCBinaryData){document.size, document.data};
     call_reply(call, &reply.base);
     buffer_release(&document);

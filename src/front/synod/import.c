@@ -1,6 +1,6 @@
 /* The services by which `synod import` writes: synod.v1.Tree takes ZooKeeper's nodes with their
  * whole Stat, synod.v1.Import an etcd's history with its revisions. */
-#include "front/etcd/handler.h"
+#include "front/synod/internal.h"
 #include "service/znode/read.h"
 
 #define GRAFT_MAX 1000u

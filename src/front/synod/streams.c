@@ -1,5 +1,5 @@
 /* The service synod.v1.Stream: entries on their way, and looking after streams and groups. */
-#include "front/etcd/handler.h"
+#include "front/synod/internal.h"
 #include "service/stream/local/waiting.h"
 
 #define PUBLISH_GUARDS 6u /* numbers of fields */

@@ -48,7 +48,7 @@ void zk_send(struct zk_client *client)
     store_u32(out->data, __builtin_bswap32((uint32_t)out->size - ZK_LENGTH_SIZE));
     if (call->held > BEHIND_MAX && !call->finished) {
         client->front->carrier->calls_cut++;
-        call_fail(call, failure_not_taken);
+        call_fault(call, FAULT_UNREAD);
         turn_away(client, "it does not read its events and answers");
     }
     call_write(call, buffer_bytes(out));

@@ -16,6 +16,7 @@
 #define SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 
 #include "base/unicode.h"
+#include "front/http/pages.h"
 #include "front/server/call.h"
 #include "front/zookeeper/front.h"
 #include "net/net.h"
@@ -39,7 +40,7 @@ struct zk_traffic {
 
 struct zk_front {
     struct front_protocol protocol;
-    struct front_protocol admin;
+    struct http_router admin;
     struct zookeeper_config config;
     struct mem *mem;
     struct front *carrier; /* NULL before the start and the first client */

@@ -223,7 +223,7 @@ static void no_method_answers_whom_it_should_not(void **state)
     for (size_t i = 0; i < g.rig->front->methods_count; i++) {
         const struct method *method = &g.rig->front->methods[i];
         char path[96];
-        snprintf(path, sizeof path, "/%s/%s", method->service->type->name, method->name);
+        snprintf(path, sizeof path, "/%s/%s", method->service, method->name);
         /* On a watch stream what is refused is a watch, not the call. */
         if (method->access == ACCESS_ANYBODY || strcmp(method->name, "Watch") == 0)
             continue;
@@ -233,8 +233,7 @@ static void no_method_answers_whom_it_should_not(void **state)
         if (method->access == ACCESS_ROOT)
             assert_denied(call_as(g.rig, g.u1, path, &empty.base));
         /* The test's replica keeps no time of day, so nothing has a moment. */
-        if (method->access == ACCESS_USER &&
-            strcmp(method->service->type->name, "synod.v1.Clock") != 0)
+        if (method->access == ACCESS_USER && strcmp(method->service, "synod.v1.Clock") != 0)
             assert_fine(call_as(g.rig, g.u1, path, &empty.base));
     }
     guarded_close(&g);

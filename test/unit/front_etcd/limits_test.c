@@ -293,10 +293,10 @@ static void only_unanswered_calls_count_against_the_reset_limit(void **state)
     (void)state;
     struct rig *rig = open_logged((struct front_config){0});
     reset_streams(rig, 1, true);
-    uint32_t allowance = rig->socket->session->resets;
+    uint32_t allowance = ((struct http2 *)rig->socket->state)->resets;
     reset_streams(rig, 15000, true);
     assert_false(rig->went_away);
-    assert_int_equal(rig->socket->session->resets, allowance);
+    assert_int_equal(((struct http2 *)rig->socket->state)->resets, allowance);
     assert_string_equal(logged, "");
     reset_streams(rig, 1000000, false);
     assert_int_equal(rig->went_away_code, NGHTTP2_ENHANCE_YOUR_CALM);

@@ -27,6 +27,8 @@ static int on_header(nghttp2_session *client, const nghttp2_frame *frame, const 
         exchange->grpc_status = atoi((const char *)value);
     if (strcmp((const char *)name, "grpc-message") == 0)
         strncpy(exchange->grpc_message, (const char *)value, sizeof exchange->grpc_message - 1);
+    if (strcmp((const char *)name, "x-index") == 0)
+        strncpy(exchange->index, (const char *)value, sizeof exchange->index - 1);
     if (strcmp((const char *)name, "synod-state-age-ms") == 0)
         strncpy(exchange->state_age, (const char *)value, sizeof exchange->state_age - 1);
     return 0;
@@ -142,7 +144,7 @@ struct rig *rig_open_with(struct front_config config)
     struct text error = text_of(room, sizeof room);
     uv_loop_init(&rig->loop);
     rig->replica = fake_replica_new(fake_mem());
-    config.api = &etcd_api;
+    config.api = &synod_api;
     config.loop = &rig->loop;
     config.replica = rig->replica;
     config.mem = fake_mem();
@@ -292,8 +294,8 @@ static nghttp2_nv field(const char *name, const char *value)
                         strlen(value), NGHTTP2_NV_FLAG_NONE};
 }
 
-struct exchange *rig_begin(struct rig *rig, const char *path, const char *extra,
-                           const char *extra_value)
+static struct exchange *begin(struct rig *rig, const char *method, const char *type,
+                              const char *path, const char *extra, const char *extra_value)
 {
     assert_true(rig->exchanges_count < RIG_CALLS_MAX);
     struct exchange *exchange = &rig->exchanges[rig->exchanges_count++];
@@ -302,17 +304,29 @@ struct exchange *rig_begin(struct rig *rig, const char *path, const char *extra,
     buffer_init(&exchange->body, fake_mem(), SIZE_MAX / 2);
     bool typed = extra != NULL && strcmp(extra, "content-type") == 0;
     nghttp2_nv fields[] = {
-        field(":method", "POST"),
+        field(":method", method),
         field(":scheme", "http"),
         field(":path", path),
         field(":authority", "localhost"),
-        field("content-type", typed ? extra_value : "application/grpc"),
+        field("content-type", typed ? extra_value : type),
         field("te", "trailers"),
         field(extra == NULL ? "x-nothing" : extra, extra_value == NULL ? "" : extra_value)};
     nghttp2_data_provider provider = {.source = {.ptr = exchange}, .read_callback = read_sending};
     exchange->stream = nghttp2_submit_request(rig->client, NULL, fields, 7, &provider, exchange);
     assert_true(exchange->stream > 0);
     return exchange;
+}
+
+struct exchange *rig_begin(struct rig *rig, const char *path, const char *extra,
+                           const char *extra_value)
+{
+    return begin(rig, "POST", "application/grpc", path, extra, extra_value);
+}
+
+struct exchange *rig_request(struct rig *rig, const char *method, const char *path,
+                             const char *extra, const char *extra_value)
+{
+    return begin(rig, method, "text/plain", path, extra, extra_value);
 }
 
 static void rig_go_on(struct exchange *exchange)

@@ -7,7 +7,8 @@
 #define SYNOD_TEST_FRONT_ETCD_SUPPORT_RIG_H
 
 #include "front/etcd/etcd.h"
-#include "front/etcd/handler.h"
+#include "front/grpc/http2.h"
+#include "front/synod/internal.h"
 #include "front_etcd/support_replica.h"
 
 #include <etcd_rpc.pb-c.h>
@@ -27,6 +28,7 @@ struct exchange {
     int http_status;
     int grpc_status; /* -1: none came */
     char grpc_message[256];
+    char index[24];     /* the header x-index */
     char state_age[24]; /* empty: not told */
     bool closed;
     uint32_t closed_as; /* so many were before it, and itself */
@@ -68,6 +70,9 @@ void rig_wait(struct rig *rig, struct exchange *exchange);
 /* Begins a call; its messages follow. `extra` is one more header, or NULL. */
 struct exchange *rig_begin(struct rig *rig, const char *path, const char *extra,
                            const char *extra_value);
+/* The same for a request that is not gRPC. */
+struct exchange *rig_request(struct rig *rig, const char *method, const char *path,
+                             const char *extra, const char *extra_value);
 void rig_send(struct exchange *exchange, const ProtobufCMessage *message);
 void rig_send_raw(struct exchange *exchange, struct bytes bytes);
 void rig_end(struct exchange *exchange);

@@ -190,7 +190,7 @@ static void server_open(struct server *server, struct front_config config)
     assert_int_equal(uv_async_init(&server->loop, &server->stop, on_stop), 0);
     server->stop.data = server;
     server->replica = fake_replica_new(fake_mem());
-    config.api = &etcd_api;
+    config.api = &synod_api;
     config.loop = &server->loop;
     config.replica = server->replica;
     config.mem = fake_mem();

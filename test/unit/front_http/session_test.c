@@ -1,5 +1,5 @@
 /* The pages, as bytes in and bytes out. */
-#include "front/http/http.h"
+#include "front/http/pages.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 
@@ -8,46 +8,75 @@
 #include <string.h>
 
 struct page {
+    uv_loop_t loop;
     struct replica *replica;
-    struct http_front *front;
-    struct http_session *session;
-    unsigned told; /* how often output was announced */
-    char text[65536];
+    struct front *front;
+    struct http_pages pages;
+    struct http_router router;
+    struct front_socket *socket; /* NULL: the server has closed it */
+    struct buffer output;
+    char text[131072];
 };
 
-static void on_output(void *owner)
+static void page_connect(struct page *page)
 {
-    ((struct page *)owner)->told++;
+    page->socket = front_socket_detached(&page->front->core);
+    page->socket->protocol = &page->router.protocol;
 }
 
 static struct page *page_open(void)
 {
     struct page *page = calloc(1, sizeof *page);
+    struct text error = text_of(page->text, sizeof page->text);
+    uv_loop_init(&page->loop);
     page->replica = fake_replica_new(fake_mem());
-    page->front = http_front_new(&(struct http_front_config){
-        .replica = page->replica, .mem = fake_mem(), .api_version = "3.6.0"});
-    page->session = http_session_new(page->front, page, on_output);
+    struct front_config config = {.loop = &page->loop, .replica = page->replica, .mem = fake_mem()};
+    assert_int_equal(front_open(&config, &error, &page->front), STATUS_OK);
+    http_pages_init(&page->pages, page->front, "3.6.0");
+    http_router_init(&page->router, http1_transports);
+    http_router_add(&page->router, http_page_routes, &page->pages);
+    buffer_init(&page->output, fake_mem(), sizeof page->text - 1);
+    page_connect(page);
     return page;
 }
 
 static void page_close(struct page *page)
 {
-    http_session_free(page->session);
-    http_front_free(page->front);
+    front_close(page->front, NULL, NULL);
+    uv_run(&page->loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&page->loop), 0);
+    buffer_release(&page->output);
     fake_replica_free(page->replica);
     assert_int_equal(fake_mem()->used, 0);
     free(page);
 }
 
+static void page_turn(struct page *page)
+{
+    for (int i = 0; i < 4 && page->socket != NULL; i++) {
+        front_turn(page->front);
+        if (list_empty(&page->front->core.sockets))
+            page->socket = NULL;
+        else
+            front_socket_take(page->socket, &page->output);
+    }
+}
+
+/* False: the server has closed the connection. */
+static bool page_send(struct page *page, struct bytes bytes)
+{
+    front_socket_receive(page->socket, bytes);
+    page_turn(page);
+    return page->socket != NULL;
+}
+
 /* What has come out since the last call. */
 static const char *page_output(struct page *page)
 {
-    struct buffer *output = http_session_output(page->session);
-    assert_true(output->size < sizeof page->text);
-    if (output->size > 0)
-        memcpy(page->text, output->data, output->size);
-    page->text[output->size] = '\0';
-    buffer_release(output);
+    page_turn(page);
+    assert_false(page->output.failed);
+    assert_true(bytes_to_string(buffer_bytes(&page->output), page->text, sizeof page->text));
+    buffer_release(&page->output);
     return page->text;
 }
 
@@ -55,7 +84,7 @@ static const char *page_get(struct page *page, const char *target)
 {
     char request[256];
     snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nHost: a\r\n\r\n", target);
-    assert_true(http_session_receive(page->session, bytes_text(request)));
+    assert_true(page_send(page, bytes_text(request)));
     return page_output(page);
 }
 
@@ -126,16 +155,17 @@ static void pages_that_wait_keep_the_order_of_requests(void **state)
     static const char both[] = "GET /health HTTP/1.1\r\nHost: a\r\n\r\n"
                                "GET /version HTTP/1.1\r\nHost: a\r\n\r\n";
     page->replica->hold = true;
-    assert_true(http_session_receive(page->session, bytes_text(both)));
+    assert_true(page_send(page, bytes_text(both)));
     assert_string_equal(page_output(page), "");
-    assert_true(http_session_waiting(page->session));
+    assert_int_equal(page->front->calls, 1);
     fake_replica_release(page->replica);
-    assert_int_equal(page->told, 1);
+    assert_true(io_busy(&page->front->core)); /* the output was announced */
     const char *answers = page_output(page);
     const char *second = strstr(answers, "\"etcdserver\":\"3.6.0\"");
     assert_non_null(second);
     assert_true(strstr(answers, "\"health\":\"true\"") < second);
-    assert_true(http_session_idle(page->session));
+    assert_int_equal(page->socket->timer_limit, LIMIT_IDLE);
+    assert_int_equal(page->front->calls, 0);
     page_close(page);
 }
 
@@ -146,13 +176,18 @@ static void little_is_kept_behind_a_page_that_waits(void **state)
     struct page *page = page_open();
     page->replica->hold = true;
     (void)page_get(page, "/health");
-    assert_true(
-        http_session_receive(page->session, bytes_of(junk, sizeof junk))); /* the head moves */
-    assert_false(http_session_ended(page->session));
-    assert_true(http_session_receive(page->session, bytes_of(junk, 1)));
-    assert_true(http_session_ended(page->session));
+    assert_true(page_send(page, bytes_of(junk, sizeof junk)));
+    fake_replica_release(page->replica);
+    assert_non_null(strstr(page_output(page), "HTTP/1.1 431")); /* all of it was kept */
+    page_connect(page);
+    page->replica->hold = true;
+    (void)page_get(page, "/health");
+    assert_true(page_send(page, bytes_of(junk, sizeof junk)));
+    assert_true(page_send(page, bytes_of(junk, 1)));
     fake_replica_release(page->replica);
     assert_non_null(strstr(page_output(page), "\"health\":\"true\""));
+    assert_null(strstr(page->text, "HTTP/1.1 431"));
+    assert_null(page->socket);
     page_close(page);
 }
 
@@ -162,9 +197,8 @@ static void a_session_that_is_freed_forgets_its_read(void **state)
     struct page *page = page_open();
     page->replica->hold = true;
     (void)page_get(page, "/health");
-    http_session_free(page->session);
+    front_socket_close(page->socket);
     fake_replica_release(page->replica);
-    page->session = http_session_new(page->front, page, on_output);
     page_close(page);
 }
 
@@ -174,12 +208,12 @@ static void only_get_is_allowed_and_only_known_paths_exist(void **state)
     struct page *page = page_open();
     assert_answer(page_get(page, "/nothing"), 404, "404 page not found\n");
     static const char post[] = "POST /health HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
-    assert_true(http_session_receive(page->session, bytes_text(post)));
+    assert_true(page_send(page, bytes_text(post)));
     const char *answer = page_output(page);
     assert_answer(answer, 405, "Method Not Allowed\n");
     assert_non_null(strstr(answer, "\r\nAllow: GET, HEAD, OPTIONS\r\n"));
     static const char body[] = "POST /x HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nGET /";
-    assert_false(http_session_receive(page->session, bytes_text(body)));
+    assert_false(page_send(page, bytes_text(body)));
     assert_non_null(strstr(page_output(page), "Connection: close"));
     page_close(page);
 }
@@ -188,9 +222,9 @@ static void nonsense_ends_the_conversation(void **state)
 {
     (void)state;
     struct page *page = page_open();
-    assert_false(http_session_receive(page->session, bytes_text("\x16\x03\x01 hello\r\n\r\n")));
+    assert_false(page_send(page, bytes_text("\x16\x03\x01 hello\r\n\r\n")));
     assert_answer(page_output(page), 400, NULL);
-    assert_true(http_session_ended(page->session));
+    assert_null(page->socket);
     page_close(page);
 }
 
@@ -202,7 +236,7 @@ static void an_endless_head_ends_the_conversation(void **state)
     memset(junk, 'j', sizeof junk);
     bool open = true;
     for (int i = 0; i < 20 && open; i++)
-        open = http_session_receive(page->session, bytes_of(junk, sizeof junk));
+        open = page_send(page, bytes_of(junk, sizeof junk));
     assert_false(open);
     assert_answer(page_output(page), 431, NULL);
     page_close(page);

@@ -24,8 +24,8 @@ static enum refusal identify(struct call *call)
 {
     const struct users *users = front_users(call->front);
     struct bytes token = buffer_bytes(&call->stream.token);
-    /* A browser presents its certificate for any page, so JSON requests cannot rely on one. */
-    struct bytes certified = call->stream.is_json ? BYTES_EMPTY : call->stream.session->certified;
+    struct bytes certified =
+        call->stream.ignores_certificate ? BYTES_EMPTY : call->stream.session->certified;
     if (!users->enabled || call->proved)
         return REFUSAL_NONE;
     if (token.size > 0)

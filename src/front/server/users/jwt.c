@@ -5,10 +5,10 @@
  * Invariant: a token is only taken if it names our method. So none can choose a weaker one. */
 #include "front/server/users/token.h"
 
-#include "front/grpc/encoding.h"
-#include "front/http/http.h"
+#include "front/server/exposition.h"
 #include "net/pem.h"
 
+#include <jansson.h>
 #include <openssl/bio.h>
 #include <openssl/crypto.h>
 #include <openssl/ecdsa.h>

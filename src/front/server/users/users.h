@@ -1,6 +1,6 @@
-/* Access: who a call comes from, and whether he may have what he asks for. Every handler that shows
- * or changes something asks here, or says in the table of methods what it needs; the
- * rules themselves are those of service/users/authorize.h. */
+/* Authentication and authorization of calls. Every handler that reads or changes data either asks
+ * here, or declares what it needs in its method's `access`. The rules themselves are in the users
+ * service (authorize.h). */
 #ifndef SYNOD_FRONT_SERVER_USERS_USERS_H
 #define SYNOD_FRONT_SERVER_USERS_USERS_H
 
@@ -9,35 +9,34 @@
 
 struct password_job;
 
-/* Who asks, for requests of the replica; NULL while nobody has to say it. Whoever was found out by
- * the last of the following, which do that anew each time: a token may become too old. */
+/* The user for replica requests; NULL while authentication is disabled. It is the user that the
+ * last check below identified. Each check identifies the user again, because a token can expire. */
 const struct principal *access_who(const struct call *call);
-/* A raw connection has proved by a password, at that revision of the users, to be this one. */
+/* A raw connection has logged in with a password, at this auth revision. */
 void access_log_in(struct call *call, struct bytes name, uint64_t revision);
 void access_log_out(struct call *call);
-/* NONE, or why not: TOKEN_INVALID, USER_EMPTY, USER_CHANGED, DENIED. All are about the state of
- * now. What the table says that the call's method needs. */
+/* The checks return REFUSAL_NONE, TOKEN_INVALID, USER_EMPTY, USER_CHANGED or DENIED, based on the
+ * current state. This one checks the method's `access`. */
 enum refusal access_method(struct call *call);
 enum refusal access_any_user(struct call *call);
 enum refusal access_command(struct call *call, const struct command *command);
-/* To read it. */
+/* May the user read the range? */
 enum refusal access_range(struct call *call, const struct key_range *range);
-/* To read it on and on: his token may have become too old meanwhile. */
+/* May the user continue to read it? The token may have expired meanwhile. */
 enum refusal access_range_still(struct call *call, const struct key_range *range);
 enum refusal access_lease(struct call *call, int64_t id, enum permission_kind kind);
-/* To see his roles: a user his own, root everybody's. */
+/* A user may see their own roles, and root those of all users. */
 enum refusal access_user(struct call *call, struct bytes name);
-/* To see its permissions: who has the role, and root. */
+/* The users who have a role, and root, may see its permissions. */
 enum refusal access_role(struct call *call, struct bytes role);
 
 /* --- Logins ------------------------------------------------------------------------------------*/
 
-/* Logins: who has proved to be a user, by what he shows with each call. A token is checked once and
- * then known for as long as it is used: the time to live of a simple token begins anew with each
- * use, at the member where it is used.
+/* A login is a token that was verified. It stays cached while it is used: each use of a simple
+ * token restarts its time to live, on the member where it is used.
  *
- * Here is only who somebody is. What he may do, and whether he is that user still, is decided in
- * access.c. */
+ * A login only establishes identity. access.c checks that the user still exists, and its
+ * permissions. */
 
 struct login {
     struct principal who;
@@ -52,27 +51,26 @@ struct login {
 struct logins {
     struct mem *mem;
     struct map known; /* by a hash of the token */
-    struct list used; /* who was not heard of for longest is first */
+    struct list used; /* least recently used first */
     struct buffer room;
 };
 
 void logins_init(struct logins *logins, struct mem *mem);
 /* After the last call. */
 void logins_release(struct logins *logins);
-/* Whose token this is, held for the caller; NULL: nobody's, or it is too old. */
+/* The login of a token, held for the caller. NULL: the token is invalid or has expired. */
 struct login *login_open(struct front *front, struct bytes token);
 void login_drop(struct logins *logins, struct login *login);
 /* Does the cluster need a secret before a token can be issued? */
 bool login_needs_secret(const struct front *front);
-/* The text of a token for somebody who has just proved who he is. False: this member cannot make
- * any. */
+/* Issues a token to a user who has just authenticated. False: this member cannot issue tokens. */
 bool login_issue(struct front *front, const struct principal *who, struct buffer *text);
 
 /* --- Passwords ---------------------------------------------------------------------------------*/
 
-/* Passwords: hashed with bcrypt, and compared with hashes, on threads of their own. One takes tens
- * of milliseconds, and anybody may ask for it: so a few are done at a time, the rest wait their
- * turn, and there is an end to how many may wait. */
+/* Passwords are hashed and compared with bcrypt, on the loop's thread pool. One takes tens of
+ * milliseconds, and any client can request it. So only a few run at once, and the queue is bounded.
+ */
 
 #define PASSWORD_MAX 72 /* bytes; bcrypt looks at no more */
 #define PASSWORD_HASH_SIZE 60
@@ -83,15 +81,15 @@ struct passwords {
     uint32_t running;
 };
 
-/* On the core thread. `hash` is the new one, or NULL: the password did not fit, or none could be
+/* On the core thread. `hash` is the new one, or NULL: the password did not match, or none could be
  * made. The job is over. */
 typedef void (*password_done_fn)(struct call *call, const char *hash);
 
-/* At the end of a turn: begins what has waited and can be done now. */
+/* At the end of a loop iteration: starts waiting jobs. */
 void passwords_go_on(struct front *front);
 /* Makes a hash. A call has one job at a time, which ends with it. False: too many wait. */
 bool password_hash(struct call *call, const char *password, password_done_fn done);
-/* Does the password fit the hash? What is no hash fits none, and takes as long to find out. */
+/* Does the password match the hash? An invalid hash matches none, and takes just as long. */
 bool password_compare(struct call *call, const char *password, struct bytes hash,
                       password_done_fn done);
 /* The same for any bytes, and a user who may be NULL. */
@@ -102,16 +100,16 @@ void password_cancel(struct call *call);
 
 /* --- Audit -------------------------------------------------------------------------------------*/
 
-/* The audit log: a line of the member's log for each change that a client has asked for, once it is
- * known what became of it: who, by which method, and what. Never a value, a password or a token. */
+/* The audit log has one line for each change that a client requested, written when the outcome is
+ * known: the user, the method and the subject. It never has a value, a password or a token. */
 
-/* What the line says of a command. */
+/* Records the fields for a command. */
 void audit_command(struct call *call, const struct command *command);
-/* The same with fields of JSON, each with a comma in front, for what is no command. */
+/* The same for other changes. Each JSON field is preceded by a comma. */
 void audit_fields(struct call *call, const struct text *fields);
 /* The call ends with this code. */
 void audit_end(struct call *call, enum grpc_code code);
-/* A whole line, for one of the many commands of a raw connection; `name` is what it was about. */
+/* A whole line, for one of the many commands of a raw connection; `name` is its subject. */
 void audit_raw(struct call *call, const char *command, struct bytes name, enum grpc_code code);
 
 #endif

@@ -1,6 +1,6 @@
-/* Exposition: Prometheus' text form, one call a metric. */
-#ifndef SYNOD_FRONT_HTTP_EXPOSITION_H
-#define SYNOD_FRONT_HTTP_EXPOSITION_H
+/* Text output into buffers: formatted lines, JSON strings, and Prometheus' exposition format. */
+#ifndef SYNOD_FRONT_SERVER_EXPOSITION_H
+#define SYNOD_FRONT_SERVER_EXPOSITION_H
 
 #include "replica/request.h"
 
@@ -10,31 +10,33 @@ enum metric_type {
     METRIC_HISTOGRAM,
 };
 
-/* Appends a line, or a part of one; nothing if it has 512 bytes or more. */
+/* Appends formatted text. Appends nothing if that has 512 bytes or more. */
 void buffer_print(struct buffer *out, const char *format, ...) PRINTF_LIKE(2);
-/* Adds name="value" for a value that a client chose: other bytes than plain ASCII as %XX. */
+/* Appends a JSON string, with its quotes. */
+void json_quoted(struct buffer *out, struct bytes text);
+/* Adds name="value" for a value that a client chose. Bytes other than plain ASCII become %XX. */
 void metric_label(struct text *labels, const char *name, struct bytes value);
-/* The two lines that come before a metric's samples. */
+/* The HELP and TYPE lines of a metric. */
 void metric_head(struct buffer *out, enum metric_type type, const char *name, const char *help);
-/* One sample; `labels` is what stands between the braces, or NULL. */
+/* One sample; `labels` is the text between the braces, or NULL. */
 void metric_sample(struct buffer *out, const char *name, const char *labels, double value);
-/* The same with labels that are made by a format. */
+/* The same, with formatted labels. */
 void metric_labelled(struct buffer *out, const char *name, double value, const char *format, ...)
     PRINTF_LIKE(4);
-/* Head and sample of a metric that is always 1, and says what it has to say in one label. */
+/* A whole info metric: its value is 1, and one label carries the text. */
 void metric_info(struct buffer *out, const char *name, const char *help, const char *label,
                  const char *text);
-/* Head and sample of a metric without labels. */
+/* A whole metric without labels. */
 void metric_counter(struct buffer *out, const char *name, const char *help, uint64_t value);
 void metric_gauge(struct buffer *out, const char *name, const char *help, uint64_t value);
-/* The same for what is no whole number. */
+/* The same for a real number. */
 void metric_real(struct buffer *out, enum metric_type type, const char *name, const char *help,
                  double value);
-/* A whole histogram; `first` is the bound of the first bucket in the metric's unit, `unit` how much
- * of the sum makes one. */
+/* A whole histogram; `first` is the bound of the first bucket in the metric's unit. The sum is
+ * divided by `unit`. */
 void metric_histogram(struct buffer *out, const char *name, const char *help,
                       const struct histogram *histogram, double first, double unit);
-/* The same of nanoseconds, shown as seconds. */
+/* The same for nanoseconds, shown as seconds. */
 void metric_seconds(struct buffer *out, const char *name, const char *help,
                     const struct histogram *histogram, uint64_t first_ns);
 /* The samples of one histogram among several of that name; `labels` may be NULL. */

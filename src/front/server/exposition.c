@@ -1,5 +1,5 @@
 /* Prometheus' text form: "# HELP", "# TYPE", and lines of name, labels and value. */
-#include "front/http/exposition.h"
+#include "front/server/exposition.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,6 +13,22 @@ void buffer_print(struct buffer *out, const char *format, ...)
     va_end(values);
     if (size > 0 && (size_t)size < sizeof room)
         buffer_append(out, bytes_of(room, (size_t)size));
+}
+
+/* In UTF-8, only the quote, the backslash and control characters need escapes. */
+void json_quoted(struct buffer *out, struct bytes text)
+{
+    buffer_u8(out, '"');
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = text.data[i];
+        if (c == '"' || c == '\\')
+            buffer_u8(out, '\\');
+        if (c >= ' ')
+            buffer_u8(out, c);
+        else
+            buffer_print(out, "\\u%04x", c);
+    }
+    buffer_u8(out, '"');
 }
 
 void metric_label(struct text *labels, const char *name, struct bytes value)

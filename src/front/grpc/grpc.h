@@ -1,0 +1,52 @@
+/* gRPC and its JSON gateway: the registration of services, and protobuf messages for handlers. */
+#ifndef SYNOD_FRONT_GRPC_GRPC_H
+#define SYNOD_FRONT_GRPC_GRPC_H
+
+#include "front/server/call.h"
+
+#include <protobuf-c/protobuf-c.h>
+
+/* The transports of an HTTP listener that speaks both HTTP/2 and HTTP/1.1. */
+extern const struct transport *const http_transports[];
+
+/* --- Services (service.c) ----------------------------------------------------------------------*/
+
+/* Some or all methods of a service in proto/. A method's `route` is its path in the JSON gateway.
+ */
+struct grpc_service {
+    const ProtobufCServiceDescriptor *type;
+    const struct method *methods; /* terminated by a NULL name */
+    reword_fn *reword;            /* may be NULL */
+};
+
+/* For front_api.open. Client listeners then serve the services, their gateway and the pages, and
+ * monitoring listeners only the pages. `offered` is terminated by a NULL type. */
+void grpc_open(struct front *front, const struct grpc_service *offered, const char *api_version);
+void grpc_free(struct front *front);
+/* Appends the metrics of calls by method. */
+void grpc_metrics_write(const struct front *front, struct buffer *out);
+
+/* --- Messages (message.c) ----------------------------------------------------------------------*/
+
+/* The write was applied, but its response is too large to send. */
+extern const struct failure failure_answer_lost;
+
+static inline const ProtobufCMethodDescriptor *method_types(const struct method *method)
+{
+    return method->schema;
+}
+
+/* True if `decoded` is STATUS_OK. Otherwise the call has failed with a decoding error. */
+bool call_understands(struct call *call, enum status decoded);
+/* Decodes a request into the front's arena. NULL: it is malformed, and the call has failed. */
+void *call_decode(struct call *call, struct bytes message);
+/* Sends a message, followed by already encoded `fields` with higher numbers. */
+void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields);
+/* Sends the only message of a unary call, and ends the call successfully. */
+void call_reply(struct call *call, const ProtobufCMessage *message);
+/* Begins a message of `size` bytes, which the handler writes itself. False: the call has failed. */
+bool call_begin_message(struct call *call, uint64_t size);
+/* Adds a trailer with the age of the local state. False: this member has no staleness bound. */
+bool call_tell_age(struct call *call);
+
+#endif

@@ -1,0 +1,109 @@
+/* The route table of the pages, and the handlers of the small ones. */
+#include "front/http/internal.h"
+
+#include <time.h>
+
+#define DAY_MINUTES 1440
+
+extern const struct bytes dashboard_page; /* dashboard.html */
+
+void http_pages_init(struct http_pages *pages, struct front *front, const char *api_version)
+{
+    *pages = (struct http_pages){
+        .front = front, .api_version = api_version, .started_s = (uint64_t)time(NULL)};
+}
+
+void http_respond_page(struct call *call, struct http_response response, struct buffer *body)
+{
+    response.body = buffer_bytes(body);
+    http_respond(call, &response);
+    buffer_release(body);
+}
+
+void http_status_write(const struct front *front, struct bytes query, struct buffer *out)
+{
+    struct monitor_question question = {.history = http_query_has(query, "history", NULL)};
+    int64_t number;
+    if (http_query_number(query, "era", &number))
+        question.era = (uint32_t)number;
+    if (http_query_number(query, "running", &number))
+        question.running = (member_set)number;
+    question.zoned =
+        http_query_number(query, "zone", &number) && number > -DAY_MINUTES && number < DAY_MINUTES;
+    question.zone_minutes = question.zoned ? (int)number : 0;
+    if (front->config.monitor != NULL)
+        monitor_document(front->config.monitor, &question, out);
+}
+
+/* The policy forbids loading other resources, turning text into markup, and being framed. */
+static void dashboard(struct call *call, const struct route_request *request)
+{
+    static const struct http_header headers[] = {
+        {"Content-Security-Policy",
+         "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; "
+         "img-src data:; connect-src *; require-trusted-types-for 'script'; "
+         "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"},
+        {"Cache-Control", "no-cache"},
+        {0}};
+    (void)request;
+    http_respond(call,
+                 &(struct http_response){200, "text/html; charset=utf-8", headers, dashboard_page});
+}
+
+/* The only response that a page of another origin may read: each dashboard queries all members. */
+static void status_document(struct call *call, const struct route_request *request)
+{
+    static const struct http_header headers[] = {
+        {"Access-Control-Allow-Origin", "*"}, {"Cache-Control", "no-store"}, {0}};
+    struct buffer body;
+    buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
+    http_status_write(call->front, request->query, &body);
+    http_respond_page(call, (struct http_response){200, HTTP_TYPE_JSON, .headers = headers}, &body);
+}
+
+static void version(struct call *call, const struct route_request *request)
+{
+    const char *api = ((const struct http_pages *)request->owner)->api_version;
+    struct buffer body;
+    buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
+    buffer_print(&body, "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",", api, api);
+    buffer_print(&body, "\"storage\":\"%s\",\"synod\":\"%s\"}", api, SYNOD_VERSION);
+    http_respond_page(call, (struct http_response){200, .type = HTTP_TYPE_JSON}, &body);
+}
+
+static void metrics(struct call *call, const struct route_request *request)
+{
+    static const char type[] = "text/plain; version=0.0.4; charset=utf-8";
+    struct buffer body;
+    buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
+    http_metrics_write(request->owner, &body);
+    http_respond_page(call, (struct http_response){200, .type = type}, &body);
+}
+
+/* There are no CORS headers, so a browser's preflight request permits nothing. */
+void http_options(struct call *call, const struct route_request *request)
+{
+    (void)request;
+    http_respond_text(call, 200, "");
+}
+
+static void not_allowed(struct call *call, const struct route_request *request)
+{
+    static const struct http_header headers[] = {{"Allow", "GET, HEAD, OPTIONS"}, {0}};
+    (void)request;
+    http_respond(call, &(struct http_response){405, HTTP_TYPE_TEXT, headers,
+                                               bytes_text("Method Not Allowed\n")});
+}
+
+/* Like etcd, answers OPTIONS with 200 on any path, and serves metrics to any method. */
+const struct http_route http_page_routes[] = {
+    {"OPTIONS", "*", .handle = http_options},
+    {NULL, "/metrics", .handle = metrics},
+    {"GET", "/", .handle = dashboard},
+    {"GET", "/status.json", .handle = status_document},
+    {"GET", "/version", .handle = version},
+    {"GET", "/health", .handle = http_health},
+    {"GET", "*", .handle = http_probe},
+    {NULL, "*", .handle = not_allowed},
+    {0},
+};

@@ -1,0 +1,325 @@
+/* Sessions and streams: the protocol-neutral state of a connection and its calls on the I/O thread.
+ */
+#include "front/server/call.h"
+
+#include <openssl/crypto.h>
+
+#define CALLS_FREE_MAX 1024U
+#define SUBJECT_MAX 1024
+#define CERTIFIED_MAX 256 /* the longest user name in a certificate, plus one */
+
+/* --- Sessions ---------------------------------------------------------------------------------*/
+
+/* The common name, or the whole subject, of a verified client certificate. Empty: there is none. */
+static struct bytes certified_name(const struct front_socket *socket, bool whole)
+{
+    char room[SUBJECT_MAX];
+    struct text name = text_of(room, whole ? SUBJECT_MAX : CERTIFIED_MAX);
+    if (!(whole ? net_stream_subject : net_stream_name)(&socket->stream, &name))
+        return BYTES_EMPTY;
+    return bytes_of(memcpy(mem_alloc(socket->io->mem, name.size), room, name.size), name.size);
+}
+
+struct front_session *front_session_open(struct front_socket *socket, bool with_subject)
+{
+    const struct front_api *api = socket->io->front->config.api;
+    struct front_session *session = mem_zero(socket->io->mem, sizeof *session);
+    session->socket = socket;
+    session->io = socket->io;
+    session->errors = socket->protocol->errors;
+    if (session->errors == NULL)
+        session->errors = api != NULL ? api->errors : &generic_errors;
+    session->certified = certified_name(socket, false);
+    if (with_subject)
+        session->subject = certified_name(socket, true);
+    session->secure = socket->stream.secure != NULL;
+    session->holds = 1;
+    list_init(&session->streams);
+    list_init(&session->crowded);
+    struct text remote = text_of(session->remote, sizeof session->remote);
+    session->remote_port = net_stream_peer(&socket->stream, &remote);
+    return session;
+}
+
+static void session_drop(struct front_session *session)
+{
+    ensure(session->holds > 0);
+    if (--session->holds > 0)
+        return;
+    mem_free(session->io->mem, (void *)(uintptr_t)session->certified.data, session->certified.size);
+    mem_free(session->io->mem, (void *)(uintptr_t)session->subject.data, session->subject.size);
+    mem_free(session->io->mem, session, sizeof *session);
+}
+
+void front_session_close(struct front_session *session)
+{
+    struct front_socket *socket = session->socket;
+    list_each (at, &session->streams) {
+        stream_gone(container_of(at, struct stream, link));
+    }
+    socket->transport->close(socket);
+    session_drop(session);
+}
+
+/* --- Opening a stream -------------------------------------------------------------------------*/
+
+static struct call *block_take(struct io_thread *io, const struct stream_ops *ops)
+{
+    io->blocks++;
+    if (!ops->recycled || list_empty(&io->calls_free))
+        return mem_alloc(io->mem, ops->size);
+    struct stream *stream = container_of(io->calls_free.next, struct stream, link);
+    ensure(stream->ops == ops);
+    list_remove(&stream->link);
+    io->calls_free_count--;
+    return container_of(stream, struct call, stream);
+}
+
+static void block_give_back(struct io_thread *io, struct call *call)
+{
+    io->blocks--;
+    if (!call->stream.ops->recycled || io->closing || io->calls_free_count >= CALLS_FREE_MAX) {
+        mem_free(io->mem, call, call->stream.ops->size);
+        return;
+    }
+    list_push(&io->calls_free, &call->stream.link);
+    io->calls_free_count++;
+}
+
+struct stream *stream_new(struct front_session *session, const struct stream_ops *ops)
+{
+    struct io_thread *io = session->io;
+    struct call *call = block_take(io, ops);
+    call_init(call, io->front);
+    memset(call + 1, 0, ops->size - sizeof *call);
+    struct stream *stream = &call->stream;
+    stream->session = session;
+    stream->ops = ops;
+    stream->began_ns = uv_hrtime();
+    list_init(&stream->woken);
+    list_push(&session->streams, &stream->link);
+    timer_init(&stream->deadline, NULL);
+    buffer_init(&stream->output, io->mem, INT32_MAX);
+    buffer_init(&stream->token, io->mem, INT32_MAX);
+    session->holds++;
+    atomic_fetch_add_explicit(&io->front->calls, 1, memory_order_relaxed);
+    return stream;
+}
+
+void stream_tell(struct stream *stream, enum news news, struct bytes bytes)
+{
+    stream->known = true;
+    io_tell(stream->session->io, news, container_of(stream, struct call, stream), bytes);
+}
+
+void stream_wake(struct stream *stream)
+{
+    if (!list_empty(&stream->woken))
+        return;
+    list_push(&stream->session->io->woken, &stream->woken);
+    io_wake(stream->session->io);
+}
+
+/* --- Tokens -----------------------------------------------------------------------------------*/
+
+/* A token of the usual size is part of the fixed cost of a call. It does not count against the
+ * input budget, and is not rejected when others have used that up. */
+static size_t token_weight(size_t size)
+{
+    return size > 1024 ? size : 0;
+}
+
+static void token_count(struct stream *stream, size_t new_size)
+{
+    size_t more = token_weight(new_size);
+    size_t less = token_weight(stream->token.size);
+    if (more != less)
+        (void)input_hold(stream->session, more, less);
+}
+
+static void token_release(struct stream *stream)
+{
+    if (stream->token.data != NULL)
+        OPENSSL_cleanse(stream->token.data, stream->token.capacity);
+    token_count(stream, 0);
+    buffer_release(&stream->token);
+}
+
+void stream_set_token(struct stream *stream, struct bytes token)
+{
+    ensure(!stream->known);
+    token_count(stream, token.size);
+    buffer_clear(&stream->token);
+    buffer_append(&stream->token, token);
+}
+
+bool stream_admit_token(struct stream *stream)
+{
+    if (token_weight(stream->token.size) == 0 || !input_full(stream->session))
+        return true;
+    limit_log_socket(stream->session->socket, LIMIT_INPUT_SHARE, "");
+    stream_fault(stream, FAULT_OVERLOADED);
+    token_release(stream);
+    return false;
+}
+
+/* --- Output -----------------------------------------------------------------------------------*/
+
+/* The client has taken `size` bytes, or never will. */
+static void output_less(struct stream *stream, size_t size)
+{
+    atomic_fetch_sub_explicit(&stream->session->output_bytes, size, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&stream->waiting, size, memory_order_relaxed);
+}
+
+void stream_output_taken(struct stream *stream, size_t size)
+{
+    stream->output_sent += size;
+    output_less(stream, size);
+    if (stream->output_sent < stream->output.size)
+        return;
+    stream->output_sent = 0;
+    buffer_release(&stream->output); /* thousands of streams may be idle */
+    if (!stream->finished)
+        stream_tell(stream, NEWS_DRAINED, BYTES_EMPTY);
+}
+
+uint8_t *stream_extend(struct stream *stream, size_t size)
+{
+    struct buffer *output = &stream->output;
+    if (stream->output_sent > output->size / 2 || size > output->limit - output->size) {
+        buffer_consume(output, stream->output_sent);
+        stream->output_sent = 0;
+    }
+    return buffer_extend(output, size);
+}
+
+void stream_output_add(struct stream *stream, struct bytes bytes)
+{
+    atomic_fetch_add_explicit(&stream->session->output_bytes, bytes.size, memory_order_relaxed);
+    atomic_fetch_add_explicit(&stream->waiting, bytes.size, memory_order_relaxed);
+    buffer_append(&stream->output, bytes);
+}
+
+static void receive_output(struct stream *stream, struct bytes bytes)
+{
+    if (stream->gone)
+        return; /* the core subtracts it when it hears NEWS_GONE */
+    if (stream->finished) {
+        output_less(stream, bytes.size);
+        return;
+    }
+    uint8_t *at = stream_extend(stream, bytes.size);
+    ensure(at != NULL); /* the core has checked for capacity */
+    memcpy(at, bytes.data, bytes.size);
+    stream->ops->push(stream);
+}
+
+/* --- Ending a stream --------------------------------------------------------------------------*/
+
+static void count_end(struct stream *stream, enum grpc_code code)
+{
+    struct io_thread *io = stream->session->io;
+    uint64_t took = uv_hrtime() - stream->began_ns;
+    unsigned bucket = 0;
+    while (bucket + 1 < HISTOGRAM_BUCKETS && took >= (uint64_t)SHORT_FIRST_NS << bucket)
+        bucket++;
+    io_count(io, stream->method, METHOD_HANDLED + (unsigned)code, 1);
+    io_count(io, stream->method, METHOD_TOOK + bucket, 1);
+    io_count(io, stream->method, METHOD_TOOK_NS, took);
+}
+
+static void stream_finish(struct stream *stream, enum grpc_code code, struct bytes text)
+{
+    if (stream->finished)
+        return;
+    stream->finished = true;
+    stream->code = code;
+    count_end(stream, code);
+    timer_clear(&stream->session->io->timers, &stream->deadline);
+    if (text.size > 0) {
+        stream->text = blob_new(stream->session->io->mem, text.size + 1);
+        memcpy(stream->text->data, text.data, text.size);
+        stream->text->data[text.size] = '\0';
+    }
+    stream->ops->push(stream);
+}
+
+void stream_fail(struct stream *stream, struct failure failure)
+{
+    if (stream->finished)
+        return;
+    stream_finish(stream, failure.code, bytes_text(failure.text));
+    if (stream->known)
+        stream_tell(stream, NEWS_CANCELLED, BYTES_EMPTY);
+}
+
+void stream_fault(struct stream *stream, enum fault fault)
+{
+    stream_fail(stream, *stream->session->errors->faults[fault]);
+}
+
+static void stream_release(struct stream *stream)
+{
+    struct front_session *session = stream->session;
+    struct io_thread *io = session->io;
+    ensure(stream->gone);
+    token_release(stream);
+    blob_drop(stream->text);
+    block_give_back(io, container_of(stream, struct call, stream));
+    session_drop(session);
+    io_check_end(io);
+}
+
+void stream_gone(struct stream *stream)
+{
+    struct io_thread *io = stream->session->io;
+    timer_clear(&io->timers, &stream->deadline);
+    stream->ops->close(stream);
+    output_less(stream, stream->output.size - stream->output_sent);
+    buffer_release(&stream->output);
+    stream->output_sent = 0;
+    list_remove(&stream->woken);
+    list_remove(&stream->link);
+    atomic_fetch_sub_explicit(&io->front->calls, 1, memory_order_relaxed);
+    if (!stream->finished)
+        count_end(stream, GRPC_CANCELED);
+    stream->gone = true;
+    stream->finished = true;
+    if (stream->known)
+        stream_tell(stream, NEWS_GONE, BYTES_EMPTY);
+    else
+        stream_release(stream);
+}
+
+void stream_obey(struct stream *stream, const struct mail *order, struct bytes bytes)
+{
+    switch ((enum order)order->kind) {
+    case ORDER_OUTPUT:
+        receive_output(stream, bytes);
+        break;
+    case ORDER_METADATA:
+        if (!stream->finished)
+            stream->ops->metadata(stream, bytes);
+        break;
+    case ORDER_FINISH:
+        stream_finish(stream, (enum grpc_code)order->code, bytes);
+        break;
+    case ORDER_NEXT:
+        stream->held = false;
+        if (!stream->finished)
+            stream->ops->next(stream);
+        break;
+    case ORDER_PING:
+        if (!stream->finished && stream->ops->ping != NULL)
+            stream->ops->ping(stream);
+        else if (!stream->finished)
+            stream_tell(stream, NEWS_ALIVE, BYTES_EMPTY);
+        break;
+    case ORDER_RELEASED:
+        stream_release(stream);
+        break;
+    default:
+        panic("unknown order for a call");
+    }
+}

@@ -1,0 +1,56 @@
+/* The error texts of streams and imports. All others are those of front/etcd. */
+#include "front/synod/internal.h"
+#include "service/kv/command.h"
+#include "service/stream/command.h"
+#include "service/znode/command.h"
+
+static const struct failure refusals[] = {
+    [REFUSAL_NO_STREAM] = {GRPC_NOT_FOUND,
+                           "synod: no such stream: publish to it or configure it first"},
+    [REFUSAL_NO_GROUP] = {GRPC_NOT_FOUND,
+                          "synod: the stream has no such group: configure it first"},
+    [REFUSAL_GROUP_EXISTS] = {GRPC_FAILED_PRECONDITION,
+                              "synod: the stream has such a group already"},
+    [REFUSAL_ID_NOT_GREATER] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: the id is not greater than the stream's last: leave it empty"},
+    [REFUSAL_IDS_EXHAUSTED] = {GRPC_FAILED_PRECONDITION,
+                               "synod: the stream has used the greatest id there is: delete it"},
+    [REFUSAL_ID_BELOW_DELETED] = {GRPC_INVALID_ARGUMENT,
+                                  "synod: the id is less than one that was deleted"},
+    [REFUSAL_ADDED_BELOW_LENGTH] = {GRPC_INVALID_ARGUMENT, "synod: the stream is longer than that"},
+    [REFUSAL_STREAM_FULL] = {GRPC_RESOURCE_EXHAUSTED,
+                             "synod: the queue is full: wait for its workers, or raise its limits"},
+    [REFUSAL_GUARD] = {GRPC_ABORTED, "synod: a guard does not hold: nothing was published"},
+    [REFUSAL_TOKEN_OLD] =
+        {GRPC_ABORTED,
+         "synod: the entry was settled, or given to somebody else: nothing was changed"},
+    [REFUSAL_STREAM_INVALID] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: a request needs a stream, and entries with fields; a delay or a repeat id needs "
+         "an empty id; times are from 0 to 139 years; dead letters need a stream of their own"},
+    [REFUSAL_ZNODE_INVALID] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: a graft has up to 1000 nodes and 1000 sessions, each session an id and a password "
+         "of 16 bytes, and a zxid below 2^62"},
+    [REFUSAL_COPY_INVALID] = {GRPC_INVALID_ARGUMENT,
+                              "synod: no history has these changes or leases"},
+    [REFUSAL_COPY_MISPLACED] =
+        {GRPC_FAILED_PRECONDITION,
+         "synod: the cluster is at another revision: let nobody else write during an import"},
+};
+
+static struct failure of_refusal(enum refusal refusal)
+{
+    bool own = refusal < COUNT_OF(refusals) && refusals[refusal].text != NULL;
+    return own ? refusals[refusal] : failure_of_refusal(refusal);
+}
+
+const struct error_texts synod_errors = {{[FAULT_NO_LEADER] = &failure_no_leader,
+                                          [FAULT_STOPPED] = &failure_stopped,
+                                          [FAULT_DEADLINE] = &failure_deadline,
+                                          [FAULT_OVERLOADED] = &failure_too_many_requests,
+                                          [FAULT_UPLOAD_STALLED] = &failure_upload_stalled,
+                                          [FAULT_UNREAD] = &failure_not_taken},
+                                         failure_of_status,
+                                         of_refusal};

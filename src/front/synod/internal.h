@@ -1,0 +1,20 @@
+/* The method tables of Synod's own services. Their handlers use the helpers of front/etcd. */
+#ifndef SYNOD_FRONT_SYNOD_INTERNAL_H
+#define SYNOD_FRONT_SYNOD_INTERNAL_H
+
+#include "front/etcd/handler.h"
+#include "front/synod/synod.h"
+
+#include <synod_clock.pb-c.h>
+#include <synod_import.pb-c.h>
+#include <synod_stream.pb-c.h>
+#include <synod_tree.pb-c.h>
+
+extern const struct method stream_methods[], clock_methods[], import_methods[], tree_methods[],
+    agreement_methods[];
+reword_fn stream_reword;
+
+/* failure.c: etcd's error texts, and those of streams and imports. */
+extern const struct error_texts synod_errors;
+
+#endif

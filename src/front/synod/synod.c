@@ -1,0 +1,47 @@
+/* The list of all gRPC services. */
+#include "front/synod/internal.h"
+
+/* Methods are looked up in this order, so the busiest come first. */
+static const struct grpc_service offered[] = {
+    {&etcdserverpb__kv__descriptor, range_methods, NULL},
+    {&etcdserverpb__kv__descriptor, kv_methods, NULL},
+    {&etcdserverpb__watch__descriptor, watch_methods, NULL},
+    {&synod__v1__stream__descriptor, stream_methods, stream_reword},
+    {&etcdserverpb__lease__descriptor, lease_methods, NULL},
+    {&v3lockpb__lock__descriptor, etcd_lock_methods, election_reword},
+    {&v3electionpb__election__descriptor, election_methods, election_reword},
+    {&synod__v1__lock__descriptor, lock_methods, NULL},
+    {&synod__v1__lock__descriptor, lock_list_methods, NULL},
+    {&synod__v1__barrier__descriptor, barrier_methods, NULL},
+    {&etcdserverpb__cluster__descriptor, cluster_methods, NULL},
+    {&etcdserverpb__maintenance__descriptor, maintenance_methods, NULL},
+    {&etcdserverpb__maintenance__descriptor, snapshot_methods, NULL},
+    {&etcdserverpb__auth__descriptor, auth_methods, NULL},
+    {&synod__v1__clock__descriptor, clock_methods, NULL},
+    {&synod__v1__import__descriptor, import_methods, NULL},
+    {&synod__v1__tree__descriptor, tree_methods, NULL},
+    {&synod__cluster__descriptor, agreement_methods, NULL},
+    {&grpc__health__v1__health__descriptor, health_methods, NULL},
+    {0},
+};
+
+static void *api_open(struct front *front)
+{
+    grpc_open(front, offered, ETCD_API_VERSION);
+    return etcd_open(front);
+}
+
+static void api_metrics(struct front *front, struct buffer *out)
+{
+    grpc_metrics_write(front, out);
+    etcd_metrics(front, out);
+}
+
+static void api_free(struct front *front)
+{
+    etcd_free(front);
+    grpc_free(front);
+}
+
+const struct front_api synod_api = {
+    .errors = &synod_errors, .open = api_open, .metrics = api_metrics, .free = api_free};
