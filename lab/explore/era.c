@@ -1,4 +1,4 @@
-/* The log goes on with other voters: the rules of src/replica/cluster/eras.c, in the smallest host.
+/* The log goes on with other voters: the rules of src/replica/loop/engine.c, in the smallest host.
  *
  * What ends an era is proposed like any value. Whoever delivers it writes down that the era is
  * over, and begins an engine for the next one behind that slot. All are members in every era; those

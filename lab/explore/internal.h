@@ -18,7 +18,7 @@
 #define SYNOD_EXPLORE_INTERNAL_H
 
 #include "explore/explore.h"
-#include "replica/voting/recall.h"
+#include "replica/recovery/rules.h"
 
 #include <setjmp.h>
 

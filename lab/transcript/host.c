@@ -288,7 +288,7 @@ struct engine_status host_status(const struct host *h, uint16_t node)
     return status;
 }
 
-/* As in src/replica/cluster/eras.c: the old engine goes, and a new one begins behind the last slot.
+/* As in src/replica/loop/engine.c: the old engine goes, and a new one begins behind the last slot.
  */
 static void enter_era(struct host *h, uint16_t node)
 {

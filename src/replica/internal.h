@@ -4,10 +4,10 @@
 #define SYNOD_REPLICA_INTERNAL_H
 
 #include "replica/attachment.h"
-#include "replica/cluster/cluster.h"
-#include "replica/serving/serving.h"
+#include "replica/membership/membership.h"
+#include "replica/proposals/proposals.h"
+#include "replica/recovery/recovery.h"
 #include "replica/storage/storage.h"
-#include "replica/voting/voting.h"
 
 #define ENTRY_RECORD_OVERHEAD 256u /* what the engine writes beside the entry, at most */
 /* Members of one data center, virtual machines included: a hundredth is a thousand times what a
@@ -65,28 +65,28 @@ struct replica {
 
     struct members members;     /* members.c */
     struct discovery discovery; /* discovery.c */
-    uint64_t level_complain_ns; /* level.c */
+    uint64_t level_complain_ns; /* version.c */
     uint16_t level_lowest;      /* of the members that this incarnation has met; 0: none */
     struct contact contacts[MEMBERS_MAX];
     struct changes changes;      /* change.c */
     struct handover handover;    /* handover.c */
     uint64_t rank_ns;            /* nothing is done for the sake of a rank before */
-    struct metadata metadata;    /* metadata.c, standing.c, legacy.c */
-    struct greetings greetings;  /* standing.c */
+    struct metadata metadata;    /* metadata.c, recovery.c, legacy.c */
+    struct greetings greetings;  /* recovery.c */
     struct origin origin;        /* origin.c */
-    struct founding founding;    /* founding.c */
+    struct founding founding;    /* bootstrap.c */
     uint64_t claimed;            /* the last record of the engine, or what was found at the start */
     struct list gate;            /* gate.c */
-    struct proposals proposals;  /* propose.c */
-    struct reads reads;          /* read.c */
+    struct proposals proposals;  /* batches.c */
+    struct reads reads;          /* reads.c */
     struct lessor_claims lessor; /* lessor.c */
-    struct timekeeper timekeeper; /* timekeeper.c */
-    struct catchup catchup;       /* catchup.c */
+    struct timekeeper timekeeper; /* clock.c */
+    struct catchup catchup;       /* fetch.c */
     struct download download;     /* download.c */
     struct source source;         /* source.c */
     uint64_t links_polled_ns;     /* links.c */
     struct snapshots snapshots;   /* snapshots.c */
-    struct space space;           /* space.c */
+    struct space space;           /* quota.c */
     uint64_t digest_slot;         /* last digest point that was stated */
 
     struct request publish; /* makes this member's name and addresses known */

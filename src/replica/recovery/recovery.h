@@ -4,8 +4,8 @@
 #define SYNOD_REPLICA_VOTING_H
 
 #include "replica/message.h"
+#include "replica/recovery/rules.h"
 #include "replica/replica.h"
-#include "replica/voting/recall.h"
 
 /* --- metadata.c: what a member must remember itself, and writes into its log ------------------ */
 

@@ -1,5 +1,5 @@
 /* The rule by which a vote comes back. standing.c says why it is enough. */
-#include "replica/voting/recall.h"
+#include "replica/recovery/rules.h"
 
 member_set recall_told(const struct greeting *greetings, uint32_t count, enum standing standing)
 {
