@@ -129,7 +129,7 @@ static bool skipped(const struct explore *x, const struct change *c, uint32_t sl
         uint8_t held = component->holds[slot];
         if (held == no_op || held == HOLDS_SNAPSHOT)
             continue;
-        if ((i == owner && component->standing.start == 0) || (held != 0 && era == &x->eras[0]))
+        if ((i == owner && component->voter_status.start == 0) || (held != 0 && era == &x->eras[0]))
             return false;
     }
     return true;
@@ -143,7 +143,7 @@ static bool counted(const struct explore *x, const struct change *c, uint32_t pl
 {
     const struct explore_state *state = c->state;
     const struct explore_standing *own =
-        &explore_component_at(x, state->components[place])->standing;
+        &explore_component_at(x, state->components[place])->voter_status;
     const struct configuration *era = explore_era_of(x, &c->ledger, slot);
     bool told = x->options.engine->owner != NULL &&
                 (value == 0 || x->options.engine->owner(era, slot) != place);
@@ -152,8 +152,8 @@ static bool counted(const struct explore *x, const struct change *c, uint32_t pl
         const struct explore_component *component = explore_component_at(x, state->components[i]);
         uint8_t held = component->holds[slot];
         if (held == value + 1 || held == HOLDS_SNAPSHOT ||
-            (i != place && own->met[i] != component->standing.start) ||
-            (told && component->standing.start > 0))
+            (i != place && own->met[i] != component->voter_status.start) ||
+            (told && component->voter_status.start > 0))
             holders |= (member_set)1 << i;
     }
     return quorum_phase2(&era->quorums, holders) || skipped(x, c, slot);
@@ -346,7 +346,7 @@ static bool change_connect(struct explore *x, struct change *c, uint32_t place, 
 static bool change_meet(struct explore *x, struct change *c, uint32_t place, uint32_t whom)
 {
     struct explore_state *state = c->state;
-    uint8_t start = explore_component_at(x, state->components[whom])->standing.start;
+    uint8_t start = explore_component_at(x, state->components[whom])->voter_status.start;
     if (!change_member(x, c, place, ACTION_MEET, (uint32_t)start << 3 | whom) ||
         !change_sync(x, c, place))
         return false;
@@ -438,10 +438,10 @@ static bool holds(struct explore *x, const struct change *c)
             const struct explore_component *component =
                 explore_component_at(x, c->state->components[i]);
             uint8_t held = component->holds[slot];
-            lost |= component->standing.start > 0;
+            lost |= component->voter_status.start > 0;
             if (held == chosen || held == HOLDS_SNAPSHOT)
                 holders |= (member_set)1 << i;
-            else if (!component->standing.lost)
+            else if (!component->voter_status.lost)
                 without |= (member_set)1 << i;
         }
         if (chosen == 0 || quorum_phase2(quorums, holders) ||

@@ -87,7 +87,7 @@ static uint32_t host_message(struct explore *x, enum explore_message_kind kind, 
     message.kind = (uint8_t)kind;
     message.from = (uint8_t)x->place;
     message.to = (uint8_t)to;
-    message.start = x->image->standing.start;
+    message.start = x->image->voter_status.start;
     message.era = kind == CARRIES_SNAPSHOT ? x->image->snapshot_era : x->image->era;
     message.era_slot = kind == CARRIES_SNAPSHOT ? x->image->snapshot_era_slot : 0;
     message.value = value;
@@ -290,7 +290,7 @@ static void host_execute(struct explore *x, const struct effect *effect)
         explore_violate(x, "member %u rejected a proposal that it had room for", x->place + 1);
         break;
     case EFFECT_FETCH:
-        if (!x->image->standing.lost) /* or it is brought what it needs: cluster.c */
+        if (!x->image->voter_status.lost) /* or it is brought what it needs: cluster.c */
             host_fetch(x, effect->slot);
         break;
     case EFFECT_CONFLICT:
@@ -392,7 +392,7 @@ static void host_sync(struct explore *x)
     struct explore_image *image = x->image;
     image->durable++;
     explore_narrate(x, "has record %llu on disk", (unsigned long long)image->durable);
-    explore_standing_durable(&image->standing, image->durable);
+    explore_standing_durable(&image->voter_status, image->durable);
     host_open_gate(x);
     explore_host_input(x, (struct input){.kind = INPUT_DURABLE, .lsn = {image->durable}});
     host_trim_log(x);
@@ -425,7 +425,7 @@ void explore_host_engine(struct explore *x)
 void explore_host_begin(struct explore *x)
 {
     member_set voters = configuration_voters(&x->eras[x->image->era]);
-    if (x->image->standing.lost || (voters >> x->place & 1) == 0)
+    if (x->image->voter_status.lost || (voters >> x->place & 1) == 0)
         explore_host_input_once(x, (struct input){.kind = INPUT_FORGET});
     explore_host_input(x, (struct input){.kind = INPUT_START});
 }
@@ -476,7 +476,7 @@ static void host_crash(struct explore *x, uint32_t kept)
     memset(image->held_lsn, 0, sizeof image->held_lsn);
     image->trim_lsn = 0;
     image->lives++;
-    explore_standing_restart(&image->standing, last);
+    explore_standing_restart(&image->voter_status, last);
     explore_host_start(x);
 }
 
@@ -543,7 +543,7 @@ static void host_receive(struct explore *x, uint32_t name)
         .head = bytes_of(message.head, message.head_size),
         .entry = x->values[message.value],
     };
-    if (message.start != x->image->standing.met[message.from])
+    if (message.start != x->image->voter_status.met[message.from])
         return; /* the sender lost its disk since, or before it was met again */
     switch ((enum explore_message_kind)message.kind) {
     case CARRIES_ENGINE:

@@ -87,7 +87,7 @@ struct explore_image {
     uint64_t lsn_first; /* of records[0] */
     uint64_t durable;
     uint64_t trim_lsn; /* the log before it goes when it is durable; 0: nothing to trim */
-    struct explore_standing standing;
+    struct explore_standing voter_status;
     uint8_t lives;
     uint8_t applied;
     uint8_t snapshot;
@@ -122,7 +122,7 @@ struct explore_component {
     bool room;
     bool leads;
     uint32_t word; /* what it says to one without a vote */
-    struct explore_standing standing;
+    struct explore_standing voter_status;
     /* By slot, what its disk says: value + 1 of the last durable ENTRY, HOLDS_SNAPSHOT, or 0. */
     uint8_t holds[EXPLORE_SLOTS_MAX + 1];
 };
@@ -429,8 +429,8 @@ void explore_meet(struct explore *x, uint32_t argument); /* start << 3 | place *
 void explore_be_told(struct explore *x, uint32_t word);
 void explore_recall(struct explore *x, uint32_t word);
 /* A crash, and a record that is durable, decide whether the vote is back for good. */
-void explore_standing_restart(struct explore_standing *standing, uint64_t last);
-void explore_standing_durable(struct explore_standing *standing, uint64_t lsn);
+void explore_standing_restart(struct explore_standing *voter_status, uint64_t last);
+void explore_standing_durable(struct explore_standing *voter_status, uint64_t lsn);
 uint64_t explore_standing_fold(const struct explore_image *image, uint64_t hash);
 /* Who may take the next step towards a vote for the member at that place: those that have to meet
  * it, then those that have to tell. */

@@ -1,4 +1,4 @@
-/* A member loses its disk, and gets its vote back: by the rule of replica/voting/recall.c, and by
+/* A member loses its disk, and gets its vote back: by the rule of replica/recovery/rules.c, and by
  * hosts that do nothing else.
  *
  * It starts without a vote. Each of the others meets that start at a moment of its own: from then
@@ -26,12 +26,12 @@ static uint32_t word_of(struct ballot ballot, uint64_t slot)
     return (uint32_t)ballot.round << 12 | (uint32_t)ballot.node << 9 | (uint32_t)slot << 4;
 }
 
-static struct greeting greeting_of(uint32_t word)
+static struct handshake greeting_of(uint32_t word)
 {
-    struct greeting greeting = {.known = true,
-                                .ready = (word & WORD_SAID) != 0,
-                                .standing = word & WORD_WHOLE ? STANDING_WHOLE : STANDING_LOST,
-                                .slot = word >> 4 & WORD_SLOT_MAX};
+    struct handshake greeting = {.known = true,
+                                 .ready = (word & WORD_SAID) != 0,
+                                 .voter_status = word & WORD_WHOLE ? VOTER_INTACT : VOTER_LOST,
+                                 .slot = word >> 4 & WORD_SLOT_MAX};
     uint32_t round = word >> 12 & WORD_ROUND_MAX;
     if (round != 0)
         greeting.ballot = (struct ballot){round, word >> 9 & 7, BALLOT_CLASSIC};
@@ -40,8 +40,8 @@ static struct greeting greeting_of(uint32_t word)
 
 uint32_t explore_word(const struct explore_image *image, const struct engine_status *status)
 {
-    const struct explore_standing *standing = &image->standing;
-    bool whole = standing->lost == 0 && image->applied >= standing->reach;
+    const struct explore_standing *voter_status = &image->voter_status;
+    bool whole = voter_status->lost == 0 && image->applied >= voter_status->reach;
     uint64_t slot = status->next_slot > 0 ? status->next_slot - 1 : 0;
     return word_of(status->ballot, slot) | (whole ? WORD_WHOLE : 0);
 }
@@ -49,28 +49,28 @@ uint32_t explore_word(const struct explore_image *image, const struct engine_sta
 /* --- Steps of a member ------------------------------------------------------------------------ */
 
 /* The others have to meet this start, and what they said to the one before counts no more. */
-static void begin_without_vote(struct explore_standing *standing)
+static void begin_without_vote(struct explore_standing *voter_status)
 {
-    standing->lost = 1;
-    standing->start++;
-    standing->whole_lsn = 0;
-    standing->reach = 0;
-    memset(standing->words, 0, sizeof standing->words);
+    voter_status->lost = 1;
+    voter_status->start++;
+    voter_status->whole_lsn = 0;
+    voter_status->reach = 0;
+    memset(voter_status->words, 0, sizeof voter_status->words);
 }
 
-void explore_standing_restart(struct explore_standing *standing, uint64_t last)
+void explore_standing_restart(struct explore_standing *voter_status, uint64_t last)
 {
-    explore_standing_durable(standing, last);
-    if (standing->lost)
-        begin_without_vote(standing);
+    explore_standing_durable(voter_status, last);
+    if (voter_status->lost)
+        begin_without_vote(voter_status);
 }
 
-void explore_standing_durable(struct explore_standing *standing, uint64_t lsn)
+void explore_standing_durable(struct explore_standing *voter_status, uint64_t lsn)
 {
-    if (standing->whole_lsn == 0 || standing->whole_lsn > lsn)
+    if (voter_status->whole_lsn == 0 || voter_status->whole_lsn > lsn)
         return;
-    standing->whole_lsn = 0;
-    standing->lost = 0;
+    voter_status->whole_lsn = 0;
+    voter_status->lost = 0;
 }
 
 /* Whom it had met it is told again before it votes; until then what it hears does no harm. So that
@@ -78,21 +78,21 @@ void explore_standing_durable(struct explore_standing *standing, uint64_t lsn)
 void explore_lose(struct explore *x)
 {
     struct explore_image *image = x->image;
-    struct explore_standing standing = image->standing;
+    struct explore_standing voter_status = image->voter_status;
     uint8_t lives = image->lives;
     memset(image, 0, sizeof *image);
     image->lsn_first = 1;
     image->lives = (uint8_t)(lives + 1);
-    image->standing = standing;
-    begin_without_vote(&image->standing);
+    image->voter_status = voter_status;
+    begin_without_vote(&image->voter_status);
     explore_host_start(x);
 }
 
 void explore_meet(struct explore *x, uint32_t argument)
 {
     uint32_t place = argument & 7;
-    x->image->standing.met[place] = (uint8_t)(argument >> 3);
-    x->image->standing.words[place] = 0;
+    x->image->voter_status.met[place] = (uint8_t)(argument >> 3);
+    x->image->voter_status.words[place] = 0;
     explore_host_input(x, (struct input){.kind = INPUT_PEER,
                                          .from = x->eras[0].members[place].node,
                                          .up = true,
@@ -101,26 +101,26 @@ void explore_meet(struct explore *x, uint32_t argument)
 
 void explore_be_told(struct explore *x, uint32_t word)
 {
-    x->image->standing.words[word & 7] = word | WORD_SAID;
+    x->image->voter_status.words[word & 7] = word | WORD_SAID;
 }
 
 void explore_recall(struct explore *x, uint32_t word)
 {
-    struct explore_standing *standing = &x->image->standing;
-    struct greeting recalled = greeting_of(word);
+    struct explore_standing *voter_status = &x->image->voter_status;
+    struct handshake recalled = greeting_of(word);
     explore_host_input(
         x, (struct input){.kind = INPUT_RECALL, .ballot = recalled.ballot, .slot = recalled.slot});
-    standing->reach = (uint8_t)recalled.slot;
-    memset(standing->words, 0, sizeof standing->words);
-    standing->whole_lsn = explore_host_note(x, RECORD_HOST, 0);
+    voter_status->reach = (uint8_t)recalled.slot;
+    memset(voter_status->words, 0, sizeof voter_status->words);
+    voter_status->whole_lsn = explore_host_note(x, RECORD_HOST, 0);
 }
 
 uint64_t explore_standing_fold(const struct explore_image *image, uint64_t hash)
 {
-    struct explore_standing standing = image->standing;
-    if (standing.whole_lsn != 0)
-        standing.whole_lsn -= image->durable;
-    return hash_bytes(hash, bytes_of(&standing, sizeof standing));
+    struct explore_standing voter_status = image->voter_status;
+    if (voter_status.whole_lsn != 0)
+        voter_status.whole_lsn -= image->durable;
+    return hash_bytes(hash, bytes_of(&voter_status, sizeof voter_status));
 }
 
 /* --- What is possible ------------------------------------------------------------------------- */
@@ -128,29 +128,29 @@ uint64_t explore_standing_fold(const struct explore_image *image, uint64_t hash)
 static bool has_met(const struct explore *x, const struct explore_state *state, uint32_t place,
                     uint32_t whom)
 {
-    return explore_component_at(x, state->components[place])->standing.met[whom] ==
-           explore_component_at(x, state->components[whom])->standing.start;
+    return explore_component_at(x, state->components[place])->voter_status.met[whom] ==
+           explore_component_at(x, state->components[whom])->voter_status.start;
 }
 
 static bool seeks_vote(const struct explore *x, const struct explore_state *state, uint32_t place)
 {
-    const struct explore_standing *standing =
-        &explore_component_at(x, state->components[place])->standing;
-    return standing->lost && standing->whole_lsn == 0;
+    const struct explore_standing *voter_status =
+        &explore_component_at(x, state->components[place])->voter_status;
+    return voter_status->lost && voter_status->whole_lsn == 0;
 }
 
 /* What the others have told it, and of those that only met its start what they would. */
-static struct recall judge(const struct explore *x, const struct explore_state *state,
-                           uint32_t place, struct greeting greetings[EXPLORE_MEMBERS_MAX])
+static struct recovery_plan judge(const struct explore *x, const struct explore_state *state,
+                                  uint32_t place, struct handshake greetings[EXPLORE_MEMBERS_MAX])
 {
-    const uint32_t *words = explore_component_at(x, state->components[place])->standing.words;
+    const uint32_t *words = explore_component_at(x, state->components[place])->voter_status.words;
     for (uint32_t i = 0; i < x->options.members; i++) {
-        greetings[i] = (struct greeting){0};
+        greetings[i] = (struct handshake){0};
         if (i != place && has_met(x, state, i, place))
             greetings[i] = greeting_of(
                 words[i] != 0 ? words[i] : explore_component_at(x, state->components[i])->word);
     }
-    return recall_judge(&x->eras[0], place, greetings);
+    return recovery_decide(&x->eras[0], place, greetings);
 }
 
 member_set explore_may_meet(const struct explore *x, const struct explore_state *state,
@@ -166,12 +166,12 @@ member_set explore_may_meet(const struct explore *x, const struct explore_state 
 member_set explore_may_tell(const struct explore *x, const struct explore_state *state,
                             uint32_t place)
 {
-    struct greeting greetings[EXPLORE_MEMBERS_MAX];
+    struct handshake greetings[EXPLORE_MEMBERS_MAX];
     member_set set = 0;
     if (!seeks_vote(x, state, place) || !judge(x, state, place, greetings).prepares)
         return 0;
     for (uint32_t i = 0; i < x->options.members; i++)
-        if (greetings[i].known && !recall_settled(&greetings[i]))
+        if (greetings[i].known && !handshake_is_final(&greetings[i]))
             set |= (member_set)1 << i;
     return set;
 }
@@ -179,10 +179,10 @@ member_set explore_may_tell(const struct explore *x, const struct explore_state 
 bool explore_may_recall(const struct explore *x, const struct explore_state *state, uint32_t place,
                         uint8_t *ret_slot, uint32_t *ret_word)
 {
-    struct greeting greetings[EXPLORE_MEMBERS_MAX];
+    struct handshake greetings[EXPLORE_MEMBERS_MAX];
     if (!seeks_vote(x, state, place))
         return false;
-    struct recall recall = judge(x, state, place, greetings);
+    struct recovery_plan recall = judge(x, state, place, greetings);
     *ret_slot = recall.at_once ? 0 : (uint8_t)recall.slot;
     *ret_word = word_of(recall.ballot, recall.slot);
     return recall.complete;

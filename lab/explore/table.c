@@ -191,12 +191,12 @@ uint32_t explore_name_component(struct explore *x, uint64_t fingerprint)
         .applied = image->applied,
         .snapshot = image->snapshot,
         .era = image->era,
-        .votes = image->standing.lost == 0 &&
+        .votes = image->voter_status.lost == 0 &&
                  (configuration_voters(&x->eras[image->era]) >> x->place & 1) != 0,
         .room = x->options.engine->capacity(image->engine) > 0,
         .leads = status.role == ROLE_LEADER,
         .word = explore_word(image, &status),
-        .standing = image->standing,
+        .voter_status = image->voter_status,
     };
     component_hold(x, component);
     memcpy(explore_array_add(&x->delta_places, delta.count), delta.places,

@@ -10,7 +10,7 @@
 #include "sim/internal.h"
 
 #include "monitor/compare.h"
-#include "replica/internal.h"
+#include "replica/recovery/recovery.h"
 #include "store/store_internal.h"
 
 #define TICK_NS (100 * MS)

@@ -4,7 +4,9 @@
  * its disk remains. A start that fails must say why; and it may fail only where its disk did. */
 #include "sim/internal.h"
 
-#include "replica/internal.h"
+#include "replica/membership/membership.h"
+#include "replica/proposals/proposals.h"
+#include "replica/recovery/state.h"
 #include "service/local/part.h"
 
 #include <stdio.h>
@@ -252,12 +254,12 @@ static void on_fatal(void *owner, const char *what)
     trace_note(m->sim, m->place, "cannot go on", what);
     sim_trace(m->sim, m->place, "fatal", 0, 0);
     /* Nobody goes back to the version before, but where a test does it by hand. */
-    if (what == level_unknown && m->sim->options.old > 0 &&
+    if (what == version_too_old && m->sim->options.old > 0 &&
         (machines_voting(m->sim) >> m->place & 1) != 0)
         sim_violation(m->sim, "boot", "member %u votes, and does not know what is in the log",
                       m->place + 1);
     member_upgrade(m); /* as it says */
-    m->told_to_join = what == members_forgotten;
+    m->told_to_join = what == discovery_lost_cluster;
     if (m->sim->running != m)
         panic("a replica fails while nothing of it runs");
     m->sim->fatals++;
@@ -627,18 +629,18 @@ void member_note(struct sim_member *m)
     if (m->state != MEMBER_UP)
         return;
     const struct replica *r = m->replica;
-    if (journal_durable(r->journal) < r->metadata.lsn)
+    if (journal_durable(r->journal) < r->metadata->lsn)
         return;
-    m->founded |= r->metadata.founded;
+    m->founded |= r->metadata->founded;
     if (journal_durable(r->journal) == journal_last(r->journal))
         m->sovereign = member_decides_alone(m, &r->era);
-    m->start = r->metadata.start;
-    if (r->metadata.standing == STANDING_LOST || met_by_all(m))
+    m->start = r->incarnation;
+    if (r->metadata->voter_status == VOTER_LOST || met_by_all(m))
         m->aged = false;
     /* It was started again just before its first vote, and needs the word of all others now; or has
      * got that word since the last look, which holds only until an era begins within its reach. */
-    bool recalled = !m->voted && machine_slot(r->machine) < r->metadata.reach;
-    if (!m->lost && !m->aged && (r->metadata.standing == STANDING_LOST || recalled) &&
+    bool recalled = !m->voted && machine_slot(r->machine) < r->metadata->reach;
+    if (!m->lost && !m->aged && (r->metadata->voter_status == VOTER_LOST || recalled) &&
         members_vote(r)) {
         if (m->voted && m->lost_life == 0 && !m->boot_struck)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
@@ -646,10 +648,10 @@ void member_note(struct sim_member *m)
         m->lost = true;
         m->lost_life = m->life - 1;
     }
-    m->voted |= r->metadata.standing == STANDING_WHOLE && members_vote(r);
+    m->voted |= r->metadata->voter_status == VOTER_INTACT && members_vote(r);
     if (!m->lost || m->aged || m->life <= m->lost_life || !m->honest ||
-        r->metadata.standing != STANDING_WHOLE || machine_slot(r->machine) < r->metadata.reach ||
-        !r->greetings.engine_runs || !r->origin.recorded)
+        r->metadata->voter_status != VOTER_INTACT ||
+        machine_slot(r->machine) < r->metadata->reach || !r->engine_started || !r->origin->recorded)
         return;
     m->lost = m->mislaid = false;
     sim_trace(m->sim, m->place, "whole again", 0, 0);

@@ -4,7 +4,8 @@
  * all are healed that can be, and must end alike.
  *
  * Invariant: nothing new is done to anybody after the safety phase. */
-#include "replica/internal.h"
+#include "replica/membership/membership.h"
+#include "replica/recovery/state.h"
 #include "sim/internal.h"
 
 #include <stdio.h>
@@ -256,12 +257,12 @@ static void note_meetings(struct sim *sim)
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
         if (m->state != MEMBER_UP ||
-            journal_durable(m->replica->journal) < m->replica->metadata.lsn)
+            journal_durable(m->replica->journal) < m->replica->metadata->lsn)
             continue;
         for (uint32_t k = 0; k < sim->options.members; k++) {
             struct sim_member *other = &sim->members[k];
             int at = configuration_place(&m->replica->era.configuration, (uint16_t)(k + 1));
-            if (other->start != 0 && at >= 0 && m->replica->metadata.met[at].voted == other->start)
+            if (other->start != 0 && at >= 0 && m->replica->metadata->met[at].voted == other->start)
                 other->met |= 1u << i;
         }
     }
@@ -499,7 +500,7 @@ static void explain(struct sim *sim, const char *what)
                            : m->replica->role == ROLE_LEADER    ? "leads"
                            : m->replica->role == ROLE_CANDIDATE ? "campaigns"
                                                                 : "follows";
-        bool votes = m->replica != NULL && m->replica->metadata.standing == STANDING_WHOLE;
+        bool votes = m->replica != NULL && m->replica->metadata->voter_status == VOTER_INTACT;
         size += (size_t)snprintf(line + size, sizeof line - size,
                                  "; m%u %s%s%s%s%s of m%u at %llu%s", i + 1,
                                  member_belongs(m) ? "" : "(no member) ", votes ? "" : "(no vote) ",
@@ -529,7 +530,7 @@ static bool excused(struct sim *sim, const struct sim_member *m)
 {
     if (m->state != MEMBER_UP)
         return false;
-    uint16_t followed = standing_votes(m->replica) ? m->replica->leader : NODE_NONE;
+    uint16_t followed = voter_can_vote(m->replica) ? m->replica->leader : NODE_NONE;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *leader = &sim->members[i];
         if ((followed != NODE_NONE && followed != i + 1) || !member_works(leader) ||
@@ -590,7 +591,7 @@ static bool all_vote(struct sim *sim)
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
         if (m->healed && m->state == MEMBER_UP && member_belongs(m) && members_vote(m->replica) &&
-            m->replica->metadata.standing != STANDING_WHOLE && (all || !excused(sim, m)))
+            m->replica->metadata->voter_status != VOTER_INTACT && (all || !excused(sim, m)))
             return false;
     }
     return true;
@@ -629,7 +630,8 @@ static bool holds_hints(const struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
-        if (counts(m) && m->state == MEMBER_UP && m->replica->discovery.hints_count > 0)
+        if (counts(m) && m->state == MEMBER_UP &&
+            discovery_hints(m->replica, &(const struct hint *){NULL}) > 0)
             return true;
     }
     return false;

@@ -81,7 +81,7 @@ static bool describe(const struct sim *sim, struct bytes head, char line[WORDS_M
         snprintf(line, WORDS_MAX,
                  "greet %s%s start=%" PRIx64 " behind=%" PRIx64 "/%" PRIu64 " met=%" PRIx64
                  "/%" PRIu64 " ballot=%" PRIu64 ".%u slot=%" PRIu64,
-                 standing_names[m.standing % 4], m.ask ? " asks" : "", m.start, m.previous,
+                 standing_names[m.voter_status % 4], m.ask ? " asks" : "", m.start, m.previous,
                  m.records, m.met, m.met_log, m.round, m.node, m.slot);
         return true;
     }

@@ -2,7 +2,7 @@
  * that holds and delays end alike everywhere.
  *
  * Only the command TICK moves it. A batch has one in front of its first timed command (service.h),
- * which the leader stamps just before it proposes the batch (replica/serving/timekeeper.c). A run
+ * which the leader stamps just before it proposes the batch (replica/clock/clock.c). A run
  * of TICKs from one keeper is a shift. The keeper counts the milliseconds since it applied the
  * first TICK of its shift, and the clock shows these on top of what it showed then. Any other
  * keeper's TICK begins a new shift and moves nothing. So no two members' clocks are ever compared,

@@ -5,7 +5,7 @@
 static void code_greeting(struct codec *c, struct message *m)
 {
     code_bool(c, &m->ask);
-    code_u8(c, &m->standing);
+    code_u8(c, &m->voter_status);
     code_bool(c, &m->behind);
     code_u64(c, &m->disk);
     code_u64(c, &m->previous);

@@ -44,13 +44,13 @@ struct message {
     uint64_t echo; /* the last `id` that the receiver sent, plus the time since it came */
     uint64_t wall_ms;
     bool more;
-    bool ask;          /* for an answer of the same kind */
-    uint8_t standing;  /* the replica's, */
-    bool behind;       /* but it still lacks what the others had when it got its vote back */
-    uint64_t disk;     /* number of the sender's data directory */
-    uint64_t previous; /* its last start with a vote that the receiver holds, and the records */
-    uint64_t records;  /* that its log had in the end: so it continues that one */
-    bool recall;       /* the sender is about to get its vote back in this start */
+    bool ask;             /* for an answer of the same kind */
+    uint8_t voter_status; /* the replica's, */
+    bool behind;          /* but it still lacks what the others had when it got its vote back */
+    uint64_t disk;        /* number of the sender's data directory */
+    uint64_t previous;    /* its last start with a vote that the receiver holds, and the records */
+    uint64_t records;     /* that its log had in the end: so it continues that one */
+    bool recall;          /* the sender is about to get its vote back in this start */
     uint64_t met;   /* the last start of the receiver that it has met; 0: none. The last in which */
     uint64_t voted; /* the receiver may have had a vote, and how far its log was durable then, as */
     uint64_t met_log; /* it said itself */

@@ -1,7 +1,8 @@
-/* Requests: the door between fronts and the replica. A front embeds a `struct request`, submits it,
- * and gets `done` exactly once, on the core thread, unless it cancels.
+/* The interface between front ends and the replica. A front end embeds a `struct request` and
+ * submits it. Unless it cancels, `done` is called exactly once, on the core thread, possibly before
+ * the submitting call returns.
  *
- * Everything that a callback is shown is borrowed for the call: encode the answer inside it. */
+ * A callback's arguments are borrowed for the call, so encode the response inside it. */
 #ifndef SYNOD_REPLICA_REQUEST_H
 #define SYNOD_REPLICA_REQUEST_H
 
@@ -13,25 +14,24 @@
 struct replica;
 struct request;
 
-/* status OK: for a write, `result` is what applying it gave (which may be a refusal); for the
- * others see below. Otherwise: NO_LEADER, TIMEOUT (the outcome of a write is unknown), BUSY,
- * STOPPED, NO_SPACE, CORRUPT (this member's state diverged: it does not serve), TOO_LARGE, STALE
- * (see replica_read_recent). */
+/* With OK, a write's `result` is the outcome of applying it, which may be a refusal. The other
+ * statuses are NO_LEADER, TIMEOUT (the outcome of a write is unknown), BUSY, STOPPED, NO_SPACE,
+ * CORRUPT (this member's state has diverged), TOO_LARGE and STALE (see replica_read_recent). */
 typedef void (*request_done_fn)(struct request *request, enum status status,
                                 const struct result *result);
 
-/* Whom acceptors answer. */
+/* Where acceptors send their acknowledgements. */
 enum acks {
     ACKS_UNCHANGED,
     ACKS_LEADER,
-    ACKS_DIRECT, /* every voter. A cluster that lacks the level for it only gets that: ask again */
+    ACKS_DIRECT, /* to every voter; if the cluster version must rise first, ask again */
 };
 
 struct replica_change {
-    uint32_t era;        /* only if the cluster is still in this one; 0: whichever it is in */
-    const char *engine;  /* by name; empty: as it is */
-    const char *quorums; /* as quorum/quorum.h has them; empty: as they are */
-    uint64_t member;     /* id of one that gets another rank; 0: nobody does */
+    uint32_t era;        /* only if this is still the configuration; 0: any */
+    const char *engine;  /* by name; empty: unchanged */
+    const char *quorums; /* in the syntax of quorum/quorum.h; empty: unchanged */
+    uint64_t member;     /* the ID of the member that gets `rank`; 0: none */
     uint8_t rank;        /* quorum/quorum.h */
     enum acks acks;
 };
@@ -53,19 +53,19 @@ struct member_change {
 
 struct replica_agreement {
     uint32_t era;
-    uint64_t slot; /* at which it began */
+    uint64_t slot; /* after which the configuration began */
     const char *engine;
     bool direct_acks;
-    /* Who must agree, over those that vote; empty if there is no text for it. */
+    /* The quorum expression over the voters; empty if it cannot be written as one. */
     char quorums[4096];
     uint32_t voters;
-    char names[MEMBERS_MAX][256]; /* theirs; or the id of one that has none yet */
+    char names[MEMBERS_MAX][256]; /* of the voters; the ID for one without a name */
 };
 
 struct request {
     request_done_fn done;
-    /* Who asks for a write or a change; NULL: a member by itself, or nobody has to say it. The
-     * front's, and borrowed until it is submitted. */
+    /* The user who requests a write or change, borrowed until it is submitted. NULL: the member
+     * itself, or authentication is disabled. */
     const struct principal *who;
     /* The rest belongs to what holds the request: the replica, or the local part of a service. */
     struct list link;
@@ -81,84 +81,84 @@ struct request {
     uint8_t kind;
 };
 
-/* A write: replicated, applied, then done with its result. The command is encoded before this
- * returns. */
+/* Replicates and applies a command, and completes with its result. The command is encoded before
+ * this returns. */
 void replica_submit(struct replica *replica, struct request *request,
                     const struct command *command);
-/* Several, side by side in one entry of the log: nothing is applied between them, and all are done
- * with the same status, in their order. Inside `done` the state is that behind its command. */
+/* Puts the commands next to each other in one log entry, so nothing is applied between them. They
+ * complete in order, with the same status. Inside `done`, the state is that after its command. */
 void replica_submit_together(struct replica *replica, struct request *const *requests,
                              const struct command *commands, uint32_t count);
 #define REPLICA_TOGETHER_MAX 10240u
-/* A linearizable read: done with OK when the local state contains everything that was complete when
- * this was called; the front then reads it inside `done`. */
+/* A linearizable read. Completes with OK once the local state has every write that was complete
+ * when this was called. Read the state inside `done`. */
 void replica_read(struct replica *replica, struct request *request);
-/* May a serializable read be answered from the local state as it is now? Always, unless this member
- * was given a bound for its age; then that state holds all that was complete so long ago. */
+/* May a serializable read use the local state now? True unless the state may be older than
+ * replica_config.staleness_ns. */
 bool replica_recent(const struct replica *replica);
-/* Waits until that is so: done with OK as a read, when the local state holds all that was complete
- * the bound before this was called; with STALE if this member is cut off. */
+/* Completes with OK once the local state is within that bound, counted back from this call.
+ * Completes with STALE if this member is partitioned. */
 void replica_read_recent(struct replica *replica, struct request *request);
-/* How old the local state is at most, in nanoseconds: all that was complete then is in it. False:
- * this member does not know; only one that was given a bound finds out. */
+/* An upper bound for the age of the local state. False if it is unknown: only a member with a
+ * staleness bound measures it. */
 bool replica_age(const struct replica *replica, uint64_t *ret_ns);
-/* To be asked after the state was read, inside `done` or later: is what was read linearizable? It
- * always is if members read by asking a quorum; by a lease of the leader's, the lease must still
- * hold. If not, what was read is thrown away and the read is asked for again. */
+/* Was the read linearizable? Call it after reading the state. A read under a lease is valid only if
+ * the lease still holds. If this is false, discard the result and submit the read again. */
 bool replica_read_holds(struct replica *replica, const struct request *request);
-/* The log's clock (machine/clock.h) as this member reckons it: what it applied last, and the time
- * since. To know when to ask, and to show; it steps back where time stood still. */
+/* An estimate of the log's clock (machine/clock.h): the last applied time, plus the time since. Use
+ * it only for scheduling and display, because it steps back after the log's clock has paused. */
 uint64_t replica_log_time(const struct replica *replica);
-/* Done as a write when no revision can get a moment (machine/moments.h) up to `ms` any more, unless
- * this member's clock was set back meanwhile. False, and the request is not used: that time is
- * still to come, on every clock. */
+/* Completes like a write once no revision can get a commit timestamp (machine/moments.h) at or
+ * before `ms`, unless this member's clock was set back meanwhile. Returns false, without using the
+ * request, if `ms` is in the future on every clock. */
 bool replica_close_moment(struct replica *replica, struct request *request, uint64_t ms);
-/* Done with OK when every clock that is no more uncertain than this member's shows more than `ms`.
- * False, and the request is not used: that is minutes away. */
+/* Completes with OK once every clock that is no more uncertain than this member's has passed `ms`.
+ * Returns false, without using the request, if that is minutes away. */
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms);
-/* Of the keys and values of one put or transaction, when all members know ERA_LEVEL_LARGE. */
+/* The limit for the keys and values of one put or transaction, from ERA_LEVEL_LARGE on. */
 #define REPLICA_WRITE_BYTES_MAX (32u * 1024 * 1024)
 
-/* Hands the leadership to the voting member with this id. NOT_FOUND; done with OK when it leads,
- * NOT_LEADER when another one does, TIMEOUT when that took too long. */
+/* Transfers the leadership to the voter with this ID. Completes with OK once it leads; otherwise
+ * with NOT_FOUND, NOT_LEADER (another member leads), BUSY (a transfer is pending) or TIMEOUT. */
 void replica_transfer(struct replica *replica, struct request *request, uint64_t member);
-/* Lets the cluster go on in another way. Done with OK and a result: REFUSAL_ERA_OVER if somebody
- * else was faster. From then on the old engine decides nothing any more, and the new one may still
- * have to agree on a leader: a linearizable read that is answered shows that it has.
- * False, a sentence in `why`, and the request is not used: the cluster cannot agree in that way. */
+/* Changes the engine, the quorums, a rank or the acknowledgements. Completes with OK and a result,
+ * which is REFUSAL_ERA_OVER if another change came first. The new engine may still have to elect a
+ * leader; a successful linearizable read shows that it has. Returns false, with the reason in `why`
+ * and without using the request, if the change is invalid. */
 bool replica_change(struct replica *replica, struct request *request,
                     const struct replica_change *change, struct text *why);
-/* Changes who belongs to the cluster. Done with OK and a result: its refusal (REFUSAL_MEMBER_...,
- * or REFUSAL_ERA_OVER), and result->member.id of a member that was added. As after replica_change,
- * a linearizable read shows that the members agree in their new form. */
+/* Changes the membership. Completes with OK and a result, which has a refusal (REFUSAL_MEMBER_...
+ * or REFUSAL_ERA_OVER), or the ID of an added member. As after replica_change, a linearizable read
+ * shows that the new configuration works. */
 void replica_change_member(struct replica *replica, struct request *request,
                            const struct member_change *change);
-/* Does the member with this id only learn, without a vote? */
+/* Is the member with this ID a learner that is not awaiting automatic promotion? */
 bool replica_learns(const struct replica *replica, uint64_t id);
-/* The rank of the member with this id. */
+/* The rank of the member with this ID. */
 uint8_t replica_rank(const struct replica *replica, uint64_t id);
-/* How the cluster agrees, as far as this member knows. */
+/* The engine, quorums and voters of this member's current configuration. */
 void replica_agreement(const struct replica *replica, struct replica_agreement *ret_agreement);
-/* `done` will not be called any more. Harmless for a request that is not under way. */
+/* `done` will not be called. Has no effect on a request that is not pending. */
 void replica_cancel(struct request *request);
 void request_init(struct request *request, request_done_fn done);
 
-/* The local state, for reads: whenever it may be stale (serializable reads), or inside `done`. */
+/* The local state. Outside the `done` of a linearizable read it may be stale. */
 struct machine *replica_machine(const struct replica *replica);
 
 struct replica_peer {
-    const struct replica_contact *contact; /* borrowed for this turn; NULL: it has not reported */
-    uint16_t level;                        /* that it knows (quorum/quorum.h); 0: it has not said */
+    const struct replica_contact
+        *contact;   /* borrowed for this loop iteration; NULL: no report yet */
+    uint16_t level; /* its newest cluster version; 0: unknown */
     uint64_t id;
     uint16_t node;
     bool up;
     uint64_t slot; /* last slot that it reported as chosen */
     uint64_t round_trip_ns;
-    struct world_link link; /* what was said on the links with it, since it became a peer */
+    struct world_link link; /* the traffic since it became a peer */
 };
 
 #define HISTOGRAM_BUCKETS 16
-/* buckets[i] counts values below first * 2^i that are in no earlier one; the last holds the rest.
+/* buckets[i] counts the values below first * 2^i that no earlier bucket has. The last has the rest.
  */
 struct histogram {
     uint64_t buckets[HISTOGRAM_BUCKETS];
@@ -168,13 +168,13 @@ struct histogram {
 
 void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value);
 
-#define REPORT_LEVEL 3 /* older members neither send reports nor get them */
+#define REPORT_LEVEL 3 /* older members neither send nor receive reports */
 #define REPORT_SIZE_MAX 640
 
 /* What a peer's reports show. Unlike the engine's figures, it is known between any two members. */
 struct replica_contact {
-    uint64_t report_ns;              /* when the last one came, */
-    uint64_t applied_here;           /* and the slot that this member had applied then */
+    uint64_t report_ns;              /* when the last one arrived */
+    uint64_t applied_here;           /* the slot that this member had applied then */
     uint64_t incarnation;            /* of its sender */
     uint64_t round_trip_ns;          /* the last; 0: unknown */
     struct histogram round_trips_ns; /* first bucket 100 microseconds */
@@ -186,20 +186,19 @@ struct replica_contact {
 /* Sends every other member up to REPORT_SIZE_MAX bytes, which are copied. Best effort. */
 void replica_report(struct replica *replica, struct bytes report);
 
-/* What became of the time of this member's batches, one value each. First bucket 10 microseconds.
- */
+/* The stages of this member's batches, one value per batch. The first bucket is 10 microseconds. */
 struct replica_stages {
-    struct histogram queue_ns; /* from the first command to the (last) sending to the leader */
-    struct histogram agree_ns; /* until it was chosen and its turn had come */
+    struct histogram queue_ns; /* from the first command until it was last sent */
+    struct histogram agree_ns; /* until it was chosen and ready to be applied */
     struct histogram apply_ns; /* until it was applied and its requests were answered */
 };
 
-#define SHORT_FIRST_NS 100000  /* the first bucket of what takes milliseconds, */
-#define LONG_FIRST_NS 10000000 /* and of what takes seconds */
+#define SHORT_FIRST_NS 100000  /* the first bucket of the short histograms */
+#define LONG_FIRST_NS 10000000 /* the first bucket of the long histograms */
 
-/* What this member has done since its start. For metrics: nothing decides by it. */
+/* Counters of this incarnation. They are for metrics only, and affect no decision. */
 struct replica_counts {
-    uint64_t entries_seen;     /* proposed by it, or sent to it; again if they come again */
+    uint64_t entries_seen;     /* proposed or received, including repeats */
     uint64_t entries_accepted; /* written to its log */
     uint64_t entries_agreed;   /* chosen, and applied */
     uint64_t applies_slow;     /* entries that took over 100 ms to apply */
@@ -210,10 +209,10 @@ struct replica_counts {
     uint64_t reads_failed;
     uint64_t read_rounds;
     uint64_t read_rounds_slow; /* over 500 ms */
-    uint64_t heartbeats_late;  /* it led, and woke more than a heartbeat interval too late */
+    uint64_t heartbeats_late;  /* the leader woke more than a heartbeat interval late */
     uint64_t compacted_ms;     /* when the last compaction ended, since 1970; 0: never */
     struct replica_stages stages;
-    struct histogram batch_commands;    /* commands a batch; first bucket 1 */
+    struct histogram batch_commands;    /* commands per batch; first bucket 1 */
     struct histogram commit_ns;         /* from submit to applied; short */
     struct histogram apply_ns;          /* of each entry; short */
     struct histogram read_round_ns;     /* short */
@@ -225,13 +224,13 @@ struct replica_counts {
 
 struct replica_status {
     uint64_t cluster;
-    uint64_t member; /* this one's id */
+    uint64_t member; /* this member's ID */
     uint64_t leader; /* member id; 0: none known */
     uint64_t term;   /* grows with each change of leader */
     bool leading;
-    bool serving; /* boot is over and this member's state is sound */
+    bool serving; /* it is running, and its state has not diverged */
     bool diverged;
-    bool votes; /* otherwise it is new, learns, or has lost data and not got its vote back yet */
+    bool votes; /* false while it is new, a learner, or recovering */
     const char *engine;
     uint64_t slot_proposed;
     uint64_t slot_chosen;
@@ -241,8 +240,8 @@ struct replica_status {
     uint64_t leader_changes;
     uint64_t elections;
     uint64_t ballots_burned;
-    uint64_t leaderless_ns; /* for how long no leader has been known; 0: there is one */
-    uint64_t disk_wait_ns;  /* for how long records have waited, and none became durable */
+    uint64_t leaderless_ns; /* how long no leader has been known; 0: there is one */
+    uint64_t disk_wait_ns;  /* how long records have waited without any becoming durable */
     uint64_t quota_bytes;
     struct journal_stats journal;
     struct replica_counts counts;
@@ -254,8 +253,8 @@ struct replica_status {
 void replica_status(struct replica *replica, struct replica_status *ret_status);
 uint64_t replica_now(const struct replica *replica);
 uint64_t replica_random(struct replica *replica);
-/* The members of now, with what they have published, or else what was known of them at the
- * beginning; in the arena. */
+/* The current members, allocated in the arena. What a member has not published comes from the
+ * identity file. */
 struct command_member *replica_members(struct replica *replica, struct arena *arena,
                                        uint32_t *ret_count);
 

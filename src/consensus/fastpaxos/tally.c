@@ -9,7 +9,7 @@
  * which any phase 1 hears of.
  *
  * E is derived from Q2 and not from the size of Q1, because a member that lost its disk may answer
- * again as soon as the quorums meet without it (replica/voting/recall.c): of those that remember,
+ * again as soon as the quorums meet without it (replica/recovery/rules.c): of those that remember,
  * no more is known than that they meet every Q2. */
 #include "consensus/fastpaxos/fastpaxos.h"
 

@@ -8,7 +8,7 @@
  *
  * Invariant: a member counts only votes of the ballot in which it accepted the slot itself, and
  * only when its own is durable. A voter that lost its disk asks the other voters how far their
- * logs reach (replica/voting/standing.c); so whoever counted a vote that is forgotten is asked, and
+ * logs reach (replica/recovery/); so whoever counted a vote that is forgotten is asked, and
  * has the slot in its log. Learners are not asked, and do not count. */
 #include "consensus/multipaxos/multipaxos.h"
 

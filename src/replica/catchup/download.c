@@ -1,4 +1,4 @@
-/* Downloading another member's snapshot, in pipelined chunks, and installing it.
+/* Downloading another member's snapshot, in pipelined chunks, and loading it.
  *
  * A download survives pauses and broken connections. When chunks stop arriving, the member sends a
  * probe: a request for the file's 32-byte footer. Links keep their order, so once the footer has
@@ -7,7 +7,9 @@
  *
  * Invariant: a partial file is continued only from the same source, slot, size and checksum.
  * Members' snapshots of the same slot differ. */
-#include "replica/internal.h"
+#include "replica/catchup/download.h"
+
+#include "replica/catchup/catchup.h"
 
 #define UNWRITTEN_MAX (1024u * 1024) /* while more waits for the disk, nothing is requested */
 /* Heartbeats wait behind chunks, so the window holds only what the link carries in this time plus
@@ -24,20 +26,40 @@
 #define GRACE_NS (3 * SECOND)
 #define GRACE_DOUBLINGS_MAX 4
 
-bool catchup_receives(const struct replica *r)
+void download_init(struct replica *r)
 {
-    return r->download.receiver != NULL;
+    r->download = arena_zero(&r->parts, sizeof *r->download);
+}
+
+uint64_t download_next_id(struct replica *r)
+{
+    return ++r->download->id_last;
+}
+
+bool download_id_was_used(const struct replica *r, uint64_t id)
+{
+    return id != 0 && id <= r->download->id_last;
+}
+
+bool download_active(const struct replica *r)
+{
+    return r->download->receiver != NULL;
+}
+
+uint64_t download_unwritten(const struct replica *r)
+{
+    return download_active(r) ? snapshot_receive_unwritten(r->download->receiver) : 0;
 }
 
 static void download_reset(struct download *d)
 {
-    *d = (struct download){.given_up = d->given_up};
+    *d = (struct download){.given_up = d->given_up, .id_last = d->id_last};
 }
 
 void download_cancel(struct replica *r)
 {
-    struct download *d = &r->download;
-    if (d->receiver == NULL || d->installing)
+    struct download *d = r->download;
+    if (d->receiver == NULL || d->complete)
         return;
     snapshot_receive_cancel(d->receiver);
     download_reset(d);
@@ -45,7 +67,7 @@ void download_cancel(struct replica *r)
 
 static void download_log(const struct replica *r, enum log_level level, const char *message)
 {
-    const struct download *d = &r->download;
+    const struct download *d = r->download;
     replica_log_with(r, level, message,
                      ",\"source\":\"%" PRIx64 "\",\"slot\":%" PRIu64 ",\"bytes\":%" PRIu64
                      ",\"received\":%" PRIu64,
@@ -61,14 +83,14 @@ static void download_abandon(struct replica *r, const char *message)
 
 bool download_blocks_fetch(const struct replica *r)
 {
-    const struct download *d = &r->download;
+    const struct download *d = r->download;
     return d->receiver != NULL &&
            (d->timeouts < STALLED_TIMEOUTS || replica_now(r) < d->grace_until);
 }
 
 bool download_yields(struct replica *r)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     if (d->receiver == NULL)
         return true;
     if (download_blocks_fetch(r))
@@ -83,65 +105,44 @@ bool download_yields(struct replica *r)
     return true;
 }
 
-/* --- Installing ------------------------------------------------------------------------------ */
+/* --- Loading --------------------------------------------------------------------------------- */
 
-/* The received snapshot becomes the state: a new machine takes the place of the old one. */
-static void install(struct replica *r, const struct snapshot_info *info, struct machine *machine)
+/* A large state takes a while to read back, so the disk delivers it a piece at a time. */
+void download_load_if_complete(struct replica *r, void (*done)(void *owner, enum status status,
+                                                               const struct snapshot_info *info))
 {
-    ensure(machine_slot(machine) > machine_slot(r->machine)); /* the state never goes back */
-    replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
-    store_adopt_watchers(machine_store(machine), machine_store(r->machine));
-    machine_free(r->machine);
-    r->machine = machine;
-    catchup_adopt(r, info);
-    if (eras_over(r))
-        eras_enter(r, false);
-    snapshots_installed(r, info);
-    propose_skip(r, machine_session(r->machine, r->self, metadata_start(r)));
-    reads_on_applied(r);
-    replica_log(r, LOG_INFO, "installed a snapshot");
+    struct download *d = r->download;
+    if (!d->complete || d->load.replica != NULL)
+        return;
+    d->load.replica = r;
+    snapshots_load_begin(&d->load, d->slot);
+    snapshot_receive_end(d->receiver, &d->load, snapshots_load_piece, done);
 }
 
-static void on_received(void *owner, enum status status, const struct snapshot_info *info)
+uint16_t download_finish(struct replica *r)
 {
-    struct replica *r = ((struct load *)owner)->replica;
-    struct download *d = &r->download;
-    struct machine *machine = d->load.machine;
-    enum status loaded = machine_load_end(d->load.loader);
-    bool sound = status == STATUS_OK && loaded == STATUS_OK && machine_slot(machine) == info->slot;
-    histogram_add(&r->counts.snapshot_fetch_ns, LONG_FIRST_NS, replica_now(r) - d->began_ns);
+    struct download *d = r->download;
     uint16_t source = d->from;
-    *d = (struct download){0};
-    bool newer = info->slot > machine_slot(r->machine);
-    if (!r->failed && sound && newer) {
-        catchup_on_download(r, source);
-        install(r, info, machine);
-        return;
-    }
-    machine_free(machine);
-    if (r->failed || sound)
-        return;
-    if (loaded == STATUS_UNSUPPORTED) {
-        replica_fail(r, level_unknown);
-        return;
-    }
-    replica_log(r, LOG_WARN, "a received snapshot was not usable; trying again");
-    catchup_on_download(r, NODE_NONE);
+    ensure(d->complete);
+    histogram_add(&r->counts.snapshot_fetch_ns, LONG_FIRST_NS, replica_now(r) - d->began_ns);
+    d->given_up = 0;
+    download_reset(d);
+    return source;
 }
 
 /* --- Requesting ------------------------------------------------------------------------------ */
 
 static void request(struct replica *r, uint64_t id, uint64_t offset)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     struct message read = {MESSAGE_SNAPSHOT_READ, .id = id, .slot = d->slot, .offset = offset};
     replica_send(r, d->from, &read, NULL);
 }
 
 static void probe(struct replica *r)
 {
-    struct download *d = &r->download;
-    uint64_t id = catchup_next_id(r);
+    struct download *d = r->download;
+    uint64_t id = download_next_id(r);
     if (d->probe_id == 0)
         d->probe_id = id;
     d->deadline = replica_now(r) + CATCHUP_TIMEOUT_NS;
@@ -152,7 +153,7 @@ static void probe(struct replica *r)
  * that is more. It follows the slower of link and disk. */
 static uint64_t window_bytes(struct replica *r)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     uint64_t now = replica_now(r);
     uint64_t chunk = source_chunk_size(r);
     uint64_t written =
@@ -170,7 +171,7 @@ static uint64_t window_bytes(struct replica *r)
 
 static void request_chunks(struct replica *r)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     uint64_t end = min_u64(d->size, snapshot_receive_offset(d->receiver) + window_bytes(r));
     d->deadline = replica_now(r) + CATCHUP_TIMEOUT_NS;
     for (; d->requested < end; d->requested += source_chunk_size(r)) {
@@ -179,20 +180,16 @@ static void request_chunks(struct replica *r)
     }
 }
 
-/* Requests more, waits for the disk, or starts the installation. */
+/* Requests more, waits for the disk, or marks the download as complete. */
 static void advance(struct replica *r)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     uint64_t offset = snapshot_receive_offset(d->receiver);
     d->waiting = false;
     if (snapshot_receive_failed(d->receiver) || offset == d->size) {
-        /* Reading it back takes a while for a large state: a piece at a time, between turns. */
-        d->installing = true;
+        d->complete = true;
         d->deadline = TIME_NEVER;
-        d->load.replica = r;
-        snapshots_load_begin(&d->load, d->slot);
-        snapshot_receive_end(d->receiver, &d->load, snapshots_load_piece, on_received);
-    } else if (snapshot_receive_unwritten(d->receiver) <= UNWRITTEN_MAX) {
+    } else if (download_unwritten(r) <= UNWRITTEN_MAX) {
         request_chunks(r);
     } else if (d->requested <= offset) {
         d->waiting = true;
@@ -202,12 +199,12 @@ static void advance(struct replica *r)
 
 void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t size)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     ensure(d->receiver == NULL);
     d->from = from;
     d->slot = slot;
     d->size = size;
-    d->id = catchup_next_id(r);
+    d->id = download_next_id(r);
     d->began_ns = replica_now(r);
     d->receiver = snapshot_receive(&r->snapshot_config, slot, size);
     download_log(r, LOG_INFO, "receiving a snapshot: the log of the others begins later");
@@ -216,32 +213,33 @@ void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t si
 
 /* --- Answers --------------------------------------------------------------------------------- */
 
-static void on_footer(struct replica *r, uint64_t id, struct bytes footer)
+/* False if the footer is not that of the file being received. */
+static bool on_footer(struct replica *r, uint64_t id, struct bytes footer)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     bool complete = footer.size == SNAPSHOT_FOOTER_SIZE;
     uint32_t checksum = complete ? load_u32(footer.data + footer.size - 4) : 0;
     if (!complete || (d->identified && checksum != d->checksum)) {
         download_abandon(r, "the snapshot changed at its source: starting again");
-        catchup_on_download(r, NODE_NONE);
-        return;
+        return false;
     }
     if (!d->identified)
         d->round_trip_ns = min_u64(replica_now(r) - d->began_ns, ROUND_TRIP_NS_MAX);
     d->identified = true;
     d->checksum = checksum;
     if (d->probe_id == 0 || id < d->probe_id)
-        return;
+        return true;
     d->probe_id = 0;
     if (d->requested > snapshot_receive_offset(d->receiver))
         download_log(r, LOG_INFO, "resuming the snapshot transfer");
     d->requested = snapshot_receive_offset(d->receiver);
     advance(r);
+    return true;
 }
 
 static void on_chunk(struct replica *r, uint64_t offset, struct bytes chunk)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     uint64_t expected = snapshot_receive_offset(d->receiver);
     if (offset == expected) {
         d->deadline = replica_now(r) + CATCHUP_TIMEOUT_NS;
@@ -252,37 +250,38 @@ static void on_chunk(struct replica *r, uint64_t offset, struct bytes chunk)
     }
 }
 
-void download_on_answer(struct replica *r, uint16_t from, const struct message *m,
+bool download_on_answer(struct replica *r, uint16_t from, const struct message *m,
                         struct blob *payload)
 {
-    struct download *d = &r->download;
-    if (d->receiver == NULL || d->installing || from != d->from || m->id < d->id)
-        return;
+    struct download *d = r->download;
+    if (d->receiver == NULL || d->complete || from != d->from || m->id < d->id)
+        return true;
     if (m->kind == MESSAGE_NOTHING) {
         download_abandon(r, "the source cannot serve its snapshot any more: starting again");
-        return;
+        return true;
     }
     if (m->slot != d->slot)
-        return;
+        return true;
     d->timeouts = 0;
     d->grace_until = 0;
     if (m->id == d->id)
         on_chunk(r, m->offset, blob_bytes(payload));
     else if (m->offset == d->size - SNAPSHOT_FOOTER_SIZE)
-        on_footer(r, m->id, blob_bytes(payload));
+        return on_footer(r, m->id, blob_bytes(payload));
+    return true;
 }
 
 /* --- Time ------------------------------------------------------------------------------------ */
 
-void catchup_turn(struct replica *r)
+void download_resume(struct replica *r)
 {
-    if (r->download.waiting)
+    if (r->download->waiting)
         advance(r);
 }
 
 void download_tick(struct replica *r, uint64_t now)
 {
-    struct download *d = &r->download;
+    struct download *d = r->download;
     if (now < download_wake(r))
         return;
     if (d->slot <= machine_slot(r->machine)) {
@@ -296,5 +295,5 @@ void download_tick(struct replica *r, uint64_t now)
 
 uint64_t download_wake(const struct replica *r)
 {
-    return catchup_receives(r) ? r->download.deadline : TIME_NEVER;
+    return download_active(r) ? r->download->deadline : TIME_NEVER;
 }

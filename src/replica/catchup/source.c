@@ -1,24 +1,73 @@
-/* Serving a member that catches up: log entries, or a snapshot in chunks. The snapshot and the log
- * behind it are pinned until that member has them, so that one transfer is enough.
+/* Serves a member that is catching up: log entries, or a snapshot in chunks. The snapshot and the
+ * log after it stay pinned until that member has them, so one transfer is enough.
  *
- * Invariant: entries are handed out only of slots that the serving member has applied out
- * of its log, and only when all that it had written by then is durable; so what arrives is chosen,
- * whatever the algorithm. Below a snapshot that it was given, its log may hold values that were
- * accepted and never chosen; and while the record of the chosen value is on its way to the disk, an
- * older one of its slot may still be what is found there. */
-#include "replica/internal.h"
+ * Invariant: only chosen entries are served, whatever the engine. A slot is served only if this
+ * member applied it from its own log, and all records that it had appended by then are durable.
+ * Below an installed snapshot, the log may hold values that were accepted but never chosen. And
+ * until the record of the chosen value is durable, a read may find an older record of the same
+ * slot. */
+#include "replica/catchup/catchup.h"
+
+#include "replica/storage/storage.h"
 
 #define SERVE_ENTRIES_MAX 256
 #define SERVE_BYTES_MAX (1024u * 1024)
 #define CHUNK_SIZE (512u * 1024)
-/* So much more is under way for each nanosecond that it travels: 50 MB/s whatever the distance. But
- * no more than that, for heartbeats wait behind it. */
+/* An answer grows by 1 byte for every 20 ns of round trip, which gives 50 MB/s at any distance. The
+ * growth is limited, because heartbeats wait behind the answer. */
 #define NS_PER_BYTE 20
 #define UNDER_WAY_MAX (16u * 1024 * 1024)
 /* A pin ends when its peer has asked for nothing for this long, which includes the installation, */
 #define PIN_IDLE_NS (600 * SECOND)
 /* or when the log exceeds twice the snapshot's size by this much. */
 #define PIN_LOG_BYTES (UINT64_C(256) * 1024 * 1024)
+
+#define CHUNK_REQUESTS_MAX 40 /* queued for one peer: its largest window, and some probes */
+
+struct chunk_request {
+    uint64_t id;
+    uint64_t slot;
+    uint64_t offset;
+};
+
+/* Keeps the log after `slot` for a peer, and with `file` the snapshot of that slot. */
+struct pin {
+    uint64_t slot;
+    uint64_t until; /* 0: there is no pin */
+    bool file;
+};
+
+/* What is being read for one peer. */
+struct serve {
+    struct replica *replica;
+    uint16_t node;
+    bool log_busy;
+    uint64_t id;        /* of its last FETCH */
+    uint64_t log_first; /* the first slot that it requested */
+    int64_t log_left;   /* bytes that may still be sent for that request */
+    struct journal_read log;
+    struct pin pin;
+    struct chunk_request chunks[CHUNK_REQUESTS_MAX]; /* a ring; the first is being read */
+    uint32_t chunks_first;
+    uint32_t chunks_count;
+    struct snapshot_read chunk;
+};
+
+struct source {
+    struct serve serves[MEMBERS_MAX]; /* one for each member that has asked */
+    uint64_t log_from;                /* the first slot that may be served from the log */
+    uint64_t log_upto;                /* the last one */
+    uint64_t settle_slot;             /* becomes log_upto once settle_lsn is durable */
+    uint64_t settle_lsn;
+    uint64_t complain_ns;
+    bool verifying; /* the newest snapshot */
+    bool damaged;   /* it failed its checks, and is not served */
+};
+
+void source_init(struct replica *r)
+{
+    r->source = arena_zero(&r->parts, sizeof *r->source);
+}
 
 /* Only simulated clusters have smaller records. Their small snapshots then have several chunks. */
 uint32_t source_chunk_size(const struct replica *r)
@@ -28,10 +77,10 @@ uint32_t source_chunk_size(const struct replica *r)
 
 void source_adopt(struct replica *r, uint64_t slot)
 {
-    r->source.log_from = slot + 1;
+    r->source->log_from = slot + 1;
 }
 
-/* What may be under way between this member and a peer beyond what is asked for first. */
+/* The bytes that an answer may have beyond its first read. */
 static uint64_t under_way(struct replica *r, uint16_t node)
 {
     return min_u64(replica_peer(r, node).round_trip_ns / NS_PER_BYTE, UNDER_WAY_MAX);
@@ -39,7 +88,7 @@ static uint64_t under_way(struct replica *r, uint16_t node)
 
 static void complain(struct replica *r, const char *message, uint64_t slot, enum status status)
 {
-    if (time_for(&r->source.complain_ns, replica_now(r), COMPLAINT_NS))
+    if (time_for(&r->source->complain_ns, replica_now(r), COMPLAINT_NS))
         replica_log_with(r, LOG_WARN, message, ",\"slot\":%" PRIu64 ",\"reason\":\"%s\"", slot,
                          status_text(status));
 }
@@ -64,10 +113,10 @@ static struct pin pin_now(const struct replica *r, const struct serve *s)
     return (struct pin){peer.delivered_upto, s->pin.until, false};
 }
 
-bool catchup_sends_snapshot(const struct replica *r)
+bool source_sends_snapshot(const struct replica *r)
 {
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (pin_now(r, &r->source.serves[i]).file)
+        if (pin_now(r, &r->source->serves[i]).file)
             return true;
     }
     return false;
@@ -77,7 +126,7 @@ void source_limit_pins(struct replica *r, const struct journal_stats *log)
 {
     bool too_much = log->full || log->disk_bytes > PIN_LOG_BYTES + 2 * r->snapshot.size;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct serve *s = &r->source.serves[i];
+        struct serve *s = &r->source->serves[i];
         s->pin = pin_now(r, s);
         if (!too_much || s->pin.until == 0)
             continue;
@@ -95,12 +144,12 @@ void source_on_published(struct replica *r, uint32_t keep)
     struct journal_stats log;
     uint64_t pinned[MEMBERS_MAX];
     uint32_t count = 0;
-    r->source.damaged = false;
+    r->source->damaged = false;
     journal_stats(r->journal, &log);
     source_limit_pins(r, &log);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (r->source.serves[i].pin.file)
-            pinned[count++] = r->source.serves[i].pin.slot;
+        if (r->source->serves[i].pin.file)
+            pinned[count++] = r->source->serves[i].pin.slot;
     }
     snapshot_prune_except(&r->snapshot_config, keep, pinned, count);
 }
@@ -109,7 +158,7 @@ uint64_t source_trim_slot(const struct replica *r)
 {
     uint64_t slot = r->snapshot.slot;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct pin pinned = pin_now(r, &r->source.serves[i]);
+        struct pin pinned = pin_now(r, &r->source->serves[i]);
         if (pinned.until != 0)
             slot = min_u64(slot, pinned.slot);
     }
@@ -124,20 +173,20 @@ static void answer(struct serve *s, struct message message, struct blob *payload
     replica_send(s->replica, s->node, &message, payload);
 }
 
-/* The log does not have it (it was trimmed, or an installed snapshot left a hole): the snapshot
- * may. If not, that place of the log is damaged, and what was applied out of it is all that is left
- * of it here. */
+/* The log lacks this slot, because it was trimmed or an installed snapshot left a gap. If the
+ * newest snapshot does not cover the slot either, the log is damaged, and a new snapshot must
+ * replace it. */
 static void serve_without_log(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
-    /* Started again, a member may not know that it has diverged; the alarm does. */
+    /* After a restart, only the alarm shows that this member has diverged. */
     bool suspect = machine_alarmed(r->machine, ALARM_CORRUPT, members_id(r, r->self));
     const struct snapshot_info *has = &r->snapshot;
     if (has->slot < slot)
         snapshots_demand(r);
-    else if (r->source.damaged)
+    else if (r->source->damaged)
         snapshots_replace(r); /* the last attempt may have failed */
-    if (has->slot < slot || suspect || r->source.damaged) {
+    if (has->slot < slot || suspect || r->source->damaged) {
         answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
         return;
     }
@@ -167,7 +216,7 @@ static void on_log_read(struct journal_read *read, enum status status,
         return;
     }
     uint64_t next = read->slot + count;
-    bool more = next <= r->source.log_upto; /* the next request will be answered at once */
+    bool more = next <= r->source->log_upto; /* the next request will be answered at once */
     for (uint32_t i = 0; i < count; i++) {
         struct message log = {MESSAGE_LOG, .slot = read->slot + i, .inner = entries[i].head};
         answer(s, log, entries[i].entry);
@@ -175,8 +224,8 @@ static void on_log_read(struct journal_read *read, enum status status,
     }
     if (!more && !s->pin.file)
         s->pin = (struct pin){0}; /* the peer has caught up */
-    /* A snapshot that was installed meanwhile leaves a hole in the log: there may be anything. */
-    bool whole = r->source.log_from <= s->log_first;
+    /* A snapshot that was installed meanwhile leaves a gap, which may hold unchosen values. */
+    bool whole = r->source->log_from <= s->log_first;
     if (more && whole && count > 0 && s->log_left > 0)
         log_read(s, next);
     else
@@ -186,21 +235,21 @@ static void on_log_read(struct journal_read *read, enum status status,
 static void log_read(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
-    uint32_t count = (uint32_t)min_u64(r->source.log_upto - slot + 1, SERVE_ENTRIES_MAX);
+    uint32_t count = (uint32_t)min_u64(r->source->log_upto - slot + 1, SERVE_ENTRIES_MAX);
     s->log = (struct journal_read){.slot = slot,
                                    .count_max = count,
                                    .bytes_max = SERVE_BYTES_MAX,
                                    .owner = s,
                                    .done = on_log_read};
-    ensure(!s->log_busy && slot <= r->source.log_upto);
+    ensure(!s->log_busy && slot <= r->source->log_upto);
     s->log_busy = true;
     journal_read(r->journal, &s->log);
 }
 
-/* What was applied at some moment is settled when all that had been written by then is durable. */
-void catchup_on_durable(struct replica *r, uint64_t lsn)
+/* An applied slot may be served once every record that had been appended by then is durable. */
+void source_on_durable(struct replica *r, uint64_t lsn)
 {
-    struct source *c = &r->source;
+    struct source *c = r->source;
     for (int i = 0; i < 2 && lsn >= c->settle_lsn; i++) {
         c->log_upto = c->settle_slot;
         c->settle_slot = machine_slot(r->machine);
@@ -214,11 +263,11 @@ static void serve_fetch(struct replica *r, struct serve *s, const struct message
     if (s->pin.until > replica_now(r) && m->slot > s->pin.slot)
         pin(s, m->slot - 1, false);
     if (s->log_busy)
-        return; /* it has asked again: what is being read is the answer to that as well */
-    catchup_on_durable(r, journal_durable(r->journal));
-    uint64_t upto = r->source.log_upto;
+        return; /* the read in progress also answers the repeated request */
+    source_on_durable(r, journal_durable(r->journal));
+    uint64_t upto = r->source->log_upto;
     uint64_t first = journal_first_slot(r->journal);
-    bool logged = first != 0 && first <= m->slot && r->source.log_from <= m->slot;
+    bool logged = first != 0 && first <= m->slot && r->source->log_from <= m->slot;
     if (m->slot > machine_slot(r->machine) || m->slot == 0 || (logged && m->slot > upto)) {
         answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
     } else if (logged) {
@@ -239,7 +288,7 @@ static void on_unreadable(struct replica *r, uint64_t slot, enum status status)
         return;
     complain(r, "cannot serve the snapshot to another member: writing a new one; check the disk",
              slot, status);
-    r->source.damaged |= status == STATUS_CORRUPT;
+    r->source->damaged |= status == STATUS_CORRUPT;
     snapshots_replace(r);
 }
 
@@ -253,7 +302,7 @@ static enum status on_verified_piece(void *owner, struct bytes piece)
 static void on_verified(void *owner, enum status status, const struct snapshot_info *info)
 {
     struct replica *r = owner;
-    r->source.verifying = false;
+    r->source->verifying = false;
     if (status != STATUS_OK)
         on_unreadable(r, info->slot, status);
 }
@@ -262,9 +311,9 @@ static void on_verified(void *owner, enum status status, const struct snapshot_i
  * through its checksums whenever a transfer starts. */
 static void verify(struct replica *r)
 {
-    if (r->source.verifying)
+    if (r->source->verifying)
         return;
-    r->source.verifying = true;
+    r->source->verifying = true;
     snapshot_verify(&r->snapshot_config, r->snapshot.slot, r, on_verified_piece, on_verified);
 }
 
@@ -282,7 +331,7 @@ static void on_chunk_read(struct snapshot_read *read, enum status status, struct
         on_unreadable(r, read->slot, status);
     else if (bytes.size < read->size && read->offset + bytes.size < r->snapshot.size)
         on_unreadable(r, read->slot, STATUS_CORRUPT); /* the file is truncated */
-    if (bytes.size == 0 || (r->source.damaged && read->slot == r->snapshot.slot)) {
+    if (bytes.size == 0 || (r->source->damaged && read->slot == r->snapshot.slot)) {
         s->chunks_count = 0;
         s->pin = (struct pin){0};
         replica_send(r, s->node, &(struct message){MESSAGE_NOTHING, .id = reply.id}, NULL);
@@ -330,10 +379,10 @@ static struct serve *serve_of(struct replica *r, uint16_t node)
 {
     struct serve *free = NULL;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct serve *s = &r->source.serves[i];
+        struct serve *s = &r->source->serves[i];
         if (s->node == node)
             return s;
-        bool stays = members_place(r, s->node) >= 0;
+        bool stays = members_index(r, s->node) >= 0;
         if (!stays && !s->log_busy && s->chunks_count == 0 &&
             (free == NULL || s->pin.until < free->pin.until))
             free = s;

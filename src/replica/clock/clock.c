@@ -1,43 +1,57 @@
-/* The timekeeper gives the log its time (service/clock.h). Whoever proposes a batch stamps it. That
- * is safe with any number of proposers, but the clock only runs while one of them stamps alone: so
- * timed batches go through the leader (propose.c), also under Mencius and Fast Paxos. Without
- * traffic the leader proposes a TICK when a timer is due; and now and then besides, for the time
- * since the last one is lost with the leader.
+/* Gives the log its time. The member that proposes a batch stamps it. That is safe with any number
+ * of proposers, but the clock advances only while a single one stamps. So timed batches go through
+ * the leader, also under Mencius and Fast Paxos. Without traffic the leader proposes a TICK when a
+ * timer is due. It also proposes one occasionally, because the time since the last TICK is lost
+ * when the leader fails.
  *
- * Invariant: all stamps of one shift count from one instant, at which its first was applied here.
- */
-#include "replica/internal.h"
+ * Invariant: all stamps of one clock epoch (`shift`) count from the instant at which its first
+ * stamp was applied here. */
+#include "replica/clock/clock.h"
 
-/* Between TICKs without a timer: an eighth of the time without traffic, within these. */
+/* Without a timer, TICKs are an eighth of the idle time apart, within these bounds. */
 #define IDLE_NS_MIN (2 * SECOND)
 #define IDLE_NS_MAX (60 * SECOND)
 #define TICK_AGAIN_NS (100 * MILLISECOND)
-#define UNCERTAINTY_MS_ASSUMED 250u /* if neither the operator nor the kernel says anything */
 #define WAIT_MS_MAX (3 * (uint64_t)UINT16_MAX)
 
-void timekeeper_init(struct replica *r)
+struct log_clock {
+    struct replica *replica;
+    uint64_t keeper;   /* this member's ID as clock owner; 0: none drawn for this leadership yet */
+    uint64_t shift;    /* the log's clock epoch, as last observed */
+    uint64_t shift_ns; /* when that epoch was first observed */
+    uint64_t seen;     /* the log's time, as last observed */
+    uint64_t seen_ns;  /* when that time or the epoch last changed */
+    uint64_t used_ns;  /* when a client's batch was last stamped */
+    uint64_t tick_ns;  /* no TICK before */
+    struct request tick;
+    struct list waits; /* for the wall clock, ordered by request.until in milliseconds */
+};
+
+void log_clock_init(struct replica *r)
 {
-    list_init(&r->timekeeper.waits);
-    r->timekeeper.seen_ns = replica_now(r);
+    r->log_clock = arena_zero(&r->parts, sizeof *r->log_clock);
+    r->log_clock->replica = r;
+    list_init(&r->log_clock->waits);
+    r->log_clock->seen_ns = replica_now(r);
 }
 
-void timekeeper_stop(struct replica *r)
+void log_clock_stop(struct replica *r)
 {
-    requests_fail(r, &r->timekeeper.waits, TIME_NEVER, STATUS_STOPPED);
+    requests_fail(r, &r->log_clock->waits, TIME_NEVER, STATUS_STOPPED);
 }
 
 /* --- The log's clock ------------------------------------------------------------------------- */
 
-/* Under its old name it would count the time in which nobody led. */
-void timekeeper_take_office(struct replica *r)
+/* Under its old owner ID, this member would count the time in which there was no leader. */
+void log_clock_on_leadership(struct replica *r)
 {
-    r->timekeeper.keeper = 0;
-    r->timekeeper.used_ns = replica_now(r);
+    r->log_clock->keeper = 0;
+    r->log_clock->used_ns = replica_now(r);
 }
 
 static void observe(struct replica *r, uint64_t now)
 {
-    struct timekeeper *t = &r->timekeeper;
+    struct log_clock *t = r->log_clock;
     const struct clock *clock = machine_clock(r->machine);
     if (clock->shift != t->shift)
         t->shift_ns = now;
@@ -47,11 +61,11 @@ static void observe(struct replica *r, uint64_t now)
     t->seen = clock->now;
 }
 
-struct blob *timekeeper_stamp(struct replica *r, struct blob *entry)
+struct blob *log_clock_stamp(struct replica *r, struct blob *entry)
 {
-    struct timekeeper *t = &r->timekeeper;
-    size_t place = stamp_place(blob_bytes(entry));
-    if (place == 0)
+    struct log_clock *t = r->log_clock;
+    size_t index = stamp_place(blob_bytes(entry));
+    if (index == 0)
         return blob_keep(entry);
     uint64_t now = replica_now(r);
     observe(r, now);
@@ -61,13 +75,13 @@ struct blob *timekeeper_stamp(struct replica *r, struct blob *entry)
         t->used_ns = now;
     struct stamp stamp = {t->keeper, t->shift, (now - t->shift_ns) / MILLISECOND};
     struct blob *stamped = blob_copy(r->mem, blob_bytes(entry));
-    stamp_store(stamped->data + place, &stamp);
+    stamp_store(stamped->data + index, &stamp);
     return stamped;
 }
 
 uint64_t replica_log_time(const struct replica *r)
 {
-    const struct timekeeper *t = &r->timekeeper;
+    const struct log_clock *t = r->log_clock;
     const struct clock *clock = machine_clock(r->machine);
     bool seen = clock->shift == t->shift && clock->now == t->seen;
     return clock->now + (seen ? (replica_now(r) - t->seen_ns) / MILLISECOND : 0);
@@ -75,7 +89,7 @@ uint64_t replica_log_time(const struct replica *r)
 
 static uint64_t tick_at(const struct replica *r)
 {
-    const struct timekeeper *t = &r->timekeeper;
+    const struct log_clock *t = r->log_clock;
     if (r->role != ROLE_LEADER || t->tick.kind != REQUEST_NONE || !machine_needs_time(r->machine))
         return TIME_NEVER;
     uint64_t due = machine_due(r->machine);
@@ -91,9 +105,9 @@ static uint64_t tick_at(const struct replica *r)
 
 static void on_ticked(struct request *request, enum status status, const struct result *result)
 {
-    struct replica *r = container_of(request, struct replica, timekeeper.tick);
+    struct replica *r = container_of(request, struct log_clock, tick)->replica;
     (void)result;
-    r->timekeeper.tick_ns = replica_now(r) + (status == STATUS_OK ? 0 : TICK_AGAIN_NS);
+    r->log_clock->tick_ns = replica_now(r) + (status == STATUS_OK ? 0 : TICK_AGAIN_NS);
 }
 
 /* --- The wall clock -------------------------------------------------------------------------- */
@@ -103,18 +117,10 @@ static uint64_t wall_ms(const struct replica *r)
     return r->world->ops->wall_ms(r->world);
 }
 
-uint16_t timekeeper_uncertainty(const struct replica *r)
-{
-    uint16_t ms = r->config.uncertainty_ms;
-    if (ms == 0 && r->world->ops->wall_error_ms != NULL)
-        ms = r->world->ops->wall_error_ms(r->world);
-    return ms != 0 ? ms : UNCERTAINTY_MS_ASSUMED;
-}
-
-/* Until this member's wall clock shows more than `ms`. */
+/* Queues the request until this member's wall clock shows more than `ms`. */
 static void wait_for_wall(struct replica *r, struct request *request, uint64_t ms)
 {
-    struct list *waits = &r->timekeeper.waits;
+    struct list *waits = &r->log_clock->waits;
     struct list *before = waits->prev;
     while (before != waits && container_of(before, struct request, link)->until > ms)
         before = before->prev;
@@ -122,10 +128,10 @@ static void wait_for_wall(struct replica *r, struct request *request, uint64_t m
     list_push(before->next, &request->link);
 }
 
-/* Once for this clock, which may be ahead; once for another, which may be behind. */
+/* The uncertainty counts twice: this clock may be ahead, and another may be behind. */
 bool replica_commit_wait(struct replica *r, struct request *request, uint64_t ms)
 {
-    uint64_t over = ms + 2 * (uint64_t)timekeeper_uncertainty(r);
+    uint64_t over = ms + 2 * (uint64_t)replica_uncertainty(r);
     if (over > wall_ms(r) + WAIT_MS_MAX)
         return false;
     request->confirmed = NULL;
@@ -138,15 +144,15 @@ static void submit_tick(struct replica *r, struct request *request)
     replica_submit(r, request, &(struct command){.kind = COMMAND_TICK});
 }
 
-/* A read round is not enough: a batch with an earlier moment may still be on its way. Behind a
- * batch with a later moment it gets that one. */
+/* A read round is not enough, because a batch with an earlier timestamp may still be in flight.
+ * Once a later timestamp is in the log, such a batch gets that one. */
 bool replica_close_moment(struct replica *r, struct request *request, uint64_t ms)
 {
     if (ms < moments_closed(r->machine) && machine_era(r->machine)->level >= CLOCK_LEVEL) {
         request_finish(request, replica_serving(r), &(struct result){0});
         return true;
     }
-    if (ms > wall_ms(r) + 2 * (uint64_t)timekeeper_uncertainty(r))
+    if (ms > wall_ms(r) + 2 * (uint64_t)replica_uncertainty(r))
         return false;
     request->who = NULL;
     request->confirmed = submit_tick;
@@ -154,9 +160,9 @@ bool replica_close_moment(struct replica *r, struct request *request, uint64_t m
     return true;
 }
 
-void timekeeper_tick(struct replica *r, uint64_t now)
+void log_clock_tick(struct replica *r, uint64_t now)
 {
-    struct timekeeper *t = &r->timekeeper;
+    struct log_clock *t = r->log_clock;
     struct request *request;
     observe(r, now);
     if (tick_at(r) <= now) {
@@ -173,13 +179,13 @@ void timekeeper_tick(struct replica *r, uint64_t now)
     }
 }
 
-uint64_t timekeeper_wake(const struct replica *r)
+uint64_t log_clock_wake(const struct replica *r)
 {
-    const struct request *request = list_first(&r->timekeeper.waits, struct request, link);
+    const struct request *request = list_first(&r->log_clock->waits, struct request, link);
     uint64_t wake = tick_at(r);
     if (request == NULL)
         return wake;
     uint64_t wall = wall_ms(r);
     uint64_t left = request->until < wall ? 0 : request->until - wall + 1;
-    return min_u64(wake, replica_now(r) + min_u64(left, 1000) * MILLISECOND); /* it may be set */
+    return min_u64(wake, replica_now(r) + min_u64(left, 1000) * MILLISECOND); /* it may jump */
 }

@@ -1,27 +1,27 @@
-/* The durability gate: the few lines on which the safety of every engine rests. A message that
- * claims something about this member's disk waits here until the journal says that the last record
- * written before the message is durable. life.c opens it (on_durable). Invariant: messages leave
- * in the order in which they came, and none leaves before its record. */
+/* The durability gate, on which the safety of every engine rests. A message that reports this
+ * member's state waits here until every record that was appended before it is durable.
+ *
+ * Invariant: held messages are sent in their original order, and none before its records. */
 #include "replica/internal.h"
 
 struct held_message {
     struct list link;
     uint64_t lsn;
-    uint32_t era; /* that it was said in */
+    uint32_t era; /* in which the message was produced */
     enum message_kind kind;
     uint16_t to;
     struct blob *entry;
-    struct bytes head; /* behind this structure, while it is held */
+    struct bytes head; /* stored after this structure while the message is held */
 };
 
 #define ENGINE_HEAD_MAX 8192
 
-/* Of its log it claims no more than what the engine needs, or members would tell each other for
- * ever that the record of the last telling is durable. */
+/* The reported LSN stops at the engine's last record. Peers record that LSN, so reporting those
+ * records too would make members report to each other forever. */
 static void transmit(struct replica *r, uint16_t to, struct message *message, struct blob *payload)
 {
     uint8_t raw[MESSAGE_HEAD_MAX + ENGINE_HEAD_MAX];
-    message->start = metadata_start(r);
+    message->start = r->incarnation;
     message->log = min_u64(r->claimed, journal_durable(r->journal));
     r->world->ops->send(r->world, to, message_encode(message, raw, sizeof raw), payload);
 }

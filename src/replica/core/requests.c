@@ -1,7 +1,8 @@
-/* Requests in their lists. A request is in exactly one list while it waits, whatever for:
- * cancelling it, answering it and letting it run out are the same few lines everywhere. The one
- * invariant: it has left its list before its callback runs, so that the callback may submit it
- * again or free it. */
+/* The life cycle of a request. A pending request is in exactly one list, so it is completed,
+ * cancelled and timed out in the same way whatever it waits for.
+ *
+ * Invariant: a request leaves its list before its callback runs, so the callback may free it or
+ * submit it again. */
 #include "replica/internal.h"
 
 void request_init(struct request *request, request_done_fn done)

@@ -1,10 +1,18 @@
-/* A replica's life: it is opened from its snapshot and its log, started, halted and closed. */
-#include "replica/internal.h"
+/* Opens a replica from its snapshot and log, starts it, stops it and frees it. */
+#include "replica/loop/loop.h"
 
-#include "journal/journal.h"
+#include "replica/catchup/catchup.h"
+#include "replica/clock/clock.h"
+#include "replica/membership/membership.h"
+#include "replica/proposals/proposals.h"
+#include "replica/reads/reads.h"
+#include "replica/recovery/recovery.h"
+#include "replica/storage/storage.h"
 
-#define REQUEST_TIMEOUT_NS (5 * SECOND) /* and two election timeouts, as etcd's clients expect */
+#define REQUEST_TIMEOUT_NS (5 * SECOND) /* plus two election timeouts, as etcd's clients expect */
 #define SEGMENT_BYTES_DEFAULT (UINT64_C(16) * 1024 * 1024)
+
+/* --- The journal's events -------------------------------------------------------------------- */
 
 static void on_durable(void *owner, uint64_t lsn)
 {
@@ -12,10 +20,10 @@ static void on_durable(void *owner, uint64_t lsn)
     if (r->failed)
         return;
     gate_open(r, lsn);
-    standing_greet(r);
+    handshake_flush(r);
     replica_step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {lsn}});
-    snapshots_on_durable(r, lsn);
-    catchup_on_durable(r, lsn);
+    retention_on_durable(r, lsn);
+    source_on_durable(r, lsn);
 }
 
 static void on_journal_failure(void *owner, enum status status, const char *what)
@@ -24,12 +32,38 @@ static void on_journal_failure(void *owner, enum status status, const char *what
     replica_fail(owner, what);
 }
 
+/* RECORD_ERA: the old engine delivers what it had accepted up to its last slot. */
+static void replay_end(struct replica *r, struct bytes head)
+{
+    struct reader reader = reader_of(head);
+    uint32_t number = read_u32(&reader);
+    uint64_t slot = read_u64(&reader);
+    uint64_t applied = TIME_NEVER;
+    while (number == r->era.number + 1 && applied != machine_slot(r->machine)) {
+        applied = machine_slot(r->machine);
+        replica_step(r, (struct input){.kind = INPUT_END, .slot = slot});
+    }
+}
+
+/* True if the record is for the current engine. */
+static bool replay_configuration(struct replica *r, const struct journal_record *record)
+{
+    if (record->type == RECORD_ERA)
+        replay_end(r, record->head);
+    if (record->type >= RECORD_HOST)
+        return false;
+    /* A snapshot that is now unreadable led this member into that configuration. */
+    if (record->era > r->era.number)
+        metadata_lose(r);
+    return record->era == r->era.number;
+}
+
 static void on_record(void *owner, const struct journal_record *record)
 {
     struct replica *r = owner;
     metadata_replay(r, record);
-    founding_replay(r, record);
-    if (!eras_replay(r, record))
+    bootstrap_replay(r, record);
+    if (!replay_configuration(r, record))
         return;
     replica_step(r, (struct input){.kind = INPUT_RECORD,
                                    .type = record->type,
@@ -38,6 +72,8 @@ static void on_record(void *owner, const struct journal_record *record)
                                    .head = record->head,
                                    .entry = record->entry});
 }
+
+/* --- Opening --------------------------------------------------------------------------------- */
 
 static enum status boot_journal(struct replica *r, struct text *error)
 {
@@ -57,23 +93,66 @@ static enum status boot_journal(struct replica *r, struct text *error)
     return journal_open(&config, on_record, error, &r->journal);
 }
 
-/* Snapshot first, then the log behind it; the state is rebuilt while the log is read. */
+static enum status boot_engine(struct replica *r, struct text *error)
+{
+    r->alive_ns = replica_now(r);
+    if (!host_supports(r)) {
+        text_add(error, "the cluster uses a consensus engine that this version of synod does not "
+                        "have: use a newer one");
+        return STATUS_UNSUPPORTED;
+    }
+    host_create_engine(r);
+    return STATUS_OK;
+}
+
+/* Loads the newest snapshot, and then applies the log after it while reading it. */
 static enum status boot(struct replica *r, struct text *error)
 {
     enum status status = origin_boot(r, error);
     if (status == STATUS_OK)
         status = snapshots_boot(r, error);
     if (status == STATUS_OK)
-        status = eras_boot(r, error);
+        status = boot_engine(r, error);
     if (status != STATUS_OK)
         return status;
-    catchup_adopt(r, &r->snapshot);
+    install_adopt(r, &r->snapshot);
     if (r->snapshot.slot != 0)
-        snapshots_tell(r);
+        install_tell_engine(r);
     status = boot_journal(r, error);
     if (status == STATUS_OK && r->observer.on_recovered != NULL)
         r->observer.on_recovered(r->observer.owner, journal_last(r->journal));
     return status;
+}
+
+static void init_parts(struct replica *r)
+{
+    arena_init(&r->parts, r->mem);
+    r->loop = arena_zero(&r->parts, sizeof *r->loop);
+    r->loop->replica = r;
+    r->loop->armed = TIME_NEVER;
+    gate_init(r);
+    metadata_init(r);
+    handshake_init(r);
+    bootstrap_init(r);
+    recovery_init(r);
+    reads_init(r);
+    disks_init(r);
+    snapshots_init(r);
+    compaction_init(r);
+    source_init(r);
+    retention_init(r);
+    download_init(r);
+    fetch_init(r);
+    proposals_init(r);
+    version_init(r);
+    admission_init(r);
+    log_clock_init(r);
+    discovery_init(r);
+    peers_init(r);
+    removal_init(r);
+    handover_init(r);
+    change_init(r);
+    lessor_init(r);
 }
 
 static enum status open_once(const struct replica_config *config, struct text *error,
@@ -95,13 +174,8 @@ static enum status open_once(const struct replica_config *config, struct text *e
     r->request_timeout_ns = REQUEST_TIMEOUT_NS + 2 * config->election_ns;
     r->snapshot_config = (struct snapshot_config){
         .world = r->world, .mem = r->mem, .cluster = config->identity->cluster};
-    r->armed = TIME_NEVER;
     r->booting = true;
-    gate_init(r);
-    handover_init(r);
-    proposals_init(r);
-    reads_init(r);
-    timekeeper_init(r);
+    init_parts(r);
     *ret_replica = r;
     enum status status = boot(r, error);
     r->booting = false;
@@ -109,15 +183,15 @@ static enum status open_once(const struct replica_config *config, struct text *e
     return status;
 }
 
-/* A member that others can teach begins anew where its log or its snapshots are damaged; what is
- * left of them is kept until it has a vote again. */
+/* If the log or the snapshots are damaged and there are peers to recover from, the member starts
+ * with an empty log. The damaged files are kept until it has its vote again. */
 enum status replica_open(const struct replica_config *config, struct text *error,
                          struct replica **ret_replica)
 {
     struct identity *identity = config->identity;
     size_t before = error->size;
     enum status status = open_once(config, error, ret_replica);
-    /* The files of a log that was given up before may not be set aside whole yet. */
+    /* A crash may have interrupted the move of an abandoned log's files. */
     bool earlier = status == STATUS_MISMATCH && identity->log != 0;
     if (identity->members_count == 1 || config->alone || (status != STATUS_CORRUPT && !earlier))
         return status;
@@ -140,19 +214,34 @@ enum status replica_open(const struct replica_config *config, struct text *error
     return status == STATUS_OK ? open_once(config, error, ret_replica) : status;
 }
 
+struct world_events replica_events(struct replica *r)
+{
+    return (struct world_events){.owner = r,
+                                 .on_timer = replica_on_timer,
+                                 .on_message = dispatch_message,
+                                 .on_peer = dispatch_link,
+                                 .on_unknown = removal_on_refused,
+                                 .on_caller = discovery_on_caller,
+                                 .on_question = join_on_question,
+                                 .on_answer = discovery_on_answer,
+                                 .on_turn = replica_iterate};
+}
+
+/* --- Starting and stopping ------------------------------------------------------------------- */
+
 static void publish(struct replica *r)
 {
     struct command command = members_own(r);
-    replica_submit(r, &r->publish, &command);
+    replica_submit(r, &r->loop->publish, &command);
 }
 
 static void on_published(struct request *request, enum status status, const struct result *result)
 {
-    struct replica *r = container_of(request, struct replica, publish);
+    struct replica *r = container_of(request, struct loop, publish)->replica;
     (void)result;
     if (status == STATUS_OK && !r->ready_told) {
         r->ready_told = true;
-        (void)space_for(r, 1); /* started with less than it has, it says so at once */
+        (void)admission_has_space(r, 1); /* raises the alarm at once if the quota was lowered */
         r->config.on_ready(r->config.owner);
     } else if (status == STATUS_TIMEOUT) {
         publish(r);
@@ -170,27 +259,29 @@ void replica_start(struct replica *r)
     ensure(r->hooks.owner != NULL);
     r->started = true;
     r->leaderless_since = replica_now(r);
-    standing_begin(r);
+    recovery_start(r);
+    change_start(r);
+    voter_tick(r, replica_now(r));
     replica_listen(r);
     journal_flush(r->journal);
-    request_init(&r->publish, on_published);
+    request_init(&r->loop->publish, on_published);
     publish(r);
-    replica_turn(r);
+    replica_iterate(r);
 }
 
-void replica_retire(struct replica *r)
+void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
 {
-    r->failed = true;
-    r->role = ROLE_FOLLOWER;
-    r->leader = NODE_NONE;
-    handover_stop(r);
-    snapshots_cancel(r);
-    catchup_release(r);
-    reads_expire(r, TIME_NEVER);
-    timekeeper_stop(r);
-    propose_expire(r, TIME_NEVER);
-    if (r->hooks.owner != NULL)
-        r->hooks.stop(r->hooks.owner);
+    r->loop->stop_owner = owner;
+    if (r->failed || !r->started || r->role != ROLE_LEADER || r->era.configuration.count == 1) {
+        stopped(owner);
+        return;
+    }
+    /* The transfer begins only when the leader's read lease has expired. */
+    r->loop->stop_deadline = replica_now(r) + r->config.lease_ns + r->config.election_ns;
+    r->loop->stopped = stopped;
+    r->stopping = true;
+    replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = handover_successor(r)});
+    replica_iterate(r);
 }
 
 void replica_halt(struct replica *r)
@@ -207,14 +298,13 @@ void replica_close(struct replica *r)
     if (r->hooks.owner != NULL)
         r->hooks.close(r->hooks.owner);
     proposals_release(r);
-    founding_release(r);
+    bootstrap_release(r);
     gate_clear(r);
     journal_close(r->journal);
-    if (r->engine != NULL)
-        r->ops->release(r->engine);
-    mem_free(r->mem, r->engine, r->engine_size);
+    host_free_engine(r);
     effects_clear(r->effects);
     mem_free(r->mem, r->effects, sizeof *r->effects);
     machine_free(r->machine);
+    arena_release(&r->parts);
     mem_free(r->mem, r, sizeof *r);
 }

@@ -1,114 +1,84 @@
-/* The replica's centre: the one place where the engine is stepped and its effects are
- * executed, the turn of the loop, and the timer.
+/* Steps the engine, executes its effects, and switches engines when a configuration ends.
  *
- * Invariant: the engine is stepped from one place, effects are executed in their order, and
- * nothing steps it again before the last list is done. Callbacks to fronts only collect work; the
- * turn sends it off. */
-#include "replica/internal.h"
+ * Effects are executed in order, and the engine is not stepped again until all are done. Callbacks
+ * that run meanwhile only collect work, which the next loop iteration sends.
+ *
+ * A configuration ends with the entry that holds COMMAND_ERA. The switch is safe by these rules:
+ *
+ *  - The old engine's deliveries and answers after that entry are void. No client has seen them,
+ *    because a client is answered when its own member applies. Their batches are sent again.
+ *  - No engine sees a message (dispatch.c) or a record (lifecycle.c) of another configuration.
+ *  - A member takes part in a configuration only after applying all earlier entries. It has one
+ *    log, so a durable vote there proves that those entries are durable too.
+ *  - Unanswered reads are asked again.
+ *  - A read lease that an earlier incarnation granted is honoured in every configuration.
+ *
+ * Invariant: the engine is that of r->era, and after every step the machine is in it too. */
+#include "replica/loop/loop.h"
 
-#define STORE_WORK_BUDGET 2000
+#include "replica/catchup/catchup.h"
+#include "replica/clock/clock.h"
+#include "replica/membership/membership.h"
+#include "replica/proposals/proposals.h"
+#include "replica/reads/reads.h"
+#include "replica/recovery/recovery.h"
+#include "replica/storage/storage.h"
+
 #define APPLY_SLOW_NS (100 * MILLISECOND)
-#define STEPS_A_TURN_MAX 64
 
-uint64_t replica_now(const struct replica *r)
-{
-    return r->world->ops->now(r->world);
-}
+/* --- Divergence ------------------------------------------------------------------------------ */
 
-bool time_for(uint64_t *next_ns, uint64_t now, uint64_t pause_ns)
-{
-    if (now < *next_ns)
-        return false;
-    *next_ns = now + pause_ns;
-    return true;
-}
-
-void replica_log(const struct replica *r, enum log_level level, const char *message)
-{
-    r->world->ops->log(r->world, level, message, "");
-}
-
-void replica_log_with(const struct replica *r, enum log_level level, const char *message,
-                      const char *format, ...)
-{
-    char line[256];
-    struct text fields = text_of(line, sizeof line);
-    va_list values;
-    va_start(values, format);
-    text_vprint(&fields, format, values);
-    va_end(values);
-    r->world->ops->log(r->world, level, message, line);
-}
-
-uint64_t replica_record(struct replica *r, uint8_t type, struct bytes head, struct blob *entry)
-{
-    struct journal_record record = {
-        .type = type, .era = r->era.number, .head = head, .entry = entry};
-    return journal_append(r->journal, &record);
-}
-
-void replica_fail(struct replica *r, const char *what)
-{
-    if (r->failed)
-        return;
-    r->failed = true;
-    replica_log(r, LOG_ERROR, what);
-    r->config.on_fatal(r->config.owner, what);
-}
-
-/* A state that is wrong must not lead, end leases or be copied; so for the others this member is
- * dead, as soon as its last digest has had time to reach them. The process stays to say why. */
+/* A wrong state must not lead, expire leases or be copied. So the member falls silent once its last
+ * digest has had time to reach its peers. The process stays up to report the reason. */
 static void diverge(struct replica *r)
 {
     r->diverged = true;
-    r->retire_ns = replica_now(r) + 2 * r->config.heartbeat_ns;
+    r->loop->retire_ns = replica_now(r) + 2 * r->config.heartbeat_ns;
 }
 
-enum status replica_serving(const struct replica *r)
+/* Every voter proposes its digest at the same slots. */
+static void propose_digest(struct replica *r, uint64_t slot, uint64_t digest)
 {
+    if (r->booting || r->diverged || !members_vote(r) || slot <= r->loop->digest_slot)
+        return;
+    r->loop->digest_slot = slot;
+    uint64_t id = members_id(r, r->self);
+    replica_propose(r, &(struct command){COMMAND_DIGEST, .digest = {id, slot, digest}});
+}
+
+static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t others)
+{
+    struct replica *r = owner;
     if (r->diverged)
-        return STATUS_CORRUPT;
-    return r->failed || r->stopped != NULL ? STATUS_STOPPED : STATUS_OK;
+        return;
+    replica_log_with(
+        r, LOG_ERROR,
+        "this member's state differs from that of the majority, and it stops serving; keep its "
+        "data directory, see what the others have, and start it with an empty one",
+        ",\"slot\":%" PRIu64 ",\"own-digest\":\"%" PRIx64 "\",\"others-digest\":\"%" PRIx64 "\"",
+        slot, own, others);
+    propose_digest(r, slot, own); /* so that the alarm names this member */
+    diverge(r);
 }
 
-uint16_t replica_proposer(const struct replica *r)
+static void on_service(void *owner, unsigned service, void *event)
 {
-    return r->failed ? NODE_NONE : r->ops->proposer(r->engine);
+    struct replica *r = owner;
+    if (r->hooks.owner != NULL) /* not yet while the log is replayed */
+        r->hooks.on_event(r->hooks.owner, service, event);
 }
 
-bool replica_proposes(const struct replica *r)
+void replica_listen(struct replica *r)
 {
-    return replica_proposer(r) == r->self;
-}
-
-uint64_t replica_cut_off_at(const struct replica *r, uint64_t patience_ns)
-{
-    bool alone = r->leaderless_since != 0 && replica_proposer(r) == NODE_NONE;
-    return alone ? r->leaderless_since + patience_ns : TIME_NEVER;
-}
-
-struct engine_status replica_engine(const struct replica *r)
-{
-    struct engine_status status;
-    r->ops->status(r->engine, &status);
-    return status;
-}
-
-struct engine_peer replica_peer(const struct replica *r, uint16_t node)
-{
-    struct engine_status status = replica_engine(r);
-    for (uint32_t i = 0; i < status.peers_count; i++) {
-        if (status.peers[i].node == node)
-            return status.peers[i];
-    }
-    return (struct engine_peer){0};
-}
-
-bool replica_disk_lags(const struct replica *r)
-{
-    uint64_t max = r->config.pending_bytes;
-    return journal_starves(r->journal) ||
-           journal_pending_bytes(r->journal) > (max != 0 ? max : space_backlog(r));
+    struct machine_events events = {.owner = r,
+                                    .node = r->self,
+                                    .incarnation = r->incarnation,
+                                    .on_result = proposals_on_result,
+                                    .on_batch = proposals_on_batch,
+                                    .on_divergence = on_divergence,
+                                    .on_lessor = lessor_on_change,
+                                    .on_service = on_service};
+    machine_listen(r->machine, &events);
 }
 
 /* --- Effects --------------------------------------------------------------------------------- */
@@ -127,16 +97,6 @@ static void effect_persist(struct replica *r, const struct effect *fx)
     r->counts.entries_accepted += blob_bytes(fx->entry).size > 0;
 }
 
-/* Every voter does so at the same points of the log. */
-static void state_digest(struct replica *r, uint64_t slot, uint64_t digest)
-{
-    if (r->booting || r->diverged || !members_vote(r) || slot <= r->digest_slot)
-        return;
-    r->digest_slot = slot;
-    uint64_t id = members_id(r, r->self);
-    replica_propose(r, &(struct command){COMMAND_DIGEST, .digest = {id, slot, digest}});
-}
-
 static void effect_deliver(struct replica *r, const struct effect *fx)
 {
     struct bytes entry = blob_bytes(fx->entry);
@@ -145,7 +105,7 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     bytes_copy(r->mark.data, fx->head);
     r->apply_began_ns = replica_now(r);
     machine_apply(r->machine, fx->slot, entry);
-    if (level_surpassed(r))
+    if (version_exceeded(r))
         return;
     if (r->observer.on_applied != NULL)
         r->observer.on_applied(r->observer.owner, fx->slot, r->machine);
@@ -156,13 +116,12 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
         r->counts.entries_agreed++;
     }
     snapshots_on_applied(r, entry.size);
-    /* At boot there are no turns, and the log may hold more than there ever was at once. */
-    r->store_work = !r->booting || store_work(machine_store(r->machine), STORE_WORK_BUDGET);
-    if (fx->slot % MACHINE_DIGEST_INTERVAL == 0 && !catchup_fetches(r)) {
+    compaction_on_applied(r);
+    if (fx->slot % MACHINE_DIGEST_INTERVAL == 0 && !fetch_active(r)) {
         uint64_t slot;
         uint64_t digest;
         machine_digest_point(r->machine, &slot, &digest);
-        state_digest(r, slot, digest);
+        propose_digest(r, slot, digest);
     }
 }
 
@@ -170,11 +129,11 @@ static void effect_role(struct replica *r, const struct effect *fx)
 {
     bool moved =
         fx->role != r->role || fx->to != r->leader || ballot_compare(fx->ballot, r->ballot) != 0;
-    bool led = r->role == ROLE_LEADER; /* then leases keep their clocks, also in a new ballot */
+    bool led = r->role == ROLE_LEADER; /* then lease timers continue, even in a new ballot */
     r->role = fx->role;
     r->leader = fx->to;
     r->ballot = fx->ballot;
-    r->term = max_u64(r->term, r->ballot.round);
+    r->loop->term = max_u64(r->loop->term, r->ballot.round);
     if (r->booting || !moved)
         return;
     if (r->leader != NODE_NONE) {
@@ -185,12 +144,12 @@ static void effect_role(struct replica *r, const struct effect *fx)
     } else if (r->leaderless_since == 0) {
         r->leaderless_since = replica_now(r);
     }
-    propose_resend(r);
+    proposals_resend(r);
     replica_notify(r, NOTICE_ROUTE_CHANGED);
     reads_retry(r);
     if (r->role == ROLE_LEADER && !led) {
         lessor_claim(r);
-        timekeeper_take_office(r);
+        log_clock_on_leadership(r);
     }
 }
 
@@ -219,7 +178,7 @@ static void effect_execute(struct replica *r, const struct effect *fx)
         gate_send(r, MESSAGE_ENGINE, fx->to, fx->head, fx->entry);
         break;
     case EFFECT_SEND_EARLY:
-        if (reads_hold(r, fx->until))
+        if (reads_lease_holds(r, fx->until))
             replica_send(r, fx->to, &(struct message){MESSAGE_ENGINE, .inner = fx->head},
                          fx->entry);
         break;
@@ -233,11 +192,11 @@ static void effect_execute(struct replica *r, const struct effect *fx)
         reads_on_fail(r, fx->token);
         break;
     case EFFECT_REJECT:
-        propose_resend(r);
+        proposals_resend(r);
         break;
     case EFFECT_FETCH:
-        if (!journal_starves(r->journal)) /* it could not keep what it gets */
-            catchup_start(r, fx->slot);
+        if (!journal_starves(r->journal)) /* it could not store the entries */
+            fetch_start(r, fx->slot);
         break;
     case EFFECT_CONFLICT:
         effect_conflict(r, fx);
@@ -248,7 +207,7 @@ static void effect_execute(struct replica *r, const struct effect *fx)
     }
 }
 
-/* Behind the end of an era only what is written and told to others still counts. */
+/* After the end of a configuration, only records and messages still count. */
 static bool effect_outlives(const struct effect *fx)
 {
     return fx->kind == EFFECT_PERSIST || fx->kind == EFFECT_SEND || fx->kind == EFFECT_SEND_EARLY;
@@ -256,10 +215,10 @@ static bool effect_outlives(const struct effect *fx)
 
 void replica_step(struct replica *r, struct input input)
 {
-    ensure(!r->stepping);
+    ensure(!r->loop->stepping);
     if (r->failed)
         return;
-    r->stepping = true;
+    r->loop->stepping = true;
     input.now = replica_now(r);
     struct effects *fx = r->effects;
     uint64_t applied = machine_slot(r->machine);
@@ -272,251 +231,72 @@ void replica_step(struct replica *r, struct input input)
     for (uint32_t i = 0; i < fx->count && !r->failed; i++) {
         ensure(!r->booting || fx->items[i].kind == EFFECT_DELIVER ||
                fx->items[i].kind == EFFECT_ROLE);
-        if (!eras_over(r) || effect_outlives(&fx->items[i]))
+        if (!configuration_ended(r) || effect_outlives(&fx->items[i]))
             effect_execute(r, &fx->items[i]);
     }
     effects_clear(fx);
-    r->stepping = false;
-    if (eras_over(r))
-        eras_enter(r, true);
+    r->loop->stepping = false;
+    if (configuration_ended(r))
+        configuration_switch(r, true);
     else if (machine_slot(r->machine) != applied && !r->booting)
         reads_on_applied(r);
 }
 
-/* --- What the world tells -------------------------------------------------------------------- */
-
-/* A message as large as this holds up the heartbeats behind it. */
-#define LARGE_MESSAGE (64u * 1024)
-
-static void on_message(void *owner, uint16_t from, struct bytes head, struct blob *entry)
+void replica_start_engine(struct replica *r)
 {
-    struct replica *r = owner;
-    struct message message;
-    int place = members_place(r, from);
-    if (!r->started)
-        return;
-    enum status status = message_decode(head, &message);
-    if (status == STATUS_UNSUPPORTED)
-        level_on_unknown(r, from);
-    if (status == STATUS_OK && message.kind == MESSAGE_REPORT && place >= 0)
-        contact_on_report(r, place, &message);
-    if (status != STATUS_OK || r->failed || message.kind == MESSAGE_REPORT)
-        return;
-    /* Whoever asks for what is chosen may have it, met or not: it may be too far behind to greet.
-     * And the end of an answer is heard by who has become a member in the middle of it. */
-    bool harmless = message.kind == MESSAGE_FETCH || message.kind == MESSAGE_SNAPSHOT_READ ||
-                    message.kind == MESSAGE_LOG_END;
-    if (place < 0 || harmless) {
-        members_on_stranger(r, from, &message, entry);
+    r->engine_started = true;
+    if (!voter_can_vote(r))
+        replica_step(r, (struct input){.kind = INPUT_FORGET});
+    replica_step(r, (struct input){.kind = INPUT_START});
+}
+
+/* --- The switch ------------------------------------------------------------------------------ */
+
+bool configuration_ended(const struct replica *r)
+{
+    return machine_era(r->machine)->number != r->era.number;
+}
+
+/* Tells a later replay that what the old engine accepted up to its last slot was chosen. */
+static void write_end(struct replica *r)
+{
+    uint8_t raw[12];
+    store_u32(raw, r->era.number);
+    store_u64(raw + 4, r->era.slot);
+    replica_record(r, RECORD_ERA, bytes_of(raw, sizeof raw), NULL);
+}
+
+void configuration_switch(struct replica *r, bool delivered)
+{
+    ensure(!r->loop->stepping && machine_era(r->machine)->number > r->era.number);
+    if (!host_supports(r)) {
+        replica_fail(
+            r,
+            "the cluster has changed to what this version of synod does not know: use a newer one");
         return;
     }
-    bool met = metadata_of(r, from).start == message.start;
-    if (message.kind == MESSAGE_GREET) {
-        standing_on_greet(r, place, &message);
-        if (!met && members_outside(r)) /* now it has a link to here, and can answer */
-            catchup_reaches(r, from);
+    r->previous = r->era.configuration;
+    host_free_engine(r);
+    host_create_engine(r);
+    removal_reset(r);
+    disks_on_reconfigured(r);
+    handover_on_reconfigured(r);
+    metadata_on_reconfigured(r);
+    if (r->booting)
         return;
-    }
-    /* A batch counts once, whatever this member forgets of who sent it. */
-    if (!metadata_trusts(r, place, message.start, message.log) &&
-        !(met && message.kind == MESSAGE_FORWARD)) {
-        if (members_outside(r)) /* it passes eras of others, and meets nobody on its way */
-            members_on_stranger(r, from, &message, entry);
-        return;
-    }
-    if (message.kind != MESSAGE_ENGINE && entry != NULL && entry->size >= LARGE_MESSAGE)
-        replica_step(r, (struct input){.kind = INPUT_HEARD, .from = from});
-    if (entry != NULL && message.kind != MESSAGE_SNAPSHOT_CHUNK &&
-        (!propose_fits(r, entry) || replica_disk_lags(r)))
-        return; /* as if a link had lost it */
-    switch (message.kind) {
-    case MESSAGE_ENGINE:
-        if (eras_accept(r, from, &message))
-            replica_step(r, (struct input){INPUT_MESSAGE, .from = from, .head = message.inner,
-                                           .entry = entry});
-        break;
-    case MESSAGE_FORWARD:
-        propose_forwarded(r, entry);
-        break;
-    case MESSAGE_LEASE_ASK:
-    case MESSAGE_LEASE_TELL:
-        r->hooks.on_lessor_message(r->hooks.owner, from, message.kind == MESSAGE_LEASE_TELL,
-                                   message.inner);
-        break;
-    case MESSAGE_FOUNDING:
-        founding_on_message(r, from, message.inner, entry);
-        break;
-    case MESSAGE_FULL:
-        space_on_full(r, place);
-        break;
-    default:
-        catchup_on_message(r, from, &message, entry);
-        break;
-    }
-}
-
-static void on_peer(void *owner, uint16_t node, bool up)
-{
-    struct replica *r = owner;
-    int place = members_place(r, node);
-    if (!r->started || r->failed)
-        return;
-    if (up && members_outside(r))
-        catchup_reaches(r, node);
-    if (place < 0)
-        return;
-    if (up) {
-        members_on_peer(r);
-        standing_on_peer(r, place);
-    }
-    replica_step(r, (struct input){.kind = INPUT_PEER, .from = node, .up = up});
-    if (up && node == r->leader)
-        propose_resend(r);
-    if (up && node == r->lessor_node)
-        replica_notify(r, NOTICE_ROUTE_CHANGED);
-}
-
-/* --- The turn -------------------------------------------------------------------------------- */
-
-static void compact_slice(struct replica *r)
-{
-    struct store *store = machine_store(r->machine);
-    if (!store_compacting(store)) {
-        r->store_work = false;
-        r->compact_began_ns = 0;
-        return;
-    }
-    uint64_t began = replica_now(r);
-    if (r->compact_began_ns == 0)
-        r->compact_began_ns = began;
-    r->store_work = store_work(store, STORE_WORK_BUDGET);
-    uint64_t now = replica_now(r);
-    histogram_add(&r->counts.compact_slice_ns, SHORT_FIRST_NS, now - began);
-    if (store_compacting(store))
-        return;
-    histogram_add(&r->counts.compact_ns, LONG_FIRST_NS, now - r->compact_began_ns);
-    r->counts.compacted_ms = r->world->ops->wall_ms(r->world);
-    r->compact_began_ns = 0;
-}
-
-static void arm(struct replica *r)
-{
-    uint64_t wake = r->ops->wake(r->engine);
-    wake = min_u64(wake, standing_wake(r));
-    wake = min_u64(wake, members_wake(r));
-    wake = min_u64(wake, discovery_wake(r));
-    wake = min_u64(wake, propose_wake(r));
-    wake = min_u64(wake, reads_wake(r));
-    wake = min_u64(wake, timekeeper_wake(r));
-    wake = min_u64(wake, r->hooks.deadline(r->hooks.owner));
-    wake = min_u64(wake, catchup_wake(r));
-    wake = min_u64(wake, snapshots_wake(r));
-    wake = min_u64(wake, space_wake(r));
-    wake = min_u64(wake, handover_wake(r));
-    if (r->store_work)
-        wake = min_u64(wake, replica_now(r) + MILLISECOND);
-    if (wake != r->armed) {
-        r->armed = wake;
-        r->world->ops->arm(r->world, wake);
-    }
-}
-
-void replica_turn(void *owner)
-{
-    struct replica *r = owner;
-    if (!r->started || r->failed)
-        return;
-    uint64_t now = replica_now(r);
-    standing_tick(r, now);
-    origin_tick(r, now);
-    discovery_tick(r, now);
-    members_tick(r, now);
-    links_poll(r, now);
-    for (int i = 0; i < STEPS_A_TURN_MAX && r->ops->wake(r->engine) <= now; i++)
-        replica_step(r, (struct input){.kind = INPUT_TIME});
-    lessor_tick(r, now);
-    timekeeper_tick(r, now);
-    r->hooks.tick(r->hooks.owner, now);
-    reads_dispatch(r);
-    propose_dispatch(r);
-    catchup_turn(r);
-    journal_flush(r->journal);
-    handover_tick(r, now);
-    snapshots_tick(r);
-    space_tick(r, now);
-    if (r->store_work)
-        compact_slice(r);
-    snapshots_consider(r);
-    if (r->diverged && now >= r->retire_ns && r->stopped == NULL) {
-        r->leaderless_since = now;
-        replica_retire(r);
-    }
-    if (!r->failed)
-        arm(r);
-}
-
-static void on_timer(void *owner)
-{
-    struct replica *r = owner;
-    if (!r->started || r->failed)
-        return;
-    uint64_t now = replica_now(r);
-    if (r->role == ROLE_LEADER && r->armed != 0 && now > r->armed &&
-        now - r->armed > r->config.heartbeat_ns)
-        r->counts.heartbeats_late++;
-    r->armed = TIME_NEVER;
-    propose_expire(r, now);
-    reads_expire(r, now);
-    catchup_tick(r, now);
-    replica_turn(r);
-}
-
-struct world_events replica_events(struct replica *r)
-{
-    return (struct world_events){.owner = r,
-                                 .on_timer = on_timer,
-                                 .on_message = on_message,
-                                 .on_peer = on_peer,
-                                 .on_unknown = members_on_unknown,
-                                 .on_caller = members_on_caller,
-                                 .on_question = members_on_question,
-                                 .on_answer = discovery_on_answer,
-                                 .on_turn = replica_turn};
-}
-
-/* --- The machine's word ---------------------------------------------------------------------- */
-
-static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t others)
-{
-    struct replica *r = owner;
-    if (r->diverged)
-        return;
-    replica_log_with(
-        r, LOG_ERROR,
-        "this member's state differs from that of the majority, and it stops serving; keep its "
-        "data directory, see what the others have, and start it with an empty one",
-        ",\"slot\":%" PRIu64 ",\"own-digest\":\"%" PRIx64 "\",\"others-digest\":\"%" PRIx64 "\"",
-        slot, own, others);
-    state_digest(r, slot, own); /* or no alarm names it */
-    diverge(r);
-}
-
-static void on_service(void *owner, unsigned service, void *event)
-{
-    struct replica *r = owner;
-    if (r->hooks.owner != NULL) /* not yet while the log is replayed */
-        r->hooks.on_event(r->hooks.owner, service, event);
-}
-
-void replica_listen(struct replica *r)
-{
-    struct machine_events events = {.owner = r,
-                                    .node = r->self,
-                                    .incarnation = metadata_start(r),
-                                    .on_result = propose_on_result,
-                                    .on_batch = propose_on_batch,
-                                    .on_divergence = on_divergence,
-                                    .on_lessor = lessor_on_change,
-                                    .on_service = on_service};
-    machine_listen(r->machine, &events);
+    if (delivered)
+        write_end(r);
+    replica_log_with(r, LOG_INFO, "the cluster has changed its members, quorums, engine or level",
+                     ",\"era\":%u,\"engine\":\"%s\",\"voters\":%d", r->era.number, r->ops->name,
+                     __builtin_popcountll(configuration_voters(&r->era.configuration)));
+    r->role = ROLE_FOLLOWER;
+    r->leader = NODE_NONE;
+    r->leaderless_since = replica_now(r);
+    recovery_on_reconfigured(r);
+    if (origin_unconfirmed(r))
+        r->engine_started = false; /* the new voters must confirm the copy first */
+    if (r->engine_started)
+        replica_start_engine(r);
+    reads_restart(r);
+    replica_notify(r, NOTICE_ROUTE_CHANGED);
 }

@@ -1,61 +1,44 @@
-/* Changing the cluster: its members, their votes and ranks, its engine and quorums. Each change is
- * thought out on a copy of the era, judged by who is heard now, and proposed as the next era. The
- * judgement only protects from mistakes: the log refuses an era if another one came first.
+/* Reconfiguration: members, votes, ranks, engine and quorums. Each change is drafted on a copy of
+ * the configuration, checked against the members that are healthy now, and proposed. The checks
+ * only guard against operator mistakes. Safety comes from the log, which refuses a change if
+ * another came first.
  *
- * A new member learns first: it is in no quorum. It gets its vote by another era, when it is at
- * most a window behind, so that writes never wait for it. */
-#include "replica/internal.h"
+ * A new member starts as a learner, in no quorum. A second change promotes it once it has caught
+ * up, so writes never wait for it. */
+#include "replica/membership/membership.h"
 
-#include "quorum/quorum.h"
+#include "replica/proposals/proposals.h"
+#include "replica/recovery/recovery.h"
 
-#define PROMOTE_BEHIND 1000 /* slots that a member may lack to get its vote: a window */
+struct changes {
+    uint64_t propose_ns; /* no promotion is proposed before, because one is in flight */
+    uint64_t lost_ns;    /* since when a lost voter has been eligible for its vote; 0: none is */
+    bool wants_rank;     /* this initial member has yet to get its configured rank */
+};
 
-static bool keeps_up(const struct replica *r, uint16_t node)
+void change_init(struct replica *r)
 {
-    struct engine_peer peer = replica_peer(r, node);
-    return peer.up && peer.delivered_upto + PROMOTE_BEHIND >= replica_engine(r).delivered_upto;
+    r->changes = arena_zero(&r->parts, sizeof *r->changes);
 }
 
 static bool caught_up(const struct replica *r, uint16_t node)
 {
-    struct meeting met = metadata_of(r, node);
-    return keeps_up(r, node) && met.start != 0 && met.level >= machine_era(r->machine)->level;
+    struct peer_record met = metadata_of(r, node);
+    return peer_keeps_up(r, node) && met.start != 0 && met.level >= machine_era(r->machine)->level;
 }
 
-member_set change_heard(const struct replica *r, const struct configuration *configuration)
-{
-    member_set set = 0;
-    for (uint32_t i = 0; i < configuration->count; i++) {
-        uint16_t node = configuration->members[i].node;
-        if (node == r->self ? standing_votes(r) : keeps_up(r, node) && standing_has_vote(r, node))
-            set |= (member_set)1 << i;
-    }
-    return set;
-}
-
-/* Could those that are heard go on in that form, without these? */
+/* Would the healthy members, without those in `but`, be a quorum of `next`? */
 static bool survives(const struct replica *r, const struct era *next, member_set but)
 {
-    member_set up = change_heard(r, &next->configuration) & ~but;
+    member_set up = voters_healthy(r, &next->configuration) & ~but;
     return quorum_suffices(&next->configuration.quorums, up);
 }
 
-/* Who leads is the first to know that the era is over, and goes on leading, unless it leaves. */
-void change_propose(struct replica *r, struct request *request, struct era *next,
-                    const struct command_member *joins)
+static void submit(struct replica *r, struct request *request, struct era *next,
+                   const struct command_member *joins)
 {
-    struct command command = {.kind = COMMAND_ERA, .era = {.next = next, .joins = joins}};
-    member_set voters = configuration_voters(&next->configuration);
-    member_set up = change_heard(r, &next->configuration) & voters;
-    int leader = configuration_place(&next->configuration, r->leader);
-    bool stays = leader >= 0 && (voters >> leader & 1) != 0;
-    next->number++;
-    next->round = r->ballot.round;
-    next->first = stays ? r->leader : handover_highest(&next->configuration, up);
-    if (request != NULL)
-        replica_submit(r, request, &command);
-    else
-        replica_propose(r, &command);
+    struct command command = reconfigure_command(r, next, joins);
+    replica_submit(r, request, &command);
 }
 
 /* --- Members ---------------------------------------------------------------------------------- */
@@ -95,7 +78,7 @@ static enum refusal draft_add(const struct replica *r, struct era *next,
         return REFUSAL_MEMBER_ADDRESS_TAKEN;
     if (change->verb == MEMBER_ADD_LEARNER && learners >= learners_max)
         return REFUSAL_MEMBER_TOO_MANY_LEARN;
-    if (configuration->count >= MEMBERS_MAX - 1) /* who has left needs a place of its own */
+    if (configuration->count >= MEMBERS_MAX - 1) /* a removed member needs an index for itself */
         return REFUSAL_MEMBER_TOO_MANY;
     joins->id = r->world->ops->random(r->world) | 1;
     configuration->members[configuration->count++] =
@@ -106,12 +89,12 @@ static enum refusal draft_add(const struct replica *r, struct era *next,
     return REFUSAL_NONE;
 }
 
-static enum refusal draft_promote(const struct replica *r, struct era *next, uint32_t place)
+static enum refusal draft_promote(const struct replica *r, struct era *next, uint32_t index)
 {
     struct configuration *configuration = &next->configuration;
-    struct member *member = &configuration->members[place];
+    struct member *member = &configuration->members[index];
     member_set voters = configuration_voters(configuration);
-    if (voters >> place & 1)
+    if (voters >> index & 1)
         return REFUSAL_MEMBER_VOTES;
     if (!by_majority(configuration))
         return REFUSAL_MEMBER_QUORUMS;
@@ -119,18 +102,18 @@ static enum refusal draft_promote(const struct replica *r, struct era *next, uin
         return REFUSAL_MEMBER_BEHIND;
     member->awaits = false;
     member->start = metadata_of(r, member->node).start;
-    configuration->quorums = quorum_majority_of(voters | (member_set)1 << place);
-    /* It may be started again at the wrong moment, and then it votes when all others have answered:
-     * nobody should have to wait for that. */
-    member_set others = voters & ~change_heard(r, configuration);
-    bool safe = others == 0 || survives(r, next, (member_set)1 << place);
+    configuration->quorums = quorum_majority_of(voters | (member_set)1 << index);
+    /* If the member restarts during its promotion, it votes only once all other voters have
+     * answered. The cluster must not depend on that while a voter is down. */
+    member_set others = voters & ~voters_healthy(r, configuration);
+    bool safe = others == 0 || survives(r, next, (member_set)1 << index);
     return safe ? REFUSAL_NONE : REFUSAL_MEMBER_UNHEALTHY;
 }
 
-static enum refusal draft_remove(const struct replica *r, struct era *next, uint32_t place)
+static enum refusal draft_remove(const struct replica *r, struct era *next, uint32_t index)
 {
     struct configuration *configuration = &next->configuration;
-    member_set below = ((member_set)1 << place) - 1;
+    member_set below = ((member_set)1 << index) - 1;
     member_set voters = configuration_voters(configuration);
     member_set left = (voters & below) | (voters >> 1 & ~below);
     if (!by_majority(configuration))
@@ -138,10 +121,10 @@ static enum refusal draft_remove(const struct replica *r, struct era *next, uint
     if (left == 0)
         return REFUSAL_MEMBER_NOT_ENOUGH_STARTED;
     configuration->count--;
-    for (uint32_t i = place; i < configuration->count; i++)
+    for (uint32_t i = index; i < configuration->count; i++)
         configuration->members[i] = configuration->members[i + 1];
     configuration->quorums = quorum_majority_of(left);
-    bool voted = voters >> place & 1;
+    bool voted = voters >> index & 1;
     return !voted || survives(r, next, 0) ? REFUSAL_NONE : REFUSAL_MEMBER_NOT_ENOUGH_STARTED;
 }
 
@@ -167,7 +150,7 @@ static bool all_can_dial(struct replica *r, const struct member_change *change)
         else if (has_zone(change->peer_urls[i]))
             text_add(&why, "refused a peer URL with an IPv6 zone: ");
     }
-    if (why.size == 0 || level_known(r, LEVEL_OF_NEW_URLS, &why))
+    if (why.size == 0 || version_supported(r, LEVEL_OF_NEW_URLS, &why))
         return true;
     replica_log(r, LOG_WARN, line);
     return false;
@@ -189,8 +172,8 @@ void replica_change_member(struct replica *r, struct request *request,
         told = members_known(r, member);
         refusal = set_urls(r, change, &told);
     } else {
-        uint32_t place = (uint32_t)(member - next.configuration.members);
-        refusal = (change->verb == MEMBER_PROMOTE ? draft_promote : draft_remove)(r, &next, place);
+        uint32_t index = (uint32_t)(member - next.configuration.members);
+        refusal = (change->verb == MEMBER_PROMOTE ? draft_promote : draft_remove)(r, &next, index);
     }
     if (refusal != REFUSAL_NONE)
         request_refuse(request, refusal);
@@ -199,7 +182,7 @@ void replica_change_member(struct replica *r, struct request *request,
     else if (change->verb == MEMBER_UPDATE)
         replica_submit(r, request, &(struct command){.kind = COMMAND_MEMBER, .member = told});
     else
-        change_propose(r, request, &next, adds ? &told : NULL);
+        submit(r, request, &next, adds ? &told : NULL);
 }
 
 static void propose_for_service(void *owner, const struct command *command)
@@ -211,29 +194,29 @@ void replica_go_alone(struct replica *r, struct request *request)
 {
     struct era next = *machine_era(r->machine);
     struct configuration *configuration = &next.configuration;
-    int place = configuration_place(configuration, r->self);
+    int index = configuration_place(configuration, r->self);
     ensure(r->config.alone);
-    if (place < 0) {
+    if (index < 0) {
         request_refuse(request, REFUSAL_MEMBER_NOT_FOUND);
         return;
     }
     machine_force_recovery(r->machine, propose_for_service, r);
-    configuration->members[0] = configuration->members[place];
+    configuration->members[0] = configuration->members[index];
     configuration->members[0].awaits = false;
     configuration->count = 1;
     configuration->quorums = quorum_majority(1);
-    change_propose(r, request, &next, NULL);
+    submit(r, request, &next, NULL);
 }
 
-/* --- Engine and quorums, as people read and choose them --------------------------------------- */
+/* --- Engine and quorums ---------------------------------------------------------------------- */
 
-/* A text of quorums speaks of those that vote. In a configuration there are others between them,
- * who learn: so the system is moved from the places of one to those of the other. */
+/* A quorum expression numbers only the voters, but a configuration has learners between them. This
+ * maps one numbering to the other. */
 struct voters {
     uint32_t count;
     const char *names[MEMBERS_MAX];
-    uint8_t places[MEMBERS_MAX]; /* in the configuration */
-    uint8_t among[MEMBERS_MAX];  /* by place in the configuration: which of the voters */
+    uint8_t indexes[MEMBERS_MAX]; /* each voter's index in the configuration */
+    uint8_t among[MEMBERS_MAX];   /* each member's index among the voters */
 };
 
 static void find_voters(const struct replica *r, const struct configuration *configuration,
@@ -250,7 +233,7 @@ static void find_voters(const struct replica *r, const struct configuration *con
         if (name.size == 0)
             text_hex(&name, configuration->members[i].id);
         ret_voters->names[k] = agreement->names[k];
-        ret_voters->places[k] = (uint8_t)i;
+        ret_voters->indexes[k] = (uint8_t)i;
         ret_voters->among[i] = (uint8_t)k;
     }
     agreement->voters = ret_voters->count;
@@ -278,15 +261,15 @@ static bool choose_quorums(const struct replica *r, const char *line, struct era
     find_voters(r, &next->configuration, &agreement, &voters);
     if (!quorum_text_parse(line, voters.names, voters.count, &system, why))
         return false;
-    next->configuration.quorums = quorum_placed(&system, voters.places);
+    next->configuration.quorums = quorum_placed(&system, voters.indexes);
     return survives(r, next, 0) ||
            text_fail(
                why,
                "those of the members that are up and have caught up could not go on like that");
 }
 
-/* A member that is known to have --read-mode local, or NODE_NONE. Safety does not rest on knowing:
- * with direct acknowledgements a leader gives no shares. */
+/* A member that is known to have --read-mode local, or NODE_NONE. Safety does not depend on this,
+ * because with direct acknowledgements a leader grants no follower read leases. */
 static uint16_t local_reader(const struct replica *r)
 {
     struct engine_status status = replica_engine(r);
@@ -310,7 +293,7 @@ static bool choose_acks(const struct replica *r, enum acks acks, const struct en
         text_bytes(why, members_name(r, local_reader(r)));
         return text_fail(why, " with another mode");
     }
-    /* An older member must be able to read the era that tells it to stop. */
+    /* An older member must be able to read the configuration that tells it to stop. */
     if (next->direct_acks && next->level < ERA_LEVEL_DIRECT_ACKS) {
         next->level = ERA_LEVEL_DIRECT_ACKS;
         next->direct_acks = false;
@@ -331,7 +314,7 @@ static bool choose(const struct replica *r, const struct replica_change *change,
         return false;
     if (engine->id != next->engine && engine->level > next->level)
         next->level = engine->level;
-    if (!level_known(r, next->level, why))
+    if (!version_supported(r, next->level, why))
         return false;
     next->engine = engine->id;
     if (change->member != 0) {
@@ -356,56 +339,56 @@ bool replica_change(struct replica *r, struct request *request, const struct rep
     struct era next = *machine_era(r->machine);
     if (!choose(r, change, &next, why))
         return false;
-    /* It was looked at elsewhere, and this member may lag: its own members would come back. */
+    /* This member may be behind the one that the client consulted, and would restore old members.
+     */
     if (change->era != 0 && change->era != next.number)
         request_refuse(request, REFUSAL_ERA_OVER);
     else
-        change_propose(r, request, &next, NULL);
+        submit(r, request, &next, NULL);
     return true;
 }
 
-/* --- Changes that nobody asks for ------------------------------------------------------------- */
+/* --- Automatic changes ----------------------------------------------------------------------- */
 
-static bool can_return(const struct replica *r, struct era *next, uint32_t place)
+static bool can_return(const struct replica *r, struct era *next, uint32_t index)
 {
-    struct member *member = &next->configuration.members[place];
+    struct member *member = &next->configuration.members[index];
     member->start = metadata_of(r, member->node).start;
-    return caught_up(r, member->node) && survives(r, next, (member_set)1 << place);
+    return caught_up(r, member->node) && survives(r, next, (member_set)1 << index);
 }
 
-/* Votes that the log gives without being asked: to a member that was added to vote, as soon as it
- * has caught up; and to one that has lost its data, and does not get its vote back by the word of
- * all others (standing.c), for one of them may be gone for good.
+/* Gives a vote to a member that was added as a voter and has caught up, or to a lost voter that
+ * cannot recover through handshakes because another voter may be gone for good.
  *
- * Both get it in the same way: an era names the start of the member that its proposer has met. In a
- * new era nobody has promised or accepted anything yet, so this start has forgotten nothing of it;
- * and what the member forgot of the eras before, it had told others: the entry that ends them is
- * chosen without it. A start that is not named gets no vote by it, and the lost disk has none any
- * more if it turns up again (standing.c: outlive_vote).
+ * The new configuration names the incarnation that the proposer knows. That incarnation has
+ * forgotten nothing in the new configuration, where nothing has been promised yet. What it forgot
+ * in earlier ones no longer matters, because the entry that ends them is chosen without it. No
+ * other incarnation gets the vote, so the lost disk cannot vote if it reappears
+ * (recovery/recovery.c).
  *
- * Invariant: only who speaks for the cluster proposes, one era at a time, and none that hangs on
- * the member that it is for. */
+ * Invariant: only the cluster's coordinator proposes these changes, one at a time, and none depends
+ * on the member that it is for. */
 static void give_votes(struct replica *r, uint64_t now)
 {
-    struct changes *v = &r->changes;
-    /* Where all others answer, a vote comes back sooner than this, and without a new era. */
+    struct changes *v = r->changes;
+    /* If all voters answer, the handshakes restore a vote sooner and without a reconfiguration. */
     uint64_t patience = 2 * r->config.election_ns;
     const struct era *era = machine_era(r->machine);
     member_set voters = configuration_voters(&era->configuration);
     bool lost = false;
-    if (replica_speaker(r) != r->self || now < v->propose_ns)
+    if (replica_coordinator(r) != r->self || now < v->propose_ns)
         return;
     for (uint32_t i = 0; i < era->configuration.count; i++) {
         const struct member *member = &era->configuration.members[i];
         struct era next = *era;
         bool returns =
-            (voters >> i & 1) != 0 && standing_has_lost(r, member->node) && can_return(r, &next, i);
+            (voters >> i & 1) != 0 && peer_is_lost(r, member->node) && can_return(r, &next, i);
         lost |= returns;
         if ((returns && v->lost_ns != 0 && now - v->lost_ns >= patience) ||
             (member->awaits && draft_promote(r, &next, i) == REFUSAL_NONE)) {
             v->propose_ns = now + r->config.election_ns;
             v->lost_ns = 0;
-            change_propose(r, NULL, &next, NULL);
+            reconfigure_propose(r, &next);
             return;
         }
     }
@@ -415,33 +398,33 @@ static void give_votes(struct replica *r, uint64_t now)
         v->lost_ns = now;
 }
 
-/* It founds a cluster in which it is to have a rank of its own. Others may change the cluster at
- * the same time, so it tries until it has it. */
+/* An initial member proposes its configured rank. It retries, because other changes may come first.
+ */
 static void ask_for_rank(struct replica *r, uint64_t now)
 {
     struct era next = *machine_era(r->machine);
-    int place = configuration_place(&next.configuration, r->self);
-    r->changes.wants_rank = standing_is_new(r) || standing_votes(r); /* else it founds nothing */
-    if (place < 0 || !standing_votes(r) || now < r->rank_ns || replica_proposer(r) == NODE_NONE)
+    int index = configuration_place(&next.configuration, r->self);
+    r->changes->wants_rank = voter_is_new(r) || voter_can_vote(r); /* still an initial member */
+    if (index < 0 || !voter_can_vote(r) || handover_rank_paused(r, now) ||
+        replica_proposer(r) == NODE_NONE)
         return;
-    r->changes.wants_rank = next.configuration.members[place].rank != r->config.rank;
-    if (!r->changes.wants_rank)
+    r->changes->wants_rank = next.configuration.members[index].rank != r->config.rank;
+    if (!r->changes->wants_rank)
         return;
-    r->rank_ns = now + r->config.election_ns;
-    next.configuration.members[place].rank = r->config.rank;
-    change_propose(r, NULL, &next, NULL);
+    handover_pause_rank(r, now + r->config.election_ns);
+    next.configuration.members[index].rank = r->config.rank;
+    reconfigure_propose(r, &next);
 }
 
-void change_begin(struct replica *r)
+void change_start(struct replica *r)
 {
-    r->changes.wants_rank = r->config.ranked && standing_is_new(r);
+    r->changes->wants_rank = r->config.ranked && voter_is_new(r);
 }
 
 void change_tick(struct replica *r, uint64_t now)
 {
-    level_tick(r);
     if (!members_outside(r))
         give_votes(r, now);
-    if (r->changes.wants_rank)
+    if (r->changes->wants_rank)
         ask_for_rank(r, now);
 }

@@ -10,13 +10,38 @@
  * which a lagging peer has given the identity of the member that it replaces.
  *
  * Invariant: a hint changes only where this member dials, never who votes. */
-#include "replica/internal.h"
+#include "replica/membership/membership.h"
+
+#include "replica/catchup/catchup.h"
+#include "replica/recovery/recovery.h"
 
 #define ASK_INTERVAL_NS (200 * MILLISECOND)
 #define ISOLATED_NS (10 * SECOND) /* without any link, before the log suggests a cause */
 #define ISOLATED_REPEAT_NS (60 * SECOND)
-#define HINT_NS (5 * SECOND)   /* for a hint's link to come up */
-#define CALLER_NS (5 * SECOND) /* after the last call, an unknown caller is forgotten */
+#define HINT_NS (5 * SECOND)            /* for a hint's link to come up */
+#define CALLER_NS (5 * SECOND)          /* after the last call, an unknown caller is forgotten */
+#define CALLS_TOLERATED_NS (5 * SECOND) /* before calls from an unknown member are reported */
+#define CALLS_TOLERATED_ALONE_NS SECOND /* a sole member has no peer to catch up from */
+
+struct discovery {
+    uint64_t tick_ns;
+    uint64_t log_ns;      /* the next hint that is logged */
+    uint64_t complain_ns; /* the next warning that no member can be reached */
+    uint64_t stranded_ns; /* since when there is no link to a leader; 0: there is one */
+    uint16_t caller;      /* a node number that the log had not assigned yet */
+    uint64_t caller_ns;   /* its last call */
+    uint64_t called_ns;   /* the first call of this series */
+    uint64_t caller_warn_ns;
+    uint32_t asked;   /* questions so far: the addresses take turns */
+    uint64_t changes; /* of the hints */
+    uint32_t hints_count;
+    struct hint hints[DISCOVERY_HINTS_MAX];
+};
+
+void discovery_init(struct replica *r)
+{
+    r->discovery = arena_zero(&r->parts, sizeof *r->discovery);
+}
 
 static bool linked(const struct replica *r, uint16_t node)
 {
@@ -53,8 +78,13 @@ static bool drops_tls(struct bytes recorded, struct bytes url)
 
 uint32_t discovery_hints(const struct replica *r, const struct hint **ret_hints)
 {
-    *ret_hints = r->discovery.hints;
-    return r->discovery.hints_count;
+    *ret_hints = r->discovery->hints;
+    return r->discovery->hints_count;
+}
+
+uint64_t discovery_changes(const struct replica *r)
+{
+    return r->discovery->changes;
 }
 
 static bool hint_needed(const struct replica *r, uint16_t node, struct bytes url)
@@ -65,7 +95,7 @@ static bool hint_needed(const struct replica *r, uint16_t node, struct bytes url
 
 static void hint_add(struct replica *r, uint16_t node, const char *url)
 {
-    struct discovery *d = &r->discovery;
+    struct discovery *d = r->discovery;
     if (node == NODE_NONE || linked(r, node) || !hint_needed(r, node, bytes_text(url)) ||
         d->hints_count == DISCOVERY_HINTS_MAX)
         return;
@@ -79,7 +109,7 @@ static void hint_add(struct replica *r, uint16_t node, const char *url)
     hint->node = node;
     hint->expires_ns = replica_now(r) + HINT_NS;
     d->hints_count++;
-    members_redial(r);
+    d->changes++;
     char buffer[6 * IDENTITY_URL_MAX + 16];
     struct text fields = text_of(buffer, sizeof buffer);
     text_add(&fields, ",\"address\":");
@@ -93,7 +123,7 @@ static void hint_add(struct replica *r, uint16_t node, const char *url)
 
 static void hints_expire(struct replica *r, uint64_t now)
 {
-    struct discovery *d = &r->discovery;
+    struct discovery *d = r->discovery;
     for (uint32_t i = d->hints_count; i-- > 0;) {
         struct hint *hint = &d->hints[i];
         bool up = linked(r, hint->node);
@@ -103,19 +133,19 @@ static void hints_expire(struct replica *r, uint64_t now)
         if ((up || now < hint->expires_ns) && hint_needed(r, hint->node, bytes_text(hint->url)))
             continue;
         *hint = d->hints[--d->hints_count];
-        members_redial(r);
+        d->changes++;
     }
 }
 
 /* A member that was found need not be the leader, and then has no reason to send anything. */
 static void hints_fetch(struct replica *r)
 {
-    struct discovery *d = &r->discovery;
+    struct discovery *d = r->discovery;
     if (d->hints_count == 0 || journal_starves(r->journal))
         return;
     uint16_t node = d->hints[d->asked % d->hints_count].node;
     if (linked(r, node))
-        catchup_from(r, node, machine_slot(r->machine) + 1);
+        fetch_from(r, node, machine_slot(r->machine) + 1);
 }
 
 /* --- Questions ------------------------------------------------------------------------------- */
@@ -124,7 +154,7 @@ static void ask_next(struct replica *r)
 {
     const struct replica_config *config = &r->config;
     const struct configuration *configuration = &r->era.configuration;
-    uint32_t index = r->discovery.asked++ % (config->seeds_count + configuration->count);
+    uint32_t index = r->discovery->asked++ % (config->seeds_count + configuration->count);
     struct bytes own = recorded_url(r, r->self);
     struct bytes url =
         index < config->seeds_count
@@ -154,7 +184,7 @@ static bool is_replacement(const struct replica *r, const struct identity *found
 /* Only a member that has no vote and has never served gives up its identity by itself. */
 bool discovery_may_rejoin(const struct replica *r)
 {
-    return r->config.on_replaced != NULL && standing_is_lost(r) && !r->ready_told;
+    return r->config.on_replaced != NULL && voter_is_lost(r) && !r->ready_told;
 }
 
 void discovery_on_answer(void *owner, const char *url, uint16_t node, struct bytes answer)
@@ -171,25 +201,61 @@ void discovery_on_answer(void *owner, const char *url, uint16_t node, struct byt
     mem_free(r->mem, found, sizeof *found);
 }
 
-/* --- Time ------------------------------------------------------------------------------------ */
+/* --- Unknown callers ------------------------------------------------------------------------- */
 
-void discovery_on_caller(struct replica *r, uint16_t node)
+const char discovery_lost_cluster[] =
+    "another member of this cluster calls, so it exists, and this one has lost its data: start it "
+    "with an empty data directory, a running member in --initial-cluster, and "
+    "--initial-cluster-state existing";
+
+/* A process calls with a node number that this member's log has not assigned. Usually this member
+ * lags, and learns of the caller from its peers or by discovery. If the calls continue, it either
+ * knows no current address or runs on an old copy. It never ends for that while it has data,
+ * because any process can call. */
+void discovery_on_caller(void *owner, uint16_t node)
 {
-    r->discovery.caller = node;
-    r->discovery.caller_ns = replica_now(r);
+    struct replica *r = owner;
+    struct discovery *d = r->discovery;
+    uint64_t now = replica_now(r);
+    bool alone = r->era.configuration.count == 1;
+    if (!r->started || r->failed || node <= r->era.node_last)
+        return;
+    if (alone && voter_is_new(r)) {
+        replica_fail(r, discovery_lost_cluster);
+        return;
+    }
+    if (!discovery_called(r))
+        d->called_ns = now;
+    d->caller = node;
+    d->caller_ns = now;
+    if (now - d->called_ns < (alone ? CALLS_TOLERATED_ALONE_NS : CALLS_TOLERATED_NS) ||
+        download_active(r) || !time_for(&d->caller_warn_ns, now, COMPLAINT_NS))
+        return;
+    replica_log(r, LOG_ERROR,
+                r->leader != NODE_NONE
+                    ? "a member calls that this one has never heard of: if this member does not "
+                      "catch up, its data directory is an old copy and it serves a different "
+                      "history; keep this directory, and only if other members serve this cluster, "
+                      "join them with a new --data-dir, one of them in --initial-cluster, and "
+                      "--initial-cluster-state existing"
+                    : "a member calls that this one has never heard of, and there is no leader: "
+                      "restart this member with the current peer addresses in --initial-cluster, "
+                      "and keep its data directory");
 }
+
+/* --- Time ------------------------------------------------------------------------------------ */
 
 bool discovery_called(const struct replica *r)
 {
-    const struct discovery *d = &r->discovery;
+    const struct discovery *d = r->discovery;
     return d->caller > r->era.node_last && replica_now(r) - d->caller_ns < CALLER_NS;
 }
 
 static void complain_if_isolated(struct replica *r, uint64_t now)
 {
-    struct discovery *d = &r->discovery;
+    struct discovery *d = r->discovery;
     const struct configuration *configuration = &r->era.configuration;
-    if (d->stranded_ns == 0 || now - d->stranded_ns < ISOLATED_NS || standing_is_new(r))
+    if (d->stranded_ns == 0 || now - d->stranded_ns < ISOLATED_NS || voter_is_new(r))
         return;
     for (uint32_t i = 0; i < configuration->count; i++) {
         if (links_state(r, configuration->members[i].node).up)
@@ -205,7 +271,7 @@ static void complain_if_isolated(struct replica *r, uint64_t now)
 
 void discovery_tick(struct replica *r, uint64_t now)
 {
-    struct discovery *d = &r->discovery;
+    struct discovery *d = r->discovery;
     hints_expire(r, now);
     if (r->config.alone || !time_for(&d->tick_ns, now, ASK_INTERVAL_NS))
         return;
@@ -223,7 +289,7 @@ void discovery_tick(struct replica *r, uint64_t now)
 
 uint64_t discovery_wake(const struct replica *r)
 {
-    const struct discovery *d = &r->discovery;
+    const struct discovery *d = r->discovery;
     bool active = d->stranded_ns != 0 || d->hints_count > 0 || discovery_called(r);
     return active && !r->config.alone ? d->tick_ns : TIME_NEVER;
 }

@@ -1,12 +1,20 @@
-/* Proposals: commands become batches, batches become entries of the log, and the member that took a
- * command answers it when it applies that entry itself.
+/* Batches. Commands that arrive during one loop iteration, or while the pipeline is full, collect
+ * in one open batch, so batching needs no timer. A closed batch keeps its sequence number. When the
+ * route to the proposer changes, it is sent again with all later ones, and the state machine drops
+ * duplicates. The member that admitted a command answers it when it applies the entry itself.
  *
- * Commands that arrive while the loop turns, or while enough batches are under way, are collected
- * in one open batch: batching without timers. A closed batch has a sequence number for good; when
- * the way to the leader changes it is sent again, with all that follow it, and the machine drops
- * what it has seen. Invariant: batches are sent in the order of their sequence, so that the
- * machine, which takes them only in that order, can always go on. */
-#include "replica/internal.h"
+ * Invariant: batches are sent in sequence order, the only order in which the state machine applies
+ * them. */
+#include "replica/proposals/proposals.h"
+
+#include "replica/recovery/recovery.h"
+#include "replica/storage/storage.h"
+
+/* A batch is closed at an eighth of this. Only an entry with one large write of keys exceeds it. */
+#define ENTRY_BYTES_USUAL (4u * 1024 * 1024)
+#define BATCH_COMMANDS_MAX 8192u /* unless more were submitted together */
+#define RESEND_NS (2 * SECOND)   /* doubles with each resend that brings no progress */
+#define RESEND_NS_MAX (32 * SECOND)
 
 /* A closed batch of this member, from its first sending until it is applied here. */
 struct batch {
@@ -17,7 +25,7 @@ struct batch {
     uint64_t sequence;
     uint64_t opened_ns; /* when its first command came */
     uint64_t sent_ns;   /* last time */
-    bool sent;          /* false: to be sent (again) */
+    bool sent;          /* false: to be sent, or sent again */
     uint32_t count;
 };
 
@@ -26,7 +34,7 @@ struct forwarded_batch {
     struct blob *entry;
 };
 
-/* The next batch is about as large as the last one. It grows where it will stay. */
+/* Reserves twice the size of the last batch, so that the buffer rarely has to move. */
 static void open_batch(struct replica *r, size_t size_last)
 {
     struct proposals *p = &r->proposals;
@@ -51,7 +59,7 @@ void proposals_init(struct replica *r)
     open_batch(r, BATCH_HEADER_SIZE);
 }
 
-/* The oldest; the reference is the caller's. */
+/* Removes the oldest, and passes its reference to the caller. */
 static struct blob *forwarded_take(struct replica *r)
 {
     struct proposals *p = &r->proposals;
@@ -66,7 +74,7 @@ static struct blob *forwarded_take(struct replica *r)
 
 static void batch_free(struct replica *r, struct batch *batch)
 {
-    ensure(list_empty(&batch->requests)); /* everybody has an answer */
+    ensure(list_empty(&batch->requests));
     ensure(r->proposals.batches_count > 0);
     ensure(r->proposals.backlog_bytes >= batch->weight);
     list_remove(&batch->link);
@@ -76,33 +84,33 @@ static void batch_free(struct replica *r, struct batch *batch)
     mem_free(r->mem, batch, sizeof *batch);
 }
 
-/* What was closed under the old number cannot be sent any more, and its outcome is not known. */
+/* Closed batches carry the old number and cannot be sent again. Their outcome is unknown. */
 void proposals_renew(struct replica *r)
 {
     struct proposals *p = &r->proposals;
-    propose_skip(r, UINT64_MAX);
+    proposals_skip(r, UINT64_MAX);
     p->timed = p->timed == p->sequence_next ? 1 : 0;
     p->sequence_next = 1;
 }
 
 void proposals_release(struct replica *r)
 {
-    propose_skip(r, UINT64_MAX);
+    proposals_skip(r, UINT64_MAX);
     while (!list_empty(&r->proposals.forwarded))
         blob_drop(forwarded_take(r));
     buffer_release(&r->proposals.open);
 }
 
-/* The open batch gets its number and waits to be sent; a new one opens. */
+/* Gives the open batch its sequence number, queues it for sending, and opens the next. */
 static void close_batch(struct replica *r)
 {
     struct proposals *p = &r->proposals;
     ensure(p->open_count > 0 && p->open_count <= REPLICA_TOGETHER_MAX + 1);
     struct batch_header header = {.origin = r->self,
-                                  .incarnation = metadata_start(r),
+                                  .incarnation = r->incarnation,
                                   .sequence = p->sequence_next++,
                                   .wall_ms = r->world->ops->wall_ms(r->world),
-                                  .uncertainty_ms = timekeeper_uncertainty(r),
+                                  .uncertainty_ms = replica_uncertainty(r),
                                   .count = p->open_count};
     struct batch *batch = mem_alloc(r->mem, sizeof *batch);
     *batch = (struct batch){
@@ -125,13 +133,12 @@ static void open_encode(struct replica *r, struct request *request, const struct
     if (request != NULL && request->who != NULL)
         asked.who = request->who;
     if (command_type(command->kind)->capped)
-        asked.ceiling = space_ceiling(r, services[SERVICE_OF(command->kind)]->keyspace);
+        asked.ceiling = quota_ceiling(r, services[SERVICE_OF(command->kind)]->keyspace);
     command_encode(&r->proposals.open, &asked);
     ensure(!r->proposals.open.failed);
 }
 
-/* All or none. A batch that is not full yet has room for the largest command behind what it holds.
- * `requests` is NULL, or has one for each command. */
+/* A batch below its target size always has space for the largest command. */
 static enum status open_add(struct replica *r, struct request *const *requests,
                             const struct command *commands, uint32_t count, size_t entry_max)
 {
@@ -173,82 +180,63 @@ static enum status open_add(struct replica *r, struct request *const *requests,
     return STATUS_OK;
 }
 
+enum status proposals_add(struct replica *r, struct request *const *requests,
+                          const struct command *commands, uint32_t count)
+{
+    return open_add(r, requests, commands, count, r->proposals.entry_usual);
+}
+
+enum status proposals_add_large(struct replica *r, struct request *request,
+                                const struct command *command)
+{
+    if (r->proposals.open_count > 0)
+        close_batch(r); /* the version rises in an entry that an older member can still receive */
+    return open_add(r, &request, command, 1, r->proposals.entry_max);
+}
+
+bool proposals_allow_large(const struct replica *r)
+{
+    return r->proposals.entry_max > r->proposals.entry_usual;
+}
+
 void replica_propose(struct replica *r, const struct command *command)
 {
     enum status status = open_add(r, NULL, command, 1, r->proposals.entry_usual);
     ensure(status == STATUS_OK);
 }
 
-bool propose_fits(const struct replica *r, const struct blob *entry)
+void proposals_announce(struct replica *r)
+{
+    struct command command = members_own(r);
+    replica_propose(r, &command);
+}
+
+bool proposals_fit(const struct replica *r, const struct blob *entry)
 {
     return entry->size <= r->proposals.entry_max;
 }
 
-uint32_t propose_pending(const struct replica *r)
+uint32_t proposals_pending(const struct replica *r)
 {
     return r->proposals.batches_count;
+}
+
+bool proposals_full(const struct replica *r)
+{
+    const struct proposals *p = &r->proposals;
+    return p->backlog_bytes + blob_begun(&p->open) > replica_backlog_max(r);
 }
 
 bool replica_crowded(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
-    return p->backlog_bytes + blob_begun(&p->open) > space_backlog(r) / 2;
+    return p->backlog_bytes + blob_begun(&p->open) > replica_backlog_max(r) / 2;
 }
 
-/* UNSUPPORTED: some member is too old for them. */
-static enum status submit_at(struct replica *r, uint16_t level, struct request *const *requests,
-                             const struct command *commands, uint32_t count)
-{
-    struct proposals *p = &r->proposals;
-    enum status status = replica_raise_level(r, level);
-    if (status == STATUS_OK)
-        status = open_add(r, requests, commands, count, p->entry_usual);
-    /* Only a write of keys may be larger: other services count on the usual size when they answer.
-     */
-    bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
-    if (status != STATUS_TOO_LARGE || !of_keys || p->entry_max == p->entry_usual)
-        return status;
-    status = replica_raise_level(r, ERA_LEVEL_LARGE);
-    if (status != STATUS_OK)
-        return status;
-    if (p->open_count > 0)
-        close_batch(r); /* the level rises in an entry that an older member can still receive */
-    return open_add(r, requests, commands, count, p->entry_max);
-}
-
-void replica_submit_together(struct replica *r, struct request *const *requests,
-                             const struct command *commands, uint32_t count)
-{
-    static const struct result old_members = {.refusal = REFUSAL_OLD_MEMBERS};
-    enum status status = replica_serving(r);
-    uint16_t level = 0;
-    ensure(count > 0 && count <= REPLICA_TOGETHER_MAX);
-    if (status == STATUS_OK &&
-        r->proposals.backlog_bytes + blob_begun(&r->proposals.open) > space_backlog(r))
-        status = STATUS_BUSY;
-    for (const struct command *command = commands; command < commands + count; command++) {
-        if (status == STATUS_OK && !space_admits(r, command))
-            status = STATUS_NO_SPACE;
-        level = (uint16_t)max_u64(level, command_level(command));
-    }
-    if (status == STATUS_OK)
-        status = submit_at(r, level, requests, commands, count);
-    if (status == STATUS_OK)
-        return;
-    bool old = status == STATUS_UNSUPPORTED;
-    r->counts.proposals_failed += old ? 0 : count;
-    for (uint32_t i = 0; i < count; i++)
-        request_finish(requests[i], old ? STATUS_OK : status, old ? &old_members : NULL);
-}
-
-void replica_submit(struct replica *r, struct request *request, const struct command *command)
-{
-    replica_submit_together(r, &request, command, 1);
-}
-
-/* Where several members propose, one that has timed commands still sends through the leader, whose
- * clock the log goes by; and for a while longer, since each change of the way sends all again. */
-static uint16_t way(const struct replica *r)
+/* The member to which batches go. Even if the engine has several proposers, timed commands go
+ * through the leader, which owns the log's clock. That route stays for 1 s longer, because each
+ * change of route resends everything. */
+static uint16_t route(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
     uint16_t proposer = replica_proposer(r);
@@ -259,20 +247,13 @@ static uint16_t way(const struct replica *r)
     return under_way || replica_now(r) < p->timed_ns + SECOND ? r->leader : proposer;
 }
 
-static void propose_now(struct replica *r, struct blob *entry)
-{
-    struct blob *stamped = timekeeper_stamp(r, entry);
-    replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = stamped});
-    blob_drop(stamped);
-}
-
-/* Proposing. The others may be faster than this member's own disk: what waits for it is bounded. */
-static bool log_has_room(const struct replica *r)
+/* Peers may be faster than this member's disk, so the bytes that wait for it are limited too. */
+static bool log_has_capacity(const struct replica *r)
 {
     return r->ops->capacity(r->engine) > 0 && !replica_disk_lags(r);
 }
 
-/* What was sent again and has been applied meanwhile would only burden the log. */
+/* A resent batch may have been applied meanwhile. */
 static bool forwarded_is_new(const struct replica *r, const struct blob *entry)
 {
     struct batch_header header;
@@ -280,18 +261,7 @@ static bool forwarded_is_new(const struct replica *r, const struct blob *entry)
            header.sequence > machine_session(r->machine, header.origin, header.incarnation);
 }
 
-static void dispatch_forwarded(struct replica *r)
-{
-    struct proposals *p = &r->proposals;
-    while (!list_empty(&p->forwarded) && replica_proposes(r) && log_has_room(r)) {
-        struct blob *entry = forwarded_take(r);
-        if (forwarded_is_new(r, entry))
-            propose_now(r, entry);
-        blob_drop(entry);
-    }
-}
-
-/* The next one to send, as long as not too many are under way. */
+/* NULL if all are sent, or too many are in flight. */
 static struct batch *first_unsent(struct replica *r)
 {
     uint32_t ahead = 0;
@@ -305,21 +275,38 @@ static struct batch *first_unsent(struct replica *r)
     return NULL;
 }
 
-void propose_dispatch(struct replica *r)
+bool proposals_prepare(struct replica *r)
 {
     struct proposals *p = &r->proposals;
-    if (!metadata_start_is_durable(r))
-        return;
-    if (p->proposer != way(r)) { /* no batch may overtake one that took the old way */
-        p->proposer = way(r);
-        propose_resend(r);
+    if (!metadata_incarnation_is_durable(r))
+        return false;
+    if (p->proposer != route(r)) { /* no batch may overtake one that took the old route */
+        p->proposer = route(r);
+        proposals_resend(r);
     }
-    dispatch_forwarded(r);
-    for (uint16_t to = way(r); to == r->self ? log_has_room(r) : to != NODE_NONE; to = way(r)) {
+    return true;
+}
+
+struct blob *proposals_next_forwarded(struct replica *r)
+{
+    while (!list_empty(&r->proposals.forwarded) && replica_proposes(r) && log_has_capacity(r)) {
+        struct blob *entry = forwarded_take(r);
+        if (forwarded_is_new(r, entry))
+            return entry;
+        blob_drop(entry);
+    }
+    return NULL;
+}
+
+struct blob *proposals_next_own(struct replica *r)
+{
+    struct proposals *p = &r->proposals;
+    for (uint16_t to = route(r); to == r->self ? log_has_capacity(r) : to != NODE_NONE;
+         to = route(r)) {
         struct batch *batch = first_unsent(r);
         if (batch == NULL) {
             if (p->open_count == 0 || p->batches_count >= BATCHES_INFLIGHT_MAX)
-                return;
+                return NULL;
             close_batch(r);
             continue;
         }
@@ -327,13 +314,13 @@ void propose_dispatch(struct replica *r)
         batch->sent = true;
         batch->sent_ns = replica_now(r);
         if (to == r->self)
-            propose_now(r, batch->entry); /* which may apply this batch, and so free it */
-        else
-            replica_send(r, to, &(struct message){.kind = MESSAGE_FORWARD}, batch->entry);
+            return batch->entry;
+        replica_send(r, to, &(struct message){.kind = MESSAGE_FORWARD}, batch->entry);
     }
+    return NULL;
 }
 
-void propose_resend(struct replica *r)
+void proposals_resend(struct replica *r)
 {
     list_each (at, &r->proposals.batches)
         container_of(at, struct batch, link)->sent = false;
@@ -341,12 +328,11 @@ void propose_resend(struct replica *r)
         blob_drop(forwarded_take(r));
 }
 
-/* A leader that is not ready yet keeps what comes; anybody else drops it, and the origin sends
- * again when it knows better. */
-void propose_forwarded(struct replica *r, struct blob *entry)
+/* A leader or candidate queues the batch. A follower drops it, and its origin sends it again. */
+void proposals_on_forward(struct replica *r, struct blob *entry)
 {
     struct proposals *p = &r->proposals;
-    if (entry == NULL || r->role == ROLE_FOLLOWER || p->forwarded_bytes >= space_backlog(r) ||
+    if (entry == NULL || r->role == ROLE_FOLLOWER || p->forwarded_bytes >= replica_backlog_max(r) ||
         !forwarded_is_new(r, entry))
         return;
     struct forwarded_batch *batch = mem_alloc(r->mem, sizeof *batch);
@@ -365,7 +351,8 @@ static struct batch *batch_find(struct replica *r, uint64_t sequence)
     return NULL;
 }
 
-void propose_on_result(void *owner, uint64_t sequence, uint32_t index, const struct result *result)
+void proposals_on_result(void *owner, uint64_t sequence, uint32_t index,
+                         const struct result *result)
 {
     struct replica *r = owner;
     struct batch *batch = batch_find(r, sequence);
@@ -387,7 +374,7 @@ static void batch_measure(struct replica *r, const struct batch *batch, uint64_t
     histogram_add(&r->counts.stages.apply_ns, STAGE_FIRST, now - r->apply_began_ns);
 }
 
-void propose_on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome)
+void proposals_on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome)
 {
     struct replica *r = owner;
     uint64_t now = replica_now(r);
@@ -405,17 +392,17 @@ void propose_on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome
         break;
     case BATCH_GAP:
         if (time_for(&r->proposals.gap_ignored_until, now, 100 * MILLISECOND))
-            propose_resend(r);
+            proposals_resend(r);
         break;
     case BATCH_DUPLICATE:
     case BATCH_INVALID:
-        /* It was applied out of our sight (inside a snapshot): its results are gone. */
-        propose_skip(r, sequence);
+        /* It was applied inside a snapshot, so its results are unknown. */
+        proposals_skip(r, sequence);
         break;
     }
 }
 
-void propose_skip(struct replica *r, uint64_t sequence)
+void proposals_skip(struct replica *r, uint64_t sequence)
 {
     while (!list_empty(&r->proposals.batches)) {
         struct batch *batch = container_of(r->proposals.batches.next, struct batch, link);
@@ -426,7 +413,7 @@ void propose_skip(struct replica *r, uint64_t sequence)
     }
 }
 
-/* What a leader has proposed cannot get lost while it leads; the batches of anybody else can. */
+/* A leader's own proposals cannot be lost while it leads. */
 static uint64_t resend_at(const struct replica *r, const struct batch *batch)
 {
     if (!batch->sent || r->role == ROLE_LEADER)
@@ -434,7 +421,7 @@ static uint64_t resend_at(const struct replica *r, const struct batch *batch)
     return max_u64(batch->sent_ns + r->proposals.resend_pause, r->proposals.resend_held_ns);
 }
 
-void propose_expire(struct replica *r, uint64_t now)
+void proposals_expire(struct replica *r, uint64_t now)
 {
     struct proposals *p = &r->proposals;
     bool stale = false;
@@ -451,13 +438,13 @@ void propose_expire(struct replica *r, uint64_t now)
         p->resend_held_ns = now + RESEND_NS;
         return;
     }
-    /* Perhaps it is not lost but slow, and then sending again makes it slower. */
+    /* Back off: if the batch is only slow, resending makes it slower. */
     if (p->resend_pause < RESEND_NS_MAX)
         p->resend_pause *= 2;
-    propose_resend(r);
+    proposals_resend(r);
 }
 
-uint64_t propose_wake(const struct replica *r)
+uint64_t proposals_wake(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
     uint64_t wake = requests_wake(&p->open_requests, TIME_NEVER);

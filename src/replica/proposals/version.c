@@ -1,28 +1,38 @@
-/* Levels: members of different versions work together, because nobody says what only some of them
- * understand (quorum/quorum.h).
+/* The cluster version (`level` in the code) lets members of different releases work together.
  *
- * Each member tells in its greetings which level it knows. The others write that down, so a member
- * that is away holds nobody up. The cluster's level rises in the log, right before the first
- * command that needs more. So a cluster can go back to the version before as long as nobody has
- * used anything new.
+ * Each member reports the version that it supports in its handshakes. Peers record that, so a
+ * member that is down delays nothing. The cluster version rises in the log just before the first
+ * command that needs it. Until then, the cluster can be rolled back.
  *
- * Invariant: the level of the log is one that every voter has told, and a member that knows less
- * applies nothing behind it. */
-#include "replica/internal.h"
+ * Invariant: every voter has reported support for the log's version, and a member that lacks a
+ * version applies nothing after the entry that introduces it. */
+#include "replica/proposals/proposals.h"
 
-const char level_unknown[] =
+#include "replica/recovery/recovery.h"
+
+struct cluster_version {
+    uint64_t warn_ns;
+    uint16_t lowest; /* of the members that this incarnation has met; 0: none */
+};
+
+void version_init(struct replica *r)
+{
+    r->version = arena_zero(&r->parts, sizeof *r->version);
+}
+
+const char version_too_old[] =
     "the cluster uses what this version of synod does not know: use a newer one";
 
-/* A member that only learns may still have to come; if it knows too little then, it says so. */
-static bool knows(const struct replica *r, uint32_t place, uint16_t level)
+/* A learner that has not reported yet does not count. If it turns out to be too old, it exits. */
+static bool knows(const struct replica *r, uint32_t index, uint16_t level)
 {
-    bool votes = configuration_voters(&r->era.configuration) >> place & 1;
-    uint16_t node = r->era.configuration.members[place].node;
+    bool votes = configuration_voters(&r->era.configuration) >> index & 1;
+    uint16_t node = r->era.configuration.members[index].node;
     uint16_t told = node == r->self ? r->config.level : metadata_of(r, node).level;
     return told >= level || (told == 0 && !votes);
 }
 
-bool level_known(const struct replica *r, uint16_t level, struct text *why)
+bool version_supported(const struct replica *r, uint16_t level, struct text *why)
 {
     member_set older = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
@@ -36,16 +46,16 @@ bool level_known(const struct replica *r, uint16_t level, struct text *why)
 
 static void complain(struct replica *r, const char *what)
 {
-    if (time_for(&r->level_complain_ns, replica_now(r), COMPLAINT_NS))
+    if (time_for(&r->version->warn_ns, replica_now(r), COMPLAINT_NS))
         replica_log(r, LOG_WARN, what);
 }
 
-/* A member that is new, or has lost its disk, may not have been greeted by all yet. */
+/* A member that is new or has lost its disk may not have heard from all voters yet. */
 static bool will_be_told(const struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if (!knows(r, i, 1))
-            return !standing_votes(r);
+            return !voter_can_vote(r);
     }
     return false;
 }
@@ -56,42 +66,42 @@ enum status replica_raise_level(struct replica *r, uint16_t level)
     struct text why = text_of(line, sizeof line);
     if (level <= machine_era(r->machine)->level)
         return STATUS_OK;
-    if (!level_known(r, level, &why)) {
+    if (!version_supported(r, level, &why)) {
         if (will_be_told(r))
             return STATUS_BUSY;
         complain(r, line);
         return STATUS_UNSUPPORTED;
     }
-    /* By an era, which is refused if another came first: nobody gets a vote in between. */
+    /* A reconfiguration fails if another came first, so no unchecked member can gain a vote. */
     struct era next = *machine_era(r->machine);
     next.level = level;
-    change_propose(r, NULL, &next, NULL);
+    reconfigure_propose(r, &next);
     return STATUS_OK;
 }
 
 bool replica_born_with(const struct replica *r, uint16_t level)
 {
-    return standing_bootstrapped(r) && (r->level_lowest == 0 || r->level_lowest >= level);
+    return voter_bootstrapped(r) && (r->version->lowest == 0 || r->version->lowest >= level);
 }
 
-void level_tick(struct replica *r)
+void version_tick(struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         uint16_t told = metadata_of(r, r->era.configuration.members[i].node).level;
-        if (told != 0 && (r->level_lowest == 0 || told < r->level_lowest))
-            r->level_lowest = told;
+        if (told != 0 && (r->version->lowest == 0 || told < r->version->lowest))
+            r->version->lowest = told;
     }
 }
 
-bool level_surpassed(struct replica *r)
+bool version_exceeded(struct replica *r)
 {
     if (machine_era(r->machine)->level <= r->config.level)
         return false;
-    replica_fail(r, level_unknown);
+    replica_fail(r, version_too_old);
     return true;
 }
 
-void level_on_unknown(struct replica *r, uint16_t from)
+void version_on_unknown_message(struct replica *r, uint16_t from)
 {
     char line[256];
     struct text text = text_of(line, sizeof line);

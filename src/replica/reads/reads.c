@@ -1,17 +1,15 @@
-/* Linearizable reads. They never enter the log: those that arrived together share one READ of the
- * engine, which says at which slot they are safe; they are served when this member has applied that
- * slot. Whoever asks for more than the store knows (the lessor's word on a lease) waits in the same
- * rounds and is told when its state is good.
+/* Reads never enter the log. Requests that arrive together share one round: the engine names a
+ * slot, and they are served when this member has applied it.
  *
- * A round also says how old the state is: what has applied its slot holds all that was complete
- * when the round was asked for. Members that bound the age of what serializable reads show
- * (--max-staleness) ask for a round each half of the bound, whether somebody reads or not; so such
- * a read waits for nobody, and one whose member is cut off is refused when the bound has passed.
+ * A round also dates the state, which then holds every write that was complete when the round
+ * began. With --max-staleness a member begins a round every half of that bound, even without
+ * readers. So a serializable read does not wait, and a partitioned member refuses it once the bound
+ * has passed.
  *
- * Invariants: a request joins a round before the round is asked for, never after. The age counts
- * from the question, never from the answer, with what clocks drift; and only of rounds that were
- * served, in the era in which they were asked for. */
-#include "replica/internal.h"
+ * Invariants: a request joins a round only before the round begins. The age of the state counts
+ * from the beginning of a round, allows for clock drift, and uses only rounds that were served in
+ * the configuration in which they began. */
+#include "replica/reads/reads.h"
 
 #define ROUND_SLOW_NS (500 * MILLISECOND)
 
@@ -43,9 +41,9 @@ void replica_read(struct replica *r, struct request *request)
         replica_confirm(r, request, read_confirmed);
 }
 
-/* --- How old the state is -------------------------------------------------------------------- */
+/* --- Bounded staleness ----------------------------------------------------------------------- */
 
-/* How old the state was at that time by this member's clock, at most: the clock may be slow. */
+/* An upper bound for the age of the state at `now`, given that this member's clock may be slow. */
 static uint64_t age_at(const struct replica *r, uint64_t now)
 {
     uint64_t passed = now > r->reads.fresh_ns ? now - r->reads.fresh_ns : 0;
@@ -67,10 +65,10 @@ bool replica_recent(const struct replica *r)
 void replica_read_recent(struct replica *r, struct request *request)
 {
     uint64_t now = replica_now(r);
-    uint64_t patience = 2 * r->config.election_ns; /* in which a silent leader is replaced */
+    uint64_t patience = 2 * r->config.election_ns; /* enough to replace a silent leader */
     if (!request_admit(r, request, REQUEST_READ))
         return;
-    /* If it has been alone for long, its client had better ask another member at once. */
+    /* After a long time without a leader, fail at once so that the client tries another member. */
     request->deadline = min_u64(now + patience, replica_cut_off_at(r, patience));
     request->came_ns = now;
     if (replica_recent(r))
@@ -81,8 +79,8 @@ void replica_read_recent(struct replica *r, struct request *request)
         list_push(&r->reads.recent, &request->link);
 }
 
-/* All that was complete at that time is applied. Who came later than the bound allows waits for the
- * next round. */
+/* Every write that was complete at `asked_ns` is applied. Requests for which that is too old wait
+ * for the next round. */
 static void state_is_of(struct replica *r, uint64_t asked_ns)
 {
     struct reads *reads = &r->reads;
@@ -102,7 +100,7 @@ static bool refresh_due(const struct replica *r)
         return false;
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++) {
         if (reads->rounds[i].token != 0)
-            return false; /* it will say the same */
+            return false; /* that round refreshes the state too */
     }
     return true;
 }
@@ -123,22 +121,22 @@ void reads_retry(struct replica *r)
     r->reads.retry_ns = 0;
 }
 
-void reads_dispatch(struct replica *r)
+uint64_t reads_next_round(struct replica *r)
 {
     struct reads *reads = &r->reads;
     uint64_t now = replica_now(r);
     if ((list_empty(&reads->waiting) && !refresh_due(r)) || now < reads->retry_ns)
-        return;
+        return 0;
     struct read_round *round = round_find(r, 0);
     if (round == NULL || replica_proposer(r) == NODE_NONE)
-        return;
+        return 0;
     round->token = ++reads->token_last;
     round->confirmed = false;
     round->asked_ns = now;
     reads->refresh_ns = now + r->config.staleness_ns / 2;
     list_splice(&round->requests, &reads->waiting);
     r->counts.read_rounds++;
-    replica_step(r, (struct input){.kind = INPUT_READ, .token = round->token});
+    return round->token;
 }
 
 static void round_serve(struct replica *r, struct read_round *round)
@@ -160,15 +158,15 @@ static void round_serve(struct replica *r, struct read_round *round)
     }
 }
 
-/* The clock is read after the state was: if the lease held then, nobody had taken over before. */
-bool reads_hold(const struct replica *r, uint64_t until)
+/* If the lease still holds after the state was read, no other leader had taken over before. */
+bool reads_lease_holds(const struct replica *r, uint64_t until)
 {
     return until == TIME_NEVER || r->world->ops->now(r->world) < until;
 }
 
 bool replica_read_holds(struct replica *r, const struct request *request)
 {
-    return reads_hold(r, request->until);
+    return reads_lease_holds(r, request->until);
 }
 
 void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t until)
@@ -182,13 +180,13 @@ void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t unti
     if (machine_slot(r->machine) >= slot) {
         round_serve(r, round);
     } else if (journal_starves(r->journal)) {
-        /* It takes no entries, so its client had better ask another member. */
+        /* This member cannot store the missing entries, so the client should try another. */
         requests_fail(r, &round->requests, TIME_NEVER, STATUS_NO_LEADER);
         round->token = 0;
     }
 }
 
-/* Back to the front of the queue: they are the oldest. */
+/* Its requests are the oldest, so they go to the front of the queue. */
 static void round_undo(struct replica *r, struct read_round *round)
 {
     list_splice(&round->requests, &r->reads.waiting);
@@ -206,7 +204,7 @@ void reads_on_fail(struct replica *r, uint64_t token)
     r->reads.refresh_ns = r->reads.retry_ns;
 }
 
-void reads_ask_again(struct replica *r)
+void reads_restart(struct replica *r)
 {
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++) {
         if (r->reads.rounds[i].token != 0)
@@ -240,8 +238,7 @@ uint64_t reads_wake(const struct replica *r)
     uint64_t wake = requests_wake(&reads->waiting, requests_wake(&reads->recent, TIME_NEVER));
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
         wake = requests_wake(&reads->rounds[i].requests, wake);
-    /* What is due and was not done waits for a leader or for a round, and both come by themselves.
-     */
+    /* An overdue round waits for a leader or for a free round. Either event wakes the loop. */
     if (r->config.staleness_ns != 0 && reads->refresh_ns > now && reads->refresh_ns < wake)
         wake = reads->refresh_ns;
     bool retry = !list_empty(&reads->waiting) && reads->retry_ns > now;

@@ -1,18 +1,39 @@
-/* The first start. A cluster begins with a *charter*: for each founder the number of the disk that
- * votes from the first slot on. Founders that were told to begin without different members would
- * write different ones, so the charter is chosen by single-decree Paxos (consensus/paxos.c). This
- * file is the host of that engine; standing.c says when to propose.
+/* Bootstrap. A cluster begins with a charter: the ID of the disk with which each initial member
+ * votes from the first slot on. Members that were told to start without different peers would write
+ * different charters, so single-decree Paxos (consensus/paxos.c) chooses one. This file hosts it.
  *
- * A proposer's quorum, in both phases, is everybody whom it waits for, and a majority at least. Any
- * two such quorums meet. And since a member that knows of a cluster answers no more, one founder
- * that has data is enough to stop a second beginning, however many acceptors have lost their disks.
+ * In both phases a proposer's quorum is every member that it waits for, and at least a majority.
+ * Any two such quorums intersect. A member that knows of a cluster no longer answers, so one
+ * initial member with data prevents a second bootstrap, however many acceptors have lost their
+ * disks.
  *
- * Invariant: only a new member takes part, and what it says waits in the gate for its disk. */
-#include "replica/internal.h"
+ * Invariant: only new members take part, and their messages pass through the durability gate. */
+#include "replica/recovery/state.h"
+
+struct bootstrap {
+    void *paxos; /* NULL until it is needed, and once the cluster is known to exist */
+    size_t paxos_size;
+    struct configuration founders;
+    bool proposed;
+};
+
+void bootstrap_init(struct replica *r)
+{
+    r->bootstrap = arena_zero(&r->parts, sizeof *r->bootstrap);
+}
+
+void bootstrap_release(struct replica *r)
+{
+    struct bootstrap *f = r->bootstrap;
+    if (f->paxos != NULL)
+        engine_paxos.release(f->paxos);
+    mem_free(r->mem, f->paxos, f->paxos_size);
+    f->paxos = NULL;
+}
 
 static void paxos_make(struct replica *r)
 {
-    struct founding *f = &r->founding;
+    struct bootstrap *f = r->bootstrap;
     if (f->paxos != NULL)
         return;
     f->founders = identity_era(r->config.identity).configuration;
@@ -28,19 +49,20 @@ static void paxos_make(struct replica *r)
     engine_step(&engine_paxos, f->paxos, &(struct input){.kind = INPUT_START}, r->effects);
 }
 
-static void step(struct replica *r, struct input input)
+/* Returns a reference to the charter if this step has chosen it. */
+static struct blob *step(struct replica *r, struct input input)
 {
     struct effects *fx = r->effects;
     struct blob *chosen = NULL;
-    ensure(!r->stepping && fx->count == 0);
+    ensure(fx->count == 0);
     paxos_make(r);
     input.now = replica_now(r);
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
-    engine_step(&engine_paxos, r->founding.paxos, &input, fx);
+    engine_step(&engine_paxos, r->bootstrap->paxos, &input, fx);
     for (const struct effect *e = fx->items; e < fx->items + fx->count; e++) {
         if (e->kind == EFFECT_PERSIST) {
-            uint64_t lsn = replica_record(r, RECORD_FOUNDING, e->head, e->entry);
+            uint64_t lsn = replica_record(r, RECORD_BOOTSTRAP, e->head, e->entry);
             ensure(lsn == e->lsn.value);
         } else if (e->kind == EFFECT_SEND) {
             gate_send(r, MESSAGE_FOUNDING, e->to, e->head, e->entry);
@@ -49,62 +71,124 @@ static void step(struct replica *r, struct input input)
         }
     }
     effects_clear(fx);
-    if (chosen != NULL)
-        standing_on_charter(r, blob_bytes(chosen));
-    blob_drop(chosen);
+    return chosen;
 }
 
-void founding_replay(struct replica *r, const struct journal_record *record)
+void bootstrap_replay(struct replica *r, const struct journal_record *record)
 {
-    if (record->type != RECORD_FOUNDING)
+    if (record->type != RECORD_BOOTSTRAP)
         return;
-    step(r, (struct input){.kind = INPUT_RECORD,
-                           .type = record->entry != NULL ? RECORD_ENTRY : RECORD_HARD,
-                           .lsn = {record->lsn},
-                           .head = record->head,
-                           .entry = record->entry});
+    struct blob *chosen =
+        step(r, (struct input){.kind = INPUT_RECORD,
+                               .type = record->entry != NULL ? RECORD_ENTRY : RECORD_HARD,
+                               .lsn = {record->lsn},
+                               .head = record->head,
+                               .entry = record->entry});
+    ensure(chosen == NULL); /* records hold promises and acceptances, never the decision */
 }
 
-void founding_propose(struct replica *r, struct bytes charter, member_set needed)
+/* At most once per incarnation. All of `needed` must agree. Another charter may be chosen. */
+static struct blob *propose_charter(struct replica *r, struct bytes charter, member_set needed)
 {
-    struct founding *f = &r->founding;
-    ensure(standing_is_new(r));
+    struct bootstrap *f = r->bootstrap;
+    ensure(voter_is_new(r));
     if (f->proposed)
-        return;
+        return NULL;
     f->proposed = true;
     paxos_make(r);
     f->founders.quorums = quorum_all_of(needed);
     struct blob *value = blob_copy(r->mem, charter);
-    step(r, (struct input){.kind = INPUT_PROPOSE, .entry = value});
+    struct blob *chosen = step(r, (struct input){.kind = INPUT_PROPOSE, .entry = value});
     blob_drop(value);
+    return chosen;
 }
 
-void founding_on_message(struct replica *r, uint16_t from, struct bytes head, struct blob *charter)
+struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes head,
+                                  struct blob *charter)
 {
     if (charter != NULL && charter->size != 8 * (size_t)r->config.identity->founders)
-        return;
-    if (standing_is_new(r))
-        step(r,
-             (struct input){.kind = INPUT_MESSAGE, .from = from, .head = head, .entry = charter});
+        return NULL;
+    if (!voter_is_new(r))
+        return NULL;
+    return step(
+        r, (struct input){.kind = INPUT_MESSAGE, .from = from, .head = head, .entry = charter});
 }
 
-void founding_tick(struct replica *r)
+/* The first initial member proposes once all others have reported that they are new. Members that
+ * it was told to start without are included if they answer in time. */
+struct blob *bootstrap_propose(struct replica *r)
 {
-    if (r->founding.paxos == NULL)
-        return;
-    if (!standing_is_new(r)) {
-        founding_release(r);
-        return;
+    if (r->metadata->voter_status != VOTER_NEW)
+        return NULL;
+    const struct configuration *founders = &r->era.configuration;
+    member_set self = (member_set)1 << self_index(r);
+    member_set expected = (others(r) & ~r->config.absent) | self;
+    member_set present = reported(r, VOTER_NEW) | self;
+    bool listens = r->config.absent != 0 || others(r) == 0;
+    if ((expected & (self - 1)) != 0 || (listens && replica_now(r) < r->voter->listen_ns))
+        return NULL;
+    if ((expected & ~present) != 0 || !quorum_phase2(&founders->quorums, present))
+        return NULL;
+    uint8_t charter[8 * MEMBERS_MAX];
+    struct writer w = writer_of(charter, sizeof charter);
+    for (uint32_t i = 0; i < founders->count; i++) {
+        uint64_t disk = i == self_index(r) ? r->config.identity->disk : r->handshakes->of[i].disk;
+        write_u64(&w, present >> i & 1 ? disk : 0);
     }
-    step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {journal_durable(r->journal)}});
-    step(r, (struct input){.kind = INPUT_TIME});
+    return propose_charter(r, writer_bytes(&w),
+                           quorum_phase2(&founders->quorums, expected) ? expected : present);
 }
 
-void founding_release(struct replica *r)
+bool bootstrap_continues(struct replica *r)
 {
-    struct founding *f = &r->founding;
-    if (f->paxos != NULL)
-        engine_paxos.release(f->paxos);
-    mem_free(r->mem, f->paxos, f->paxos_size);
-    f->paxos = NULL;
+    if (r->bootstrap->paxos != NULL && !voter_is_new(r))
+        bootstrap_release(r);
+    return r->bootstrap->paxos != NULL;
+}
+
+struct blob *bootstrap_on_durable(struct replica *r)
+{
+    return step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {journal_durable(r->journal)}});
+}
+
+struct blob *bootstrap_on_time(struct replica *r)
+{
+    return step(r, (struct input){.kind = INPUT_TIME});
+}
+
+bool bootstrap_needs(const struct replica *r, struct bytes charter)
+{
+    uint8_t buffer[8 * MEMBERS_MAX];
+    return handshake_charter(r, buffer).size == 0 &&
+           charter.size == 8 * (size_t)r->config.identity->founders;
+}
+
+bool bootstrap_adopt(struct replica *r, struct bytes charter)
+{
+    struct metadata *metadata = r->metadata;
+    struct reader reader = reader_of(charter);
+    int founder = identity_founder(r->config.identity, r->self);
+    for (uint32_t i = 0; i < r->config.identity->founders; i++)
+        metadata->disks[i] = read_u64(&reader);
+    ensure(reader_done(&reader));
+    metadata->founded = true;
+    if (metadata->voter_status != VOTER_NEW) {
+        metadata_write(r);
+    } else if (founder >= 0 && metadata->disks[founder] == r->config.identity->disk) {
+        metadata->voter_status = VOTER_INTACT;
+        r->voter->bootstrapped = true;
+        r->voter->patience_ns = replica_now(r) + PATIENCE * r->config.heartbeat_ns;
+        metadata_write(r);
+        handshake_request(r, others(r));
+    } else {
+        return false;
+    }
+    return true;
+}
+
+bool bootstrap_on_cluster_exists(struct replica *r)
+{
+    bool known = r->metadata->founded;
+    r->metadata->founded = true;
+    return known || !voter_is_new(r);
 }

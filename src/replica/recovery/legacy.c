@@ -4,8 +4,8 @@
  * the first ID that it saw of every peer, and ignored a peer with another one. Here, all the time
  * that a disk spent under the first release counts as one incarnation, whose number is derived from
  * the disk ID. A member whose disk was replaced therefore does not know the incarnation that its
- * peers remember, and loses its vote by the usual rule (standing.c). */
-#include "replica/internal.h"
+ * peers remember, and loses its vote by the usual rule (recovery.c). */
+#include "replica/recovery/state.h"
 
 /* The first release had no agreement on the initial disks, and its members may remember different
  * ones. All use this ID instead. It is even, so it matches no new disk. */
@@ -23,28 +23,28 @@ bool legacy_is_start(uint64_t start)
 
 void legacy_replay(struct replica *r, const struct journal_record *record)
 {
-    struct metadata *metadata = &r->metadata;
+    struct metadata *metadata = r->metadata;
     const struct identity *identity = r->config.identity;
     struct reader reader = reader_of(record->head);
     uint64_t own = start_of(identity->disk);
     bool took_part = identity->founders == 1;
-    metadata->start = read_u64(&reader);
+    r->incarnation = read_u64(&reader);
     for (uint32_t count = read_u8(&reader); count > 0; count--) {
-        int place = members_place(r, read_u16(&reader));
+        int index = members_index(r, read_u16(&reader));
         uint64_t disk = read_u64(&reader);
-        if (place < 0)
+        if (index < 0)
             continue;
         uint64_t start = disk != 0 ? start_of(disk) : 0;
-        metadata->met[place] = (struct meeting){.start = start, .voted = start, .holds = own};
+        metadata->met[index] = (struct peer_record){.start = start, .voted = start, .holds = own};
         took_part |= disk != 0;
     }
-    metadata->lives[0] = (struct life){own, UINT64_MAX};
-    metadata->lives_count = 1;
+    metadata->incarnations[0] = (struct incarnation){own, UINT64_MAX};
+    metadata->incarnations_count = 1;
     metadata->era = record->era;
     metadata->lease_ns = LEASE_NS_BEFORE;
     metadata->legacy = LEGACY_READ;
     /* A member that never heard a peer has promised nothing, and its cluster may not exist. */
-    metadata->standing = took_part ? STANDING_WHOLE : STANDING_NEW;
+    metadata->voter_status = took_part ? VOTER_INTACT : VOTER_NEW;
     metadata->founded = took_part;
     for (uint32_t i = 0; i < identity->founders; i++)
         metadata->disks[i] = took_part ? DISK_UNKNOWN : 0;
@@ -61,21 +61,8 @@ void legacy_repair(struct metadata *metadata, const struct metadata *before)
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         misread &= metadata->disks[i] == 0 || metadata->disks[i] == DISK_UNKNOWN;
     metadata->legacy = LEGACY_NONE;
-    if (!misread || metadata->standing != STANDING_LOST || metadata->era != before->era)
+    if (!misread || metadata->voter_status != VOTER_LOST || metadata->era != before->era)
         return;
-    uint64_t start = metadata->start;
     *metadata = *before;
-    metadata->start = start;
     metadata->legacy = LEGACY_MISREAD;
-}
-
-/* If the member has really lost data, the next replay must not take this incarnation's records for
- * more of 0.2.0's. A record without a standing ends the series, and grants no vote. */
-void legacy_end_repair(struct replica *r)
-{
-    if (r->metadata.legacy != LEGACY_MISREAD || r->metadata.standing != STANDING_LOST)
-        return;
-    r->metadata.standing = STANDING_NONE;
-    metadata_write(r);
-    r->metadata.standing = STANDING_LOST;
 }

@@ -1,19 +1,18 @@
-/* What the replica itself must remember over a restart, in one small record of the log: which start
- * of this member this is, whether it knows all that it ever promised, with which disks the cluster
- * began, and of each peer its last start and how far its log was known to reach. Written whole
- * whenever it changes, and again behind each snapshot; the last one counts.
+/* The metadata record holds what the replica itself must remember: its incarnation, its voter
+ * status, the charter, and each peer's last incarnation and log length. The whole record is written
+ * on every change and after every snapshot. The last one counts.
  *
- * Invariant: a peer is listened to only in its newest start that was met, and only after
- * that is durable here. So nothing that a member said before it lost its memory is heard after the
- * others know of the loss. */
-#include "replica/internal.h"
+ * Invariant: messages are accepted only from a peer's newest known incarnation, and only once that
+ * is durable here. So nothing that a member sent before it lost state is processed after its peers
+ * have learned of the loss. */
+#include "replica/recovery/state.h"
 
 #define METADATA_SIZE_MAX                                                                          \
-    (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8) + LIVES_MAX * 2 * 8 + 1 + 8 * MEMBERS_MAX + 1 +         \
+    (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8) + INCARNATIONS_MAX * 2 * 8 + 1 + 8 * MEMBERS_MAX + 1 +  \
      4 * MEMBERS_MAX + 8)
 
-/* A start has a number above all earlier ones; its lower half is drawn, so that two starts from
- * copies of one disk differ. */
+/* The upper half counts. The lower half is random, so that incarnations from two copies of one disk
+ * differ. */
 static uint64_t start_after(struct replica *r, uint64_t start)
 {
     uint64_t count = (start >> 32) + 1;
@@ -21,91 +20,103 @@ static uint64_t start_after(struct replica *r, uint64_t start)
     return count << 32 | (uint32_t)replica_random(r);
 }
 
-/* --- Lives ----------------------------------------------------------------------------------- */
-
-/* Others hold one of a member's starts for its last with a vote: which one depends on what reached
- * them. So it remembers all that it may be; a start that it does not know was made from another
- * copy of its disk. */
-
-void metadata_end_life(struct replica *r)
+void metadata_init(struct replica *r)
 {
-    struct metadata *metadata = &r->metadata;
-    if (metadata->lives_count > 0)
-        metadata->lives[metadata->lives_count - 1].records = journal_last(r->journal);
+    r->metadata = arena_zero(&r->parts, sizeof *r->metadata);
 }
 
-const struct life *metadata_life(const struct replica *r, uint64_t start)
+/* --- Incarnations ---------------------------------------------------------------------------- */
+
+/* Which incarnation a peer remembers as the last voting one depends on the messages that reached
+ * it. So a member keeps all candidates. An incarnation that is not among them ran on another copy
+ * of its disk. */
+
+const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t start)
 {
-    for (uint32_t i = 0; i < r->metadata.lives_count; i++) {
-        if (r->metadata.lives[i].start == start)
-            return &r->metadata.lives[i];
+    for (uint32_t i = 0; i < r->metadata->incarnations_count; i++) {
+        if (r->metadata->incarnations[i].start == start)
+            return &r->metadata->incarnations[i];
     }
     return NULL;
 }
 
-static void life_forget(struct metadata *metadata, uint32_t at)
+static void forget_incarnation(struct metadata *metadata, uint32_t at)
 {
-    metadata->lives_count--;
-    for (uint32_t i = at; i < metadata->lives_count; i++)
-        metadata->lives[i] = metadata->lives[i + 1];
+    metadata->incarnations_count--;
+    for (uint32_t i = at; i < metadata->incarnations_count; i++)
+        metadata->incarnations[i] = metadata->incarnations[i + 1];
 }
 
-static bool life_is_held(const struct replica *r, uint64_t start)
+static bool incarnation_is_held(const struct replica *r, uint64_t start)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if (r->metadata.met[i].holds == start)
+        if (r->metadata->met[i].holds == start)
             return true;
     }
     return false;
 }
 
-void metadata_begin(struct replica *r, uint64_t above)
+/* If the member has really lost data, the next replay must not take this incarnation's records for
+ * more of 0.2.0's. A record without a status ends the series, and grants no vote. */
+static void end_legacy_repair(struct replica *r)
 {
-    struct metadata *metadata = &r->metadata;
-    metadata->start = start_after(r, max_u64(above, metadata->start));
+    struct metadata *metadata = r->metadata;
+    bool misread = metadata->legacy == LEGACY_MISREAD;
+    metadata->legacy = LEGACY_NONE;
+    if (!misread || metadata->voter_status != VOTER_LOST)
+        return;
+    metadata->voter_status = VOTER_UNKNOWN;
+    metadata_write(r);
+    metadata->voter_status = VOTER_LOST;
+}
+
+void metadata_next_incarnation(struct replica *r, uint64_t above)
+{
+    struct metadata *metadata = r->metadata;
+    if (metadata->incarnations_count > 0)
+        metadata->incarnations[metadata->incarnations_count - 1].records = journal_last(r->journal);
+    end_legacy_repair(r);
+    r->incarnation = start_after(r, max_u64(above, r->incarnation));
     uint32_t oldest = 0;
-    while (metadata->lives_count == LIVES_MAX && life_is_held(r, metadata->lives[oldest].start))
+    while (metadata->incarnations_count == INCARNATIONS_MAX &&
+           incarnation_is_held(r, metadata->incarnations[oldest].start))
         oldest++;
-    if (metadata->lives_count == LIVES_MAX)
-        life_forget(metadata, oldest);
-    ensure(metadata->lives_count < LIVES_MAX);
-    ensure(metadata->lives_count == 0 ||
-           metadata->lives[metadata->lives_count - 1].start < metadata->start); /* no start twice */
-    metadata->lives[metadata->lives_count++] = (struct life){metadata->start, UINT64_MAX};
+    if (metadata->incarnations_count == INCARNATIONS_MAX)
+        forget_incarnation(metadata, oldest);
+    ensure(metadata->incarnations_count < INCARNATIONS_MAX);
+    ensure(metadata->incarnations_count == 0 ||
+           metadata->incarnations[metadata->incarnations_count - 1].start < r->incarnation);
+    metadata->incarnations[metadata->incarnations_count++] =
+        (struct incarnation){r->incarnation, UINT64_MAX};
     metadata->start_lsn = metadata_write(r);
 }
 
-uint64_t metadata_start(const struct replica *r)
+bool metadata_incarnation_is_durable(const struct replica *r)
 {
-    return r->metadata.start;
-}
-
-bool metadata_start_is_durable(const struct replica *r)
-{
-    return journal_durable(r->journal) >= r->metadata.start_lsn;
+    return journal_durable(r->journal) >= r->metadata->start_lsn;
 }
 
 bool metadata_is_durable(const struct replica *r)
 {
-    return journal_durable(r->journal) >= r->metadata.lsn;
+    return journal_durable(r->journal) >= r->metadata->lsn;
 }
 
-void metadata_holds(struct replica *r, int place, const struct life *life)
+void metadata_holds(struct replica *r, int index, const struct incarnation *incarnation)
 {
-    struct metadata *metadata = &r->metadata;
-    metadata->met[place].holds = life->start;
-    uint64_t oldest = r->metadata.start;
+    struct metadata *metadata = r->metadata;
+    metadata->met[index].holds = incarnation->start;
+    uint64_t oldest = r->incarnation;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if (r->era.configuration.members[i].node != r->self)
             oldest = min_u64(oldest, metadata->met[i].holds);
     }
-    while (metadata->lives[0].start < oldest)
-        life_forget(metadata, 0);
+    while (metadata->incarnations[0].start < oldest)
+        forget_incarnation(metadata, 0);
 }
 
 /* --- The record ------------------------------------------------------------------------------ */
 
-/* A list by node: of meetings, or of levels. What it says of members that are not in the era is
+/* A list by node, of peer records or of versions. Entries of nodes outside the configuration are
  * dropped. */
 static void code_peers(struct codec *c, struct replica *r, bool levels)
 {
@@ -114,14 +125,14 @@ static void code_peers(struct codec *c, struct replica *r, bool levels)
     for (uint32_t i = 0; i < count; i++) {
         uint16_t node = r->era.configuration.members[i].node;
         code_u16(c, &node);
-        int place = members_place(r, node);
+        int index = members_index(r, node);
         int founder = identity_founder(r->config.identity, node);
-        struct meeting *met = place >= 0 ? &r->metadata.met[place] : &(struct meeting){0};
+        struct peer_record *met = index >= 0 ? &r->metadata->met[index] : &(struct peer_record){0};
         if (levels) {
             code_u16(c, &met->level);
             continue;
         }
-        code_u64(c, founder >= 0 ? &r->metadata.disks[founder] : &(uint64_t){0});
+        code_u64(c, founder >= 0 ? &r->metadata->disks[founder] : &(uint64_t){0});
         code_u64(c, &met->start);
         code_u64(c, &met->voted);
         code_u64(c, &met->log);
@@ -131,23 +142,23 @@ static void code_peers(struct codec *c, struct replica *r, bool levels)
 
 static void code_metadata(struct codec *c, struct replica *r)
 {
-    struct metadata *metadata = &r->metadata;
-    code_u64(c, &metadata->start);
-    code_byte(c, &metadata->standing, STANDING_WHOLE);
+    struct metadata *metadata = r->metadata;
+    code_u64(c, &r->incarnation);
+    code_byte(c, &metadata->voter_status, VOTER_INTACT);
     code_u64(c, &metadata->reach);
     code_bool(c, &metadata->founded);
     code_peers(c, r, false);
-    code_byte(c, &metadata->lives_count, LIVES_MAX);
-    for (uint32_t i = 0; i < metadata->lives_count; i++) {
-        code_u64(c, &metadata->lives[i].start);
-        code_u64(c, &metadata->lives[i].records);
+    code_byte(c, &metadata->incarnations_count, INCARNATIONS_MAX);
+    for (uint32_t i = 0; i < metadata->incarnations_count; i++) {
+        code_u64(c, &metadata->incarnations[i].start);
+        code_u64(c, &metadata->incarnations[i].records);
     }
-    /* Old records end before any of these; in those of a newer program more may follow. */
+    /* Older records end before these fields. Newer ones may have more. */
     if (code_more(c, true)) {
         unsigned founders = r->config.identity->founders;
         code_byte(c, &founders, MEMBERS_MAX);
         for (uint32_t i = 0; i < founders; i++)
-            code_u64(c, &metadata->disks[i]); /* also of those that have left */
+            code_u64(c, &metadata->disks[i]); /* including removed members */
     }
     if (code_more(c, true))
         code_peers(c, r, true);
@@ -159,7 +170,7 @@ static void code_metadata(struct codec *c, struct replica *r)
 
 uint64_t metadata_write(struct replica *r)
 {
-    struct metadata *metadata = &r->metadata;
+    struct metadata *metadata = r->metadata;
     uint8_t raw[METADATA_SIZE_MAX];
     struct buffer out = buffer_over(raw, sizeof raw);
     code_metadata(&(struct codec){.out = &out}, r);
@@ -173,7 +184,7 @@ uint64_t metadata_write(struct replica *r)
 
 void metadata_replay(struct replica *r, const struct journal_record *record)
 {
-    struct metadata *metadata = &r->metadata;
+    struct metadata *metadata = r->metadata;
     struct codec c = {.in = reader_of(record->head)};
     if (record->type == RECORD_HOST) {
         legacy_replay(r, record);
@@ -185,42 +196,42 @@ void metadata_replay(struct replica *r, const struct journal_record *record)
         legacy_repair(metadata, &before);
     }
     if (metadata->gap)
-        metadata->standing = STANDING_LOST;
+        metadata->voter_status = VOTER_LOST;
 }
 
-struct meeting metadata_of(const struct replica *r, uint16_t node)
+struct peer_record metadata_of(const struct replica *r, uint16_t node)
 {
-    int place = members_place(r, node);
-    return place < 0 ? (struct meeting){0} : r->metadata.met[place];
+    int index = members_index(r, node);
+    return index < 0 ? (struct peer_record){0} : r->metadata->met[index];
 }
 
-void metadata_move(struct replica *r, const struct configuration *before)
+void metadata_on_reconfigured(struct replica *r)
 {
-    struct metadata *metadata = &r->metadata;
-    struct meeting met[MEMBERS_MAX];
+    struct metadata *metadata = r->metadata;
+    struct peer_record met[MEMBERS_MAX];
     memcpy(met, metadata->met, sizeof met);
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        int place = configuration_place(before, r->era.configuration.members[i].node);
-        metadata->met[i] = place < 0 ? (struct meeting){0} : met[place];
+        int index = configuration_place(&r->previous, r->era.configuration.members[i].node);
+        metadata->met[i] = index < 0 ? (struct peer_record){0} : met[index];
     }
 }
 
 void metadata_lose(struct replica *r)
 {
-    if (r->config.alone) /* nobody can help */
+    if (r->config.alone) /* there is no peer to recover from */
         replica_fail(r, "a snapshot is damaged, and what the log says behind it is out of reach");
-    r->metadata.gap = true;
-    r->metadata.standing = STANDING_LOST;
+    r->metadata->gap = true;
+    r->metadata->voter_status = VOTER_LOST;
 }
 
-bool metadata_trusts(struct replica *r, int place, uint64_t start, uint64_t log)
+bool metadata_trusts(struct replica *r, int index, uint64_t start, uint64_t log)
 {
-    struct meeting *met = &r->metadata.met[place];
+    struct peer_record *met = &r->metadata->met[index];
     if (start == 0 || met->start != start || journal_durable(r->journal) < met->lsn)
         return false;
     if (log > met->log && met->voted == start) {
         met->log = log;
-        r->metadata.grown = true;
+        r->metadata->grown = true;
     }
     return true;
 }

@@ -2,12 +2,12 @@
  *
  * The file "origin" contains its own inode number and birth time, which no copying tool preserves.
  * It is replaced in every incarnation, so an older copy is also recognised when it is written over
- * the existing files. A copy may lack promises that the original made later; standing.c decides
+ * the existing files. A copy may lack promises that the original made later; recovery.c decides
  * when it may vote. Format: doc/formats/identity.md.
  *
  * Invariant: the file of a copy is replaced only after the member is confirmed, or after its log
  * durably says that it has no vote. A restart therefore never skips the confirmation. */
-#include "replica/internal.h"
+#include "replica/recovery/state.h"
 
 #include "replica/small_file.h"
 
@@ -44,6 +44,7 @@ enum status origin_boot(struct replica *r, struct text *error)
     uint8_t buffer[ORIGIN_SIZE + 1];
     struct bytes contents;
     struct file_origin found;
+    r->origin = arena_zero(&r->parts, sizeof *r->origin);
     enum status status =
         small_file_read(r->world, ORIGIN_NAME, buffer, sizeof buffer, &contents, &found);
     if (status != STATUS_OK && status != STATUS_NOT_FOUND) {
@@ -54,7 +55,7 @@ enum status origin_boot(struct replica *r, struct text *error)
         return status;
     }
     bool copied = status == STATUS_OK && !origin_matches(contents, found);
-    r->origin.unconfirmed = copied && !r->config.moved && !r->config.alone;
+    r->origin->unconfirmed = copied && !r->config.moved && !r->config.alone;
     if (r->config.moved)
         replica_log(r, LOG_WARN,
                     copied ? "the data directory was copied, and --data-dir-moved declares it "
@@ -66,24 +67,24 @@ enum status origin_boot(struct replica *r, struct text *error)
 
 bool origin_unconfirmed(const struct replica *r)
 {
-    return r->origin.unconfirmed;
+    return r->origin->unconfirmed;
 }
 
 void origin_confirm(struct replica *r)
 {
-    r->origin.unconfirmed = false;
+    r->origin->unconfirmed = false;
 }
 
 static void on_written(void *owner, enum status status)
 {
     struct replica *r = owner;
-    r->origin.recorded = status == STATUS_OK;
-    r->origin.write_ns = r->origin.recorded ? TIME_NEVER : replica_now(r) + ORIGIN_RETRY_NS;
+    r->origin->recorded = status == STATUS_OK;
+    r->origin->write_ns = r->origin->recorded ? TIME_NEVER : replica_now(r) + ORIGIN_RETRY_NS;
 }
 
 void origin_tick(struct replica *r, uint64_t now)
 {
-    struct origin *origin = &r->origin;
+    struct origin *origin = r->origin;
     if (now < origin->write_ns || origin->unconfirmed || !metadata_is_durable(r))
         return;
     static const uint8_t blank[ORIGIN_SIZE];

@@ -1,34 +1,35 @@
-/* The rule by which a vote comes back. standing.c says why it is enough. */
 #include "replica/recovery/rules.h"
 
-member_set recall_told(const struct greeting *greetings, uint32_t count, enum standing standing)
+member_set handshakes_with(const struct handshake *handshakes, uint32_t count,
+                           enum voter_status voter_status)
 {
     member_set set = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct greeting *greeting = &greetings[i];
-        if (greeting->known && (standing == STANDING_NONE || greeting->standing == standing))
+        const struct handshake *handshake = &handshakes[i];
+        if (handshake->known &&
+            (voter_status == VOTER_UNKNOWN || handshake->voter_status == voter_status))
             set |= (member_set)1 << i;
     }
     return set;
 }
 
-member_set recall_ready(const struct greeting *greetings, uint32_t count)
+member_set handshakes_ready(const struct handshake *handshakes, uint32_t count)
 {
     member_set set = 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (greetings[i].ready)
+        if (handshakes[i].ready)
             set |= (member_set)1 << i;
     }
     return set;
 }
 
-bool recall_settled(const struct greeting *greeting)
+bool handshake_is_final(const struct handshake *handshake)
 {
-    return greeting->ready && greeting->standing == STANDING_WHOLE;
+    return handshake->ready && handshake->voter_status == VOTER_INTACT;
 }
 
-/* Either they can decide without the others, or (in even numbers) any two quorums meet in one of
- * them; then a member may vote before it has all that it forgot. */
+/* Either the intact members are a quorum, or any two quorums intersect among them (possible with an
+ * even number of voters). In the second case the member may vote before it has caught up. */
 static bool enough_remember(const struct configuration *configuration, member_set whole,
                             bool *ret_at_once)
 {
@@ -37,44 +38,47 @@ static bool enough_remember(const struct configuration *configuration, member_se
     return *ret_at_once || quorum_suffices(quorums, whole);
 }
 
-bool recall_possible(const struct configuration *configuration, const struct greeting *greetings)
+bool recovery_possible(const struct configuration *configuration,
+                       const struct handshake *handshakes)
 {
     bool at_once;
-    member_set whole = recall_told(greetings, configuration->count, STANDING_WHOLE);
+    member_set whole = handshakes_with(handshakes, configuration->count, VOTER_INTACT);
     return enough_remember(configuration, whole, &at_once);
 }
 
-struct recall recall_judge(const struct configuration *configuration, uint32_t self,
-                           const struct greeting *greetings)
+struct recovery_plan recovery_decide(const struct configuration *configuration, uint32_t self,
+                                     const struct handshake *handshakes)
 {
     uint32_t count = configuration->count;
-    member_set whole = recall_told(greetings, count, STANDING_WHOLE);
+    member_set whole = handshakes_with(handshakes, count, VOTER_INTACT);
     member_set needed = configuration_voters(configuration) & ~((member_set)1 << self);
-    struct recall recall = {0};
-    for (const struct greeting *greeting = greetings; greeting < greetings + count; greeting++) {
-        /* What this member accepted and forgot lies within the longest log of those with a vote. */
-        if (greeting->known && greeting->standing == STANDING_WHOLE && greeting->slot > recall.slot)
-            recall.slot = greeting->slot;
-        if (greeting->known && ballot_compare(greeting->ballot, recall.ballot) > 0)
-            recall.ballot = greeting->ballot;
+    struct recovery_plan recall = {0};
+    for (const struct handshake *handshake = handshakes; handshake < handshakes + count;
+         handshake++) {
+        /* The longest log of an intact peer covers all that this member has forgotten. */
+        if (handshake->known && handshake->voter_status == VOTER_INTACT &&
+            handshake->slot > recall.slot)
+            recall.slot = handshake->slot;
+        if (handshake->known && ballot_compare(handshake->ballot, recall.ballot) > 0)
+            recall.ballot = handshake->ballot;
     }
-    bool met = (needed & ~recall_told(greetings, count, STANDING_NONE)) == 0;
+    bool met = (needed & ~handshakes_with(handshakes, count, VOTER_UNKNOWN)) == 0;
     bool enough = met && enough_remember(configuration, whole, &recall.at_once);
     recall.prepares = enough;
-    recall.complete = enough && (needed & ~recall_ready(greetings, count)) == 0;
+    recall.complete = enough && (needed & ~handshakes_ready(handshakes, count)) == 0;
     return recall;
 }
 
-enum copy_verdict recall_judge_copy(const struct configuration *configuration, uint32_t self,
-                                    const struct greeting *greetings)
+enum copy_verdict recovery_decide_copy(const struct configuration *configuration, uint32_t self,
+                                       const struct handshake *handshakes)
 {
-    member_set whole = recall_told(greetings, configuration->count, STANDING_WHOLE);
+    member_set whole = handshakes_with(handshakes, configuration->count, VOTER_INTACT);
     member_set needed = configuration_voters(configuration) & ~((member_set)1 << self);
     if (needed != 0 && (quorum_suffices(&configuration->quorums, whole) ||
-                        recall_judge(configuration, self, greetings).prepares))
+                        recovery_decide(configuration, self, handshakes).prepares))
         return COPY_RECOVERS;
     for (uint32_t i = 0; i < configuration->count; i++) {
-        if ((needed >> i & 1) != 0 && (!greetings[i].ready || greetings[i].lost))
+        if ((needed >> i & 1) != 0 && (!handshakes[i].ready || handshakes[i].lost))
             return COPY_WAITS;
     }
     return COPY_CURRENT;

@@ -1,67 +1,66 @@
-/* How a member that has lost a part of its memory gets its vote back: when have the others told it
- * enough, and what has it to do first?
+/* The rules by which a member that has lost state recovers its vote. recovery.c explains why they
+ * are safe.
  *
- * standing.c asks them, and says why their word is enough. Invariant: the answer depends on
- * what they said and on nothing else. So the explorer asks the same question of its small clusters,
- * and no second statement of the rule can differ from this one. */
-#ifndef SYNOD_REPLICA_RECALL_H
-#define SYNOD_REPLICA_RECALL_H
+ * Invariant: each decision is a pure function of what the peers reported. The explorer calls these
+ * same functions, so the rules that it checks are the rules that run. */
+#ifndef SYNOD_REPLICA_RECOVERY_RULES_H
+#define SYNOD_REPLICA_RECOVERY_RULES_H
 
 #include "consensus/engine.h"
 #include "quorum/quorum.h"
 
-/* Has a member a vote? See standing.c. */
-enum standing {
-    STANDING_NONE,  /* nothing is recorded yet */
-    STANDING_NEW,   /* its directory is new, and it does not know whether there is a cluster */
-    STANDING_LOST,  /* it may have promised what it does not know any more: it learns and serves */
-    STANDING_WHOLE, /* it knows all that it ever promised: it votes */
+/* The values are stored in the log and sent to peers. */
+enum voter_status {
+    VOTER_UNKNOWN, /* nothing is recorded yet */
+    VOTER_NEW,     /* an initial member with an empty directory; the cluster may not exist yet */
+    VOTER_LOST,    /* it may have forgotten a promise: it learns and serves, but does not vote */
+    VOTER_INTACT,  /* it remembers every promise that it made, and may vote */
 };
 
-/* What a peer said since it has met this start. */
-struct greeting {
+/* What a peer has reported since it recorded this member's current incarnation. */
+struct handshake {
     bool known;
-    bool ready; /* it holds this start for one with a vote: its word counts for getting one */
-    bool lost;  /* it has no vote, and waits to get it back */
-    enum standing standing;
-    uint64_t holds; /* the last start of ours with a vote, as it says */
+    bool ready; /* the peer has recorded this incarnation as one that may vote */
+    bool lost;  /* the peer is itself waiting to recover its vote */
+    enum voter_status voter_status;
+    uint64_t holds; /* this member's last voting incarnation, according to the peer */
     uint64_t disk;
-    struct ballot ballot; /* the highest that it promised */
-    uint64_t slot;        /* the last of its log */
+    struct ballot ballot; /* the highest that the peer has promised */
+    uint64_t slot;        /* the last one in the peer's log */
 };
 
-struct recall {
-    bool prepares; /* all voters have met this start: they are asked to hold it for a voting one */
-    bool complete; /* they do, and what they said then decides: */
-    uint64_t slot; /* nobody may rely on this member's memory before it has delivered this one, */
-    bool at_once;  /* but it may vote before */
-    struct ballot ballot; /* its promise, whatever it had promised */
+struct recovery_plan {
+    bool prepares; /* all voters know this incarnation: ask them to record it as a voting one */
+    bool complete; /* they have done so, and the fields below are final */
+    uint64_t slot; /* nobody may rely on this member's log until it has delivered this slot */
+    bool at_once;  /* it may vote before that */
+    struct ballot ballot; /* it must promise this ballot */
 };
 
-/* Greetings are by place in the configuration; nobody greets itself. */
-/* Those that have met this start, and have this standing or any (NONE). */
-member_set recall_told(const struct greeting *greetings, uint32_t count, enum standing standing);
-/* Those that hold this start for one with a vote: no older disk of this member can vote beside it.
- */
-member_set recall_ready(const struct greeting *greetings, uint32_t count);
-/* Do so many have a vote that what the others forgot can be made up for? */
-bool recall_possible(const struct configuration *configuration, const struct greeting *greetings);
-/* Of the member at that place. */
-struct recall recall_judge(const struct configuration *configuration, uint32_t self,
-                           const struct greeting *greetings);
 enum copy_verdict {
     COPY_WAITS,    /* a voter that has not answered may have seen a later state of this member */
     COPY_RECOVERS, /* it gives up its vote, and recovers it from the others */
     COPY_CURRENT,  /* every other voter has answered, and none has seen a later state */
 };
 
+/* `handshakes` is indexed like the configuration. A member's own element is empty. */
+
+/* The peers that have reported this status; with VOTER_UNKNOWN, all that have reported. */
+member_set handshakes_with(const struct handshake *handshakes, uint32_t count,
+                           enum voter_status voter_status);
+/* The peers that have recorded this incarnation as a voting one, and so reject older disks. */
+member_set handshakes_ready(const struct handshake *handshakes, uint32_t count);
+/* The first ready report of an intact peer covers every vote of this member that it has counted. */
+bool handshake_is_final(const struct handshake *handshake);
+/* Are enough peers intact to make up for what the others have forgotten? */
+bool recovery_possible(const struct configuration *configuration,
+                       const struct handshake *handshakes);
+struct recovery_plan recovery_decide(const struct configuration *configuration, uint32_t self,
+                                     const struct handshake *handshakes);
 /* What a member does whose data directory is a copy. Recovery is preferred, because it also covers
  * the last second before a copy of a running member, which peers may not have recorded. It is
  * impossible when too many directories were copied, as in a move of the whole cluster. */
-enum copy_verdict recall_judge_copy(const struct configuration *configuration, uint32_t self,
-                                    const struct greeting *greetings);
-/* Is what a peer said final? The first word of one that is whole covers all that it may have
- * counted of ours. */
-bool recall_settled(const struct greeting *greeting);
+enum copy_verdict recovery_decide_copy(const struct configuration *configuration, uint32_t self,
+                                       const struct handshake *handshakes);
 
 #endif

@@ -1,7 +1,8 @@
 /* Whole replicas under faults, a case each; `synod sim` has the random ones. SYNOD_TEST_ENGINE
  * names one engine, SYNOD_TEST_LOG=1 shows what the members do. */
 #include "base/support_effort.h"
-#include "replica/internal.h"
+#include "replica/catchup/catchup.h"
+#include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -159,8 +160,7 @@ static void a_member_that_falls_back_to_an_older_snapshot_asks_for_the_rest(void
 /* Bytes of a snapshot that a member has received and not written yet. */
 static uint64_t unwritten(struct cluster *c, uint32_t member)
 {
-    const struct snapshot_receiver *receiver = cluster_replica(c, member)->download.receiver;
-    return receiver == NULL ? 0 : snapshot_receive_unwritten(receiver);
+    return download_unwritten(cluster_replica(c, member));
 }
 
 /* The network is faster than this disk: what was received waits in memory, and must not grow with
@@ -266,7 +266,7 @@ static struct cluster *alone_with_snapshots(uint64_t seed, uint64_t slots)
 
 static bool snapshot_under_way(struct cluster *c, uint32_t member)
 {
-    return cluster_replica(c, member)->snapshots.begun.slot != 0;
+    return snapshots_writer(cluster_replica(c, member)) != NULL;
 }
 
 static uint64_t segments_of(struct cluster *c, uint32_t member)

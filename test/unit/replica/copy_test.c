@@ -1,5 +1,5 @@
 /* Data directories that were copied file by file: old copies must not vote, moved ones must. */
-#include "replica/internal.h"
+#include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 

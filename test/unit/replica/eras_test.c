@@ -1,6 +1,7 @@
 /* The log passes from one engine to the next, whatever happens to members meanwhile. */
 #include "consensus/shared/local.h"
-#include "replica/internal.h"
+#include "replica/catchup/catchup.h"
+#include "replica/membership/membership.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -207,8 +208,8 @@ static void who_is_an_era_behind_finds_one_that_answers(void **state)
         cluster_run(c, 2 * SEC);
         cluster_cut(c, 1 - deaf, 2, false);
         for (int i = 0; i < 20000 && cluster_era(c, 2)->number == 1; i++) {
-            catchup_from(cluster_replica(c, 2), (uint16_t)(1 + deaf), cluster_slot(c, 2) + 1);
-            catchup_from(cluster_replica(c, 2), (uint16_t)(2 - deaf), cluster_slot(c, 2) + 1);
+            fetch_from(cluster_replica(c, 2), (uint16_t)(1 + deaf), cluster_slot(c, 2) + 1);
+            fetch_from(cluster_replica(c, 2), (uint16_t)(2 - deaf), cluster_slot(c, 2) + 1);
             cluster_run(c, SEC / 1000);
         }
         expect_era(c, 2, 2, "raft");
@@ -560,7 +561,7 @@ static void who_is_refused_by_those_that_lag_stays(void **state)
     expect_era(c, 3, 2, "multipaxos");
     for (uint32_t i = 0; i < 200; i++) {
         if (i % 3 != leader)
-            members_on_unknown(cluster_replica(c, 3), (uint16_t)(1 + i % 3));
+            removal_on_refused(cluster_replica(c, 3), (uint16_t)(1 + i % 3));
         cluster_run(c, 50 * MS);
     }
     assert_false(cluster_left(c, 3));

@@ -1,7 +1,7 @@
 /* The first start is one agreement, whatever the founders were told about each other. */
 #include "base/hash.h"
 #include "base/support_effort.h"
-#include "replica/internal.h"
+#include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -13,7 +13,7 @@ static void separate(struct cluster *c, uint32_t a, uint32_t b, bool cut)
 
 static bool is_new(struct cluster *c, uint32_t member)
 {
-    return standing_is_new(cluster_replica(c, member));
+    return voter_is_new(cluster_replica(c, member));
 }
 
 static void run_until_founded(struct cluster *c, uint32_t member)
@@ -27,9 +27,9 @@ static void end_as_one_cluster(struct cluster *c, uint32_t members)
 {
     cluster_heal(c);
     cluster_run(c, 20 * SECOND);
-    const struct metadata *first = &cluster_replica(c, 0)->metadata;
+    const struct metadata *first = cluster_replica(c, 0)->metadata;
     for (uint32_t i = 0; i < members; i++) {
-        assert_memory_equal(cluster_replica(c, i)->metadata.disks, first->disks,
+        assert_memory_equal(cluster_replica(c, i)->metadata->disks, first->disks,
                             sizeof first->disks);
         assert_true(cluster_votes(c, i));
     }

@@ -1,6 +1,6 @@
 /* Data directories of the first release, written here byte by byte in its formats: who votes after
  * the migration, and what a failed migration leaves. */
-#include "replica/internal.h"
+#include "replica/recovery/state.h"
 
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
 
@@ -212,7 +212,7 @@ static void expect_serving(uint32_t member, uint64_t keys)
 {
     struct host *host = &net.hosts[member];
     assert_true(host->ready);
-    assert_true(standing_votes(host->replica));
+    assert_true(voter_can_vote(host->replica));
     assert_int_equal(store_keys(machine_store(host->replica->machine)), keys);
 }
 
@@ -300,7 +300,7 @@ static void append_misreading(struct fake_disk *disk, struct journal *journal, u
     uint8_t head[128];
     struct writer w = writer_of(head, sizeof head);
     write_u64(&w, start);
-    write_u8(&w, STANDING_LOST);
+    write_u8(&w, VOTER_LOST);
     write_u64(&w, 0);
     write_u8(&w, 1);
     write_u8(&w, 0);
@@ -414,7 +414,7 @@ static void a_majority_serves_while_a_member_restarts_often_alone(void **state)
     net_open(MEMBERS, engine_of_test(state), 2);
     for (uint32_t i = 0; i < MEMBERS; i++)
         write_old(i, (struct old){.puts = PUTS});
-    for (int i = 0; i < 2 * LIVES_MAX; i++) {
+    for (int i = 0; i < 2 * INCARNATIONS_MAX; i++) {
         assert_true(start(0));
         pass_time(20 * MILLISECOND);
         cut_power(0);
@@ -441,10 +441,10 @@ static void a_member_that_lost_its_data_does_not_vote(void **state)
             write_old(2, lost[i]);
         for (int restart = 0; restart < 2; restart++) {
             assert_true(start(2));
-            assert_true(restart == 0 || standing_is_lost(net.hosts[2].replica));
+            assert_true(restart == 0 || voter_is_lost(net.hosts[2].replica));
             assert_true(start(1));
             pass_time(3 * SECOND);
-            assert_true(standing_is_lost(net.hosts[2].replica));
+            assert_true(voter_is_lost(net.hosts[2].replica));
             assert_false(net.hosts[1].ready || net.hosts[2].ready);
             cut_power(1);
             cut_power(2);
@@ -469,8 +469,8 @@ static void a_real_loss_ends_the_repair(void **state)
         for (int restart = 0; restart < 2; restart++) {
             assert_true(start(0));
             pass_time(SECOND);
-            assert_true(standing_is_lost(net.hosts[0].replica));
-            assert_true(restart == 0 || net.hosts[0].replica->metadata.legacy == LEGACY_NONE);
+            assert_true(voter_is_lost(net.hosts[0].replica));
+            assert_true(restart == 0 || net.hosts[0].replica->metadata->legacy == LEGACY_NONE);
             cut_power(0);
         }
         net_close();

@@ -1,7 +1,7 @@
 /* The lessor of leases: its clock proposes, the log decides. Found by `synod sim`: a lessor that
  * had slept found the clock of a lease run out and told its holder that it was gone, while another
  * lessor had renewed it all the time. */
-#include "replica/internal.h"
+#include "replica/membership/membership.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 

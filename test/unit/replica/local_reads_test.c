@@ -164,7 +164,7 @@ static void a_lease_is_honoured_by_one_whose_first_ballot_never_reached_its_disk
     for (uint32_t i = 0; i < 3; i++)
         cluster_begin_without(c, i, 0);
     const struct replica *r = cluster_replica(c, grantor);
-    while (!r->greetings.engine_runs || journal_durable(r->journal) < journal_last(r->journal)) {
+    while (!r->engine_started || journal_durable(r->journal) < journal_last(r->journal)) {
         assert_true(cluster_now(c) < 1000 * SECOND);
         cluster_run(c, MS / 10);
     }

@@ -44,7 +44,7 @@ static struct message sample(enum message_kind kind)
         break;
     case MESSAGE_GREET:
         m.ask = true;
-        m.standing = 2;
+        m.voter_status = 2;
         m.behind = true;
         m.disk = 12;
         m.previous = 13;
@@ -82,7 +82,7 @@ static void every_kind_survives_the_round_trip(void **state)
         assert_true(got.id == sent.id && got.slot == sent.slot && got.offset == sent.offset);
         assert_true(got.size == sent.size && got.start == sent.start && got.more == sent.more);
         assert_true(got.log == sent.log && got.ask == sent.ask && got.behind == sent.behind &&
-                    got.standing == sent.standing);
+                    got.voter_status == sent.voter_status);
         assert_true(got.disk == sent.disk && got.previous == sent.previous);
         assert_true(got.records == sent.records && got.met == sent.met);
         assert_true(got.met_log == sent.met_log && got.voted == sent.voted &&

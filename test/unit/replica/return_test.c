@@ -1,5 +1,5 @@
 /* Members that return to a cluster which has changed while they were away. */
-#include "replica/internal.h"
+#include "replica/membership/membership.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -77,7 +77,7 @@ static void a_member_returns_after_all_its_peers_have_moved(void **state)
     put(c, 0);
     assert_int_equal(cluster_dials(c, 0, 1), 1);
     assert_int_equal(cluster_dials(c, 0, 2), 1);
-    assert_int_equal(cluster_replica(c, 0)->discovery.hints_count, 0);
+    assert_int_equal(discovery_hints(cluster_replica(c, 0), &(const struct hint *){NULL}), 0);
     finish(c);
 }
 
@@ -93,12 +93,12 @@ static void a_wiped_member_takes_writes_after_all_its_witnesses_were_removed(voi
         cluster_run(c, 3 * SECOND);
     }
     put(c, 0);
-    uint64_t incarnation = metadata_start(cluster_replica(c, 0));
+    uint64_t incarnation = cluster_replica(c, 0)->incarnation;
     replace_the_peers(c);
     cluster_wipe(c, 0);
     cluster_admit(c, 0);
     cluster_run(c, 10 * SECOND);
-    assert_true(metadata_start(cluster_replica(c, 0)) > incarnation);
+    assert_true(cluster_replica(c, 0)->incarnation > incarnation);
     put(c, 0);
     finish(c);
 }
@@ -113,9 +113,9 @@ static void a_plain_address_never_replaces_one_with_tls(void **state)
     char *recorded = r->config.identity->members[2].peer_urls[0];
     assert_true(bytes_to_string(bytes_text("https://m3:0"), recorded, IDENTITY_URL_MAX));
     discovery_on_answer(r, "http://m3:1", 3, BYTES_EMPTY);
-    assert_int_equal(r->discovery.hints_count, 0);
+    assert_int_equal(discovery_hints(r, &(const struct hint *){NULL}), 0);
     discovery_on_answer(r, "https://m3:1", 3, BYTES_EMPTY);
-    assert_int_equal(r->discovery.hints_count, 1);
+    assert_int_equal(discovery_hints(r, &(const struct hint *){NULL}), 1);
     cluster_free(c);
 }
 

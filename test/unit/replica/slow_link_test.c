@@ -1,5 +1,8 @@
 /* Catching up over links that are slow, pause or break, with every engine. */
-#include "replica/internal.h"
+#include "replica/catchup/catchup.h"
+#include "replica/catchup/download.h"
+#include "replica/loop/loop.h"
+#include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
 #include "service/kv/local/internal.h"
 #include "sim/disk_file.h"
@@ -143,7 +146,7 @@ static bool has_one_proposer;
 static uint64_t write_large(bool forwarded, bool all_slow, uint64_t bandwidth)
 {
     struct scene s = begin(0);
-    uint64_t term = cluster_replica(s.c, s.leader)->term;
+    uint64_t term = cluster_replica(s.c, s.leader)->loop->term;
     uint64_t before = bytes_to(&s, forwarded ? s.leader : s.lags);
     throttle(&s, all_slow ? 7 : 1U << s.lags, bandwidth);
     s.sim->streams[STREAM_WORKLOAD] = prng_seed(1); /* the same values at every bandwidth */
@@ -157,7 +160,7 @@ static uint64_t write_large(bool forwarded, bool all_slow, uint64_t bandwidth)
     }
     uint64_t bytes = bytes_to(&s, forwarded ? s.leader : s.lags) - before;
     if (has_one_proposer)
-        assert_int_equal(cluster_replica(s.c, s.leader)->term, term);
+        assert_int_equal(cluster_replica(s.c, s.leader)->loop->term, term);
     finish(&s);
     return bytes;
 }
@@ -181,7 +184,7 @@ static void a_large_forwarded_write_is_not_repeated(void **state)
 
 static const struct download *download(struct scene *s)
 {
-    return &cluster_replica(s->c, s->lags)->download;
+    return cluster_replica(s->c, s->lags)->download;
 }
 
 static uint64_t received(struct scene *s)
@@ -346,9 +349,9 @@ static void a_pin_ends_at_the_byte_limit(void **state)
     struct replica *source = cluster_replica(s.c, download_a_third(&s));
     uint64_t limit = (UINT64_C(256) << 20) + 2 * source->snapshot.size;
     source_limit_pins(source, &(struct journal_stats){.disk_bytes = limit});
-    assert_true(catchup_sends_snapshot(source));
+    assert_true(source_sends_snapshot(source));
     source_limit_pins(source, &(struct journal_stats){.disk_bytes = limit + 1});
-    assert_false(catchup_sends_snapshot(source));
+    assert_false(source_sends_snapshot(source));
     finish(&s);
 }
 

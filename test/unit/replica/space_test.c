@@ -1,5 +1,5 @@
 /* Room for writes: when they are refused, who says so, and the way back. */
-#include "replica/internal.h"
+#include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -341,9 +341,9 @@ static void a_snapshot_that_blocks_a_compaction_is_postponed_above_the_quota(voi
     assert_true(put_large(c, 0, 0));
     struct replica *r = cluster_replica(c, 1);
     r->config.snapshot_slots = 1;
-    while (r->snapshots.writer == NULL)
+    while (snapshots_writer(r) == NULL)
         cluster_run(c, 1000);
-    snapshot_write_hold(r->snapshots.writer, true); /* as slow as a snapshot can be */
+    snapshot_write_hold(snapshots_writer(r), true); /* as slow as a snapshot can be */
     overwrite_and_compact(c, 1);
     assert_true(r->snapshot.slot > 0);
     assert_null(cluster_violation(c));

@@ -1,6 +1,6 @@
 /* How old may be what a serializable read shows: members that were given a bound keep to it. The
  * simulator's oracles watch. */
-#include "replica/internal.h"
+#include "replica/reads/reads.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -195,7 +195,7 @@ static void a_round_that_the_end_of_an_era_overtook_says_nothing(void **state)
     r.reads.rounds[0] = (struct read_round){
         .token = 1, .slot = 10, .asked_ns = clock_ns, .until = TIME_NEVER, .confirmed = true};
     list_init(&r.reads.rounds[0].requests);
-    reads_ask_again(&r);
+    reads_restart(&r);
     assert_false(replica_age(&r, &age));
     reads_on_ok(&r, 1, 0, TIME_NEVER); /* late */
     assert_false(replica_age(&r, &age));

@@ -1,6 +1,6 @@
 /* What people do to disks, a story each: lost, put back as they were, mixed up, damaged. Whoever
  * has forgotten a promise has no vote until it cannot matter any more. Over every engine. */
-#include "replica/internal.h"
+#include "replica/recovery/recovery.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -165,7 +165,7 @@ static void who_votes_before_it_has_the_data_is_counted_on_later(void **state)
         behind = cluster_slot(c, 3) < cluster_slot(c, 0);
         cluster_heal(c);
         cluster_run(c, 3 * SEC);
-        assert_true(standing_has_vote(cluster_replica(c, 0), 4));
+        assert_true(peer_is_intact(cluster_replica(c, 0), 4));
         end(c);
     }
     assert_true(behind);
@@ -210,11 +210,11 @@ static void what_was_said_before_the_loss_is_not_heard_after_it(void **state)
     (void)state;
     struct cluster *c = three(26);
     struct replica *other = cluster_replica(c, 1);
-    uint64_t before = cluster_replica(c, 0)->metadata.start;
+    uint64_t before = cluster_replica(c, 0)->incarnation;
     assert_true(metadata_trusts(other, 0, before, 1));
     cluster_wipe(c, 0);
     cluster_run(c, 2 * SEC);
-    uint64_t after = cluster_replica(c, 0)->metadata.start;
+    uint64_t after = cluster_replica(c, 0)->incarnation;
     assert_true(after > before);
     assert_true(metadata_trusts(other, 0, after, 1));
     assert_false(metadata_trusts(other, 0, before, 1));
@@ -395,10 +395,10 @@ static void a_member_with_shorter_leases_votes_when_a_longer_one_is_over(void **
         cluster_crash(c, 0, true);
         cluster_restart(c, 0);
         cluster_run(c, SEC * 19 / 10);
-        assert_false(cluster_replica(c, 0)->greetings.engine_runs);
+        assert_false(cluster_replica(c, 0)->engine_started);
     }
     cluster_run(c, SEC / 5);
-    assert_true(cluster_replica(c, 0)->greetings.engine_runs);
+    assert_true(cluster_replica(c, 0)->engine_started);
     end(c);
 }
 

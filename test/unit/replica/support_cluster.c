@@ -4,7 +4,7 @@
  * that nobody dies, starts or is healed but by a test. */
 #include "replica/support_cluster.h"
 
-#include "replica/internal.h"
+#include "replica/recovery/state.h"
 #include "sim/disk_file.h"
 #include "sim/internal.h"
 #include "sim/workload_internal.h"
@@ -254,7 +254,7 @@ void cluster_mix_up_disks(struct cluster *c, uint32_t member, uint32_t other)
 bool cluster_votes(const struct cluster *c, uint32_t member)
 {
     const struct replica *r = c->sim.members[member].replica;
-    return r != NULL && r->metadata.standing == STANDING_WHOLE && r->greetings.engine_runs;
+    return r != NULL && r->metadata->voter_status == VOTER_INTACT && r->engine_started;
 }
 
 bool cluster_alive(const struct cluster *c, uint32_t member)
@@ -639,7 +639,7 @@ void cluster_ask_log(struct cluster *c, uint32_t from, uint32_t member, uint64_t
     struct sim_member *m = &c->sim.members[member];
     uint8_t raw[MESSAGE_HEAD_MAX];
     struct message ask = {.kind = MESSAGE_FETCH,
-                          .start = c->sim.members[from].replica->metadata.start,
+                          .start = c->sim.members[from].replica->incarnation,
                           .id = slot,
                           .slot = slot};
     m->world_events.on_message(m->world_events.owner, (uint16_t)(from + 1),

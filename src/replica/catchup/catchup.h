@@ -1,0 +1,88 @@
+/* Catch-up: a member that lacks chosen slots pulls them from a peer, as log entries or as a
+ * snapshot. These functions report what has arrived; loop/install.c applies it. */
+#ifndef SYNOD_REPLICA_CATCHUP_H
+#define SYNOD_REPLICA_CATCHUP_H
+
+#include "replica/internal.h"
+
+#define CATCHUP_TIMEOUT_NS SECOND /* without progress */
+
+/* --- source.c: serving peers ------------------------------------------------------------------ */
+
+void source_init(struct replica *r);
+/* MESSAGE_FETCH or MESSAGE_SNAPSHOT_READ. */
+void source_on_request(struct replica *r, uint16_t from, const struct message *message);
+uint32_t source_chunk_size(const struct replica *r);
+/* The state now comes from the snapshot of this slot, so earlier log entries are not served. */
+void source_adopt(struct replica *r, uint64_t slot);
+void source_on_durable(struct replica *r, uint64_t lsn);
+/* A snapshot was published. Removes all but the newest `keep` and those that are pinned. */
+void source_on_published(struct replica *r, uint32_t keep);
+/* Ends all pins if the log has grown too large or the disk is full. */
+void source_limit_pins(struct replica *r, const struct journal_stats *log);
+/* The log may be trimmed up to this slot. */
+uint64_t source_trim_slot(const struct replica *r);
+/* True if a snapshot file is pinned for a peer. */
+bool source_sends_snapshot(const struct replica *r);
+
+/* --- retention.c: removing the log and the snapshots that are no longer needed ---------------- */
+
+void retention_init(struct replica *r);
+/* Makes this the newest snapshot (r->snapshot). */
+void retention_publish(struct replica *r, const struct snapshot_info *info);
+/* The log before the newest snapshot may go once this record is durable; 0: it must stay. */
+void retention_trim_after(struct replica *r, uint64_t lsn);
+void retention_on_durable(struct replica *r, uint64_t lsn);
+void retention_tick(struct replica *r);
+
+/* --- download.c: receiving a peer's snapshot -------------------------------------------------- */
+
+void download_init(struct replica *r);
+/* Fetches and downloads number their requests from one rising sequence. */
+uint64_t download_next_id(struct replica *r);
+bool download_id_was_used(const struct replica *r, uint64_t id);
+void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t size);
+bool download_active(const struct replica *r);
+/* Bytes that have arrived and are not on the disk yet. */
+uint64_t download_unwritten(const struct replica *r);
+/* MESSAGE_SNAPSHOT_CHUNK or MESSAGE_NOTHING. False if the file has changed at its source. */
+bool download_on_answer(struct replica *r, uint16_t from, const struct message *message,
+                        struct blob *payload) MUST_CHECK;
+/* True while a download runs and there is no reason to ask another member. */
+bool download_blocks_fetch(const struct replica *r);
+/* A member has answered a fetch. True if there is no download, or a stalled one was given up. */
+bool download_yields(struct replica *r);
+/* Continues a download that was waiting for the local disk. */
+void download_resume(struct replica *r);
+/* If the whole file has arrived, starts reading it into a new state machine. The disk calls `done`
+ * with a struct load as its owner. */
+void download_load_if_complete(struct replica *r, void (*done)(void *owner, enum status status,
+                                                               const struct snapshot_info *info));
+/* Call from `done`, after ending the load. Returns the member that sent the snapshot. */
+uint16_t download_finish(struct replica *r);
+/* Has no effect once loading has begun. */
+void download_cancel(struct replica *r);
+void download_tick(struct replica *r, uint64_t now);
+uint64_t download_wake(const struct replica *r);
+
+/* --- fetch.c: requesting entries, and choosing the source ------------------------------------- */
+
+void fetch_init(struct replica *r);
+/* Requests chosen entries from `slot` on, from the peer that the engine suggests or from `from`. */
+void fetch_start(struct replica *r, uint64_t slot);
+void fetch_from(struct replica *r, uint16_t from, uint64_t slot);
+/* This peer has become reachable. Asks it instead, if the last request is still unanswered. */
+void fetch_on_reachable(struct replica *r, uint16_t node);
+/* Any answer of a source. True if it is the next chosen entry, which the engine must get. */
+bool fetch_on_answer(struct replica *r, uint16_t from, const struct message *message,
+                     struct blob *payload) MUST_CHECK;
+/* A snapshot from this source is being installed; NODE_NONE: a download was unusable. */
+void fetch_on_download(struct replica *r, uint16_t source);
+/* True while a fetch or a responsive download is in progress. */
+bool fetch_active(const struct replica *r);
+/* These three include the download. */
+void fetch_tick(struct replica *r, uint64_t now);
+uint64_t fetch_wake(const struct replica *r);
+void fetch_cancel(struct replica *r);
+
+#endif

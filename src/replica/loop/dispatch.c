@@ -1,0 +1,143 @@
+/* Decodes the messages of peers, decides which may be trusted, and hands each to its part.
+ *
+ * Invariant: the engine gets a message only from the newest known incarnation of a member, and only
+ * if it was sent in the engine's own configuration. */
+#include "replica/loop/loop.h"
+
+#include "replica/catchup/catchup.h"
+#include "replica/membership/membership.h"
+#include "replica/proposals/proposals.h"
+#include "replica/recovery/recovery.h"
+#include "replica/storage/storage.h"
+
+#define LARGE_MESSAGE (64u * 1024) /* delays the heartbeats behind it */
+
+/* Is the message from the engine's configuration? A sender in a later one has entries to fetch. */
+static bool check_configuration(struct replica *r, uint16_t from, const struct message *message)
+{
+    if (message->era > r->era.number)
+        voter_on_later_configuration(r);
+    if (message->era > r->era.number && !journal_starves(r->journal))
+        fetch_from(r, from, machine_slot(r->machine) + 1);
+    return message->era == r->era.number;
+}
+
+static void on_catchup(struct replica *r, uint16_t from, const struct message *m,
+                       struct blob *payload)
+{
+    if (m->kind == MESSAGE_FETCH || m->kind == MESSAGE_SNAPSHOT_READ)
+        source_on_request(r, from, m);
+    else if (fetch_on_answer(r, from, m, payload))
+        replica_step(
+            r, (struct input){INPUT_CHOSEN, .slot = m->slot, .head = m->inner, .entry = payload});
+    download_load_if_complete(r, install_on_loaded);
+}
+
+/* The sender may be behind, and is served; or it may be ahead, and is asked. */
+static void on_outsider(struct replica *r, uint16_t from, const struct message *message,
+                        struct blob *payload)
+{
+    if (message->kind != MESSAGE_ENGINE && message->kind != MESSAGE_GREET) {
+        on_catchup(r, from, message, payload);
+        return;
+    }
+    (void)check_configuration(r, from, message);
+    /* A member that was removed while it was down gets no messages. Any message of this
+     * configuration makes it fetch the entries that tell it so. */
+    if (message->era < r->era.number)
+        replica_send(r, from, &(struct message){.kind = MESSAGE_ENGINE}, NULL);
+}
+
+static void on_trusted(struct replica *r, uint16_t from, const struct message *m,
+                       struct blob *entry)
+{
+    int index = members_index(r, from);
+    if (m->kind != MESSAGE_ENGINE && entry != NULL && entry->size >= LARGE_MESSAGE)
+        replica_step(r, (struct input){.kind = INPUT_HEARD, .from = from});
+    if (entry != NULL && m->kind != MESSAGE_SNAPSHOT_CHUNK &&
+        (!proposals_fit(r, entry) || replica_disk_lags(r)))
+        return; /* as if the link had lost it */
+    switch (m->kind) {
+    case MESSAGE_ENGINE:
+        if (check_configuration(r, from, m))
+            replica_step(
+                r, (struct input){INPUT_MESSAGE, .from = from, .head = m->inner, .entry = entry});
+        break;
+    case MESSAGE_FORWARD:
+        proposals_on_forward(r, entry);
+        break;
+    case MESSAGE_LEASE_ASK:
+    case MESSAGE_LEASE_TELL:
+        r->hooks.on_lessor_message(r->hooks.owner, from, m->kind == MESSAGE_LEASE_TELL, m->inner);
+        break;
+    case MESSAGE_FOUNDING:
+        voter_on_bootstrap(r, from, m->inner, entry);
+        break;
+    case MESSAGE_FULL:
+        disks_on_peer_full(r, index);
+        break;
+    default:
+        on_catchup(r, from, m, entry);
+        break;
+    }
+}
+
+void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob *entry)
+{
+    struct replica *r = owner;
+    struct message message;
+    int index = members_index(r, from);
+    if (!r->started)
+        return;
+    enum status status = message_decode(head, &message);
+    if (status == STATUS_UNSUPPORTED)
+        version_on_unknown_message(r, from);
+    if (status == STATUS_OK && message.kind == MESSAGE_REPORT && index >= 0)
+        status_on_report(r, index, &message);
+    if (status != STATUS_OK || r->failed || message.kind == MESSAGE_REPORT)
+        return;
+    /* Any peer may fetch chosen entries, because it may be too far behind for a handshake. The end
+     * of an answer also counts if this member joined in the middle of it. */
+    bool harmless = message.kind == MESSAGE_FETCH || message.kind == MESSAGE_SNAPSHOT_READ ||
+                    message.kind == MESSAGE_LOG_END;
+    if (index < 0 || harmless) {
+        on_outsider(r, from, &message, entry);
+        return;
+    }
+    bool met = metadata_of(r, from).start == message.start;
+    if (message.kind == MESSAGE_GREET) {
+        voter_on_handshake(r, index, &message);
+        if (!met && members_outside(r)) /* the peer now has a link back, and can answer */
+            fetch_on_reachable(r, from);
+        return;
+    }
+    /* A forwarded batch need not wait for the peer's record to be durable: it applies only once. */
+    if (!metadata_trusts(r, index, message.start, message.log) &&
+        !(met && message.kind == MESSAGE_FORWARD)) {
+        if (members_outside(r)) /* it is replaying configurations from before it joined */
+            on_outsider(r, from, &message, entry);
+        return;
+    }
+    on_trusted(r, from, &message, entry);
+}
+
+void dispatch_link(void *owner, uint16_t node, bool up)
+{
+    struct replica *r = owner;
+    int index = members_index(r, node);
+    if (!r->started || r->failed)
+        return;
+    if (up && members_outside(r))
+        fetch_on_reachable(r, node);
+    if (index < 0)
+        return;
+    if (up) {
+        removal_reset(r);
+        handshake_on_link_up(r, index);
+    }
+    replica_step(r, (struct input){.kind = INPUT_PEER, .from = node, .up = up});
+    if (up && node == r->leader)
+        proposals_resend(r);
+    if (up && node == r->lessor_node)
+        replica_notify(r, NOTICE_ROUTE_CHANGED);
+}

@@ -1,0 +1,89 @@
+/* Acts on finished snapshots: publishes this member's own, and installs those of peers.
+ *
+ * Invariant: the applied state never moves back. */
+#include "replica/loop/loop.h"
+
+#include "replica/catchup/catchup.h"
+#include "replica/membership/membership.h"
+#include "replica/proposals/proposals.h"
+#include "replica/reads/reads.h"
+#include "replica/recovery/recovery.h"
+#include "replica/storage/storage.h"
+
+void install_adopt(struct replica *r, const struct snapshot_info *info)
+{
+    r->mark = info->mark;
+    source_adopt(r, info->slot);
+    lessor_adopt(r);
+    peers_on_snapshot(r);
+    if (info->slot != 0 && r->observer.on_installed != NULL)
+        r->observer.on_installed(r->observer.owner, info->slot, r->machine);
+    replica_listen(r);
+}
+
+void install_tell_engine(struct replica *r)
+{
+    struct bytes mark = bytes_of(r->snapshot.mark.data, r->snapshot.mark.size);
+    replica_step(r, (struct input){.kind = INPUT_SNAPSHOT, .slot = r->snapshot.slot, .head = mark});
+}
+
+/* The engine's hard state and the metadata must outlive the old log, so both are written again. An
+ * engine that has not started writes nothing, and its promises keep the old log in place. */
+static void publish(struct replica *r, const struct snapshot_info *info)
+{
+    retention_publish(r, info);
+    install_tell_engine(r);
+    uint64_t restated = metadata_write(r);
+    retention_trim_after(r, r->engine_started ? restated : 0);
+    journal_flush(r->journal);
+}
+
+void install_on_written(void *owner, enum status status, uint64_t size)
+{
+    struct replica *r = owner;
+    struct snapshot_info info;
+    if (snapshots_finish(r, status, size, &info))
+        publish(r, &info);
+}
+
+static void install(struct replica *r, const struct snapshot_info *info, struct machine *machine)
+{
+    ensure(machine_slot(machine) > machine_slot(r->machine));
+    replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
+    store_adopt_watchers(machine_store(machine), machine_store(r->machine));
+    machine_free(r->machine);
+    r->machine = machine;
+    install_adopt(r, info);
+    if (configuration_ended(r))
+        configuration_switch(r, false);
+    snapshots_on_installed(r);
+    publish(r, info);
+    proposals_skip(r, machine_session(r->machine, r->self, r->incarnation));
+    reads_on_applied(r);
+    replica_log(r, LOG_INFO, "installed a snapshot");
+}
+
+void install_on_loaded(void *owner, enum status status, const struct snapshot_info *info)
+{
+    const struct load *load = owner;
+    struct replica *r = load->replica;
+    struct machine *machine = load->machine;
+    enum status loaded = machine_load_end(load->loader);
+    bool sound = status == STATUS_OK && loaded == STATUS_OK && machine_slot(machine) == info->slot;
+    uint16_t source = download_finish(r);
+    bool newer = info->slot > machine_slot(r->machine);
+    if (!r->failed && sound && newer) {
+        fetch_on_download(r, source);
+        install(r, info, machine);
+        return;
+    }
+    machine_free(machine);
+    if (r->failed || sound)
+        return;
+    if (loaded == STATUS_UNSUPPORTED) {
+        replica_fail(r, version_too_old);
+        return;
+    }
+    replica_log(r, LOG_WARN, "a received snapshot was not usable; trying again");
+    fetch_on_download(r, NODE_NONE);
+}

@@ -1,0 +1,201 @@
+/* One loop iteration: runs the timers of all parts, pulls the reads and proposals that they have
+ * collected, flushes the journal once, does a slice of background work, and sets the timer.
+ *
+ * The order matters. The voter status comes first, so that the engine never acts on a vote that it
+ * should have given up. Whatever may submit a request runs before the pulls, and the pulls run
+ * before the flush, so that no work is left waiting for another event. */
+#include "replica/loop/loop.h"
+
+#include "replica/catchup/catchup.h"
+#include "replica/clock/clock.h"
+#include "replica/membership/membership.h"
+#include "replica/proposals/proposals.h"
+#include "replica/reads/reads.h"
+#include "replica/recovery/recovery.h"
+#include "replica/storage/storage.h"
+
+#define TIME_STEPS_MAX 64 /* in one iteration */
+
+static void transfer(struct replica *r, uint16_t node)
+{
+    replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = node});
+}
+
+static void on_heartbeat(struct replica *r, uint64_t now)
+{
+    uint16_t node;
+    removal_tick(r);
+    version_tick(r);
+    change_tick(r, now);
+    if (handover_by_rank(r, now, &node))
+        transfer(r, node);
+}
+
+/* The engine sees only whole messages, so it is told when a link is busy with a large one. That
+ * only postpones its timeouts. No timer is needed, because the engine wakes for every heartbeat. */
+static void poll_links(struct replica *r, uint64_t now)
+{
+    uint64_t last = r->loop->links_polled_ns;
+    if (now - last < r->config.heartbeat_ns / 2)
+        return;
+    r->loop->links_polled_ns = now;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        uint16_t node = r->era.configuration.members[i].node;
+        if (node == r->self)
+            continue;
+        struct world_link link = links_state(r, node);
+        if (link.receiving && link.heard_ns > last)
+            replica_step(r, (struct input){.kind = INPUT_HEARD, .from = node});
+        if (link.sending)
+            replica_step(r, (struct input){.kind = INPUT_BACKLOG, .from = node});
+    }
+}
+
+static void send_reads(struct replica *r)
+{
+    uint64_t token = reads_next_round(r);
+    if (token != 0)
+        replica_step(r, (struct input){.kind = INPUT_READ, .token = token});
+}
+
+/* The step may apply the entry, and so free its batch. */
+static void propose_now(struct replica *r, struct blob *entry)
+{
+    struct blob *stamped = log_clock_stamp(r, entry);
+    replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = stamped});
+    blob_drop(stamped);
+}
+
+static void send_proposals(struct replica *r)
+{
+    struct blob *entry;
+    if (!proposals_prepare(r))
+        return;
+    while ((entry = proposals_next_forwarded(r)) != NULL) {
+        propose_now(r, entry);
+        blob_drop(entry);
+    }
+    while ((entry = proposals_next_own(r)) != NULL)
+        propose_now(r, entry);
+}
+
+/* A graceful stop ends when another member leads, or at its deadline. */
+static void finish_stop(struct replica *r, uint64_t now)
+{
+    struct loop *loop = r->loop;
+    if (loop->stop_deadline != 0 &&
+        (now >= loop->stop_deadline ||
+         (r->role != ROLE_LEADER && replica_proposer(r) != NODE_NONE))) {
+        loop->stop_deadline = 0;
+        loop->stopped(loop->stop_owner);
+    }
+}
+
+static void hand_over(struct replica *r, uint64_t now)
+{
+    uint16_t node;
+    if (handover_by_request(r, now, &node))
+        transfer(r, node);
+    finish_stop(r, now);
+    if (handover_by_stall(r, now, &node))
+        transfer(r, node);
+}
+
+static void maintain_storage(struct replica *r, uint64_t now)
+{
+    snapshots_tick(r);
+    retention_tick(r);
+    compaction_prioritize(r);
+    disks_tick(r, now);
+    compaction_tick(r);
+    if (!download_active(r))
+        snapshots_start_if_due(r, install_on_written);
+}
+
+static void arm(struct replica *r)
+{
+    uint64_t wake = r->ops->wake(r->engine);
+    wake = min_u64(wake, recovery_wake(r));
+    if (members_outside(r) && !removal_done(r))
+        wake = min_u64(wake, r->loop->heartbeat_ns);
+    wake = min_u64(wake, discovery_wake(r));
+    wake = min_u64(wake, proposals_wake(r));
+    wake = min_u64(wake, reads_wake(r));
+    wake = min_u64(wake, log_clock_wake(r));
+    wake = min_u64(wake, r->hooks.deadline(r->hooks.owner));
+    wake = min_u64(wake, fetch_wake(r));
+    wake = min_u64(wake, snapshots_wake(r));
+    wake = min_u64(wake, disks_wake(r));
+    wake = min_u64(wake, handover_wake(r));
+    wake = min_u64(wake, compaction_wake(r));
+    if (r->loop->stop_deadline != 0)
+        wake = min_u64(wake, r->loop->stop_deadline);
+    if (wake != r->loop->armed) {
+        r->loop->armed = wake;
+        r->world->ops->arm(r->world, wake);
+    }
+}
+
+void replica_iterate(void *owner)
+{
+    struct replica *r = owner;
+    if (!r->started || r->failed)
+        return;
+    uint64_t now = replica_now(r);
+    voter_tick(r, now);
+    origin_tick(r, now);
+    discovery_tick(r, now);
+    peers_tick(r);
+    if (time_for(&r->loop->heartbeat_ns, now, r->config.heartbeat_ns))
+        on_heartbeat(r, now);
+    poll_links(r, now);
+    for (int i = 0; i < TIME_STEPS_MAX && r->ops->wake(r->engine) <= now; i++)
+        replica_step(r, (struct input){.kind = INPUT_TIME});
+    lessor_tick(r, now);
+    log_clock_tick(r, now);
+    r->hooks.tick(r->hooks.owner, now);
+    send_reads(r);
+    send_proposals(r);
+    download_resume(r);
+    download_load_if_complete(r, install_on_loaded);
+    journal_flush(r->journal);
+    hand_over(r, now);
+    maintain_storage(r, now);
+    if (r->diverged && now >= r->loop->retire_ns && !r->stopping) {
+        r->leaderless_since = now;
+        replica_retire(r);
+    }
+    if (!r->failed)
+        arm(r);
+}
+
+void replica_on_timer(void *owner)
+{
+    struct replica *r = owner;
+    if (!r->started || r->failed)
+        return;
+    uint64_t now = replica_now(r);
+    if (r->role == ROLE_LEADER && r->loop->armed != 0 && now > r->loop->armed &&
+        now - r->loop->armed > r->config.heartbeat_ns)
+        r->counts.heartbeats_late++;
+    r->loop->armed = TIME_NEVER;
+    proposals_expire(r, now);
+    reads_expire(r, now);
+    fetch_tick(r, now);
+    replica_iterate(r);
+}
+
+void replica_retire(struct replica *r)
+{
+    r->failed = true;
+    r->role = ROLE_FOLLOWER;
+    r->leader = NODE_NONE;
+    handover_stop(r);
+    snapshots_cancel(r);
+    fetch_cancel(r);
+    reads_expire(r, TIME_NEVER);
+    log_clock_stop(r);
+    proposals_expire(r, TIME_NEVER);
+    if (r->hooks.owner != NULL)
+        r->hooks.stop(r->hooks.owner);
+}

@@ -1,0 +1,93 @@
+/* The loop: the only part that steps the engine, and the only one that calls all the others. Each
+ * file calls only those that are listed before it. dispatch.c, iteration.c and lifecycle.c receive
+ * the events of the world and of the replica's owner. */
+#ifndef SYNOD_REPLICA_LOOP_H
+#define SYNOD_REPLICA_LOOP_H
+
+#include "replica/internal.h"
+
+/* What a peer's reports have shown. */
+struct contact {
+    uint16_t node;  /* indexes change with the configuration, so this identifies the peer */
+    uint64_t stamp; /* of its last report, by its own clock */
+    struct replica_contact known;
+};
+
+struct loop {
+    struct replica *replica;
+    size_t engine_size;
+    struct engine_counters counters; /* of this incarnation's earlier engines */
+    bool stepping;
+    uint64_t term;        /* the highest round of any leader that this incarnation has known */
+    uint64_t digest_slot; /* of the last digest that was proposed */
+    uint64_t retire_ns;   /* when a diverged member falls silent */
+    uint64_t armed;       /* the timer's deadline */
+    uint64_t links_polled_ns;
+    uint64_t heartbeat_ns;  /* when the work of each heartbeat interval is due */
+    struct request publish; /* publishes this member's name and client URLs */
+    void *stop_owner;
+    void (*stopped)(void *owner);
+    uint64_t stop_deadline; /* 0: no graceful stop is in progress */
+    struct contact contacts[MEMBERS_MAX];
+};
+
+/* --- engine.c: creating and freeing the engine ------------------------------------------------ */
+
+/* Does this program have the engine and the cluster version of the machine's configuration? */
+bool host_supports(const struct replica *r);
+/* Copies the machine's configuration to r->era, and creates its engine. */
+void host_create_engine(struct replica *r);
+/* Does nothing if there is no engine. */
+void host_free_engine(struct replica *r);
+
+/* --- step.c: stepping the engine and executing its effects ------------------------------------ */
+
+void replica_step(struct replica *r, struct input input);
+/* Starts the engine, as a learner if this member cannot vote. */
+void replica_start_engine(struct replica *r);
+/* Subscribes to the machine's events. Repeat it when the machine or the incarnation changes. */
+void replica_listen(struct replica *r);
+/* Has the machine passed the end of the engine's configuration? */
+bool configuration_ended(const struct replica *r);
+/* Replaces the engine with that of the machine's configuration. `delivered`: the old engine
+ * delivered its last slot, as opposed to a snapshot having skipped it. */
+void configuration_switch(struct replica *r, bool delivered);
+
+/* --- voter.c: acting on changes of the voter status ------------------------------------------- */
+
+void voter_on_handshake(struct replica *r, int index, const struct message *message);
+/* MESSAGE_FOUNDING. */
+void voter_on_bootstrap(struct replica *r, uint16_t from, struct bytes head, struct blob *charter);
+/* A peer is in a later configuration, so the cluster exists. */
+void voter_on_later_configuration(struct replica *r);
+void voter_tick(struct replica *r, uint64_t now);
+
+/* --- install.c: acting on finished snapshots -------------------------------------------------- */
+
+/* r->machine now holds the state of this snapshot. */
+void install_adopt(struct replica *r, const struct snapshot_info *info);
+/* Tells the engine of the newest snapshot. */
+void install_tell_engine(struct replica *r);
+/* The disk's completions for snapshots_start_if_due and download_load_if_complete. */
+void install_on_written(void *owner, enum status status, uint64_t size);
+void install_on_loaded(void *owner, enum status status, const struct snapshot_info *info);
+
+/* --- status.c --------------------------------------------------------------------------------- */
+
+/* MESSAGE_REPORT from the member at this index. */
+void status_on_report(struct replica *r, int index, const struct message *message);
+
+/* --- dispatch.c: the world's events about peers; `owner` is the replica ----------------------- */
+
+void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob *entry);
+void dispatch_link(void *owner, uint16_t node, bool up);
+
+/* --- iteration.c ------------------------------------------------------------------------------ */
+
+/* Does all the work that has been collected or has become due, and sets the timer. */
+void replica_iterate(void *owner);
+void replica_on_timer(void *owner);
+/* Ends the loop and fails all requests. The member still reports its status. */
+void replica_retire(struct replica *r);
+
+#endif

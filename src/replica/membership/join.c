@@ -1,0 +1,108 @@
+/* A process with an empty data directory does not know its node number or its peers. It asks a
+ * running member, which answers with the identity that belongs to the process's peer address. */
+#include "replica/membership/membership.h"
+
+#include "replica/recovery/recovery.h"
+
+struct identity_member *join_entry(struct identity *identity, uint16_t node)
+{
+    for (uint32_t i = 0; i < identity->members_count; i++) {
+        if (identity->members[i].node == node)
+            return &identity->members[i];
+    }
+    return identity->members_count == MEMBERS_MAX ? NULL
+                                                  : &identity->members[identity->members_count++];
+}
+
+static void introduce(struct identity *identity, uint16_t node, const struct command_member *member)
+{
+    struct identity_member *known = join_entry(identity, node);
+    if (known == NULL)
+        return;
+    struct identity_member before = *known;
+    *known = (struct identity_member){.id = member->id, .node = node};
+    if (member->name.size == 0 && before.node == node) /* it has not published it yet */
+        memcpy(known->name, before.name, sizeof before.name);
+    if (member->name.size > 0 && member->name.size < IDENTITY_NAME_MAX)
+        memcpy(known->name, member->name.data, member->name.size);
+    for (uint32_t i = 0; i < member->peer_urls_count && i < IDENTITY_URLS_MAX; i++) {
+        struct bytes url = member->peer_urls[i];
+        if (url.size > 0 && url.size < IDENTITY_URL_MAX)
+            memcpy(known->peer_urls[known->peer_urls_count++], url.data, url.size);
+    }
+}
+
+void join_describe(const struct replica *r, struct identity *ret_identity)
+{
+    const struct configuration *configuration = &machine_era(r->machine)->configuration;
+    *ret_identity = *r->config.identity;
+    for (uint32_t i = ret_identity->founders; i < MEMBERS_MAX; i++)
+        ret_identity->members[i] = (struct identity_member){0};
+    ret_identity->members_count = ret_identity->founders;
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        struct command_member member = members_known(r, &configuration->members[i]);
+        introduce(ret_identity, configuration->members[i].node, &member);
+    }
+    /* A recovering member replays old configurations, and must keep the peers that joined later. */
+    const struct identity *own = r->config.identity;
+    for (uint32_t i = own->founders; i < own->members_count && !voter_can_vote(r); i++) {
+        bool later = own->members[i].node > machine_era(r->machine)->node_last;
+        struct identity_member *kept =
+            later ? join_entry(ret_identity, own->members[i].node) : NULL;
+        if (kept != NULL)
+            *kept = own->members[i];
+    }
+}
+
+enum status replica_introduce(const struct replica *r, struct bytes url,
+                              struct identity *ret_identity)
+{
+    const struct member *member = members_at(r, url, 0);
+    join_describe(r, ret_identity);
+    ret_identity->self = member != NULL ? member->node : NODE_NONE;
+    ret_identity->disk = 0;
+    ret_identity->log = r->world->ops->random(r->world) | 1; /* so it never counts as new */
+    return ret_identity->self != NODE_NONE ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+/* In the first configuration, only `member update` puts peer addresses into the log. */
+bool join_as_bootstrapped(const struct replica *r)
+{
+    uint32_t count;
+    const struct command_member *members = machine_members(r->machine, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (members[i].peer_urls_count > 0)
+            return false;
+    }
+    return machine_era(r->machine)->number == 1;
+}
+
+static bool answer_url(const struct replica *r, struct bytes name, struct buffer *answer)
+{
+    const struct configuration *configuration = &machine_era(r->machine)->configuration;
+    for (uint32_t i = configuration->count; i-- > 0;) {
+        struct command_member known = members_known(r, &configuration->members[i]);
+        if (known.peer_urls_count > 0 && bytes_equal(known.name, name)) {
+            buffer_append(answer, known.peer_urls[0]);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool join_on_question(void *owner, struct bytes url, struct buffer *answer)
+{
+    struct replica *r = owner;
+    if (url.size > 1 && url.data[0] == QUESTION_BY_NAME)
+        return answer_url(r, bytes_from(url, 1), answer);
+    struct identity *found = mem_alloc(r->mem, sizeof *found);
+    const struct member *asker = members_at(r, url, 0);
+    /* An initial member that starts for the first time gets no answer: it bootstraps from its
+     * flags. One that has had a vote has lost its disk, and may start with state "existing". */
+    bool told = !join_as_bootstrapped(r) || r->config.identity->generation != 0 ||
+                (asker != NULL && metadata_of(r, asker->node).voted != 0);
+    bool known = r->started && told && replica_introduce(r, url, found) == STATUS_OK;
+    known = known && identity_encode(answer, found);
+    mem_free(r->mem, found, sizeof *found);
+    return known;
+}

@@ -1,0 +1,95 @@
+/* A member outside the configuration, because it has not joined yet or was removed. No engine sends
+ * to it, so it polls its peers for chosen entries.
+ *
+ * Invariant: a removed member stays until the cluster has progressed without it. The entry that
+ * removed it may be durable only here until a quorum of the new configuration has voted, and a
+ * member votes there only when it has all earlier entries. */
+#include "replica/membership/membership.h"
+
+#include "replica/catchup/catchup.h"
+#include "replica/recovery/recovery.h"
+
+#define REFUSED_NS (5 * SECOND)
+
+struct removal {
+    uint16_t asked;      /* the peer that was polled last */
+    member_set refused;  /* peers that do not know this member */
+    uint64_t refused_ns; /* since when */
+    uint64_t leave_ns;   /* a member that may have been replaced does not exit before */
+    bool left;
+};
+
+void removal_init(struct replica *r)
+{
+    r->removal = arena_zero(&r->parts, sizeof *r->removal);
+}
+
+bool removal_done(const struct replica *r)
+{
+    return r->removal->left;
+}
+
+static void leave(struct replica *r)
+{
+    /* A replacement that was told the identity of its predecessor needs time to find that out. */
+    if (r->removal->leave_ns == 0)
+        r->removal->leave_ns = replica_now(r) + REFUSED_NS;
+    if (r->removal->left || (discovery_may_rejoin(r) && replica_now(r) < r->removal->leave_ns))
+        return;
+    r->removal->left = true;
+    replica_log(r, LOG_WARN, "this member was removed from the cluster");
+    if (r->config.on_removed != NULL)
+        r->config.on_removed(r->config.owner);
+}
+
+/* A single peer that refuses may just be behind. If a quorum refuses for 5 s, the cluster has
+ * continued without this member. */
+void removal_on_refused(void *owner, uint16_t node)
+{
+    struct replica *r = owner;
+    struct removal *m = r->removal;
+    int index = members_index(r, node);
+    bool joining = members_outside(r) && !members_removed(r, r->self);
+    if (index < 0 || joining || !r->started || r->failed || metadata_of(r, node).start == 0)
+        return; /* the peer may not have learned yet that this member joins */
+    if (m->refused == 0)
+        m->refused_ns = replica_now(r);
+    m->refused |= (member_set)1 << index;
+    if (replica_now(r) - m->refused_ns >= REFUSED_NS &&
+        quorum_suffices(&r->era.configuration.quorums, m->refused))
+        leave(r);
+}
+
+void removal_reset(struct replica *r)
+{
+    r->removal->refused = 0;
+}
+
+/* The next node after `after` that this member knows of, wrapping around. */
+static uint16_t next_known(const struct replica *r, uint16_t after)
+{
+    const struct identity *identity = r->config.identity;
+    uint32_t last = r->era.node_last;
+    for (uint32_t i = 0; i < identity->members_count; i++)
+        last = identity->members[i].node > last ? identity->members[i].node : last;
+    for (uint32_t i = 1; i <= last; i++) {
+        uint16_t node = (uint16_t)((after + i - 1) % last + 1);
+        bool known = members_index(r, node) >= 0;
+        if (node != identity->self && (known || identity_member(identity, node) != NULL))
+            return node;
+    }
+    return NODE_NONE;
+}
+
+void removal_tick(struct replica *r)
+{
+    struct removal *m = r->removal;
+    if (!members_outside(r))
+        return;
+    if (members_removed(r, r->self) && machine_slot(r->machine) > r->era.slot)
+        leave(r);
+    if (m->left || fetch_active(r))
+        return;
+    m->asked = next_known(r, m->asked);
+    fetch_from(r, m->asked, machine_slot(r->machine) + 1);
+}

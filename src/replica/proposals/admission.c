@@ -1,0 +1,117 @@
+/* Decides whether a write may enter the log: the member must be serving, and there must be backlog
+ * capacity, quota, disk space and a sufficient cluster version.
+ *
+ * A write that exceeds the memory quota also raises the NOSPACE alarm, which makes every member
+ * refuse writes until an operator clears it. Reads, deletions and compactions continue.
+ *
+ * Invariant: the alarm is raised only after a linearizable read. A member that is behind could
+ * otherwise raise it again after the others have freed space. */
+#include "replica/proposals/proposals.h"
+
+#include "replica/reads/reads.h"
+#include "replica/storage/storage.h"
+
+struct admission {
+    struct replica *replica;
+    struct request request; /* the read, and then the write that raises the alarm */
+    uint64_t cost;          /* of the write that did not fit */
+};
+
+void admission_init(struct replica *r)
+{
+    r->admission = arena_zero(&r->parts, sizeof *r->admission);
+    r->admission->replica = r;
+}
+
+static void on_fresh(struct request *request, enum status status, const struct result *result)
+{
+    struct replica *r = container_of(request, struct admission, request)->replica;
+    (void)result;
+    if (status != STATUS_OK || !quota_is_full(r, r->admission->cost) ||
+        store_compacting(machine_store(r->machine)) ||
+        machine_alarmed(r->machine, ALARM_NO_SPACE, 0))
+        return;
+    struct command command = {
+        .kind = COMMAND_ALARM,
+        .alarm = {.activate = true, .member = members_id(r, r->self), .alarm = ALARM_NO_SPACE}};
+    replica_log(r, LOG_WARN,
+                "the store has used up its quota: alarm NOSPACE; delete, compact, then lower the "
+                "alarm");
+    request_init(request, request_ignore); /* the next refusal tries again */
+    replica_submit(r, request, &command);
+}
+
+bool admission_has_space(struct replica *r, uint64_t cost)
+{
+    if (cost == 0)
+        return true;
+    if (journal_full(r->journal) || r->quorum_disks_full)
+        return false;
+    if (!quota_is_full(r, cost))
+        return true;
+    if (r->admission->request.kind == REQUEST_NONE &&
+        !machine_alarmed(r->machine, ALARM_NO_SPACE, 0) &&
+        !store_compacting(machine_store(r->machine))) {
+        r->admission->cost = cost;
+        request_init(&r->admission->request, on_fresh);
+        replica_read(r, &r->admission->request);
+    }
+    return false;
+}
+
+/* A bulk command is refused at 75% of the quota, and raises no alarm there. */
+static bool space_admits(struct replica *r, const struct command *command)
+{
+    uint64_t cost = command_cost(command) + operation_copies(machine_store(r->machine), command, 1);
+    uint64_t quota = r->config.quota_bytes;
+    const struct command_type *type = command_type(command->kind);
+    if (type != NULL && type->overdraws && quota != 0 &&
+        machine_keyspaces_size(r->machine) > quota + quota / 2 + replica_backlog_max(r))
+        return false;
+    bool bulk = cost > 0 && type != NULL && type->bulk;
+    return !(bulk && quota_is_full(r, cost + quota / 4)) && admission_has_space(r, cost);
+}
+
+/* UNSUPPORTED: a member is too old for these commands. */
+static enum status submit_at(struct replica *r, uint16_t level, struct request *const *requests,
+                             const struct command *commands, uint32_t count)
+{
+    enum status status = replica_raise_level(r, level);
+    if (status == STATUS_OK)
+        status = proposals_add(r, requests, commands, count);
+    /* Only a write of keys may be larger. Other services size their replies by the usual limit. */
+    bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
+    if (status != STATUS_TOO_LARGE || !of_keys || !proposals_allow_large(r))
+        return status;
+    status = replica_raise_level(r, ERA_LEVEL_LARGE);
+    return status == STATUS_OK ? proposals_add_large(r, requests[0], commands) : status;
+}
+
+void replica_submit_together(struct replica *r, struct request *const *requests,
+                             const struct command *commands, uint32_t count)
+{
+    static const struct result old_members = {.refusal = REFUSAL_OLD_MEMBERS};
+    enum status status = replica_serving(r);
+    uint16_t level = 0;
+    ensure(count > 0 && count <= REPLICA_TOGETHER_MAX);
+    if (status == STATUS_OK && proposals_full(r))
+        status = STATUS_BUSY;
+    for (const struct command *command = commands; command < commands + count; command++) {
+        if (status == STATUS_OK && !space_admits(r, command))
+            status = STATUS_NO_SPACE;
+        level = (uint16_t)max_u64(level, command_level(command));
+    }
+    if (status == STATUS_OK)
+        status = submit_at(r, level, requests, commands, count);
+    if (status == STATUS_OK)
+        return;
+    bool old = status == STATUS_UNSUPPORTED;
+    r->counts.proposals_failed += old ? 0 : count;
+    for (uint32_t i = 0; i < count; i++)
+        request_finish(requests[i], old ? STATUS_OK : status, old ? &old_members : NULL);
+}
+
+void replica_submit(struct replica *r, struct request *request, const struct command *command)
+{
+    replica_submit_together(r, &request, command, 1);
+}

@@ -1,0 +1,33 @@
+/* The state of batches.c, which alone may touch it. struct replica embeds it, because every write
+ * uses it. */
+#ifndef SYNOD_REPLICA_PROPOSALS_STATE_H
+#define SYNOD_REPLICA_PROPOSALS_STATE_H
+
+#include "base/base.h"
+
+#define BATCHES_INFLIGHT_MAX 8u
+
+struct proposals {
+    uint64_t sequence_next; /* of the open batch */
+    struct buffer open;     /* the open batch, as an unfinished blob */
+    struct list open_requests;
+    uint32_t open_count;
+    uint64_t open_copies; /* operation_copies() of it; already in backlog_bytes */
+    uint64_t open_ns;
+    uint64_t timed;      /* sequence of the last batch that has a TICK; 0: none */
+    uint64_t timed_ns;   /* when that batch was opened */
+    struct list batches; /* closed and not yet applied here, in sequence order */
+    uint32_t batches_count;
+    uint64_t backlog_bytes;
+    size_t entry_max;    /* the limit for an entry with one large write of keys */
+    size_t entry_usual;  /* the limit for any other entry */
+    size_t batch_target; /* a batch is closed at this size */
+    uint16_t proposer;   /* the member to which the batches in flight were sent */
+    uint64_t resend_pause;
+    uint64_t resend_held_ns;    /* no batch times out before, because the link was busy */
+    uint64_t gap_ignored_until; /* further reports of a gap are echoes until then */
+    struct list forwarded;      /* batches of other members, for this leader to propose */
+    uint64_t forwarded_bytes;
+};
+
+#endif

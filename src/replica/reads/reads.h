@@ -1,0 +1,23 @@
+/* Linearizable reads, in shared rounds. The loop pulls each round, and reports the engine's answer.
+ */
+#ifndef SYNOD_REPLICA_READS_H
+#define SYNOD_REPLICA_READS_H
+
+#include "replica/internal.h"
+
+void reads_init(struct replica *r);
+/* Begins a round if one is due, and returns its token for INPUT_READ. 0: none is due. */
+uint64_t reads_next_round(struct replica *r);
+void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t until);
+void reads_on_fail(struct replica *r, uint64_t token);
+void reads_on_applied(struct replica *r);
+/* Voids all rounds in flight, and queues their requests again. */
+void reads_restart(struct replica *r);
+/* Lets the next round begin without the pause that follows a failure. */
+void reads_retry(struct replica *r);
+/* Is a lease that ends at `until` still valid? Call it after reading the state. */
+bool reads_lease_holds(const struct replica *r, uint64_t until);
+void reads_expire(struct replica *r, uint64_t now);
+uint64_t reads_wake(const struct replica *r);
+
+#endif

@@ -1,0 +1,30 @@
+/* The state of reads.c, which alone may touch it. struct replica embeds it, because every read
+ * uses it. */
+#ifndef SYNOD_REPLICA_READS_STATE_H
+#define SYNOD_REPLICA_READS_STATE_H
+
+#include "base/base.h"
+
+#define READ_ROUNDS_MAX 8u
+
+struct read_round {
+    uint64_t token; /* 0: unused */
+    uint64_t slot;
+    uint64_t asked_ns;
+    uint64_t until; /* a read is valid if it ends before this time */
+    bool confirmed; /* waits only for `slot` to be applied */
+    struct list requests;
+};
+
+struct reads {
+    struct list waiting; /* not in a round yet */
+    struct read_round rounds[READ_ROUNDS_MAX];
+    uint64_t token_last;
+    uint64_t retry_ns; /* no round begins before */
+    /* For bounded staleness (replica_config.staleness_ns). */
+    struct list recent;  /* requests that wait for a fresher state */
+    uint64_t fresh_ns;   /* every write that was complete then is applied here; 0: unknown */
+    uint64_t refresh_ns; /* no round begins for freshness alone before */
+};
+
+#endif

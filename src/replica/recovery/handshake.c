@@ -1,0 +1,239 @@
+/* The handshake. A member cannot tell by itself that its disk was wiped or rolled back, but its
+ * peers can. So whenever a member starts, it and each peer exchange their voter status and what
+ * each remembers of the other: the newest incarnation, the last voting one, and the length of its
+ * log.
+ *
+ * Invariant: a handshake is sent only when all metadata that it reports is durable. */
+#include "replica/recovery/state.h"
+
+/* No member restarts this often and no engine reaches this round: such a message is damaged. */
+#define START_JUMP_MAX (UINT64_C(1) << 56)
+#define ROUND_MAX (UINT64_MAX >> 2)
+
+void handshake_init(struct replica *r)
+{
+    r->handshakes = arena_zero(&r->parts, sizeof *r->handshakes);
+}
+
+/* --- Sending --------------------------------------------------------------------------------- */
+
+/* The incarnation that the peer remembers as this member's last voting one: the one that it
+ * reported, or else the previous one. If it is no longer listed here, any log length covers it. */
+static struct incarnation last_held(const struct replica *r, uint32_t index)
+{
+    const struct metadata *metadata = r->metadata;
+    uint64_t holds = r->handshakes->of[index].holds;
+    const struct incarnation *incarnation = metadata_incarnation(r, holds);
+    if (incarnation != NULL)
+        return *incarnation;
+    if (holds != 0 || metadata->incarnations_count < 2)
+        return (struct incarnation){holds, UINT64_MAX};
+    return metadata->incarnations[metadata->incarnations_count - 2];
+}
+
+struct bytes handshake_charter(const struct replica *r, uint8_t into[8 * MEMBERS_MAX])
+{
+    struct writer w = writer_of(into, 8 * MEMBERS_MAX);
+    bool known = false;
+    for (uint32_t i = 0; i < r->config.identity->founders; i++) {
+        write_u64(&w, r->metadata->disks[i]);
+        known |= r->metadata->disks[i] != 0;
+    }
+    return known ? writer_bytes(&w) : (struct bytes){0};
+}
+
+/* The member is intact on record, but its peers must not rely on its log yet. */
+static bool is_behind(const struct replica *r)
+{
+    return machine_slot(r->machine) < r->metadata->reach ||
+           (origin_unconfirmed(r) && r->metadata->voter_status == VOTER_INTACT);
+}
+
+static void send_handshake(struct replica *r, uint32_t index, bool ask)
+{
+    struct metadata *metadata = r->metadata;
+    struct engine_status engine = replica_engine(r);
+    uint8_t disks[8 * MEMBERS_MAX];
+    bool behind = is_behind(r);
+    r->handshakes->told_behind |= behind;
+    struct incarnation held = last_held(r, index);
+    struct message m = {.kind = MESSAGE_GREET,
+                        .ask = ask,
+                        .voter_status = (uint8_t)metadata->voter_status,
+                        .behind = behind,
+                        .disk = r->config.identity->disk,
+                        .previous = held.start,
+                        .records = held.records,
+                        .recall = r->handshakes->preparing,
+                        .met = metadata->met[index].start,
+                        .voted = metadata->met[index].voted,
+                        .met_log = metadata->met[index].log,
+                        .round = engine.ballot.round,
+                        .node = engine.ballot.node,
+                        .level = r->config.level,
+                        .slot = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
+                        .inner = handshake_charter(r, disks)};
+    replica_send(r, r->era.configuration.members[index].node, &m, NULL);
+}
+
+void handshake_flush(struct replica *r)
+{
+    struct handshakes *g = r->handshakes;
+    if (g->owed == 0 || journal_durable(r->journal) < r->metadata->lsn)
+        return;
+    member_set owed = g->owed;
+    member_set asks = g->asks;
+    g->owed = g->asks = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        if (owed >> i & 1)
+            send_handshake(r, i, asks >> i & 1);
+    }
+}
+
+void handshake_request(struct replica *r, member_set peers)
+{
+    r->handshakes->owed |= peers;
+    r->handshakes->asks |= peers;
+}
+
+void handshake_reply(struct replica *r, int index)
+{
+    r->handshakes->owed |= (member_set)1 << index;
+}
+
+void handshake_restart(struct replica *r)
+{
+    struct handshakes *h = r->handshakes;
+    memset(h->of, 0, sizeof h->of);
+    h->preparing = false;
+    h->owed = h->asks = others(r);
+}
+
+/* A member that is not intact keeps asking every peer. A lost voter is asked too, because it
+ * announces its recovery only once. */
+member_set handshake_missing(const struct replica *r)
+{
+    const struct configuration *configuration = &r->era.configuration;
+    if (r->metadata->voter_status != VOTER_INTACT)
+        return others(r);
+    member_set lost = reported(r, VOTER_LOST) & configuration_voters(configuration);
+    return others(r) & (~handshakes_ready(r->handshakes->of, configuration->count) | lost);
+}
+
+bool handshake_retry(struct replica *r, uint64_t now)
+{
+    if (!time_for(&r->handshakes->ask_ns, now, r->config.heartbeat_ns))
+        return false;
+    handshake_request(r, handshake_missing(r));
+    return true;
+}
+
+void handshake_on_link_up(struct replica *r, int index)
+{
+    handshake_request(r, handshake_missing(r) & (member_set)1 << index);
+    handshake_flush(r);
+}
+
+void handshake_announce_caught_up(struct replica *r)
+{
+    if (!r->handshakes->told_behind || is_behind(r))
+        return;
+    r->handshakes->told_behind = false;
+    handshake_request(r, others(r));
+}
+
+/* --- Receiving ------------------------------------------------------------------------------- */
+
+static bool plausible(const struct replica *r, int index, const struct message *m)
+{
+    return m->start != 0 && m->start >> 1 <= r->metadata->met[index].start / 2 + START_JUMP_MAX &&
+           m->met >> 1 <= r->incarnation / 2 + START_JUMP_MAX && m->round <= ROUND_MAX &&
+           m->voter_status >= VOTER_NEW && m->voter_status <= VOTER_INTACT;
+}
+
+/* The same members form two clusters if some were wrongly told that the others never had data. */
+static bool bootstrapped_separately(struct replica *r, int index, const struct message *m)
+{
+    uint8_t buffer[8 * MEMBERS_MAX];
+    struct bytes charter = handshake_charter(r, buffer);
+    if (charter.size == 0 || m->inner.size == 0 || bytes_equal(m->inner, charter))
+        return false;
+    if (time_for(&r->handshakes->warn_ns, replica_now(r), COMPLAINT_NS))
+        members_log(
+            r, LOG_ERROR,
+            "this member and another one belong to clusters that began apart: stop the one that is "
+            "not to be kept, move its data directory away, and start it again",
+            (member_set)1 << index);
+    return true;
+}
+
+bool handshake_is_valid(struct replica *r, int index, const struct message *m)
+{
+    return plausible(r, index, m) && !bootstrapped_separately(r, index, m);
+}
+
+/* Notes which of this member's incarnations the peer remembers as the last voting one. If the last
+ * handshake named another, the peer has rejected the current incarnation, and is told again. */
+static void note_held_incarnation(struct replica *r, int index, const struct message *m)
+{
+    const struct incarnation *incarnation = metadata_incarnation(r, m->voted);
+    struct handshake *handshake = &r->handshakes->of[index];
+    if (handshake->holds == m->voted)
+        return;
+    bool told = last_held(r, (uint32_t)index).start == m->voted;
+    handshake->holds = m->voted;
+    if (incarnation != NULL)
+        metadata_holds(r, index, incarnation);
+    if (!told && m->met != r->incarnation)
+        handshake_request(r, (member_set)1 << index);
+}
+
+/* A peer's incarnation is accepted if it claims no vote, or if it knows the last voting incarnation
+ * on record here and all of its log. Any other is outdated or runs on an old disk. */
+static bool continues(const struct peer_record *met, const struct message *m)
+{
+    return m->start > met->start && (m->voter_status != VOTER_INTACT || met->voted == 0 ||
+                                     (m->previous == met->voted && m->records >= met->log));
+}
+
+bool handshake_record_peer(struct replica *r, int index, const struct message *m)
+{
+    note_held_incarnation(r, index, m);
+    struct peer_record *met = &r->metadata->met[index];
+    bool next = continues(met, m);
+    if (next)
+        met->start = m->start;
+    bool votes = m->start == met->start && met->voted != m->start &&
+                 (m->voter_status == VOTER_INTACT || m->recall);
+    bool upgraded = m->start == met->start && met->level != m->level;
+    if (upgraded)
+        met->level = m->level;
+    if (votes) {
+        met->voted = m->start;
+        met->log = m->log;
+    }
+    if (next || votes || upgraded)
+        met->lsn = metadata_write(r);
+    if (next)
+        r->handshakes->of[index] = (struct handshake){0};
+    return next;
+}
+
+void handshake_keep_report(struct replica *r, int index, const struct message *m)
+{
+    struct handshake *handshake = &r->handshakes->of[index];
+    uint64_t start = r->incarnation;
+    bool current =
+        r->metadata->met[index].start == m->start && m->met == start && m->era == r->era.number;
+    if (!current || handshake_is_final(handshake))
+        return;
+    *handshake = (struct handshake){.known = true,
+                                    .ready = m->voted == start,
+                                    .lost = m->voter_status == VOTER_LOST,
+                                    .disk = m->disk,
+                                    .slot = m->slot,
+                                    .holds = m->voted};
+    handshake->voter_status = m->behind ? VOTER_LOST : (enum voter_status)m->voter_status;
+    if (m->round != 0)
+        handshake->ballot = (struct ballot){m->round, m->node, BALLOT_CLASSIC};
+}

@@ -1,0 +1,107 @@
+/* The state and the helpers that the files of this folder share. */
+#ifndef SYNOD_REPLICA_RECOVERY_STATE_H
+#define SYNOD_REPLICA_RECOVERY_STATE_H
+
+#include "replica/recovery/recovery.h"
+
+#define INCARNATIONS_MAX (MEMBERS_MAX + 8)
+#define LEASE_NS_BEFORE (100 * MILLISECOND) /* for records that are too old to state a lease */
+#define PATIENCE 2 /* heartbeats that an intact member waits for handshakes before it votes */
+
+/* An incarnation that a peer may remember as this member's last voting one. */
+struct incarnation {
+    uint64_t start;   /* its number */
+    uint64_t records; /* in the log when it ended; UINT64_MAX: it is still running */
+};
+
+enum legacy {
+    LEGACY_NONE,
+    LEGACY_READ,    /* the last record was one of the first release */
+    LEGACY_MISREAD, /* only records of 0.2.0 have followed it, which wrongly say "lost" */
+};
+
+struct metadata {
+    uint64_t start_lsn; /* of the first record with the current incarnation */
+    enum voter_status voter_status;
+    bool gap;       /* replay found that the log lacks records */
+    uint64_t reach; /* after a recovery: nobody relies on this member's log before this slot */
+    bool founded;   /* the cluster is known to exist */
+    uint64_t disks[MEMBERS_MAX]; /* the charter: disk IDs of the initial members; 0: absent */
+    struct peer_record met[MEMBERS_MAX];
+    uint64_t lease_ns; /* the longest read lease that this member may have granted */
+    uint32_t incarnations_count;
+    struct incarnation incarnations[INCARNATIONS_MAX]; /* oldest first; the last is current */
+    uint64_t lsn;                                      /* of the last metadata record */
+    uint32_t era;                                      /* in which that record was written */
+    uint64_t written_ns;
+    bool grown;         /* a peer's log has grown since then */
+    enum legacy legacy; /* during replay */
+};
+
+struct origin {
+    uint64_t write_ns; /* when the file is written next */
+    bool unconfirmed;  /* the directory is a copy, which may be out of date */
+    bool recorded;     /* the file describes this directory */
+};
+
+struct handshakes {
+    member_set owed;  /* peers to which a handshake is to be sent */
+    member_set asks;  /* those of them that are asked to reply */
+    uint64_t ask_ns;  /* when missing reports are requested again */
+    uint64_t warn_ns; /* no warning before */
+    bool preparing;   /* peers are asked to record this incarnation as a voting one */
+    bool told_behind; /* peers were told that this member is behind, and must hear when it is not */
+    struct handshake of[MEMBERS_MAX];
+};
+
+struct voter {
+    uint64_t patience_ns;  /* an intact member waits no longer for handshakes */
+    uint64_t quiet_ns;     /* no vote before: an earlier incarnation's read lease may be running */
+    uint64_t listen_ns;    /* until then, absent or unknown members get time to call */
+    uint64_t awaited;      /* the vote returns when this slot is delivered; 0: none */
+    bool bootstrapped;     /* this incarnation was new, and found its disk in the charter */
+    bool damage_discarded; /* the remains of a damaged log were removed */
+};
+
+static inline uint32_t self_index(const struct replica *r)
+{
+    return (uint32_t)members_index(r, r->self);
+}
+
+static inline member_set others(const struct replica *r)
+{
+    return configuration_all(&r->era.configuration) & ~((member_set)1 << self_index(r));
+}
+
+static inline member_set reported(const struct replica *r, enum voter_status voter_status)
+{
+    return handshakes_with(r->handshakes->of, r->era.configuration.count, voter_status);
+}
+
+/* legacy.c. Takes a record of the type RECORD_HOST. */
+void legacy_replay(struct replica *r, const struct journal_record *record);
+/* After a newer record was read: goes back to `before` if that record is a misreading by 0.2.0. */
+void legacy_repair(struct metadata *metadata, const struct metadata *before);
+/* Does this incarnation stand for a disk's time under the first release? Such numbers have no
+ * order. */
+bool legacy_is_start(uint64_t start);
+
+/* metadata.c. NULL if this member does not remember that incarnation. */
+const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t start);
+/* The peer remembers this incarnation as the last voting one. Drops those that no peer holds. */
+void metadata_holds(struct replica *r, int index, const struct incarnation *incarnation);
+bool metadata_is_durable(const struct replica *r);
+
+/* voters.c. Intact on record, and not an unconfirmed copy. */
+bool voter_is_intact(const struct replica *r);
+
+/* handshake.c. Schedules a handshake that asks for a reply. */
+void handshake_request(struct replica *r, member_set peers);
+/* The peers whose report is still needed. */
+member_set handshake_missing(const struct replica *r);
+/* Tells the peers when this member is no longer behind. */
+void handshake_announce_caught_up(struct replica *r);
+/* The charter as it is sent; empty if this member does not know it. */
+struct bytes handshake_charter(const struct replica *r, uint8_t into[8 * MEMBERS_MAX]);
+
+#endif

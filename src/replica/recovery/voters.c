@@ -1,0 +1,63 @@
+/* Read-only queries about the voter status of this member and of its peers. */
+#include "replica/recovery/state.h"
+
+#define LAG_SLOTS_MAX 1000 /* about one window of the engine */
+
+bool voter_is_intact(const struct replica *r)
+{
+    return r->metadata->voter_status == VOTER_INTACT && !origin_unconfirmed(r);
+}
+
+bool voter_is_new(const struct replica *r)
+{
+    return r->metadata->voter_status == VOTER_NEW;
+}
+
+bool voter_is_lost(const struct replica *r)
+{
+    return r->metadata->voter_status == VOTER_LOST;
+}
+
+bool voter_can_vote(const struct replica *r)
+{
+    return voter_is_intact(r) && members_vote(r);
+}
+
+bool voter_bootstrapped(const struct replica *r)
+{
+    return r->voter->bootstrapped;
+}
+
+bool peer_is_intact(const struct replica *r, uint16_t node)
+{
+    int index = members_index(r, node);
+    if (index < 0)
+        return false;
+    if ((configuration_voters(&r->era.configuration) >> index & 1) == 0)
+        return true;
+    const struct handshake *handshake = &r->handshakes->of[index];
+    return handshake->known && handshake->voter_status == VOTER_INTACT;
+}
+
+bool peer_is_lost(const struct replica *r, uint16_t node)
+{
+    int index = members_index(r, node);
+    return index >= 0 && r->handshakes->of[index].known && r->handshakes->of[index].lost;
+}
+
+bool peer_keeps_up(const struct replica *r, uint16_t node)
+{
+    struct engine_peer peer = replica_peer(r, node);
+    return peer.up && peer.delivered_upto + LAG_SLOTS_MAX >= replica_engine(r).delivered_upto;
+}
+
+member_set voters_healthy(const struct replica *r, const struct configuration *configuration)
+{
+    member_set set = 0;
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        uint16_t node = configuration->members[i].node;
+        if (node == r->self ? voter_can_vote(r) : peer_keeps_up(r, node) && peer_is_intact(r, node))
+            set |= (member_set)1 << i;
+    }
+    return set;
+}

@@ -1,0 +1,67 @@
+/* Explains to the operator why this member cannot vote yet, and what to do about it. */
+#include "replica/recovery/state.h"
+
+/* Peers that have reported a loss. Others count as lost only while behind or unconfirmed. */
+static member_set without_data(const struct replica *r)
+{
+    member_set set = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        set |= (member_set)r->handshakes->of[i].lost << i;
+    return set;
+}
+
+/* NULL if there is nothing to report. `ret_whom` gets the members that the message refers to. */
+static const char *complaint(const struct replica *r, member_set *ret_whom)
+{
+    bool is_new = r->metadata->voter_status == VOTER_NEW;
+    *ret_whom = others(r) & ~reported(r, VOTER_UNKNOWN) & ~(is_new ? r->config.absent : 0);
+    if (r->metadata->voter_status == VOTER_INTACT) {
+        *ret_whom |= without_data(r);
+        return "the data directory was copied or moved, and may be out of date: this member does "
+               "not vote until every other voter has confirmed it, and these are unreachable or "
+               "have lost their own data. If this directory is the member's latest state, restart "
+               "it once with --data-dir-moved; with an old copy that flag can lose acknowledged "
+               "writes";
+    }
+    if (*ret_whom != 0 && is_new)
+        return "this member is new, and waits for others to say whether there is a cluster; start "
+               "them, or name those that never had data in --initial-cluster-without";
+    if (*ret_whom != 0)
+        return "this member has lost data, and has no vote before these others have answered, or "
+               "those that remember have decided without them";
+    *ret_whom = reported(r, VOTER_LOST);
+    if (is_new && *ret_whom != 0)
+        return "nobody remembers how this cluster began, and these members have lost their data: "
+               "if it never served anybody, start them with empty directories";
+    member_set present = reported(r, VOTER_NEW) | (member_set)1 << self_index(r);
+    if (is_new && !quorum_phase2(&r->era.configuration.quorums, present))
+        return "a cluster begins with more than half of its members: start some of those that "
+               "--initial-cluster-without names";
+    if (is_new && replica_now(r) < r->voter->listen_ns + COMPLAINT_NS)
+        return NULL;
+    if (is_new)
+        return "this member is new, and so are the others that it hears, but one of them waits for "
+               "somebody: see their logs, and give all the same --initial-cluster-without";
+    if ((*ret_whom & ~without_data(r)) != 0) {
+        *ret_whom &= ~without_data(r);
+        return "this member has lost data, and cannot recover from these members yet: they are "
+               "catching up, or their data directories are unconfirmed copies; see their logs";
+    }
+    if (!recovery_possible(&r->era.configuration, r->handshakes->of))
+        return "so many members have lost their data that none of them can vote again; what is "
+               "left can still be read and saved: see doc/operations/disks.md";
+    return NULL;
+}
+
+void voter_warn(struct replica *r, uint64_t now)
+{
+    member_set whom;
+    const char *what = NULL;
+    if (!voter_is_intact(r) && now >= r->handshakes->warn_ns &&
+        (members_vote(r) || r->metadata->voter_status == VOTER_NEW))
+        what = complaint(r, &whom);
+    if (what == NULL)
+        return;
+    r->handshakes->warn_ns = now + COMPLAINT_NS;
+    members_log(r, LOG_WARN, what, whom);
+}

@@ -1,0 +1,67 @@
+/* Runs the store's compaction in slices between loop iterations, so that requests are not delayed.
+ */
+#include "replica/storage/storage.h"
+
+#define STORE_WORK_BUDGET 2000
+#define BOOST_SCARCE 8U /* a slice then takes a few milliseconds */
+#define BOOST_OVERDRAWN 64U
+
+struct compaction {
+    uint64_t began_ns; /* 0: none is in progress */
+};
+
+void compaction_init(struct replica *r)
+{
+    r->compaction = arena_zero(&r->parts, sizeof *r->compaction);
+}
+
+/* The loop does not run during replay, and the log may hold more versions than fit in memory. */
+void compaction_on_applied(struct replica *r)
+{
+    r->store_work = !r->booting || store_work(machine_store(r->machine), STORE_WORK_BUDGET);
+}
+
+/* Refusing writes would not be enough, because they also arrive through other members. */
+void compaction_prioritize(struct replica *r)
+{
+    struct store *store = machine_store(r->machine);
+    if (!store_compacting(store))
+        return;
+    bool overdrawn = quota_exceeded(r, 1);
+    store_work_boost(store, overdrawn ? BOOST_OVERDRAWN : quota_scarce(r) ? BOOST_SCARCE : 1);
+    if (overdrawn && store_cancel_backups(store) > 0)
+        replica_log(r, LOG_WARN,
+                    "cancelled a backup that blocked a compaction while the store was over its "
+                    "quota: read backups faster, or raise --quota-backend-bytes");
+    if (overdrawn && store_work_blocked(store))
+        snapshots_postpone(r);
+    r->store_work |= !store_work_blocked(store); /* a saver may have moved on, or ended */
+}
+
+void compaction_tick(struct replica *r)
+{
+    if (!r->store_work)
+        return;
+    struct store *store = machine_store(r->machine);
+    if (!store_compacting(store)) {
+        r->store_work = false;
+        r->compaction->began_ns = 0;
+        return;
+    }
+    uint64_t began = replica_now(r);
+    if (r->compaction->began_ns == 0)
+        r->compaction->began_ns = began;
+    r->store_work = store_work(store, STORE_WORK_BUDGET);
+    uint64_t now = replica_now(r);
+    histogram_add(&r->counts.compact_slice_ns, SHORT_FIRST_NS, now - began);
+    if (store_compacting(store))
+        return;
+    histogram_add(&r->counts.compact_ns, LONG_FIRST_NS, now - r->compaction->began_ns);
+    r->counts.compacted_ms = r->world->ops->wall_ms(r->world);
+    r->compaction->began_ns = 0;
+}
+
+uint64_t compaction_wake(const struct replica *r)
+{
+    return r->store_work ? replica_now(r) + MILLISECOND : TIME_NEVER;
+}

@@ -1,0 +1,81 @@
+/* Full disks. A member whose own disk is full refuses writes until there is space again, and tells
+ * its peers. All members refuse writes when so many disks are full that no quorum can store them.
+ */
+#include "replica/storage/storage.h"
+
+#define FULL_NS (3 * SECOND) /* a member with a full disk reports it every second */
+
+struct disks {
+    bool own_full;
+    uint64_t look_ns;              /* when to check again for free space */
+    uint64_t full_ns[MEMBERS_MAX]; /* until when each peer's disk counts as full */
+    uint64_t full_last_ns;         /* the latest of those */
+};
+
+void disks_init(struct replica *r)
+{
+    r->disks = arena_zero(&r->parts, sizeof *r->disks);
+}
+
+void disks_on_peer_full(struct replica *r, int index)
+{
+    r->disks->full_ns[index] = r->disks->full_last_ns = replica_now(r) + FULL_NS;
+}
+
+void disks_on_reconfigured(struct replica *r)
+{
+    memset(r->disks->full_ns, 0, sizeof r->disks->full_ns);
+}
+
+static void tell_full(struct replica *r)
+{
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        uint16_t node = r->era.configuration.members[i].node;
+        if (node != r->self)
+            replica_send(r, node, &(struct message){.kind = MESSAGE_FULL}, NULL);
+    }
+}
+
+member_set disks_with_space(const struct replica *r, uint64_t now)
+{
+    member_set room = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        room |= (member_set)(r->disks->full_ns[i] <= now) << i;
+    return room;
+}
+
+bool replica_writable(const struct replica *r)
+{
+    return replica_proposer(r) != NODE_NONE && !journal_full(r->journal) &&
+           quorum_phase2(&r->era.configuration.quorums, disks_with_space(r, replica_now(r)));
+}
+
+static void note(struct replica *r, bool *known, bool full, const char *begins, const char *ends)
+{
+    if (full != *known)
+        replica_log(r, full ? LOG_WARN : LOG_INFO, full ? begins : ends);
+    *known = full;
+}
+
+void disks_tick(struct replica *r, uint64_t now)
+{
+    struct disks *s = r->disks;
+    bool full = journal_full(r->journal);
+    if (full && time_for(&s->look_ns, now, SECOND)) {
+        journal_try_again(r->journal);
+        if (journal_starves(r->journal))
+            tell_full(r);
+    }
+    note(r, &r->quorum_disks_full,
+         now < s->full_last_ns &&
+             !quorum_phase2(&r->era.configuration.quorums, disks_with_space(r, now)),
+         "the disks of other members are full: writes are refused until there is room on them",
+         "there is room on the disks of other members again: writes are taken");
+    note(r, &s->own_full, full, "the disk is full: this member refuses writes until there is room",
+         "there is room on the disk again: this member takes writes");
+}
+
+uint64_t disks_wake(const struct replica *r)
+{
+    return journal_full(r->journal) ? r->disks->look_ns : TIME_NEVER;
+}
