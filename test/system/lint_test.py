@@ -36,7 +36,7 @@ def test(run):
     ruff = shutil.which(f"{cluster.ROOT}/build/ruff/bin/ruff") or shutil.which("ruff")
     if not (ruff and shutil.which("/usr/bin/mypy") and shutil.which("/usr/bin/shellcheck")):
         cluster.skip("ruff, mypy or shellcheck is not installed (script/deps lint)")
-    copied = ["ruff.toml", "mypy.ini", "script/lint", "script/lint_scripts.py", "script/planted_catalogue.py"]
+    copied = ["ruff.toml", "mypy.ini", "script/lint", "script/lint_cycles.py", "script/lint_scripts.py", "script/planted_catalogue.py"]
     listed = "".join(f"{path}\n" for path in ["bench/gone.py", "bench/old.py", "bench/old.sh", *copied])
     for path, text in {**FILES, "script/lint_exempt.txt": listed}.items():
         os.makedirs(os.path.dirname(f"{root}/{path}"), exist_ok=True)
