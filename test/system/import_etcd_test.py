@@ -110,7 +110,7 @@ def refuses(run, check, source, made):
     running = Import(run, source, made).following()
     put(made.members[0], [b"stray"], b"ours")
     put(source, [b"stray"], b"theirs")
-    refused("another writer ends it", running.end(), 1, "let nobody else write")
+    refused("another writer ends it", running.end(), 1, "stop all other writers")
     refused("one value that differs is found", Import(run, source, made, "--once").end(), 1, "the clusters differ")
 
 

@@ -76,7 +76,7 @@ def test(run):
                     "green")
     check.equal("a moment as it is printed", value(synod("moment", "3").split()[3]), "green")
     check.equal("the present", value("0"), "blue")
-    for when, words in (("1h", "no key"), ("2999-01-01T00:00:00Z", "has not come yet"), ("soon", "takes a time"),
+    for when, words in (("1h", "no key"), ("2999-01-01T00:00:00Z", "is in the future"), ("soon", "takes a time"),
                         ("2026-02-30T00:00:00Z", "takes a time"), ("@" + "9" * 18, "takes a time")):
         said = synod("get", "colour", "--as-of", when, fails=True)
         check(f"as of {when}", words in said, said)

@@ -119,7 +119,7 @@ def mute_connections(run, check):
 
     def one_too_many():
         mute.append(socket.create_connection(("127.0.0.1", server.port), 60))
-        return "max-client-connections already" in log.read_text()
+        return "has reached --zookeeper-max-client-connections" in log.read_text()
     check("connections that say nothing count for their address", cluster.wait_until("a refusal", one_too_many, 30, 0.1))
     server.kill()
 

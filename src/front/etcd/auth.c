@@ -132,7 +132,7 @@ static void change_password(struct call *call, enum users_verb verb, const char 
                             const char *password)
 {
     if (!call_demands(call, strlen(password) <= PASSWORD_MAX,
-                      "synod: a password has 72 bytes at most: take a shorter one"))
+                      "synod: the password is longer than 72 bytes: use a shorter one"))
         return;
     struct password_call *state = password_keep(call, name, password);
     state->change.verb = verb;
@@ -193,7 +193,7 @@ static void secret_make(struct call *call)
     struct command command = {.kind = COMMAND_USERS,
                               .payload = USERS_PAYLOAD(.verb = USERS_SECRET)};
     if (RAND_bytes(secret, sizeof secret) != 1) {
-        call_fail_text(call, GRPC_INTERNAL, "synod: no randomness for a secret");
+        call_fail_text(call, GRPC_INTERNAL, "synod: cannot get random bytes for the token secret");
         return;
     }
     USERS_COMMAND(&command)->value = bytes_of(secret, sizeof secret);

@@ -15,33 +15,35 @@ static const struct method *named(const struct front *front, const char *name)
         if (strcmp(front->methods[i].name, name) == 0)
             return &front->methods[i];
     }
-    panic("a metric of a method that does not exist");
+    panic("metric for an unknown method");
 }
 
 /* What etcd counts once more, under names of their own. */
 static void write_single_methods(const struct front *front, struct buffer *out)
 {
     static const char *const timed[][3] = {
-        {"Range", "etcd_server_range_duration_seconds", "Calls of Range."},
-        {"Hash", "etcd_mvcc_hash_duration_seconds", "Calls of Hash."},
-        {"HashKV", "etcd_mvcc_hash_rev_duration_seconds", "Calls of HashKV."},
-        {"Defragment", "etcd_disk_backend_defrag_duration_seconds", "Calls of Defragment."},
-        {"Snapshot", "etcd_disk_backend_snapshot_duration_seconds", "Backups sent to clients."},
+        {"Range", "etcd_server_range_duration_seconds", "Duration of Range calls."},
+        {"Hash", "etcd_mvcc_hash_duration_seconds", "Duration of Hash calls."},
+        {"HashKV", "etcd_mvcc_hash_rev_duration_seconds", "Duration of HashKV calls."},
+        {"Defragment", "etcd_disk_backend_defrag_duration_seconds",
+         "Duration of Defragment calls."},
+        {"Snapshot", "etcd_disk_backend_snapshot_duration_seconds",
+         "Time to send a backup to a client."},
     };
     for (size_t i = 0; i < COUNT_OF(timed); i++) {
         struct histogram took = {0};
         front_add_durations(front, named(front, timed[i][0]), &took);
         metric_seconds(out, timed[i][1], timed[i][2], &took, SHORT_FIRST_NS);
     }
-    metric_counter(out, "etcd_mvcc_txn_total", "Transactions that this member was asked for.",
+    metric_counter(out, "etcd_mvcc_txn_total", "Transaction requests received by this member.",
                    front_counted(front, named(front, "Txn"), METHOD_STARTED));
     metric_counter(out, "etcd_server_learner_promote_successes",
                    "Learners promoted through this member.",
                    front_counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
-    metric_real(out, METRIC_GAUGE, "etcd_disk_defrag_inflight", "Calls of Defragment under way.",
+    metric_real(out, METRIC_GAUGE, "etcd_disk_defrag_inflight", "Defragment calls in progress.",
                 under_way(front, named(front, "Defragment")));
-    metric_real(out, METRIC_GAUGE, "etcd_debugging_mvcc_watch_stream_total",
-                "Open streams of watches.", under_way(front, named(front, "Watch")));
+    metric_real(out, METRIC_GAUGE, "etcd_debugging_mvcc_watch_stream_total", "Open watch streams.",
+                under_way(front, named(front, "Watch")));
 }
 
 void etcd_metrics(struct front *front, struct buffer *out)
@@ -50,17 +52,17 @@ void etcd_metrics(struct front *front, struct buffer *out)
     static const char *const kinds[READ_KINDS] = {"quorum", "lease", "bounded", "serializable"};
     uint64_t all = 0;
     write_single_methods(front, out);
-    metric_head(out, METRIC_COUNTER, name, "Reads of keys, by what vouched for their freshness.");
+    metric_head(out, METRIC_COUNTER, name, "Range requests, by consistency mechanism.");
     for (unsigned i = 0; i < READ_KINDS; i++) {
         metric_labelled(out, name, (double)etcd_of(front)->reads[i], "kind=\"%s\"", kinds[i]);
         all += etcd_of(front)->reads[i];
     }
-    metric_counter(out, "etcd_mvcc_range_total", "Reads of keys.", all);
+    metric_counter(out, "etcd_mvcc_range_total", "Range requests.", all);
     metric_counter(out, "etcd_debugging_mvcc_events_total", "Events sent to watches.",
                    etcd_of(front)->events);
-    metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watches for which events wait.",
+    metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watches with unsent events.",
                  etcd_of(front)->watches_behind);
-    metric_gauge(out, "synod_front_watches", "Watches of clients.", etcd_of(front)->watches);
+    metric_gauge(out, "synod_front_watches", "Open client watches.", etcd_of(front)->watches);
     lock_metrics_write(front, out);
 }
 

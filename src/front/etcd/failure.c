@@ -14,7 +14,7 @@ const struct failure failure_upload_stalled = {
     GRPC_UNAVAILABLE, "synod: the request stopped arriving and was not executed; send it again"};
 const struct failure failure_not_taken = {
     GRPC_UNAVAILABLE, /* so that clients of watches go on where they were */
-    "etcdserver: the answer was not read while others needed its memory; ask again"};
+    "etcdserver: the response was not read in time, and its memory was needed; retry the request"};
 
 static const struct failure refusals[] = {
     [REFUSAL_COMPACTED] = {GRPC_OUT_OF_RANGE,
@@ -37,15 +37,15 @@ static const struct failure refusals[] = {
     [REFUSAL_NO_SPACE] = {GRPC_RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"},
     [REFUSAL_CORRUPT] = {GRPC_DATA_LOSS, "etcdserver: corrupt cluster"},
     [REFUSAL_UNKNOWN_COMMAND] = {GRPC_FAILED_PRECONDITION, "etcdserver: not capable"},
-    [REFUSAL_READS_TOO_MUCH] =
-        {GRPC_RESOURCE_EXHAUSTED,
-         "grpc: trying to send message larger than max; ask for less at once: set a limit and ask "
-         "for the rest page by page, or for keys only"},
+    [REFUSAL_READS_TOO_MUCH] = {GRPC_RESOURCE_EXHAUSTED,
+                                "grpc: trying to send message larger than max; request less at "
+                                "once: set a limit and read page by page, or request keys only"},
     [REFUSAL_OLD_MEMBERS] = {GRPC_FAILED_PRECONDITION,
                              "synod: the cluster has members of an older version: upgrade them "
                              "first"},
-    [REFUSAL_ERA_OVER] = {GRPC_FAILED_PRECONDITION,
-                          "synod: somebody else has changed the cluster: look at it again"},
+    [REFUSAL_ERA_OVER] =
+        {GRPC_FAILED_PRECONDITION,
+         "synod: another client has changed the cluster configuration: check it, then retry"},
     [REFUSAL_MEMBER_NOT_FOUND] = {GRPC_NOT_FOUND, "etcdserver: member not found"},
     [REFUSAL_MEMBER_ADDRESS_TAKEN] = {GRPC_FAILED_PRECONDITION,
                                       "etcdserver: Peer URLs already exists"},
@@ -57,36 +57,37 @@ static const struct failure refusals[] = {
     [REFUSAL_MEMBER_TOO_MANY_LEARN] = {GRPC_FAILED_PRECONDITION,
                                        "etcdserver: too many learner members in cluster"},
     [REFUSAL_MEMBER_TOO_MANY] = {GRPC_FAILED_PRECONDITION,
-                                 "synod: the cluster has as many members as it can have"},
+                                 "synod: the cluster has the maximum number of members"},
     /* etcd forgets to give this one its code. */
     [REFUSAL_MEMBER_NOT_ENOUGH_STARTED] = {GRPC_UNKNOWN,
                                            "etcdserver: re-configuration failed due to not enough "
                                            "started members"},
     [REFUSAL_MEMBER_QUORUMS] =
         {GRPC_FAILED_PRECONDITION,
-         "synod: the cluster has quorums of its own, which would not fit any "
-         "more; go back to a majority first: synod member quorum majority"},
+         "synod: the cluster's custom quorums would be invalid after this change; switch to "
+         "majority quorums first: synod member quorum majority"},
     [REFUSAL_MEMBER_UNHEALTHY] = {GRPC_UNAVAILABLE, "etcdserver: unhealthy cluster"},
-    [REFUSAL_LOCK_NAME] = {GRPC_INVALID_ARGUMENT,
-                           "synod: the name of a lock, a barrier or a party has 1 to 1024 bytes"},
+    [REFUSAL_LOCK_NAME] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: the name of a lock, a barrier or a party must have 1 to 1024 bytes"},
     [REFUSAL_LOCK_MODE] =
         {GRPC_FAILED_PRECONDITION,
-         "synod: this lease stands in that line in another mode: release it first"},
+         "synod: this lease already holds or waits for the lock in another mode: release it first"},
     [REFUSAL_LINE_TOO_LONG] = {GRPC_RESOURCE_EXHAUSTED,
-                               "synod: a line has 20000 keys at most: ask again later, or take a "
-                               "name under which there are no other keys"},
-    [REFUSAL_ARRIVAL_INVALID] =
-        {GRPC_INVALID_ARGUMENT,
-         "synod: name the party, the phase (from 1) and the number of parties (1 to 10000)"},
+                               "synod: a wait queue is limited to 20000 keys: retry later, or use "
+                               "a name that is not the prefix of other keys"},
+    [REFUSAL_ARRIVAL_INVALID] = {GRPC_INVALID_ARGUMENT,
+                                 "synod: an arrival needs a party name, a phase (from 1) and the "
+                                 "number of parties (1 to 10000)"},
     [REFUSAL_NO_BARRIER] =
         {GRPC_FAILED_PRECONDITION,
-         "synod: the key of that name holds no phase: take another name, or delete it"},
+         "synod: the key with that name is not a barrier: use another name, or delete the key"},
     [REFUSAL_BARRIER_AHEAD] =
         {GRPC_FAILED_PRECONDITION,
          "synod: the barrier is still in an earlier phase: arrive in that one first"},
-    [REFUSAL_BARRIER_PARTIES] =
-        {GRPC_FAILED_PRECONDITION,
-         "synod: those who have arrived expect another number of parties: see synod barrier show"},
+    [REFUSAL_BARRIER_PARTIES] = {GRPC_FAILED_PRECONDITION,
+                                 "synod: the parties that have arrived expect a different number "
+                                 "of parties: see synod barrier show"},
     [REFUSAL_ROOT_MISSING] = {GRPC_FAILED_PRECONDITION, "etcdserver: root user does not exist"},
     [REFUSAL_ROOT_POWERLESS] = {GRPC_FAILED_PRECONDITION,
                                 "etcdserver: root user does not have root role"},
@@ -138,10 +139,9 @@ struct failure failure_of_status(enum status status)
     case STATUS_NOT_LEADER:
         return failure_not_leader;
     case STATUS_STALE:
-        return (struct failure){
-            GRPC_UNAVAILABLE, /* so that clients try another member */
-            "synod: this member does not reach the leader, and what it has may be older than its "
-            "--max-staleness allows: ask another member"};
+        return (struct failure){GRPC_UNAVAILABLE, /* so that clients try another member */
+                                "synod: this member cannot reach the leader, and its data may be "
+                                "older than its --max-staleness allows: try another member"};
     default:
         /* No leader for as long as a request may wait is a timeout to etcd's clients as well. */
         return (struct failure){GRPC_UNAVAILABLE, "etcdserver: request timed out"};

@@ -284,7 +284,8 @@ static void call_observe_over(struct call *call)
 /* --- Synod's locks and barriers ----------------------------------------------------------------*/
 
 #define HOLD_TTL_DEFAULT 10
-#define WAIT_MS_RULE "synod: wait_ms is a number of milliseconds, 0 (no limit) or -1 (do not wait)"
+#define WAIT_MS_RULE                                                                               \
+    "synod: wait_ms must be a number of milliseconds, 0 (no limit) or -1 (do not wait)"
 
 static uint64_t limit_of(int64_t wait_ms)
 {
@@ -309,16 +310,17 @@ static void call_acquire(struct call *call, const void *message)
 {
     static const struct wording wording = {
         send_acquired,
-        {GRPC_ABORTED, "synod: the lock, or the place in its line, is lost: its key was deleted or "
-                       "its lease not renewed in time; stop what it guarded, and ask anew"}};
+        {GRPC_ABORTED,
+         "synod: the lock, or the position in its wait queue, is lost: its key was deleted or its "
+         "lease expired; stop the work that it protects, then acquire it again"}};
     bool hold = call_method(call)->stream;
     const Synod__V1__AcquireRequest *request = message;
-    if (!call_demands(call, request->name.len > 0, "synod: give the lock a name") ||
+    if (!call_demands(call, request->name.len > 0, "synod: the lock needs a name") ||
         !call_demands(call, request->wait_ms >= -1, WAIT_MS_RULE) ||
         !call_demands(call, hold || request->lease != 0,
                       "synod: Acquire needs a lease: grant one and renew it, or use Hold") ||
         !call_demands(call, request->ttl >= 0 && request->ttl <= LEASE_TTL_MAX,
-                      "synod: ttl is a number of seconds, 9000000000 at most"))
+                      "synod: ttl must be a number of seconds, at most 9000000000"))
         return;
     struct command command = {
         .kind = COMMAND_LOCK,
@@ -343,8 +345,9 @@ static void on_released(struct call *call, const struct result *result)
 static void call_release(struct call *call, const void *message)
 {
     const Synod__V1__ReleaseRequest *request = message;
-    if (!call_demands(call, request->key.len > 0 && request->token > 0,
-                      "synod: name the key and the token that came with the lock"))
+    if (!call_demands(
+            call, request->key.len > 0 && request->token > 0,
+            "synod: the request needs the key and the token that were returned with the lock"))
         return;
     struct command command =
         lock_release(&call->front->arena, message_bytes(request->key), request->token);
@@ -364,8 +367,8 @@ static void call_arrive(struct call *call, const void *message)
 {
     static const struct wording wording = {
         send_arrived,
-        {GRPC_ABORTED, "synod: the arrival counts no more: its key was deleted or its lease has "
-                       "ended; arrive again, as the same party"}};
+        {GRPC_ABORTED, "synod: the arrival is no longer valid: its key was deleted or its lease "
+                       "has ended; arrive again as the same party"}};
     const Synod__V1__ArriveRequest *request = message;
     if (!call_demands(call, request->wait_ms >= -1, WAIT_MS_RULE))
         return;

@@ -92,7 +92,7 @@ static void write_lines(struct front *front, struct buffer *out)
 {
     static const char metric[] = "synod_lock_line_length";
     struct census census = {.limit = NAMES_MAX};
-    metric_head(out, METRIC_GAUGE, metric, "Those who hold a lock or wait for it, by its name.");
+    metric_head(out, METRIC_GAUGE, metric, "Holders and waiters of a lock, by lock name.");
     /* Anybody may read metrics, and names are keys. */
     if (!front_users(front)->enabled)
         (void)store_visit_leased(front_store(front), VISITS_MAX, count_key, &census);
@@ -113,10 +113,10 @@ void lock_metrics_write(struct front *front, struct buffer *out)
     write_lines(front, out);
     metric_gauge(out, "synod_lock_waits", "Open calls for locks, elections and barriers.",
                  counts->waits);
-    metric_counter(out, "synod_lock_grants_total", "Calls that got their lock, or an open phase.",
-                   counts->granted);
+    metric_counter(out, "synod_lock_grants_total",
+                   "Calls that acquired their lock or passed their barrier.", counts->granted);
     metric_counter(out, "synod_lock_grants_delayed_total",
-                   "Times that a grant waited because this member's state might be old.",
+                   "Lock grants that were delayed because this member's state might be stale.",
                    counts->delayed);
     metric_counter(out, "synod_lock_losses_total", "Calls that ended because their key was lost.",
                    counts->lost);

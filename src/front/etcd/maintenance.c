@@ -17,10 +17,10 @@ static void status_errors(struct front *front, Etcdserverpb__StatusResponse *rep
     /* A learner is in good order without one. */
     if (!front_status(front)->votes && !replica_learns(front->replica, front_status(front)->member))
         errors[reply->n_errors++] =
-            bytes_text("synod: this member has no vote yet; its log says why");
+            bytes_text("synod: this member has no vote yet; see its log for the reason");
     if (!replica_recent(front->replica))
         errors[reply->n_errors++] =
-            bytes_text("synod: what this member has may be older than its --max-staleness allows");
+            bytes_text("synod: this member's data may be older than its --max-staleness allows");
     for (uint32_t i = 0; i < count; i++) {
         char text[80];
         const char *other = alarms[i].kind == ALARM_CORRUPT ? "CORRUPT" : "NONE";

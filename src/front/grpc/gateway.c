@@ -11,8 +11,9 @@
 #define ITERATION_COST_MAX ((size_t)64 * 1024)
 #define MESSAGE_COST_MIN 64
 
-static const struct failure failure_too_large = {GRPC_RESOURCE_EXHAUSTED,
-                                                 "the answer is too large for JSON: ask for less"};
+static const struct failure failure_too_large = {
+    GRPC_RESOURCE_EXHAUSTED,
+    "the response is too large for JSON: request less, for example with a limit"};
 
 /* "/v3beta" is what some clients of etcd 3.3 still say. */
 static bool is_route(struct bytes path, const char *route)
@@ -133,9 +134,10 @@ static struct failure check_request(struct stream *stream, const struct http_req
     if (method == NULL || socket->protocol != socket->io->front->clients)
         return (struct failure){GRPC_NOT_FOUND, "Not Found"};
     if (!origin_allowed(socket, request))
-        return (struct failure){GRPC_PERMISSION_DENIED,
-                                "synod: only this member's own page may send requests: open it by "
-                                "its address, or add its name to --host-whitelist"};
+        return (struct failure){
+            GRPC_PERMISSION_DENIED,
+            "synod: cross-origin requests are not allowed: open the dashboard by this member's "
+            "address, or add its host name to --host-whitelist"};
     if (!request->websocket && !bytes_is(request->method, "POST"))
         return (struct failure){GRPC_UNIMPLEMENTED, "Method Not Allowed"};
     if (request->websocket && (request->websocket_key.size == 0 || !request->websocket_13))

@@ -3,8 +3,8 @@
 
 const struct failure failure_answer_lost = {
     GRPC_RESOURCE_EXHAUSTED,
-    "grpc: trying to send message larger than max; the request was carried out, but its answer "
-    "cannot be sent: ask for less with it, and read by ranges with a limit"};
+    "grpc: trying to send message larger than max; the request was applied, but its response is "
+    "too large to send: read the data separately, with a limit"};
 
 /* --- Requests ---------------------------------------------------------------------------------*/
 
@@ -53,7 +53,7 @@ void *call_decode(struct call *call, struct bytes message)
     const ProtobufCMessageDescriptor *descriptor = method_types(call_method(call))->input;
     if (has_text_with_nul(descriptor, message)) {
         call_fail_text(call, GRPC_INVALID_ARGUMENT,
-                       "synod: a name or password has a NUL byte in it");
+                       "synod: a name or password contains a NUL byte");
         return NULL;
     }
     void *decoded = message_unfold(&call->front->arena, descriptor, message);

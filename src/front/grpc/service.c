@@ -90,7 +90,7 @@ static void write_handled(const struct front *front, struct buffer *out)
 {
     static const char name[] = "grpc_server_handled_total";
     char labels[LABELS_MAX];
-    metric_head(out, METRIC_COUNTER, name, "Calls that came to an end, by method and code.");
+    metric_head(out, METRIC_COUNTER, name, "Completed calls, by method and status code.");
     for (size_t i = 0; i < front->methods_count; i++) {
         unsigned codes =
             front_counted(front, &front->methods[i], METHOD_STARTED) > 0 ? GRPC_CODES : 1;
@@ -107,7 +107,7 @@ static void write_durations(const struct front *front, struct buffer *out)
     static const char name[] = "grpc_server_handling_seconds";
     char labels[LABELS_MAX];
     struct histogram unary = {0};
-    metric_head(out, METRIC_HISTOGRAM, name, "Calls, from headers to end, by method.");
+    metric_head(out, METRIC_HISTOGRAM, name, "Duration of calls, by method.");
     for (size_t i = 0; i < front->methods_count; i++) {
         struct histogram took = {0};
         front_add_durations(front, &front->methods[i], &took);
@@ -117,8 +117,8 @@ static void write_durations(const struct front *front, struct buffer *out)
         if (!method_lasts(&front->methods[i]))
             front_add_durations(front, &front->methods[i], &unary);
     }
-    metric_seconds(out, "synod_front_call_duration_seconds", "Unary calls, from headers to end.",
-                   &unary, SHORT_FIRST_NS);
+    metric_seconds(out, "synod_front_call_duration_seconds", "Duration of unary calls.", &unary,
+                   SHORT_FIRST_NS);
 }
 
 void grpc_metrics_write(const struct front *front, struct buffer *out)
@@ -128,13 +128,15 @@ void grpc_metrics_write(const struct front *front, struct buffer *out)
     for (size_t i = 0; i < front->methods_count; i++)
         started[front->methods[i].stream] +=
             front_counted(front, &front->methods[i], METHOD_STARTED);
-    metric_head(out, METRIC_COUNTER, name, "Calls begun, by type.");
+    metric_head(out, METRIC_COUNTER, name, "Started calls, by type.");
     metric_sample(out, name, "type=\"unary\"", (double)started[0]);
     metric_sample(out, name, "type=\"stream\"", (double)started[1]);
-    write_by_method(front, out, "grpc_server_started_total", "Calls begun.", METHOD_STARTED);
-    write_by_method(front, out, "grpc_server_msg_received_total", "Messages from clients.",
+    write_by_method(front, out, "grpc_server_started_total", "Started calls, by method.",
+                    METHOD_STARTED);
+    write_by_method(front, out, "grpc_server_msg_received_total", "Messages received from clients.",
                     METHOD_RECEIVED);
-    write_by_method(front, out, "grpc_server_msg_sent_total", "Messages to clients.", METHOD_SENT);
+    write_by_method(front, out, "grpc_server_msg_sent_total", "Messages sent to clients.",
+                    METHOD_SENT);
     write_handled(front, out);
     write_durations(front, out);
 }

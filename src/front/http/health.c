@@ -229,12 +229,11 @@ static void write_checks(const struct http_pages *pages, struct buffer *out, enu
 
 void http_health_metrics(const struct http_pages *pages, struct buffer *out)
 {
-    metric_counter(out, "etcd_server_health_success", "Times that /health said yes.",
+    metric_counter(out, "etcd_server_health_success", "Successful /health checks.",
                    pages->health.good);
-    metric_counter(out, "etcd_server_health_failures", "Times that /health said no.",
-                   pages->health.bad);
+    metric_counter(out, "etcd_server_health_failures", "Failed /health checks.", pages->health.bad);
     write_checks(pages, out, METRIC_GAUGE, "etcd_server_healthcheck",
-                 "Whether a check held the last time.");
+                 "Whether a health check passed the last time it ran.");
     write_checks(pages, out, METRIC_COUNTER, "etcd_server_healthchecks_total",
-                 "Checks, by result.");
+                 "Health checks, by result.");
 }

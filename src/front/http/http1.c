@@ -336,7 +336,7 @@ static bool parse_request(struct http1 *http)
         dispatch(http, match, &request, size, body);
     else if (parsed != HTTP_PARSED_MORE)
         reject(http, LIMIT_REQUEST_SIZE, parsed == HTTP_PARSED_BAD ? 400 : 413,
-               "the body is refused\n");
+               "the request body is malformed or too large\n");
     return parsed == HTTP_PARSED_REQUEST;
 }
 

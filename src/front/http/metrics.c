@@ -18,17 +18,19 @@ static void write_server(const struct replica_status *status, struct buffer *out
 {
     metric_gauge(out, "etcd_server_has_leader", "Whether a leader is known. 1 if there is one.",
                  status->leader != 0);
-    metric_gauge(out, "etcd_server_is_leader", "Whether this member leads.", status->leading);
-    metric_gauge(out, "etcd_server_is_learner", "Whether this member has no vote.", !status->votes);
-    metric_counter(out, "etcd_server_leader_changes_seen_total", "Changes of leader seen.",
+    metric_gauge(out, "etcd_server_is_leader", "Whether this member is the leader.",
+                 status->leading);
+    metric_gauge(out, "etcd_server_is_learner",
+                 "Whether this member is a learner or otherwise not a voter.", !status->votes);
+    metric_counter(out, "etcd_server_leader_changes_seen_total", "Leader changes seen.",
                    status->leader_changes);
-    metric_gauge(out, "etcd_server_proposals_committed_total", "The last slot known as chosen.",
-                 status->slot_chosen);
-    metric_gauge(out, "etcd_server_proposals_applied_total", "The last slot applied.",
+    metric_gauge(out, "etcd_server_proposals_committed_total",
+                 "Index of the last committed log entry.", status->slot_chosen);
+    metric_gauge(out, "etcd_server_proposals_applied_total", "Index of the last applied log entry.",
                  status->slot_applied);
     metric_gauge(out, "etcd_server_proposals_pending", "Writes waiting to be applied.",
                  status->proposals_pending);
-    metric_counter(out, "etcd_server_proposals_failed_total", "Writes that came to nothing.",
+    metric_counter(out, "etcd_server_proposals_failed_total", "Failed write proposals.",
                    status->counts.proposals_failed);
     metric_gauge(out, "etcd_server_quota_backend_bytes", "The memory quota of the store.",
                  status->quota_bytes);
@@ -40,8 +42,8 @@ static void write_versions(const char *api, struct buffer *out)
     const char *patch = strrchr(api, '.');
     (void)snprintf(minor, sizeof minor, "%.*s", patch == NULL ? 0 : (int)(patch - api), api);
     metric_info(out, "etcd_server_version", "The version of etcd's API.", "server_version", api);
-    metric_info(out, "etcd_cluster_version", "The same without its patch level.", "cluster_version",
-                minor);
+    metric_info(out, "etcd_cluster_version", "The major and minor version of etcd's API.",
+                "cluster_version", minor);
     metric_info(out, "synod_version", "The version of Synod.", "version", SYNOD_VERSION);
 }
 
@@ -60,12 +62,14 @@ static void write_members(const struct replica_status *status, struct machine *m
     const struct configuration *members = &era->configuration;
     double voters = __builtin_popcountll(configuration_voters(members));
     const char *role = status->votes ? "follower" : "learner";
-    write_id(out, "etcd_server_id", "This member.", "server_id", status->member);
-    write_id(out, "synod_leader", "Whom this member believes to lead.", "leader", status->leader);
-    metric_info(out, "synod_role", "What this member is now.", "role",
+    write_id(out, "etcd_server_id", "The ID of this member.", "server_id", status->member);
+    write_id(out, "synod_leader", "The leader, as known to this member.", "leader", status->leader);
+    metric_info(out, "synod_role", "The current role of this member.", "role",
                 status->leading ? "leader" : role);
-    metric_gauge(out, "synod_era", "Grows with each change of members, quorums or engine.",
-                 era->number);
+    metric_gauge(
+        out, "synod_era",
+        "Configuration number; increases with each change of members, quorums or algorithm.",
+        era->number);
     metric_head(out, METRIC_GAUGE, "synod_members", "Members of the cluster.");
     metric_sample(out, "synod_members", "role=\"voter\"", voters);
     metric_sample(out, "synod_members", "role=\"learner\"", members->count - voters);
@@ -87,61 +91,65 @@ static void write_alarms(struct machine *machine, struct buffer *out)
 
 static void write_proposals(const struct replica_counts *counts, struct buffer *out)
 {
-    metric_counter(out, "synod_proposals_seen_total", "Entries proposed here, or sent here.",
-                   counts->entries_seen);
+    metric_counter(out, "synod_proposals_seen_total",
+                   "Log entries proposed by this member or received by it.", counts->entries_seen);
     metric_counter(out, "synod_proposals_accepted_total", "Entries written to this member's log.",
                    counts->entries_accepted);
-    metric_counter(out, "synod_proposals_agreed_total", "Entries chosen, and applied here.",
-                   counts->entries_agreed);
-    metric_seconds(out, "etcd_server_apply_duration_seconds", "Applying an entry to the state.",
+    metric_counter(out, "synod_proposals_agreed_total",
+                   "Log entries committed and applied on this member.", counts->entries_agreed);
+    metric_seconds(out, "etcd_server_apply_duration_seconds", "Time to apply a log entry.",
                    &counts->apply_ns, SHORT_FIRST_NS);
     metric_seconds(out, "etcd_disk_backend_commit_duration_seconds",
-                   "The same: the state is in memory, and needs no other commit.",
+                   "Time to apply a log entry; the state is in memory, so there is no separate "
+                   "backend commit.",
                    &counts->apply_ns, SHORT_FIRST_NS);
     metric_counter(out, "etcd_server_slow_apply_total", "Entries that took over 100 ms to apply.",
                    counts->applies_slow);
     metric_counter(out, "etcd_server_heartbeat_send_failures_total",
-                   "Times that the leader was a heartbeat interval late.", counts->heartbeats_late);
+                   "Heartbeats that the leader sent at least one interval late.",
+                   counts->heartbeats_late);
     metric_seconds(out, "synod_read_round_duration_seconds",
-                   "From asking for a round of reads to serving it.", &counts->read_round_ns,
+                   "Time to confirm a round of linearizable reads.", &counts->read_round_ns,
                    SHORT_FIRST_NS);
-    metric_counter(out, "etcd_server_slow_read_indexes_total", "Rounds that took over 500 ms.",
-                   counts->read_rounds_slow);
+    metric_counter(out, "etcd_server_slow_read_indexes_total",
+                   "Rounds of linearizable reads that took over 500 ms.", counts->read_rounds_slow);
     metric_counter(out, "etcd_server_read_indexes_failed_total",
-                   "Reads that waited for a round in vain.", counts->reads_failed);
+                   "Linearizable reads that could not be confirmed.", counts->reads_failed);
 }
 
 static void write_leases(const struct lease_counts *counts, struct buffer *out)
 {
     metric_counter(out, "etcd_debugging_lease_granted_total", "Leases granted.",
                    counts->ttl_s.count);
-    metric_histogram(out, "etcd_debugging_lease_ttl_total", "Their times to live, in seconds.",
+    metric_histogram(out, "etcd_debugging_lease_ttl_total", "TTLs of granted leases, in seconds.",
                      &counts->ttl_s, 1, 1);
-    metric_counter(out, "etcd_debugging_lease_revoked_total", "Leases that ended.",
+    metric_counter(out, "etcd_debugging_lease_revoked_total", "Leases revoked or expired.",
                    counts->revoked);
-    metric_counter(out, "etcd_debugging_lease_renewed_total", "Renewals, counted by the leader.",
-                   counts->renewed);
+    metric_counter(out, "etcd_debugging_lease_renewed_total",
+                   "Lease renewals, counted by the leader.", counts->renewed);
     metric_counter(out, "etcd_debugging_server_lease_expired_total",
-                   "Leases that ran out, counted by the leader.", counts->expired);
+                   "Expired leases, counted by the leader.", counts->expired);
 }
 
 static void write_upkeep(const struct replica_status *status, struct buffer *out)
 {
     const struct replica_counts *counts = &status->counts;
     metric_real(out, METRIC_GAUGE, "etcd_debugging_mvcc_db_compaction_last",
-                "When the last compaction ended, since 1970.", (double)counts->compacted_ms / 1e3);
+                "Unix time at which the last compaction ended.",
+                (double)counts->compacted_ms / 1e3);
     metric_histogram(out, "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-                     "Slices of compactions.", &counts->compact_slice_ns, SHORT_FIRST_NS / 1e6,
-                     1e6);
+                     "Duration of each step of a compaction.", &counts->compact_slice_ns,
+                     SHORT_FIRST_NS / 1e6, 1e6);
     metric_histogram(out, "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
-                     "Whole compactions.", &counts->compact_ns, LONG_FIRST_NS / 1e6, 1e6);
-    metric_seconds(out, "etcd_debugging_snap_save_total_duration_seconds", "Writing a snapshot.",
-                   &counts->snapshot_save_ns, LONG_FIRST_NS);
+                     "Total duration of compactions.", &counts->compact_ns, LONG_FIRST_NS / 1e6,
+                     1e6);
+    metric_seconds(out, "etcd_debugging_snap_save_total_duration_seconds",
+                   "Time to write a snapshot.", &counts->snapshot_save_ns, LONG_FIRST_NS);
     metric_seconds(out, "etcd_snap_db_save_total_duration_seconds",
-                   "Receiving and loading another member's snapshot.", &counts->snapshot_fetch_ns,
-                   LONG_FIRST_NS);
+                   "Time to receive and load a snapshot from another member.",
+                   &counts->snapshot_fetch_ns, LONG_FIRST_NS);
     metric_gauge(out, "etcd_server_snapshot_apply_in_progress_total",
-                 "Whether one is being received.", status->receives_snapshot);
+                 "Whether a snapshot is being received.", status->receives_snapshot);
 }
 
 static void write_state(struct machine *machine, struct buffer *out)
@@ -149,28 +157,32 @@ static void write_state(struct machine *machine, struct buffer *out)
     const struct store *store = machine_store(machine);
     uint64_t size = store_size(store) + machine_keyspaces_size(machine);
     struct store_counts counts = store_counts(store);
-    metric_gauge(out, "etcd_mvcc_db_total_size_in_bytes", "Memory that the store takes.", size);
+    metric_gauge(out, "etcd_mvcc_db_total_size_in_bytes", "Memory used by the store, in bytes.",
+                 size);
     metric_gauge(out, "etcd_mvcc_db_total_size_in_use_in_bytes",
-                 "The same: there is nothing that a defragmentation would free.", size);
+                 "Memory used by the store, in bytes; defragmentation would free none of it.",
+                 size);
     metric_gauge(out, "etcd_debugging_mvcc_db_total_size_in_bytes",
-                 "The same, as older boards call it.", size);
-    metric_gauge(out, "synod_store_history_bytes", "What a compaction would free of it.",
+                 "Memory used by the store, in bytes, under the name that older dashboards use.",
+                 size);
+    metric_gauge(out, "synod_store_history_bytes", "Memory that a compaction would free, in bytes.",
                  store_size(store) - store_size_in_use(store));
-    metric_counter(out, "etcd_mvcc_put_total", "Keys set.", counts.puts);
+    metric_counter(out, "etcd_mvcc_put_total", "Keys written.", counts.puts);
     metric_counter(out, "etcd_mvcc_delete_total", "Keys deleted.", counts.deletes);
     metric_gauge(out, "etcd_debugging_mvcc_total_put_size_in_bytes",
-                 "Bytes of keys and values set.", counts.put_bytes);
+                 "Bytes of keys and values written.", counts.put_bytes);
     metric_counter(out, "etcd_debugging_mvcc_db_compaction_keys_total",
-                   "Versions that compactions freed.", counts.compacted);
-    metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Living keys.", store_keys(store));
+                   "Key versions freed by compactions.", counts.compacted);
+    metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Current number of keys.",
+                 store_keys(store));
     metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Open watches.", watch_count(store));
     metric_gauge(out, "etcd_debugging_mvcc_current_revision", "The store's revision.",
                  (uint64_t)store_revision(store));
     metric_gauge(out, "etcd_debugging_auth_revision", "The revision of users and roles.",
                  machine_users(machine)->revision);
-    metric_gauge(out, "etcd_debugging_mvcc_compact_revision", "The last compaction.",
-                 (uint64_t)store_compacted(store));
-    metric_gauge(out, "synod_store_leases", "Leases.", store_leases(store));
+    metric_gauge(out, "etcd_debugging_mvcc_compact_revision",
+                 "The revision of the last compaction.", (uint64_t)store_compacted(store));
+    metric_gauge(out, "synod_store_leases", "Current number of leases.", store_leases(store));
 }
 
 /* The journal counts its syncs in plain arrays of the same shape. */
@@ -179,60 +191,66 @@ static void write_journal(const struct journal_stats *stats, struct buffer *out)
     struct histogram sync = {.count = stats->syncs, .sum = stats->sync_ns_total};
     _Static_assert(sizeof sync.buckets == sizeof stats->sync_buckets, "one shape of histogram");
     memcpy(sync.buckets, stats->sync_buckets, sizeof sync.buckets);
-    metric_seconds(out, "etcd_disk_wal_fsync_duration_seconds", "Syncs of the log.", &sync,
+    metric_seconds(out, "etcd_disk_wal_fsync_duration_seconds", "Duration of log syncs.", &sync,
                    MILLISECOND / 10);
-    metric_counter(out, "synod_journal_records_total", "Records written.", stats->records);
-    metric_counter(out, "synod_journal_bytes_total", "Bytes written.", stats->bytes);
-    metric_gauge(out, "etcd_disk_wal_write_bytes_total", "The same.", stats->bytes);
-    metric_gauge(out, "synod_journal_batch_records_max", "Most records in one sync.",
-                 stats->batch_records_max);
-    metric_gauge(out, "synod_journal_segments", "Files of the log.", stats->segments);
-    metric_gauge(out, "synod_journal_disk_bytes", "Disk that the log takes.", stats->disk_bytes);
-    metric_gauge(out, "synod_journal_full", "Whether the disk has no room for the next file.",
-                 stats->full);
+    metric_counter(out, "synod_journal_records_total", "Records written to the log.",
+                   stats->records);
+    metric_counter(out, "synod_journal_bytes_total", "Bytes written to the log.", stats->bytes);
+    metric_gauge(out, "etcd_disk_wal_write_bytes_total", "Bytes written to the log.", stats->bytes);
+    metric_gauge(out, "synod_journal_batch_records_max",
+                 "Largest number of records in one log sync.", stats->batch_records_max);
+    metric_gauge(out, "synod_journal_segments", "Number of log segment files.", stats->segments);
+    metric_gauge(out, "synod_journal_disk_bytes", "Disk space used by the log, in bytes.",
+                 stats->disk_bytes);
+    metric_gauge(out, "synod_journal_full",
+                 "Whether the disk is too full for the next log segment.", stats->full);
 }
 
 static void write_consensus(const struct replica_status *status, struct buffer *out)
 {
-    metric_info(out, "synod_engine", "The algorithm that decides.", "engine",
+    metric_info(out, "synod_engine", "The consensus algorithm in use.", "engine",
                 status->engine == NULL ? "" : status->engine);
-    metric_gauge(out, "synod_ballot_round", "Round of the ballot.", status->term);
+    metric_gauge(out, "synod_ballot_round", "The current ballot round (Raft term).", status->term);
     metric_real(out, METRIC_GAUGE, "synod_leaderless_seconds",
-                "For how long no leader has been known.", (double)status->leaderless_ns / NS);
+                "Time since a leader was last known.", (double)status->leaderless_ns / NS);
     metric_real(out, METRIC_GAUGE, "synod_journal_wait_seconds",
-                "For how long the log has waited for the disk.", (double)status->disk_wait_ns / NS);
-    metric_gauge(out, "synod_slot_proposed", "The last slot proposed.", status->slot_proposed);
-    metric_gauge(out, "synod_slot_chosen", "The last slot known as chosen.", status->slot_chosen);
-    metric_gauge(out, "synod_slot_applied", "The last slot applied.", status->slot_applied);
-    metric_gauge(out, "synod_snapshot_slot", "The slot of the last snapshot.",
+                "How long the current log write has been waiting for the disk.",
+                (double)status->disk_wait_ns / NS);
+    metric_gauge(out, "synod_slot_proposed", "Index of the last proposed log entry.",
+                 status->slot_proposed);
+    metric_gauge(out, "synod_slot_chosen", "Index of the last committed log entry.",
+                 status->slot_chosen);
+    metric_gauge(out, "synod_slot_applied", "Index of the last applied log entry.",
+                 status->slot_applied);
+    metric_gauge(out, "synod_snapshot_slot", "Log index of the last snapshot.",
                  status->snapshot_slot);
-    metric_counter(out, "synod_elections_total", "Elections begun.", status->elections);
-    metric_counter(out, "synod_ballots_burned_total", "Ballots that came to nothing.",
-                   status->ballots_burned);
+    metric_counter(out, "synod_elections_total", "Elections started.", status->elections);
+    metric_counter(out, "synod_ballots_burned_total", "Failed ballots.", status->ballots_burned);
     metric_counter(out, "synod_batches_total", "Batches proposed.", status->counts.batches);
     metric_counter(out, "synod_commands_total", "Commands proposed.", status->counts.commands);
     metric_counter(out, "synod_reads_total", "Linearizable reads.", status->counts.reads);
-    metric_counter(out, "synod_read_rounds_total", "Rounds that confirmed them.",
-                   status->counts.read_rounds);
+    metric_counter(out, "synod_read_rounds_total",
+                   "Quorum rounds that confirmed linearizable reads.", status->counts.read_rounds);
     metric_gauge(out, "synod_diverged", "Whether this member's state differs from the others'.",
                  status->diverged);
     metric_histogram(out, "synod_batch_commands", "Commands in a batch.",
                      &status->counts.batch_commands, 1, 1);
-    metric_seconds(out, "synod_commit_duration_seconds", "From submitting a write to applying it.",
-                   &status->counts.commit_ns, MILLISECOND / 10);
+    metric_seconds(out, "synod_commit_duration_seconds",
+                   "Time from submitting a write to applying it.", &status->counts.commit_ns,
+                   MILLISECOND / 10);
 }
 
 static void write_stages(const struct replica_stages *stages, struct buffer *out)
 {
     metric_seconds(out, "synod_batch_queue_duration_seconds",
-                   "From a batch's first command to sending it to the leader.", &stages->queue_ns,
-                   MILLISECOND / 100);
+                   "Time from a batch's first command until the batch is sent to the leader.",
+                   &stages->queue_ns, MILLISECOND / 100);
     metric_seconds(out, "synod_batch_agree_duration_seconds",
-                   "From there until it was chosen and its turn had come.", &stages->agree_ns,
-                   MILLISECOND / 100);
+                   "Time from sending a batch until it is committed and next to be applied.",
+                   &stages->agree_ns, MILLISECOND / 100);
     metric_seconds(out, "synod_batch_apply_duration_seconds",
-                   "From there until it was applied and its requests were answered.",
-                   &stages->apply_ns, MILLISECOND / 100);
+                   "Time to apply a committed batch and answer its requests.", &stages->apply_ns,
+                   MILLISECOND / 100);
 }
 
 /* --- The other members -------------------------------------------------------------------------*/
@@ -258,30 +276,31 @@ static bool peer_metric(const struct replica_status *status, const struct monito
     if (!status->leading && monitor != NULL)
         lag = (double)monitor_peer_lag(monitor, peer, status->slot_chosen);
     const struct peer_metric all[] = {
-        {METRIC_GAUGE, "synod_peer_up", "To", "Whether a member was heard lately.",
+        {METRIC_GAUGE, "synod_peer_up", "To", "Whether a message from the peer arrived recently.",
          silent < PEER_SILENT_S},
-        {METRIC_GAUGE, "synod_peer_silent_seconds", "To", "Since a member was last heard.", silent},
-        {METRIC_GAUGE, "synod_peer_lag_slots", "To", "Chosen slots that a member has not reported.",
-         lag},
+        {METRIC_GAUGE, "synod_peer_silent_seconds", "To",
+         "Time since the last message from the peer.", silent},
+        {METRIC_GAUGE, "synod_peer_lag_slots", "To",
+         "Committed log entries that the peer has not reported yet.", lag},
         {METRIC_GAUGE, "synod_peer_clock_ahead_seconds", "To",
-         "A member's wall clock less this one's.",
+         "The peer's wall clock minus this member's.",
          peer->contact == NULL ? NAN : (double)peer->contact->clock_ahead_ms / 1e3},
         {METRIC_GAUGE, "etcd_network_active_peers", "Remote",
-         "Whether the connection to a member is open.", link->up},
-        {METRIC_COUNTER, "etcd_network_disconnected_peers_total", "Remote", "Times that it broke.",
-         (double)link->connects - link->up},
-        {METRIC_COUNTER, "etcd_network_peer_sent_bytes_total", "To", "Bytes sent to a member.",
+         "Whether the connection to the peer is open.", link->up},
+        {METRIC_COUNTER, "etcd_network_disconnected_peers_total", "Remote",
+         "Lost connections to the peer.", (double)link->connects - link->up},
+        {METRIC_COUNTER, "etcd_network_peer_sent_bytes_total", "To", "Bytes sent to the peer.",
          (double)link->bytes_sent},
         {METRIC_COUNTER, "etcd_network_peer_received_bytes_total", "From",
-         "Bytes that came from a member.", (double)link->bytes_received},
-        {METRIC_COUNTER, "synod_peer_messages_sent_total", "To", "Messages sent to a member.",
+         "Bytes received from the peer.", (double)link->bytes_received},
+        {METRIC_COUNTER, "synod_peer_messages_sent_total", "To", "Messages sent to the peer.",
          (double)link->messages_sent},
         {METRIC_COUNTER, "etcd_network_peer_sent_failures_total", "To",
-         "Messages that a member did not get: it was not connected, or read too slowly.",
+         "Messages dropped because the peer was disconnected or read too slowly.",
          (double)link->messages_dropped},
         {METRIC_COUNTER, "etcd_network_peer_received_failures_total", "From",
-         "Messages that came damaged.", (double)link->messages_damaged},
-        {METRIC_GAUGE, "synod_peer_queued_bytes", "To", "Bytes that wait to be sent to a member.",
+         "Corrupt messages received from the peer.", (double)link->messages_damaged},
+        {METRIC_GAUGE, "synod_peer_queued_bytes", "To", "Bytes queued for the peer.",
          (double)link->bytes_queued},
     };
     if (index < COUNT_OF(all))
@@ -312,7 +331,7 @@ static void write_round_trips(const struct replica_status *status, struct buffer
 {
     static const char name[] = "etcd_network_peer_round_trip_time_seconds";
     static const struct histogram none;
-    metric_head(out, METRIC_HISTOGRAM, name, "Round trips to a member.");
+    metric_head(out, METRIC_HISTOGRAM, name, "Round-trip time to the peer.");
     for (uint32_t i = 0; i < status->peers_count; i++) {
         const struct replica_peer *peer = &status->peers[i];
         char labels[32];
@@ -329,9 +348,11 @@ static void write_verdict(struct monitor *monitor, struct buffer *out)
         return;
     struct monitor_health health = monitor_health(monitor);
     metric_gauge(out, "synod_health",
-                 "This member's verdict: 0 healthy, 1 degraded, 2 unavailable.", health.health);
+                 "Health status as seen by this member: 0 healthy, 1 degraded, 2 unavailable.",
+                 health.health);
     metric_gauge(out, "synod_failures_tolerated",
-                 "How many more members may fail, whichever they are.", health.failures_tolerated);
+                 "Number of further member failures that the cluster tolerates in the worst case.",
+                 health.failures_tolerated);
     metric_gauge(out, "synod_members_differing",
                  "Running members whose state differs from that of the others.",
                  health.members_differing);
@@ -358,11 +379,12 @@ static const struct {
     const char *name;
     const char *help;
 } group_metrics[GROUP_METRICS] = {
-    {"synod_group_waiting", "Entries of a stream that its group could take now."},
-    {"synod_group_held", "Entries that consumers hold, or that wait for their retry."},
-    {"synod_group_dead", "Dead letters: marked, or in the group's stream for them."},
+    {"synod_group_waiting", "Stream entries that are ready for delivery to the consumer group."},
+    {"synod_group_held", "Entries that are delivered but unacknowledged, or waiting for a retry."},
+    {"synod_group_dead",
+     "Dead letters: entries marked as dead, or in the group's dead-letter stream."},
     {"synod_group_oldest_seconds", "The age of the oldest entry that is neither settled nor dead."},
-    {"synod_group_redeliveries_total", "Deliveries of entries that had been delivered before."},
+    {"synod_group_redeliveries_total", "Redeliveries of entries."},
 };
 
 struct sample {
@@ -408,8 +430,8 @@ static void write_groups(struct replica *replica, struct buffer *out)
              j++, looks++)
             count += sample_group(replica, &stream, &group, &samples[count]);
     }
-    metric_gauge(out, "synod_groups_omitted", "Groups that the metrics synod_group_* leave out.",
-                 groups - count);
+    metric_gauge(out, "synod_groups_omitted",
+                 "Consumer groups omitted from the synod_group_* metrics.", groups - count);
     for (int m = 0; m < GROUP_METRICS; m++) {
         double all = 0;
         metric_head(out, m == REDELIVERIES ? METRIC_COUNTER : METRIC_GAUGE, group_metrics[m].name,
@@ -484,21 +506,22 @@ static void write_process(const struct http_pages *pages, struct buffer *out)
     struct rlimit addresses = {0};
     (void)getrusage(RUSAGE_SELF, &usage);
     (void)getrlimit(RLIMIT_AS, &addresses);
-    metric_gauge(out, "process_start_time_seconds", "When the member began to listen, since 1970.",
-                 pages->started_s);
-    metric_real(out, METRIC_COUNTER, "process_cpu_seconds_total", "Processor time.",
+    metric_gauge(out, "process_start_time_seconds",
+                 "Unix time at which the member started listening.", pages->started_s);
+    metric_real(out, METRIC_COUNTER, "process_cpu_seconds_total", "CPU time used, in seconds.",
                 seconds(usage.ru_utime) + seconds(usage.ru_stime));
     metric_gauge(out, "process_resident_memory_bytes", "Resident memory.", 1024 * figure("VmRSS:"));
-    metric_gauge(out, "process_virtual_memory_bytes", "Address space in use.",
+    metric_gauge(out, "process_virtual_memory_bytes", "Virtual memory size, in bytes.",
                  1024 * figure("VmSize:"));
-    metric_gauge(out, "process_virtual_memory_max_bytes", "The limit of address space.",
+    metric_gauge(out, "process_virtual_memory_max_bytes", "Maximum virtual memory size, in bytes.",
                  addresses.rlim_cur);
-    metric_gauge(out, "synod_memory_used_bytes", "Memory asked for by the modules.",
+    metric_gauge(out, "synod_memory_used_bytes", "Memory allocated by Synod's modules, in bytes.",
                  pages->front->config.mem->used);
-    metric_gauge(out, "process_open_fds", "Open descriptors.", descriptors.open);
-    metric_gauge(out, "os_fd_used", "Open descriptors.", descriptors.open);
-    metric_gauge(out, "process_max_fds", "The limit of descriptors.", descriptors.most);
-    metric_gauge(out, "os_fd_limit", "The limit of descriptors.", descriptors.most);
+    metric_gauge(out, "process_open_fds", "Open file descriptors.", descriptors.open);
+    metric_gauge(out, "os_fd_used", "Open file descriptors.", descriptors.open);
+    metric_gauge(out, "process_max_fds", "Maximum number of open file descriptors.",
+                 descriptors.most);
+    metric_gauge(out, "os_fd_limit", "Maximum number of open file descriptors.", descriptors.most);
 }
 
 /* --- The page ----------------------------------------------------------------------------------*/

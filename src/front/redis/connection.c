@@ -222,9 +222,10 @@ void redis_config_set(struct redis_request *request, struct resp *out)
 {
     for (uint32_t i = 2; i < request->count; i += 2) {
         if (word_is(request->words[i], "requirepass"))
-            redis_fail(request, "ERR passwords are those of users: see `synod user --help`");
+            redis_fail(request, "ERR passwords are set per user: see `synod user --help`");
         if (word_is(request->words[i], "notify-keyspace-events"))
-            redis_fail(request, "ERR there are no keyspace notifications: use XREAD BLOCK");
+            redis_fail(request,
+                       "ERR keyspace notifications are not supported by Synod: use XREAD BLOCK");
     }
     resp_status(out, "OK");
 }

@@ -69,7 +69,7 @@ static void step_finish(struct redis_request *step)
     struct redis_client *client = step->client;
     size_t work = client->front->out.bytes.size / BYTES_PER_WORK;
     if (work > 0 && client->work > REDIS_WORK_MAX)
-        redis_fail(step, "ERR it was done, but the answers of this transaction are too large");
+        redis_fail(step, "ERR the transaction was applied, but its replies are too large to send");
     client->work += work;
     redis_send(step);
     redis_request_free(step);

@@ -11,12 +11,11 @@ const char redis_no_group[] = "NOGROUP No such key '%1' or consumer group '%2'";
 const char redis_no_group_for_key[] = "NOGROUP No such consumer group '%3' for key name '%2'";
 const char redis_subcommand_syntax[] =
     "ERR unknown subcommand or wrong number of arguments for '%1'. Try %U HELP.";
-const char redis_too_much[] =
-    "ERR the answer is too large to be made at once: ask for less, as with COUNT";
+const char redis_too_much[] = "ERR the reply is too large: request less, for example with COUNT";
 const char redis_busy[] = "TRYAGAIN too many requests; nothing was changed";
 static const char no_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
-static const char too_large[] = "ERR too large: a name may have 1024 bytes, a request or a "
-                                "transaction as many as --max-request-bytes says, 3.5 MiB at most";
+static const char too_large[] = "ERR too large: a name is limited to 1024 bytes, and a request or "
+                                "transaction to --max-request-bytes, at most 3.5 MiB";
 
 /* --- Errors -----------------------------------------------------------------------------------*/
 
@@ -44,8 +43,8 @@ bool redis_allowed(struct redis_request *request, enum refusal refusal)
         [REFUSAL_STREAM_FULL] = no_memory,
         [REFUSAL_TOO_LARGE] = too_large,
         [REFUSAL_TOO_MANY_OPS] =
-            ("ERR a command may name 4096 ids or channels, or 256 streams; a stream may have 16384 "
-             "groups, and with many, DELREF and ACKED must come fewer at a time"),
+            ("ERR a command may name at most 4096 IDs or channels, or 256 streams; a stream may "
+             "have at most 16384 groups; with many groups, pass fewer IDs to DELREF and ACKED"),
         [REFUSAL_NO_STREAM] = redis_no_key,
         [REFUSAL_GROUP_EXISTS] = "BUSYGROUP Consumer Group name already exists",
         [REFUSAL_IDS_EXHAUSTED] =

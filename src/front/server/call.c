@@ -240,7 +240,7 @@ void call_hear(struct call *call, enum news news, struct bytes bytes)
         call_gone(call);
         break;
     default:
-        panic("news about a call that are none");
+        panic("unknown news about a call");
     }
 }
 

@@ -8,8 +8,7 @@ static const struct {
     const char *name;
     const char *message;
 } limits[LIMITS] = {
-    [LIMIT_CONNECTIONS] = {"connections",
-                           "refusing clients: as many are connected as this member may have"},
+    [LIMIT_CONNECTIONS] = {"connections", "refusing clients: the connection limit is reached"},
     [LIMIT_HANDSHAKE] = {"handshake-timeout",
                          "closed a client connection: its handshake or request header did not "
                          "arrive in time"},

@@ -53,7 +53,7 @@ static const char *listener_open(struct front_listener *listener, uint32_t index
     struct front_listener *there = listener_there(listener);
     if (there != NULL && there->protocol == listener->front->clients &&
         listener->protocol == listener->front->monitoring)
-        return "it is an address for clients, who get the metrics there too";
+        return "it is already a client address, which also serves metrics";
     if (there != NULL && there->protocol != listener->protocol)
         return "it is in use for another protocol; choose another port";
     struct front_listener *serving = there != NULL ? there : listener;

@@ -31,7 +31,7 @@ static void write_certificates(const struct front *front, struct buffer *out)
     if (used[0] == NULL && used[1] == NULL)
         return;
     metric_head(out, METRIC_GAUGE, name,
-                "When this member's certificates end, or their authorities.");
+                "Unix time at which this member's certificate or its CA expires.");
     for (size_t i = 0; i < 2; i++) {
         if (used[i] != NULL)
             metric_sample(out, name, labels[i], (double)net_tls_expires(used[i]));
@@ -58,18 +58,22 @@ void front_metrics_write(struct front *front, struct buffer *out)
                    "Bytes received from clients.", front_counted(front, NULL, BYTES_RECEIVED));
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients.",
                    front_counted(front, NULL, BYTES_SENT));
-    metric_gauge(out, "synod_front_connections", "Connections of clients.", front->connections);
-    metric_counter(out, "synod_front_connections_accepted_total", "Connections since the start.",
+    metric_gauge(out, "synod_front_connections", "Open client connections.", front->connections);
+    metric_counter(out, "synod_front_connections_accepted_total", "Client connections accepted.",
                    front_counted(front, NULL, CONNECTIONS_ACCEPTED));
-    metric_counter(out, "synod_front_connections_refused_total", "There were too many.",
+    metric_counter(out, "synod_front_connections_refused_total",
+                   "Client connections refused at the connection limit.",
                    front_counted(front, NULL, CONNECTIONS_REFUSED));
-    metric_counter(out, "synod_front_connections_abused_total", "Closed for flooding.",
+    metric_counter(out, "synod_front_connections_abused_total",
+                   "Client connections closed for sending too many pings or stream resets.",
                    front_counted(front, NULL, CONNECTIONS_ABUSED));
-    metric_gauge(out, "synod_front_calls", "Calls under way.",
+    metric_gauge(out, "synod_front_calls", "Calls in progress.",
                  front->calls - (front->calls > 0)); /* not the one that asks */
-    metric_gauge(out, "synod_front_input_bytes", "Held of requests that still arrive, or wait.",
+    metric_gauge(out, "synod_front_input_bytes",
+                 "Memory held for requests that are arriving or waiting, in bytes.",
                  front->input_bytes);
-    metric_gauge(out, "synod_front_held_bytes", "Held of answers that wait for their clients.",
+    metric_gauge(out, "synod_front_held_bytes",
+                 "Memory held for responses that clients have not read, in bytes.",
                  front->held_bytes);
     metric_counter(out, "synod_front_calls_cut_total",
                    "Calls that ended because their clients did not read.", front->calls_cut);

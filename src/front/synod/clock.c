@@ -7,10 +7,11 @@ struct question {
     uint64_t as_of_ms;
 };
 
-static const char not_kept[] = "synod: moments are not kept so far back (compaction, a restore, or "
-                               "a restart before their first use): ask for something later";
+static const char not_kept[] =
+    "synod: commit timestamps are not kept that far back (because of compaction, a restore, or a "
+    "restart before their first use): request a later time or revision";
 static const char to_come[] =
-    "synod: that time has not come yet at this member: ask later, or check the clocks";
+    "synod: that time is in the future on this member: retry later, or check the clocks";
 
 static void reply(struct call *call)
 {
@@ -37,8 +38,8 @@ static void on_moments_kept(struct call *call, const struct result *result)
     else if (!replica_commit_wait(replica, call_then(call, reply),
                                   known ? moment->ms : moments_closed(machine)))
         call_fail_text(call, GRPC_FAILED_PRECONDITION,
-                       "synod: the moment is minutes ahead of this member's clock: check the "
-                       "clocks of all members");
+                       "synod: the commit timestamp is minutes ahead of this member's clock: check "
+                       "the clocks of all members");
 }
 
 static void call_moment(struct call *call, const void *message)

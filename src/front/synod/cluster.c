@@ -100,7 +100,7 @@ static void call_change(struct call *call, const void *message)
         change.acks = *wants_direct ? ACKS_DIRECT : ACKS_LEADER;
     if (!call_demands(call, request->rank <= UINT8_MAX, "synod: the highest rank is 255") ||
         !call_demands(call, change.acks != ACKS_UNCHANGED || request->acks[0] == '\0',
-                      "synod: acks is either leader or direct"))
+                      "synod: acks must be leader or direct"))
         return;
     audit_change(call, &change);
     submit(call, &change);

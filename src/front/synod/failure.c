@@ -10,34 +10,35 @@ static const struct failure refusals[] = {
     [REFUSAL_NO_GROUP] = {GRPC_NOT_FOUND,
                           "synod: the stream has no such group: configure it first"},
     [REFUSAL_GROUP_EXISTS] = {GRPC_FAILED_PRECONDITION,
-                              "synod: the stream has such a group already"},
-    [REFUSAL_ID_NOT_GREATER] =
-        {GRPC_INVALID_ARGUMENT,
-         "synod: the id is not greater than the stream's last: leave it empty"},
+                              "synod: the group already exists in this stream"},
+    [REFUSAL_ID_NOT_GREATER] = {GRPC_INVALID_ARGUMENT,
+                                "synod: the ID must be greater than the stream's last ID: leave it "
+                                "empty to have one generated"},
     [REFUSAL_IDS_EXHAUSTED] = {GRPC_FAILED_PRECONDITION,
-                               "synod: the stream has used the greatest id there is: delete it"},
+                               "synod: the stream has used the largest possible ID: delete it"},
     [REFUSAL_ID_BELOW_DELETED] = {GRPC_INVALID_ARGUMENT,
-                                  "synod: the id is less than one that was deleted"},
-    [REFUSAL_ADDED_BELOW_LENGTH] = {GRPC_INVALID_ARGUMENT, "synod: the stream is longer than that"},
+                                  "synod: the ID is smaller than that of a deleted entry"},
+    [REFUSAL_ADDED_BELOW_LENGTH] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: the number of added entries is smaller than the stream's length"},
     [REFUSAL_STREAM_FULL] = {GRPC_RESOURCE_EXHAUSTED,
                              "synod: the queue is full: wait for its workers, or raise its limits"},
-    [REFUSAL_GUARD] = {GRPC_ABORTED, "synod: a guard does not hold: nothing was published"},
-    [REFUSAL_TOKEN_OLD] =
-        {GRPC_ABORTED,
-         "synod: the entry was settled, or given to somebody else: nothing was changed"},
+    [REFUSAL_GUARD] = {GRPC_ABORTED, "synod: a guard condition failed: nothing was published"},
+    [REFUSAL_TOKEN_OLD] = {GRPC_ABORTED, "synod: the entry was already settled, or delivered to "
+                                         "another consumer: nothing was changed"},
     [REFUSAL_STREAM_INVALID] =
         {GRPC_INVALID_ARGUMENT,
-         "synod: a request needs a stream, and entries with fields; a delay or a repeat id needs "
-         "an empty id; times are from 0 to 139 years; dead letters need a stream of their own"},
+         "synod: a request needs a stream, and entries with fields; a delay or a repeat ID needs "
+         "an empty ID; durations must be from 0 to 139 years; dead letters need a separate stream"},
     [REFUSAL_ZNODE_INVALID] =
         {GRPC_INVALID_ARGUMENT,
-         "synod: a graft has up to 1000 nodes and 1000 sessions, each session an id and a password "
-         "of 16 bytes, and a zxid below 2^62"},
+         "synod: a Graft request may have up to 1000 nodes and 1000 sessions; each session needs "
+         "an ID and a 16-byte password, and the zxid must be below 2^62"},
     [REFUSAL_COPY_INVALID] = {GRPC_INVALID_ARGUMENT,
-                              "synod: no history has these changes or leases"},
-    [REFUSAL_COPY_MISPLACED] =
-        {GRPC_FAILED_PRECONDITION,
-         "synod: the cluster is at another revision: let nobody else write during an import"},
+                              "synod: the imported changes or leases do not form a valid history"},
+    [REFUSAL_COPY_MISPLACED] = {GRPC_FAILED_PRECONDITION,
+                                "synod: the cluster is at a different revision than expected: stop "
+                                "all other writers during an import"},
 };
 
 static struct failure of_refusal(enum refusal refusal)

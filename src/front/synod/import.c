@@ -43,8 +43,8 @@ static void on_grafted(struct call *call, const struct result *result)
     char text[256];
     if (ZNODE_RESULT(result)->error != ZNODE_OK) {
         snprintf(text, sizeof text,
-                 "synod: node %u of the request gets ZooKeeper's error %d, and nothing was "
-                 "changed: let nobody else write there during an import",
+                 "synod: node %u of the request failed with ZooKeeper error %d, and nothing was "
+                 "changed: stop all other writers during an import",
                  ZNODE_RESULT(result)->failed + 1, ZNODE_RESULT(result)->error);
         call_fail_text(call, GRPC_FAILED_PRECONDITION, text);
         return;

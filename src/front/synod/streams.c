@@ -24,7 +24,7 @@ static bool call_stream_id(struct call *call, const char *text, struct stream_id
 {
     *ret_id = STREAM_ID_ZERO;
     return call_demands(call, text[0] == '\0' || stream_id_parse(bytes_text(text), 0, ret_id),
-                        "synod: the id of an entry is two numbers, like 1700000000000-0");
+                        "synod: an entry ID must be two numbers, like 1700000000000-0");
 }
 
 static char *message_stream_id(struct arena *arena, struct stream_id id)
@@ -39,17 +39,17 @@ void stream_reword(const struct call *call, enum status status, enum refusal ref
                    struct failure *failure)
 {
     if (refusal == REFUSAL_TOO_MANY_OPS)
-        failure->text =
-            "synod: a stream may have 16384 groups: delete some; a request may name 4096 entries "
-            "or ids, 256 streams, and --max-txn-ops operations: send fewer at a time";
+        failure->text = "synod: a stream may have at most 16384 groups: delete some; a request may "
+                        "have at most 4096 entries or IDs, 256 streams, and --max-txn-ops "
+                        "operations: send fewer at a time";
     else if (call->written && (status == STATUS_TIMEOUT || status == STATUS_STOPPED))
         *failure = (struct failure){GRPC_UNKNOWN, GRPC_OUTCOME_UNKNOWN
                                     ": it may have been done, or may still be"};
     else if (call->written && status == STATUS_NO_LEADER)
-        failure->text = "synod: no leader; nothing was changed: ask another member";
+        failure->text = "synod: no leader; nothing was changed: try another member";
     else if (call->written && status == STATUS_NO_SPACE)
-        failure->text = "synod: no room on the disk or in the quota, of which entries may fill "
-                        "three quarters: settle, trim or delete some";
+        failure->text = "synod: the disk is full, or stream entries have reached 75% of the quota: "
+                        "settle, trim or delete some";
 }
 
 static Synod__V1__Entry *message_entry(struct arena *arena, const struct stream_entry *entry)
@@ -192,7 +192,7 @@ static void call_stream_take(struct call *call, const void *message)
     const Synod__V1__TakeRequest *request = message;
     if (!call_stream_name(call, request->group) ||
         !call_demands(call, request->n_streams > 0 && request->n_streams <= STREAM_SOURCES_MAX,
-                      "synod: name from 1 to 256 streams"))
+                      "synod: the request must name 1 to 256 streams"))
         return;
     struct stream_source *sources =
         call_state(call, request->n_streams * sizeof *sources + call->message_size);
@@ -250,7 +250,7 @@ static void call_stream_settle(struct call *call, struct bytes message)
                                               .ms = (uint64_t)item->ms};
         if (!call_stream_id(call, item->id, &items[i].id) ||
             !call_demands(call, (unsigned)item->outcome <= OUTCOME_DEAD,
-                          "synod: an outcome is DONE, RETRY, EXTEND or DEAD"))
+                          "synod: the outcome must be DONE, RETRY, EXTEND or DEAD"))
             return;
     }
     const struct command command = {
@@ -450,7 +450,7 @@ static void call_stream_configure(struct call *call, const void *message)
     for (size_t i = 0; i < request->n_changes; i++) {
         uint32_t setting = setting_named(request->changes[i]);
         if (!call_demands(call, setting != 0,
-                          "synod: `changes` names fields of Settings and GroupSettings"))
+                          "synod: `changes` must name fields of Settings or GroupSettings"))
             return;
         changes |= setting;
     }

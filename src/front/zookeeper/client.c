@@ -49,7 +49,7 @@ void zk_send(struct zk_client *client)
     if (call->held > BEHIND_MAX && !call->finished) {
         client->front->carrier->calls_cut++;
         call_fault(call, FAULT_UNREAD);
-        turn_away(client, "it does not read its events and answers");
+        turn_away(client, "it does not read its events and responses");
     }
     call_write(call, buffer_bytes(out));
     client->traffic.sent++;
@@ -77,14 +77,14 @@ static void take_connect(struct zk_client *client, struct reader *r)
     session->timeout_ms =
         timeout > config->timeout_ms_max ? config->timeout_ms_max : (uint32_t)timeout;
     if (r->failed) {
-        turn_away(client, "its first packet does not ask for a session");
+        turn_away(client, "its first packet is not a connect request");
         return;
     }
     /* A password of another size is wrong, as a random one is. */
     if (session->id != 0 && password.size == ZNODE_PASSWORD_SIZE)
         memcpy(session->password, password.data, password.size);
     else if (RAND_bytes(session->password, ZNODE_PASSWORD_SIZE) != 1)
-        panic("the system has no random numbers");
+        panic("cannot get random bytes for the session password");
     timer_clear(front_timers(client->front->carrier), &client->timer);
     client->state = ZK_WAITING;
     znode_connect(client->front->carrier->replica, &client->znode);
@@ -363,7 +363,7 @@ static uintptr_t count_host(const struct zk_client *client, bool comes)
 static void on_timer(struct timer *timer)
 {
     turn_away(container_of(timer, struct zk_client, timer),
-              "it has not asked for a session in time");
+              "it did not send a connect request in time");
 }
 
 static struct zk_client *client_of(struct call *call)
@@ -389,7 +389,7 @@ static struct zk_client *client_of(struct call *call)
     zk_auth_init(client);
     uint32_t most = front->config.host_connections_max;
     if (count_host(client, true) > most && most > 0)
-        turn_away(client, "its address has --zookeeper-max-client-connections already");
+        turn_away(client, "its address has reached --zookeeper-max-client-connections");
     return client;
 }
 

@@ -12,8 +12,8 @@
 #define KIB ((size_t)1024)
 #define MIB ((size_t)1024 * 1024)
 #define TOO_LARGE                                                                                  \
-    "grpc: trying to send message larger than max; ask for less at once: set a limit and ask for " \
-    "the rest page by page, or for keys only"
+    "grpc: trying to send message larger than max; request less at once: set a limit and read "    \
+    "page by page, or request keys only"
 
 static void put(struct rig *rig, const char *key, char mail, size_t size)
 {

@@ -293,8 +293,8 @@ static void serializable_reads_keep_to_the_bound_and_tell_the_age(void **state)
         rig->replica->hold = false;
         rig->replica->fail = STATUS_STALE;
         rig_assert_failed(call_serializable(rig, txn), 14,
-                          "synod: this member does not reach the leader, and what it has may be "
-                          "older than its --max-staleness allows: ask another member");
+                          "synod: this member cannot reach the leader, and its data may be older "
+                          "than its --max-staleness allows: try another member");
         rig->replica->fail = STATUS_OK;
     }
     rig_close(rig);

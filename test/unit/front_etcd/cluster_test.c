@@ -178,7 +178,7 @@ static void refusals_have_the_codes_and_texts_of_etcd(void **state)
         {REFUSAL_MEMBER_BEHIND, 9,
          "etcdserver: can only promote a learner member which is in sync with leader"},
         {REFUSAL_MEMBER_TOO_MANY_LEARN, 9, "etcdserver: too many learner members in cluster"},
-        {REFUSAL_MEMBER_TOO_MANY, 9, "synod: the cluster has as many members as it can have"},
+        {REFUSAL_MEMBER_TOO_MANY, 9, "synod: the cluster has the maximum number of members"},
         {REFUSAL_MEMBER_NOT_ENOUGH_STARTED, 2,
          "etcdserver: re-configuration failed due to not enough started members"},
         {REFUSAL_MEMBER_UNHEALTHY, 14, "etcdserver: unhealthy cluster"},

@@ -71,7 +71,7 @@ static EVP_PKEY *read_secret(const char *path, struct text *error)
         size <= 0 ? NULL : EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, NULL, secret, (size_t)size);
     OPENSSL_cleanse(secret, sizeof secret);
     if (key == NULL)
-        text_print(error, file == NULL ? "cannot read %s" : "there is no key in %s", path);
+        text_print(error, file == NULL ? "cannot read %s" : "no key found in %s", path);
     BIO_free(file);
     return key;
 }
@@ -85,7 +85,7 @@ static EVP_PKEY *read_key(const struct method *method, const char *path, bool pr
     if (key == NULL || EVP_PKEY_is_a(key, method->key) == 1)
         return key;
     EVP_PKEY_free(key);
-    text_print(error, "there is no key for %s in %s", method->name, path);
+    text_print(error, "no key for %s found in %s", method->name, path);
     return NULL;
 }
 
@@ -105,13 +105,13 @@ static bool open_keys(struct jwt *jwt, const struct jwt_config *config, struct t
             return false;
     }
     if (!is_set(config->public_file) || is_secret(jwt->method))
-        return jwt->key != NULL || text_fail(error, "there is no key: give priv-key=FILE");
+        return jwt->key != NULL || text_fail(error, "no key is configured: set priv-key=FILE");
     EVP_PKEY *public = read_key(jwt->method, config->public_file, false, error);
     if (public == NULL)
         return false;
     bool fits = jwt->key == NULL || EVP_PKEY_eq(jwt->key, public) == 1;
     if (!fits)
-        text_add(error, "pub-key and priv-key are not of the same pair");
+        text_add(error, "pub-key does not match priv-key");
     if (jwt->key == NULL)
         jwt->key = public;
     else
@@ -123,7 +123,7 @@ struct jwt *jwt_open(const struct jwt_config *config, struct text *error)
 {
     const struct method *method = method_of(config->method);
     if (method == NULL) {
-        text_print(error, "there is no sign-method \"%s\": use one of", config->method);
+        text_print(error, "unknown sign-method \"%s\": use one of", config->method);
         for (size_t i = 0; i < COUNT_OF(methods); i++)
             text_print(error, " %s", methods[i].name);
         return NULL;
