@@ -143,7 +143,7 @@ enum status identity_load(struct world *world, struct text *error, struct identi
         text_print(error, "the file \"identity\" in the data directory cannot be used: %s%s",
                    status_text(status),
                    status == STATUS_UNSUPPORTED
-                       ? "; it was written by another version of synod: use that one"
+                       ? "; it was written by another version of synod: start it with that version"
                        : "");
     return status;
 }
@@ -255,9 +255,8 @@ static bool is_anothers(const struct identity *found, const struct identity *wan
     if (another)
         text_print(
             error,
-            "the data directory is that of the member \"%s\", and this is to be \"%s\": keep "
-            "the directory, and either start it under its own name, or give this member its "
-            "own --data-dir",
+            "the data directory belongs to the member \"%s\", not to \"%s\": keep the directory, "
+            "and either start it under its own name, or give this member its own --data-dir",
             self->name, asked->name);
     return another;
 }
@@ -313,8 +312,8 @@ enum status identity_open(struct world *world, struct mem *mem, const struct ide
     if (status != STATUS_OK)
         text_add(error, line);
     if (damaged)
-        text_add(error, "; a member that is alone needs a copy of its data directory from before "
-                        "the damage");
+        text_add(error,
+                 "; a single member needs a copy of its data directory from before the damage");
     return status;
 }
 

@@ -201,18 +201,18 @@ def renaming(run, check):
     m1.kill()
     said = refusal(m1, "--name=m2", f"--initial-cluster={m1.name}=http://127.0.0.1:1,m2={m1.peer_url}")
     check("a copy is refused for a joining member, and nothing is to be emptied",
-          "is that of the member" in said and "empty" not in said, said)
+          "belongs to the member" in said and "empty" not in said, said)
     check("a name of 254 bytes is refused", "at most 253 bytes" in refusal(m1, "--name=" + "n" * 254))
 
     made = run.cluster(name="three").start()
     m1, m2, m3 = made.members
     m1.kill()
     check("another member's name is refused",
-          "is that of the member" in refusal(m1, "--name=m2", f"--initial-cluster=m2={m1.peer_url}"))
+          "belongs to the member" in refusal(m1, "--name=m2", f"--initial-cluster=m2={m1.peer_url}"))
     check("another member's peer URL is refused",
-          "is that of the member" in refusal(m1, "--name=new", f"--initial-advertise-peer-urls={m3.peer_url}"))
+          "belongs to the member" in refusal(m1, "--name=new", f"--initial-advertise-peer-urls={m3.peer_url}"))
     check("another cluster's flags are refused",
-          "is that of the member" in refusal(m1, "--name=a", "--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2"))
+          "belongs to the member" in refusal(m1, "--name=a", "--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2"))
     m1.name = "renamed"
     start(m1)
     cluster.wait_until("the peers list the new name", lambda: names(m2) == ["m2", "m3", "renamed"])

@@ -114,8 +114,8 @@ class Disk:
         self.repair()
 
 
-FULL = "this member refuses writes until there is room"
-ROOM = "this member takes writes"
+FULL = "this member refuses writes until there is free space"
+ROOM = "this member accepts writes"
 OTHERS_FULL = "the disks of other members are full"
 
 # name: how it is hurt, how it is repaired, one of these words says what is wrong

@@ -129,7 +129,7 @@ def no_space(run, check):
     run.server = ["prlimit", f"--fsize={4 << 20}", *server]  # a segment is larger
     member.start()
     cluster.wait_until("it says that there is no room",
-                       lambda: "this member refuses writes until there is room" in member.log_tail(20))
+                       lambda: "this member refuses writes until there is free space" in member.log_tail(20))
     check("nothing that was acknowledged is lost", keys_of(member) >= set(keys))
     check("it refuses writes and lives", not put_many(member, 1, b"full") and member.alive())
     member.kill()

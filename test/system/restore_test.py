@@ -88,7 +88,7 @@ def older_copy(run, check):
                 check(f"what it acknowledged is there, read through {member.name}", False)
     check("what it acknowledged is there", True)
     check("it says that its directory is old",
-          says(m3, "data directory is older than what another one has seen"), m3.log_tail())
+          says(m3, "data directory is older than the state that a peer has seen"), m3.log_tail())
     votes(made, check, m3, "an older copy")
     made.stop()
 
@@ -106,8 +106,8 @@ def empty_directories(run, check):
     m3.kill()
     m1.start()
     m2.start()
-    cluster.wait_until("they say for whom they wait", lambda: says(m1, "waits for others")
-                       and m3.name in m1.log_tail() and says(m2, "waits for others"))
+    cluster.wait_until("they say for whom they wait", lambda: says(m1, "waiting for the remaining initial members")
+                       and m3.name in m1.log_tail() and says(m2, "waiting for the remaining initial members"))
     check("two empty members make no cluster without the third", fails_to_put(m1))
     m3.start()
     cluster.wait_until("they know that there is a cluster",
@@ -174,7 +174,7 @@ def wrong_directory(run, check):
     m3.start()
     cluster.wait_until("it ends", lambda: not m3.alive())
     check("another member's directory is refused",
-          'the data directory is that of the member \\"m1\\"' in m3.log_tail(1), m3.log_tail(1))
+          'the data directory belongs to the member \\"m1\\"' in m3.log_tail(1), m3.log_tail(1))
     shutil.rmtree(m3.data)  # as it says
     m3.start()
     made.wait_ready()
@@ -187,14 +187,14 @@ def lost_before_it_began(run, check):
     m1, m2, m3 = made.members
     m1.start()
     m2.start()
-    cluster.wait_until("they wait", lambda: says(m1, "waits for others") and says(m2, "waits for others"))
+    cluster.wait_until("they wait", lambda: says(m1, "waiting for the remaining initial members") and says(m2, "waiting for the remaining initial members"))
     m1.kill()
     m2.kill()
     flip(os.path.join(m1.data, "log", "0000000000000001.log"), 4100)
     for member in made.members:
         member.start()
-    cluster.wait_until("they say what is wrong", lambda: says(m2, "nobody remembers how this cluster began")
-                       and says(m3, "nobody remembers how this cluster began"))
+    cluster.wait_until("they say what is wrong", lambda: says(m2, "no member has the cluster's bootstrap record")
+                       and says(m3, "no member has the cluster's bootstrap record"))
     check("they name the one that lost its log", '"members":"m1"' in m3.log_tail(1), m3.log_tail(1))
     m1.kill()
     shutil.rmtree(m1.data)  # as they say
@@ -208,7 +208,7 @@ def copied_before_it_began(run, check):
     made = run.cluster(name="early-copy")
     m1, m2, m3 = made.members
     m3.start()
-    cluster.wait_until("it waits", lambda: says(m3, "waits for others"))
+    cluster.wait_until("it waits", lambda: says(m3, "waiting for the remaining initial members"))
     m3.kill()
     copy = m3.data + "-copy"
     shutil.copytree(m3.data, copy)
@@ -253,7 +253,7 @@ def apart(run, check):
     cluster.wait_until("the others begin without it", lambda: m2.healthy() and m3.healthy())
     put(m2, b"kept", b"1")
     m1.start()
-    cluster.wait_until("they say what is wrong", lambda: says(m1, "clusters that began apart"))
+    cluster.wait_until("they say what is wrong", lambda: says(m1, "clusters that were bootstrapped separately"))
     check("the two that serve go on", put(m3, b"kept", b"2") > 0)
     m1.kill()
     os.rename(m1.data, m1.data + "-away")  # as it says
@@ -361,7 +361,7 @@ def decided_twice(run, check):
         for _ in range(100):
             if fails_to_put(m2, 0.5):
                 break
-        return any(says(member, "it stops serving") for member in made.members)
+        return any(says(member, "it has stopped serving") for member in made.members)
     cluster.wait_until("one notices that it differs", noticed)
     check("who notices that it differs stops serving",
           not all(member.healthy() for member in made.members))

@@ -207,7 +207,9 @@ void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t si
     d->id = download_next_id(r);
     d->began_ns = replica_now(r);
     d->receiver = snapshot_receive(&r->snapshot_config, slot, size);
-    download_log(r, LOG_INFO, "receiving a snapshot: the log of the others begins later");
+    download_log(
+        r, LOG_INFO,
+        "receiving a snapshot, because the source has already trimmed the missing entries");
     probe(r);
 }
 

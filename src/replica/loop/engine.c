@@ -57,8 +57,8 @@ void host_create_engine(struct replica *r)
     config.direct_acks = r->era.direct_acks && r->ops->direct_acks;
     if (config.direct_acks && config.local_reads)
         replica_log(r, LOG_WARN,
-                    "--read-mode local works as lease while acknowledgements are direct; to read "
-                    "locally: synod member acks leader");
+                    "--read-mode local behaves like --read-mode lease while acknowledgements are "
+                    "direct; to read locally, run `synod member acks leader`");
     r->loop->engine_size = r->ops->size(&config);
     r->engine = mem_zero(r->mem, r->loop->engine_size);
     r->ops->init(r->engine, &config);

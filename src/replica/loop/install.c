@@ -84,6 +84,6 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
         replica_fail(r, version_too_old);
         return;
     }
-    replica_log(r, LOG_WARN, "a received snapshot was not usable; trying again");
+    replica_log(r, LOG_WARN, "the received snapshot is damaged or incomplete; requesting it again");
     fetch_on_download(r, NODE_NONE);
 }

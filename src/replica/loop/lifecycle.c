@@ -97,8 +97,8 @@ static enum status boot_engine(struct replica *r, struct text *error)
 {
     r->alive_ns = replica_now(r);
     if (!host_supports(r)) {
-        text_add(error, "the cluster uses a consensus engine that this version of synod does not "
-                        "have: use a newer one");
+        text_add(error,
+                 "this version of synod lacks the cluster's consensus engine: use a newer one");
         return STATUS_UNSUPPORTED;
     }
     host_create_engine(r);
@@ -200,8 +200,8 @@ enum status replica_open(const struct replica_config *config, struct text *error
         return status;
     }
     replica_log(*ret_replica, LOG_ERROR,
-                earlier ? "the log is not the one that this member's identity names: it is set "
-                          "aside, and the member learns from the others"
+                earlier ? "the log does not match this member's identity file: moving it to "
+                          "damaged/, and recovering from the other members"
                         : error->data + before);
     replica_close(*ret_replica);
     *ret_replica = NULL;

@@ -51,12 +51,13 @@ static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t oth
     struct replica *r = owner;
     if (r->diverged)
         return;
-    replica_log_with(
-        r, LOG_ERROR,
-        "this member's state differs from that of the majority, and it stops serving; keep its "
-        "data directory, see what the others have, and start it with an empty one",
-        ",\"slot\":%" PRIu64 ",\"own-digest\":\"%" PRIx64 "\",\"others-digest\":\"%" PRIx64 "\"",
-        slot, own, others);
+    replica_log_with(r, LOG_ERROR,
+                     "this member's state differs from the majority's, so it has stopped serving; "
+                     "move its data directory away and keep it, check the data on the other "
+                     "members, and restart this one with an empty directory",
+                     ",\"slot\":%" PRIu64 ",\"own-digest\":\"%" PRIx64
+                     "\",\"others-digest\":\"%" PRIx64 "\"",
+                     slot, own, others);
     propose_digest(r, slot, own); /* so that the alarm names this member */
     diverge(r);
 }
@@ -157,12 +158,12 @@ static void effect_conflict(struct replica *r, const struct effect *fx)
 {
     if (r->diverged)
         return;
-    replica_log_with(
-        r, LOG_ERROR,
-        "another member decided otherwise where this one had decided: too many disks were "
-        "lost or put back at once, and it stops serving; keep its data directory, see what "
-        "the others have, and start it with an empty one",
-        ",\"slot\":%" PRIu64, fx->slot);
+    replica_log_with(r, LOG_ERROR,
+                     "this member and a peer committed different entries at the same slot, because "
+                     "too many disks were lost or rolled back at once, so it has stopped serving; "
+                     "move its data directory away and keep it, check the data on the other "
+                     "members, and restart this one with an empty directory",
+                     ",\"slot\":%" PRIu64, fx->slot);
     diverge(r);
 }
 
@@ -270,9 +271,8 @@ void configuration_switch(struct replica *r, bool delivered)
 {
     ensure(!r->loop->stepping && machine_era(r->machine)->number > r->era.number);
     if (!host_supports(r)) {
-        replica_fail(
-            r,
-            "the cluster has changed to what this version of synod does not know: use a newer one");
+        replica_fail(r, "this version of synod does not support the cluster's new engine or "
+                        "cluster version: use a newer one");
         return;
     }
     r->previous = r->era.configuration;

@@ -48,7 +48,7 @@ static void adopt_chosen(struct replica *r, struct blob *charter)
     if (charter == NULL)
         return;
     ensure(voter_is_new(r));
-    replica_log(r, LOG_INFO, "the founders have agreed: the cluster begins");
+    replica_log(r, LOG_INFO, "the initial members have bootstrapped the cluster");
     if (!bootstrap_adopt(r, blob_bytes(charter)))
         lose(r, -1, 0);
     blob_drop(charter);

@@ -263,9 +263,8 @@ static bool choose_quorums(const struct replica *r, const char *line, struct era
         return false;
     next->configuration.quorums = quorum_placed(&system, voters.indexes);
     return survives(r, next, 0) ||
-           text_fail(
-               why,
-               "those of the members that are up and have caught up could not go on like that");
+           text_fail(why, "the members that are up and have caught up would not form a quorum; "
+                          "start the others first");
 }
 
 /* A member that is known to have --read-mode local, or NODE_NONE. Safety does not depend on this,
@@ -285,13 +284,14 @@ static bool choose_acks(const struct replica *r, enum acks acks, const struct en
     if (acks != ACKS_UNCHANGED)
         next->direct_acks = acks == ACKS_DIRECT;
     if (next->direct_acks && !engine->direct_acks)
-        return text_fail(why, "%s has no direct acknowledgements; first: synod member %s",
+        return text_fail(why,
+                         "%s does not support direct acknowledgements; first run `synod member %s`",
                          engine->name, acks == ACKS_DIRECT ? "engine multipaxos" : "acks leader");
     if (acks == ACKS_DIRECT && local_reader(r) != NODE_NONE) {
         text_add(why,
-                 "direct acknowledgements do not go together with --read-mode local: first start ");
+                 "direct acknowledgements are incompatible with --read-mode local: first restart ");
         text_bytes(why, members_name(r, local_reader(r)));
-        return text_fail(why, " with another mode");
+        return text_fail(why, " with another read mode");
     }
     /* An older member must be able to read the configuration that tells it to stop. */
     if (next->direct_acks && next->level < ERA_LEVEL_DIRECT_ACKS) {
@@ -328,9 +328,9 @@ static bool choose(const struct replica *r, const struct replica_change *change,
     if (!engine->electors_meet ||
         quorum_phase1_meets(&configuration->quorums, configuration->count))
         return true;
-    return text_fail(
-        why, "%s needs quorums of which any two that elect a leader have a member in common",
-        engine->name);
+    return text_fail(why,
+                     "%s needs quorums in which any two election quorums have a member in common",
+                     engine->name);
 }
 
 bool replica_change(struct replica *r, struct request *request, const struct replica_change *change,

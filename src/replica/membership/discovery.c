@@ -204,9 +204,9 @@ void discovery_on_answer(void *owner, const char *url, uint16_t node, struct byt
 /* --- Unknown callers ------------------------------------------------------------------------- */
 
 const char discovery_lost_cluster[] =
-    "another member of this cluster calls, so it exists, and this one has lost its data: start it "
-    "with an empty data directory, a running member in --initial-cluster, and "
-    "--initial-cluster-state existing";
+    "another member of this cluster has connected, so the cluster already exists and this member "
+    "has lost its data: start it with an empty data directory, a running member in "
+    "--initial-cluster, and --initial-cluster-state existing";
 
 /* A process calls with a node number that this member's log has not assigned. Usually this member
  * lags, and learns of the caller from its peers or by discovery. If the calls continue, it either
@@ -231,16 +231,16 @@ void discovery_on_caller(void *owner, uint16_t node)
     if (now - d->called_ns < (alone ? CALLS_TOLERATED_ALONE_NS : CALLS_TOLERATED_NS) ||
         download_active(r) || !time_for(&d->caller_warn_ns, now, COMPLAINT_NS))
         return;
-    replica_log(r, LOG_ERROR,
-                r->leader != NODE_NONE
-                    ? "a member calls that this one has never heard of: if this member does not "
-                      "catch up, its data directory is an old copy and it serves a different "
-                      "history; keep this directory, and only if other members serve this cluster, "
-                      "join them with a new --data-dir, one of them in --initial-cluster, and "
-                      "--initial-cluster-state existing"
-                    : "a member calls that this one has never heard of, and there is no leader: "
-                      "restart this member with the current peer addresses in --initial-cluster, "
-                      "and keep its data directory");
+    replica_log(
+        r, LOG_ERROR,
+        r->leader != NODE_NONE
+            ? "an unknown member of this cluster keeps connecting: if this member does not catch "
+              "up, its data directory is an old copy and it serves a different history; keep this "
+              "directory, and only if other members serve this cluster, join them with a new "
+              "--data-dir, one of them in --initial-cluster, and --initial-cluster-state existing"
+            : "an unknown member of this cluster keeps connecting, and there is no leader: restart "
+              "this member with the current peer addresses in --initial-cluster, and keep its data "
+              "directory");
 }
 
 /* --- Time ------------------------------------------------------------------------------------ */

@@ -109,7 +109,8 @@ static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
     h->rank_ns = now + 2 * r->config.election_ns; /* the transfer may take that long */
     uint16_t node = members_highest_rank(&r->era.configuration, kept);
     h->attempts[members_index(r, node)] = (struct attempt){node, now};
-    replica_log(r, LOG_INFO, "a member of higher rank has kept up: it is to lead");
+    members_log(r, LOG_INFO, "transferring leadership to a member that has a higher rank",
+                (member_set)1 << members_index(r, node));
     *ret_node = node;
     return true;
 }
@@ -167,7 +168,9 @@ bool handover_by_stall(struct replica *r, uint64_t now, uint16_t *ret_node)
     } else if (now - r->handover->durable_ns >= patience && r->role == ROLE_LEADER &&
                r->era.configuration.count > 1 && list_empty(&r->handover->asked)) {
         r->handover->durable_ns = now;
-        replica_log(r, LOG_WARN, "this member's disk is stuck, or it was paused: it hands over");
+        replica_log(r, LOG_WARN,
+                    "transferring leadership, because this member's disk has stalled or its "
+                    "process was paused; check the disk");
         *ret_node = handover_successor(r);
         return true;
     }

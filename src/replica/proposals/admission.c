@@ -35,8 +35,8 @@ static void on_fresh(struct request *request, enum status status, const struct r
         .kind = COMMAND_ALARM,
         .alarm = {.activate = true, .member = members_id(r, r->self), .alarm = ALARM_NO_SPACE}};
     replica_log(r, LOG_WARN,
-                "the store has used up its quota: alarm NOSPACE; delete, compact, then lower the "
-                "alarm");
+                "the store has reached its quota: raising the NOSPACE alarm; delete keys, compact, "
+                "and then disarm the alarm");
     request_init(request, request_ignore); /* the next refusal tries again */
     replica_submit(r, request, &command);
 }

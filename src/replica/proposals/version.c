@@ -21,7 +21,7 @@ void version_init(struct replica *r)
 }
 
 const char version_too_old[] =
-    "the cluster uses what this version of synod does not know: use a newer one";
+    "this version of synod does not support the cluster version: use a newer one";
 
 /* A learner that has not reported yet does not count. If it turns out to be too old, it exits. */
 static bool knows(const struct replica *r, uint32_t index, uint16_t level)
@@ -105,8 +105,8 @@ void version_on_unknown_message(struct replica *r, uint16_t from)
 {
     char line[256];
     struct text text = text_of(line, sizeof line);
-    text_add(&text, "this version of synod does not understand a message, and ignores it; it came "
-                    "from a newer one at member ");
+    text_add(&text, "ignoring a message that this version of synod does not understand; upgrade "
+                    "this member to the version of ");
     text_bytes(&text, members_name(r, from));
     complain(r, line);
 }

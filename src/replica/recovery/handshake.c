@@ -159,11 +159,11 @@ static bool bootstrapped_separately(struct replica *r, int index, const struct m
     if (charter.size == 0 || m->inner.size == 0 || bytes_equal(m->inner, charter))
         return false;
     if (time_for(&r->handshakes->warn_ns, replica_now(r), COMPLAINT_NS))
-        members_log(
-            r, LOG_ERROR,
-            "this member and another one belong to clusters that began apart: stop the one that is "
-            "not to be kept, move its data directory away, and start it again",
-            (member_set)1 << index);
+        members_log(r, LOG_ERROR,
+                    "this member and a peer belong to clusters that were bootstrapped separately: "
+                    "stop the member whose data you do not want to keep, move its data directory "
+                    "away, and start it again",
+                    (member_set)1 << index);
     return true;
 }
 

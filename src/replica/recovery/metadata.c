@@ -219,7 +219,8 @@ void metadata_on_reconfigured(struct replica *r)
 void metadata_lose(struct replica *r)
 {
     if (r->config.alone) /* there is no peer to recover from */
-        replica_fail(r, "a snapshot is damaged, and what the log says behind it is out of reach");
+        replica_fail(r, "a snapshot is damaged, so the log after it cannot be replayed: recover "
+                        "from another member, or restore a backup");
     r->metadata->gap = true;
     r->metadata->voter_status = VOTER_LOST;
 }

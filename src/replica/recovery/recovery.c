@@ -45,14 +45,14 @@ bool recovery_has_forgotten(const struct replica *r, uint64_t voted, uint64_t lo
 
 void recovery_log_loss(const struct replica *r, int witness)
 {
-    const char *what = r->metadata->incarnations_count < 2
-                           ? "the cluster exists, and this member's data directory is new"
-                           : "this member's data directory is older than what another one has seen "
-                             "of it";
+    const char *what =
+        r->metadata->incarnations_count < 2
+            ? "the cluster exists, and this member's data directory is new"
+            : "this member's data directory is older than the state that a peer has seen";
     members_log(r, LOG_WARN, what, witness < 0 ? 0 : (member_set)1 << witness);
-    members_log(
-        r, LOG_WARN,
-        "it learns what is missing from the others, and has no vote until they give it back", 0);
+    members_log(r, LOG_WARN,
+                "this member is recovering from its peers, and has no vote until it has caught up",
+                0);
 }
 
 void recovery_mark_lost(struct replica *r)

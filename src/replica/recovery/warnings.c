@@ -24,32 +24,34 @@ static const char *complaint(const struct replica *r, member_set *ret_whom)
                "writes";
     }
     if (*ret_whom != 0 && is_new)
-        return "this member is new, and waits for others to say whether there is a cluster; start "
-               "them, or name those that never had data in --initial-cluster-without";
+        return "waiting for the remaining initial members to bootstrap the cluster or to report "
+               "that it exists; start them, or name those that never had data in "
+               "--initial-cluster-without";
     if (*ret_whom != 0)
-        return "this member has lost data, and has no vote before these others have answered, or "
-               "those that remember have decided without them";
+        return "this member has lost data, and cannot vote until these members answer or a quorum "
+               "of intact members restores its vote; start them";
     *ret_whom = reported(r, VOTER_LOST);
     if (is_new && *ret_whom != 0)
-        return "nobody remembers how this cluster began, and these members have lost their data: "
-               "if it never served anybody, start them with empty directories";
+        return "no member has the cluster's bootstrap record, and these members have lost their "
+               "data: if the cluster never served clients, restart them with empty data "
+               "directories";
     member_set present = reported(r, VOTER_NEW) | (member_set)1 << self_index(r);
     if (is_new && !quorum_phase2(&r->era.configuration.quorums, present))
-        return "a cluster begins with more than half of its members: start some of those that "
-               "--initial-cluster-without names";
+        return "bootstrapping a cluster needs more than half of its members: start some of those "
+               "that --initial-cluster-without names";
     if (is_new && replica_now(r) < r->voter->listen_ns + COMPLAINT_NS)
         return NULL;
     if (is_new)
-        return "this member is new, and so are the others that it hears, but one of them waits for "
-               "somebody: see their logs, and give all the same --initial-cluster-without";
+        return "the bootstrap is waiting, because another initial member still expects a peer: "
+               "check the members' logs, and give all of them the same --initial-cluster-without";
     if ((*ret_whom & ~without_data(r)) != 0) {
         *ret_whom &= ~without_data(r);
         return "this member has lost data, and cannot recover from these members yet: they are "
                "catching up, or their data directories are unconfirmed copies; see their logs";
     }
     if (!recovery_possible(&r->era.configuration, r->handshakes->of))
-        return "so many members have lost their data that none of them can vote again; what is "
-               "left can still be read and saved: see doc/operations/disks.md";
+        return "so many members have lost their data that none of them can vote again; the "
+               "remaining data can still be read and backed up: see doc/operations/disks.md";
     return NULL;
 }
 

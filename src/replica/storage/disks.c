@@ -69,10 +69,11 @@ void disks_tick(struct replica *r, uint64_t now)
     note(r, &r->quorum_disks_full,
          now < s->full_last_ns &&
              !quorum_phase2(&r->era.configuration.quorums, disks_with_space(r, now)),
-         "the disks of other members are full: writes are refused until there is room on them",
-         "there is room on the disks of other members again: writes are taken");
-    note(r, &s->own_full, full, "the disk is full: this member refuses writes until there is room",
-         "there is room on the disk again: this member takes writes");
+         "the disks of other members are full: refusing writes until they have free space",
+         "the disks of other members have free space again: accepting writes");
+    note(r, &s->own_full, full,
+         "the disk is full: this member refuses writes until there is free space",
+         "the disk has free space again: this member accepts writes");
 }
 
 uint64_t disks_wake(const struct replica *r)

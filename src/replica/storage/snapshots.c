@@ -113,7 +113,9 @@ void snapshots_postpone(struct replica *r)
     struct snapshots *s = r->snapshots;
     if (s->saver == NULL || s->hurry)
         return;
-    replica_log(r, LOG_INFO, "the store is over its quota: compacting first, then the snapshot");
+    replica_log(
+        r, LOG_INFO,
+        "the store is over its quota: postponing the snapshot until the compaction has finished");
     s->postponed = true;
     s->held = false;
     saver_end(r);
@@ -210,7 +212,9 @@ void snapshots_replace(struct replica *r)
 void snapshots_demand(struct replica *r)
 {
     if (!r->snapshots->demanded)
-        replica_log(r, LOG_WARN, "a part of the log cannot be read: a snapshot is to replace it");
+        replica_log(
+            r, LOG_WARN,
+            "part of the log is unreadable: writing a snapshot to replace it; check the disk");
     r->snapshots->demanded = true;
     r->snapshots->hurry = true; /* one that is being written has to end first */
 }

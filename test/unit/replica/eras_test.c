@@ -495,7 +495,7 @@ static void who_has_no_vote_does_not_count_itself(void **state)
     cluster_run(c, SEC); /* before the log gives the vote back */
     assert_false(cluster_votes(c, 4));
     assert_false(replica_change(cluster_replica(c, 4), &request, &change, &why));
-    assert_non_null(strstr(room, "could not go on like that"));
+    assert_non_null(strstr(room, "would not form a quorum"));
     cluster_heal(c);
     finish(c);
 }
