@@ -64,6 +64,7 @@ static void a_witness_hands_over_at_once(void **state)
     cluster_run(c, 2 * SEC);
     int other = leader(c);
     assert_true(other >= 0 && (uint32_t)other != witness);
+    cluster_run(c, 11 * SEC); /* after a shorter leadership, the witness would pass it over */
     cluster_transfer(c, (uint32_t)other, witness);
     cluster_run(c, 3 * SEC);
     other = leader(c);
