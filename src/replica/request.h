@@ -230,7 +230,8 @@ struct replica_status {
     bool leading;
     bool serving; /* it is running, and its state has not diverged */
     bool diverged;
-    bool votes; /* false while it is new, a learner, or recovering */
+    bool votes;         /* false while it is new, a learner, or recovering */
+    bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */
     const char *engine;
     uint64_t slot_proposed;
     uint64_t slot_chosen;

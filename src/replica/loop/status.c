@@ -99,6 +99,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .serving = replica_serving(r) == STATUS_OK,
         .diverged = r->diverged,
         .votes = voter_can_vote(r) && !r->diverged,
+        .bootstrapping = voter_is_new(r),
         .engine = r->ops->name,
         .slot_proposed = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
         .slot_chosen = engine.delivered_upto,
