@@ -6,7 +6,7 @@ const struct clock *machine_clock(const struct machine *machine)
     return &machine->clock;
 }
 
-/* NULL: no service has a timer. */
+/* The service with the earliest timer; NULL if none has a timer. */
 static const struct service *first_due(const struct machine *machine, uint64_t *ret_due)
 {
     const struct service *first = NULL;
@@ -30,8 +30,8 @@ uint64_t machine_due(const struct machine *machine)
     return due;
 }
 
-/* What a keeper counted in an earlier shift says nothing: a hold may have begun since, by another
- * keeper's clock. */
+/* A stamp from an earlier epoch of the same owner is ignored, because a timeout may have started in
+ * between under another owner's clock. */
 static void advance(struct clock *clock, const struct stamp *stamp)
 {
     if (stamp->keeper != clock->keeper) {
@@ -39,8 +39,9 @@ static void advance(struct clock *clock, const struct stamp *stamp)
         clock->shift++;
         clock->base = clock->now;
     } else if (stamp->shift == clock->shift) {
-        uint64_t told = stamp->ms < CLOCK_MAX - clock->base ? clock->base + stamp->ms : CLOCK_MAX;
-        clock->now = told > clock->now ? told : clock->now;
+        uint64_t stamped =
+            stamp->ms < CLOCK_MAX - clock->base ? clock->base + stamp->ms : CLOCK_MAX;
+        clock->now = stamped > clock->now ? stamped : clock->now;
     }
 }
 

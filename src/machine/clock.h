@@ -1,15 +1,15 @@
-/* Time in the log: a clock that reads the same on every member at the same place in the log, so
- * that holds and delays end alike everywhere.
+/* The log clock. It has the same value on every member at the same log position, so visibility
+ * timeouts and delays expire identically everywhere. See doc/time.md.
  *
- * Only the command TICK moves it. A batch has one in front of its first timed command (service.h),
- * which the leader stamps just before it proposes the batch (replica/clock/clock.c). A run
- * of TICKs from one keeper is a shift. The keeper counts the milliseconds since it applied the
- * first TICK of its shift, and the clock shows these on top of what it showed then. Any other
- * keeper's TICK begins a new shift and moves nothing. So no two members' clocks are ever compared,
- * and time stands still while nobody leads.
+ * Only the TICK command advances it. A batch has a TICK before its first timed command (service.h),
+ * which the leader stamps just before proposing the batch. Consecutive TICKs from one clock owner
+ * form a clock epoch. The owner stamps the milliseconds since it applied the first TICK of its
+ * epoch, and the clock adds them to its value at that TICK. A TICK from a different owner starts a
+ * new epoch and does not advance the clock. The clocks of two members are therefore never compared,
+ * and the log clock stops while there is no leader.
  *
- * Invariant: since any timed command was proposed, at least as much time has passed as the clock
- * has advanced since it was applied, but for drift and a millisecond of rounding. */
+ * Invariant: the log clock never runs early. Its advance since a timed command was applied is at
+ * most the real time since that command was proposed, apart from drift and 1 ms of rounding. */
 #ifndef SYNOD_MACHINE_CLOCK_H
 #define SYNOD_MACHINE_CLOCK_H
 
@@ -19,15 +19,16 @@ struct machine;
 
 #define CLOCK_LEVEL 3 /* of TICK, and of keyspaces in snapshots */
 #define CLOCK_NEVER UINT64_MAX
-/* The clock stops here, after 140,000 years: a sum of it and a duration up to this cannot wrap. */
+/* The clock stops here, after 140,000 years. Adding a duration of up to this value cannot
+ * overflow. */
 #define CLOCK_MAX (UINT64_C(1) << 52)
-/* One TICK runs no more timers. */
+/* The most timers that one TICK runs. */
 #define CLOCK_TIMERS_MAX 1000u
 
-/* What a TICK says. */
+/* The fields of a TICK. */
 struct stamp {
-    uint64_t keeper; /* drawn at random for each leadership; 0: no stamp, the TICK does nothing */
-    uint64_t shift;  /* in which the keeper counted */
+    uint64_t keeper; /* clock owner: random for each leadership; 0: unstamped, so a no-op */
+    uint64_t shift;  /* the clock epoch in which `ms` was measured */
     uint64_t ms;
 };
 
@@ -35,20 +36,20 @@ struct stamp {
 #define TICK_SIZE (6u + STAMP_SIZE) /* in a batch */
 
 struct clock {
-    uint64_t now; /* milliseconds; never goes back */
+    uint64_t now; /* milliseconds; never decreases */
     uint64_t keeper;
-    uint64_t shift;  /* how many have begun */
-    uint64_t base;   /* `now` when this one began */
-    uint64_t tokens; /* the last one that was given: each is above all before it */
+    uint64_t shift;  /* the current clock epoch, counted from 1 */
+    uint64_t base;   /* `now` when this epoch began */
+    uint64_t tokens; /* the last token issued, as for a delivery; strictly increasing */
 };
 
 const struct clock *machine_clock(const struct machine *machine);
 /* When the first timer of any service is due, by the clock; or CLOCK_NEVER. */
 uint64_t machine_due(const struct machine *machine);
 
-/* Where in a batch the stamp of its first TICK stands; 0 if it has none. */
+/* The offset of the stamp of a batch's first TICK; 0 if it has none. */
 size_t stamp_place(struct bytes entry);
-/* Writes a stamp to such a place. */
+/* Writes a stamp at that offset. */
 void stamp_store(uint8_t *at, const struct stamp *stamp);
 
 /* For the machine: applies a TICK. */

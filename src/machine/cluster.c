@@ -1,6 +1,6 @@
-/* The service of the cluster itself: its lessor, members, alarms, digests, eras and time. All of it
- * changes by commands alone, so every member judges the same statements in the same order and
- * raises the same alarms. */
+/* The cluster's own service: the lessor, members, configurations, alarms, digests and the log
+ * clock. Only commands change this state, so every member evaluates the same digest reports in the
+ * same order and raises the same alarms. */
 #include "machine/state.h"
 
 /* --- The lessor ------------------------------------------------------------------------------- */
@@ -9,12 +9,12 @@ static void code_lessor(struct codec *c, struct command *command)
 {
     code_u16(c, &command->lessor.node);
     code_u64(c, &command->lessor.round);
-    if (code_more(c, true)) /* not in those that were written before eras counted */
+    if (code_more(c, true)) /* absent in entries of older releases */
         code_u32(c, &command->lessor.era);
 }
 
-/* What a leader of an era that is over claimed may be sent again in the next one, and its round may
- * be above those of now. */
+/* Claims are ordered by (configuration, round, node). The configuration comes first, because a
+ * claim from an earlier one may be resent, and its round may exceed the current rounds. */
 static enum refusal apply_lessor(struct machine *machine, const struct command *command)
 {
     struct cluster *cluster = &machine->cluster;
@@ -33,7 +33,7 @@ static enum refusal apply_lessor(struct machine *machine, const struct command *
     return REFUSAL_NONE;
 }
 
-/* --- Members and eras ------------------------------------------------------------------------- */
+/* --- Members and configurations --------------------------------------------------------------- */
 
 static void code_urls(struct codec *c, struct bytes *urls, uint32_t *count)
 {
@@ -57,7 +57,7 @@ static void code_member(struct codec *c, struct command *command)
     code_published(c, &command->member);
 }
 
-/* Of the block that has its bytes, the name first. Never 0. */
+/* The size of the allocation for a member's strings, which begins with the name. Never 0. */
 static size_t member_size(const struct command_member *member)
 {
     size_t size = 1 + member->name.size;
@@ -68,7 +68,7 @@ static size_t member_size(const struct command_member *member)
     return size;
 }
 
-static void member_forget(struct machine *machine, struct command_member *member)
+static void member_remove(struct machine *machine, struct command_member *member)
 {
     struct cluster *cluster = &machine->cluster;
     mem_free(machine->mem, (void *)member->name.data, member_size(member));
@@ -76,7 +76,7 @@ static void member_forget(struct machine *machine, struct command_member *member
                                    sizeof *member);
 }
 
-/* Replaces what it published before; without addresses for other members, it keeps its old ones. */
+/* Replaces the member's published data. If it has no peer URLs, the previous ones are kept. */
 static void member_publish(struct machine *machine, struct command_member member)
 {
     struct cluster *cluster = &machine->cluster;
@@ -96,7 +96,7 @@ static void member_publish(struct machine *machine, struct command_member member
     for (uint32_t i = 0; i < member.client_urls_count; i++)
         member.client_urls[i] = write_copy(&block, member.client_urls[i]);
     if (known)
-        member_forget(machine, &cluster->members[at]);
+        member_remove(machine, &cluster->members[at]);
     cluster->members = array_insert(machine->mem, cluster->members, &cluster->members_count, at,
                                     &member, sizeof member);
 }
@@ -110,7 +110,7 @@ static enum refusal apply_member(struct machine *machine, const struct command *
     return REFUSAL_NONE;
 }
 
-static void code_an_era(struct codec *c, struct era *era)
+static void code_era_body(struct codec *c, struct era *era)
 {
     if (codec_reads(c))
         era_decode(&c->in, era);
@@ -122,7 +122,7 @@ static void code_next_era(struct codec *c, struct command *command)
 {
     if (codec_reads(c))
         command->era.next = arena_zero(c->arena, sizeof *command->era.next);
-    code_an_era(c, (struct era *)command->era.next);
+    code_era_body(c, (struct era *)command->era.next);
     bool joins = command->era.joins != NULL;
     code_bool(c, &joins);
     if (joins && codec_reads(c))
@@ -131,7 +131,8 @@ static void code_next_era(struct codec *c, struct command *command)
         code_published(c, (struct command_member *)command->era.joins);
 }
 
-/* Of two changes that build on the same era the first counts, and one entry makes one era. */
+/* Of two changes based on the same configuration, the first wins. An entry changes the
+ * configuration at most once. */
 static enum refusal apply_era(struct machine *machine, const struct command *command)
 {
     const struct era *era = &machine->era;
@@ -145,12 +146,13 @@ static enum refusal apply_era(struct machine *machine, const struct command *com
         member_publish(machine, *command->era.joins);
         machine->result.member.id = command->era.joins->id;
     }
-    /* Those that leave are remembered for one more era: they may still have to be reached. */
+    /* A removed member is kept for one more configuration, because others may still need its
+     * address. */
     for (uint32_t i = machine->cluster.members_count; i-- > 0;) {
         struct command_member *member = &machine->cluster.members[i];
         if (configuration_member(&era->configuration, member->id) == NULL &&
             configuration_member(&next.configuration, member->id) == NULL)
-            member_forget(machine, member);
+            member_remove(machine, member);
     }
     machine->era = next;
     machine->members_changes++;
@@ -199,7 +201,7 @@ static void alarm_raise(struct machine *machine, struct alarm alarm)
                                        &alarm, sizeof alarm);
 }
 
-/* To deactivate, ALARM_NONE stands for every kind, and member 0 for everybody. */
+/* When deactivating, ALARM_NONE means all kinds, and member 0 means all members. */
 static enum refusal apply_alarm(struct machine *machine, const struct command *command)
 {
     struct cluster *cluster = &machine->cluster;
@@ -218,54 +220,56 @@ static enum refusal apply_alarm(struct machine *machine, const struct command *c
 
 /* --- Digests ---------------------------------------------------------------------------------- */
 
-static void code_statement(struct codec *c, struct statement *statement)
+static void code_report(struct codec *c, struct digest_report *report)
 {
-    code_u64(c, &statement->member);
-    code_u64(c, &statement->slot);
-    code_u64(c, &statement->digest);
+    code_u64(c, &report->member);
+    code_u64(c, &report->slot);
+    code_u64(c, &report->digest);
 }
 
 static void code_digest(struct codec *c, struct command *command)
 {
-    code_statement(c, &command->digest);
+    code_report(c, &command->digest);
 }
 
-static void statement_drop(struct cluster *cluster, uint32_t at)
+static void report_drop(struct cluster *cluster, uint32_t at)
 {
-    cluster->statements_count--;
-    memmove(cluster->statements + at, cluster->statements + at + 1,
-            (cluster->statements_count - at) * sizeof cluster->statements[0]);
+    ensure(at < cluster->reports_count);
+    cluster->reports_count--;
+    memmove(cluster->reports + at, cluster->reports + at + 1,
+            (cluster->reports_count - at) * sizeof cluster->reports[0]);
 }
 
-/* Makes room: a newer word of a member replaces its word on the same slot, or its oldest. */
-static void statement_add(struct cluster *cluster, const struct statement *statement)
+/* A report replaces the same member's report for that slot. Otherwise, if a limit is reached, it
+ * evicts that member's oldest report or the oldest of all. */
+static void report_add(struct cluster *cluster, const struct digest_report *report)
 {
-    uint32_t oldest = STATEMENTS_MAX;
-    uint32_t same = STATEMENTS_MAX;
+    uint32_t oldest = REPORTS_MAX;
+    uint32_t same = REPORTS_MAX;
     uint32_t held = 0;
-    for (uint32_t i = cluster->statements_count; i-- > 0;) {
-        const struct statement *at = &cluster->statements[i];
-        if (at->member != statement->member)
+    for (uint32_t i = cluster->reports_count; i-- > 0;) {
+        const struct digest_report *at = &cluster->reports[i];
+        if (at->member != report->member)
             continue;
         held++;
         oldest = i;
-        if (at->slot == statement->slot)
+        if (at->slot == report->slot)
             same = i;
     }
-    if (same != STATEMENTS_MAX)
-        statement_drop(cluster, same);
-    else if (held == STATEMENTS_PER_MEMBER)
-        statement_drop(cluster, oldest);
-    else if (cluster->statements_count == STATEMENTS_MAX)
-        statement_drop(cluster, 0);
-    cluster->statements[cluster->statements_count++] = *statement;
+    if (same != REPORTS_MAX)
+        report_drop(cluster, same);
+    else if (held == REPORTS_PER_MEMBER)
+        report_drop(cluster, oldest);
+    else if (cluster->reports_count == REPORTS_MAX)
+        report_drop(cluster, 0);
+    cluster->reports[cluster->reports_count++] = *report;
 }
 
-/* What a majority of the voters says about the slot; NULL if there is none. */
-static const struct statement *majority_on(const struct machine *machine, uint64_t slot)
+/* A report for the slot on which a majority of the voters agree; NULL if there is none. */
+static const struct digest_report *majority_on(const struct machine *machine, uint64_t slot)
 {
-    const struct statement *all = machine->cluster.statements;
-    uint32_t count = machine->cluster.statements_count;
+    const struct digest_report *all = machine->cluster.reports;
+    uint32_t count = machine->cluster.reports_count;
     int voters = __builtin_popcountll(configuration_voters(&machine->era.configuration));
     for (uint32_t i = 0; i < count; i++) {
         int agreeing = 0;
@@ -277,16 +281,17 @@ static const struct statement *majority_on(const struct machine *machine, uint64
     return NULL;
 }
 
-/* Whom a majority contradicts gets an alarm; this member is told even if it has stated nothing. */
+/* Raises CORRUPT for each member that contradicts the majority. This member compares its own digest
+ * even if it has not reported it. */
 static enum refusal apply_digest(struct machine *machine, const struct command *command)
 {
     uint64_t slot = command->digest.slot;
-    statement_add(&machine->cluster, &command->digest);
-    const struct statement *majority = majority_on(machine, slot);
+    report_add(&machine->cluster, &command->digest);
+    const struct digest_report *majority = majority_on(machine, slot);
     if (majority == NULL)
         return REFUSAL_NONE;
-    for (uint32_t i = 0; i < machine->cluster.statements_count; i++) {
-        const struct statement *at = &machine->cluster.statements[i];
+    for (uint32_t i = 0; i < machine->cluster.reports_count; i++) {
+        const struct digest_report *at = &machine->cluster.reports[i];
         if (at->slot == slot && at->digest != majority->digest)
             alarm_raise(machine, (struct alarm){at->member, ALARM_CORRUPT});
     }
@@ -306,7 +311,7 @@ static void code_tick(struct codec *c, struct command *command)
     code_u64(c, &command->tick.ms);
 }
 
-/* No client can stamp one. */
+/* Clients cannot set the stamp, so a TICK needs no permission. */
 static enum refusal authorize_tick(const struct authority *authority, const struct command *command)
 {
     (void)authority;
@@ -326,11 +331,11 @@ void cluster_release(struct machine *machine)
 {
     struct cluster *cluster = &machine->cluster;
     while (cluster->members_count > 0)
-        member_forget(machine, cluster->members);
+        member_remove(machine, cluster->members);
     mem_free(machine->mem, cluster->alarms, cluster->alarms_count * sizeof *cluster->alarms);
 }
 
-/* Each as the command that publishes it. */
+/* Each member is encoded as the command that publishes it. */
 static void code_members(struct codec *c, struct machine *machine)
 {
     uint32_t count = machine->cluster.members_count;
@@ -366,13 +371,13 @@ void code_cluster(struct codec *c, struct machine *machine, uint16_t format)
         if (codec_reads(c))
             alarm_raise(machine, alarm);
     }
-    code_u32(c, &cluster->statements_count);
-    code_check(c, cluster->statements_count <= STATEMENTS_MAX);
-    for (uint32_t i = 0; i < cluster->statements_count && !c->in.failed; i++)
-        code_statement(c, &cluster->statements[i]);
+    code_u32(c, &cluster->reports_count);
+    code_check(c, cluster->reports_count <= REPORTS_MAX);
+    for (uint32_t i = 0; i < cluster->reports_count && !c->in.failed; i++)
+        code_report(c, &cluster->reports[i]);
     code_members(c, machine);
     if (format > 1)
-        code_an_era(c, &machine->era);
+        code_era_body(c, &machine->era);
     if (format > FORMAT_BEFORE_LEVELS) {
         code_u32(c, &cluster->lessor.era);
         code_u64(c, &cluster->term);

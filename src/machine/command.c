@@ -1,7 +1,7 @@
 /* Encoding, checking and costing a command through the table of services. */
 #include "machine/state.h"
 
-/* In front of a command: who asks for it. */
+/* An optional prefix of a command, which names its principal. */
 #define COMMAND_BY 0x0402u
 
 const struct command_type *command_type(enum command_kind kind)
@@ -61,10 +61,10 @@ uint16_t command_level(const struct command *command)
     return command->who != NULL && type->level < USERS_LEVEL ? USERS_LEVEL : type->level;
 }
 
-const struct command *command_operation(const struct command *command, struct command *room)
+const struct command *command_operation(const struct command *command, struct command *storage)
 {
     const struct command_type *type = command_type(command->kind);
-    return type != NULL && type->operation != NULL ? type->operation(command, room) : NULL;
+    return type != NULL && type->operation != NULL ? type->operation(command, storage) : NULL;
 }
 
 static enum refusal check(const struct command *command, uint32_t txn_ops_max, bool admit)
@@ -72,8 +72,8 @@ static enum refusal check(const struct command *command, uint32_t txn_ops_max, b
     const struct command_type *type = command_type(command->kind);
     if (type == NULL)
         return REFUSAL_UNKNOWN_COMMAND;
-    struct command room;
-    const struct command *op = type->operation != NULL ? type->operation(command, &room) : NULL;
+    struct command storage;
+    const struct command *op = type->operation != NULL ? type->operation(command, &storage) : NULL;
     enum refusal refusal = op != NULL ? operation_check(op, txn_ops_max, 0) : REFUSAL_NONE;
     if (refusal == REFUSAL_NONE && type->check != NULL)
         refusal = type->check(command);
@@ -97,15 +97,15 @@ uint64_t command_cost(const struct command *command)
     const struct command_type *type = command_type(command->kind);
     if (type == NULL)
         return 0;
-    struct command room;
-    const struct command *op = type->operation != NULL ? type->operation(command, &room) : NULL;
+    struct command storage;
+    const struct command *op = type->operation != NULL ? type->operation(command, &storage) : NULL;
     return (op != NULL ? operation_cost(op, 1) : 0) +
            (type->cost != NULL ? type->cost(command) : 0);
 }
 
 /* --- For the audit log ------------------------------------------------------------------------ */
 
-#define VALUE_MAX 300U /* of one value, as it is written */
+#define VALUE_MAX 300U /* bytes of one value after JSON escaping */
 
 void describe_value(struct text *fields, struct bytes value)
 {

@@ -80,11 +80,11 @@ enum alarm_kind {
     ALARM_CORRUPT,
 };
 
-/* An enum command_kind of 0 stands for an operation that was left out (refused with KEY_NOT_FOUND).
- */
+/* A kind of 0 stands for a missing operation in a transaction, which is refused with
+ * KEY_NOT_FOUND. */
 struct command {
     enum command_kind kind;
-    const struct principal *who; /* asks for it; NULL: nobody, or a member by itself */
+    const struct principal *who; /* the requester; NULL: none, as for a member's own commands */
     /* Of a `capped` command (service.h): the size in bytes to which its service's keyspace may
      * grow; 0: no limit. The proposing member sets it, because quotas are not replicated. */
     uint64_t ceiling;
@@ -99,7 +99,7 @@ struct command {
         struct command_lessor {
             uint16_t node;
             uint64_t round;
-            uint32_t era; /* in which this was proposed; 0: by a program that did not say so */
+            uint32_t era; /* configuration in which it was proposed; 0: from an older release */
         } lessor;
         struct command_member member;
         struct {
@@ -107,16 +107,16 @@ struct command {
             uint64_t member;
             enum alarm_kind alarm;
         } alarm;
-        struct statement {
+        struct digest_report {
             uint64_t member;
             uint64_t slot;
             uint64_t digest;
         } digest;
         struct {
-            /* Its number is that of the era that it ends, plus one; its slot is not known yet; its
-             * round is the highest that the proposer knows. */
+            /* Its number is the current configuration's plus 1. Its slot is set when it is applied.
+             * Its round is the highest that the proposer knows. */
             const struct era *next;
-            const struct command_member *joins; /* published with it; NULL: nobody */
+            const struct command_member *joins; /* a new member to publish; or NULL */
         } era;
         struct {
             uint16_t level;
@@ -126,43 +126,42 @@ struct command {
     };
 };
 
-/* No key and no value is larger; far above what any front lets in. */
+/* The limit for a key or a value, far above what any front end accepts. */
 #define COMMAND_BYTES_MAX ((size_t)128 * 1024 * 1024)
-/* Transactions in each other: as many as etcd's 128 operations allow; and before ERA_LEVEL_LARGE.
- */
+/* The nesting depth of transactions. The maximum is what etcd's 128 operations allow. Below
+ * ERA_LEVEL_LARGE, the limit is the second value. */
 #define COMMAND_TXN_DEPTH_MAX 129
 #define COMMAND_TXN_DEPTH_USUAL 8
 
 /* Appends the encoded command, preceded by its length. */
 void command_encode(struct buffer *buffer, const struct command *command);
-/* Decodes one, without the length before it; what it points to lives in the arena or is borrowed
- * from the input. INVALID for bytes that no encoder made; UNSUPPORTED for a kind that is not known.
- */
+/* Decodes a command without its length prefix. Its pointers refer to the arena or to the input.
+ * Returns INVALID for malformed bytes, and UNSUPPORTED for an unknown kind. */
 enum status command_decode(struct bytes encoded, struct arena *arena,
                            struct command *ret_command) MUST_CHECK;
-/* The level (quorum/quorum.h) that the cluster must have before this may be proposed. Until then
- * every member refuses it, whether it knows it or not. */
+/* The cluster version (quorum/quorum.h) that the command requires. Below it, every member refuses
+ * the command, even one that knows it. */
 uint16_t command_level(const struct command *command);
-/* What can be refused before anything is replicated, with etcd's rules and in its order: empty
- * keys, too many operations (nested ones counted as etcd does), duplicate keys, sort options,
+/* Validates a command before it is replicated, with etcd's rules and in etcd's order: empty keys,
+ * too many operations (counting nested ones as etcd does), duplicate keys, sort options,
  * ignore_*. */
 enum refusal command_check(const struct command *command, uint32_t txn_ops_max);
-/* The part of that which applying repeats: all but the search for duplicate keys. */
+/* The checks that are repeated when applying: all except the search for duplicate keys. */
 enum refusal command_check_fields(const struct command *command, uint32_t txn_ops_max);
-/* The operation on the store that it is or carries, built in `room` if necessary; or NULL. */
-const struct command *command_operation(const struct command *command, struct command *room);
-/* Bytes that it would add to the store at most: what the quota is asked about. 0 for reads,
- * deletes, compaction and alarms. */
+/* The operation on the store that it is or carries, built in `storage` if necessary; or NULL. */
+const struct command *command_operation(const struct command *command, struct command *storage);
+/* The most bytes that it can add, for the quota check. 0 for reads, deletes, compaction and
+ * alarms. */
 uint64_t command_cost(const struct command *command);
-/* Bytes that their cost does not show: the values that puts keep (ignore_value), as the store has
- * them now. Each is copied into a new version. Takes commands of any kind. */
+/* The bytes that command_cost omits: the current values that puts with ignore_value copy into a new
+ * version. Accepts commands of any kind. */
 uint64_t operation_copies(const struct store *store, const struct command *commands,
                           uint32_t count);
-/* 1, and one more for each level of transactions in it. */
+/* 1, plus 1 for each level of nested transactions. */
 uint32_t command_txn_depth(const struct txn *txn);
-/* Only ranges (at top level), so it need not be replicated. */
+/* True if both branches contain only ranges, so it need not be replicated. */
 bool command_txn_read_only(const struct txn *txn);
-/* Every range of it is serializable. */
+/* True if it is read-only and all its ranges are serializable. */
 bool command_txn_serializable(const struct txn *txn);
 
 #endif

@@ -1,7 +1,8 @@
-/* Applying: entry to batch, batch to commands, command to changes of the store.
+/* Applies log entries: decodes each batch, checks it against its session, and executes its
+ * commands.
  *
- * Nothing here may depend on anything but the entries and the state: not on who is listening (that
- * only decides whether results are built), not on time, not on addresses in memory. */
+ * The state must depend only on the entries and the previous state, never on real time or memory
+ * addresses. The listener only determines whether results are built. */
 #include "machine/state.h"
 
 #define BATCH_FORMAT 1u
@@ -42,6 +43,7 @@ enum status batch_header_load(struct bytes entry, struct batch_header *ret_heade
 void *array_insert(struct mem *mem, void *array, uint32_t *count, uint32_t at, const void *item,
                    size_t size)
 {
+    ensure(at <= *count);
     uint8_t *grown = mem_resize(mem, array, *count * size, (*count + 1) * size);
     memmove(grown + (at + 1) * size, grown + at * size, (*count - at) * size);
     memcpy(grown + at * size, item, size);
@@ -51,6 +53,7 @@ void *array_insert(struct mem *mem, void *array, uint32_t *count, uint32_t at, c
 
 void *array_erase(struct mem *mem, void *array, uint32_t *count, void *item, size_t size)
 {
+    ensure(*count > 0);
     uint8_t *last = (uint8_t *)array + --*count * size;
     memmove(item, (uint8_t *)item + size, (size_t)(last - (uint8_t *)item));
     return mem_resize(mem, array, (*count + 1) * size, *count * size);
@@ -104,17 +107,16 @@ void machine_listen(struct machine *machine, const struct machine_events *events
     machine->listening = true;
 }
 
-/* --- One command --------------------------------------------------------------------------------
- */
+/* --- Commands --------------------------------------------------------------------------------- */
 
-/* Decodes, checks and carries out one command. */
+/* Decodes, checks and executes one command. */
 static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
 {
     const struct authority authority = {&machine->users, machine->store, &machine->scratch,
                                         machine->lease_writers, NULL};
     struct command command;
     memset(&machine->result, 0, sizeof machine->result);
-    /* What only some of the members know, none of them carries out. */
+    /* A command above the cluster version is refused, because some members may not know it. */
     if (command_decode(encoded, &machine->scratch, &command) != STATUS_OK ||
         command_level(&command) > machine->era.level)
         return REFUSAL_UNKNOWN_COMMAND;
@@ -129,13 +131,12 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
     return command_type(command.kind)->apply(machine, &command);
 }
 
-/* --- One batch ----------------------------------------------------------------------------------
- */
+/* --- Batches ---------------------------------------------------------------------------------- */
 
 struct session *machine_session_open(struct machine *machine, uint16_t origin)
 {
     const struct session fresh = {.origin = origin};
-    uint32_t at = machine->sessions_count; /* from behind: members that have left lie in front */
+    uint32_t at = machine->sessions_count; /* search backwards: removed members come first */
     while (at > 0 && machine->sessions[at - 1].origin >= origin)
         at--;
     if (at == machine->sessions_count || machine->sessions[at].origin != origin)
@@ -163,7 +164,7 @@ uint64_t machine_incarnation(const struct machine *machine, uint16_t origin)
     return 0;
 }
 
-/* Do the commands fill the entry exactly? */
+/* Returns whether `count` commands fill the rest of the entry exactly. */
 static bool batch_framed(struct reader r, uint32_t count)
 {
     for (uint32_t i = 0; i < count && !r.failed; i++)
@@ -171,7 +172,7 @@ static bool batch_framed(struct reader r, uint32_t count)
     return reader_done(&r);
 }
 
-/* Takes the batch's turn in its session, if it is its turn. */
+/* Advances the origin's session if this batch is the next in sequence. */
 static enum batch_outcome batch_admit(struct machine *machine, const struct batch_header *header)
 {
     struct session *session = machine_session_open(machine, header->origin);
@@ -207,9 +208,11 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
     moments_note(machine, header, revision);
 }
 
-/* Digests are compared wherever they stand. Saying one twice does nothing, and a member whose log
- * differs may find no batch in its turn any more: then nothing else could tell it. */
-static void batch_hear(struct machine *machine, const struct batch_header *header, struct reader r)
+/* Digest reports count even in a batch that is out of sequence. Repeating one is harmless. A member
+ * whose log has diverged may see every later batch as out of sequence, and could otherwise never
+ * detect the divergence. */
+static void batch_apply_digests(struct machine *machine, const struct batch_header *header,
+                                struct reader r)
 {
     for (uint32_t i = 0; i < header->count; i++) {
         struct command command;
@@ -234,7 +237,7 @@ static enum batch_outcome machine_apply_batch(struct machine *machine, struct by
     if (outcome == BATCH_APPLIED)
         batch_apply(machine, &header, commands);
     else if (outcome != BATCH_INVALID)
-        batch_hear(machine, &header, commands);
+        batch_apply_digests(machine, &header, commands);
     if (machine->answers && events->on_batch != NULL)
         events->on_batch(events->owner, header.sequence, outcome);
     return outcome;
@@ -290,7 +293,7 @@ bool machine_needs_time(const struct machine *machine)
     return rows > 0;
 }
 
-/* What is not used adds nothing: members that do not know it have the same digest. */
+/* Unused features do not affect the digest, so releases without them compute the same value. */
 uint64_t machine_digest(const struct machine *machine)
 {
     const struct clock *clock = &machine->clock;

@@ -1,11 +1,13 @@
-/* The machine: the replicated state machine, one deterministic object. It takes the entries of the
- * log in slot order and carries out their commands over the store; it also keeps what makes that
- * exactly-once and attributable: the sessions of the members that proposed them, the lessor of
- * leases, alarms, members, and everybody's digest.
+/* The replicated state machine. It is deterministic: it applies log entries in slot order, and
+ * executes their commands on the store and the services. It also keeps the cluster's own state: the
+ * sessions of the proposing members, the configuration, the lessor, alarms and digests. See
+ * README.md.
  *
- * An entry is a batch: a header {origin, incarnation, sequence, wall clock} and commands. The one
- * invariant: of the batches of one (origin, incarnation), exactly those with sequence 1, 2, 3, ...
- * take effect, in that order and once each, wherever and however often they stand in the log. */
+ * An entry is a batch: a header {origin, incarnation, sequence, wall clock} followed by commands.
+ *
+ * Invariant: the batches of one (origin, incarnation) take effect in the order of their sequence
+ * numbers 1, 2, 3, ..., without gaps and at most once each, however the log reorders or repeats
+ * them. */
 #ifndef SYNOD_MACHINE_MACHINE_H
 #define SYNOD_MACHINE_MACHINE_H
 
@@ -16,10 +18,10 @@ struct machine;
 
 struct batch_header {
     uint16_t origin;         /* node number of the member that took the requests */
-    uint64_t incarnation;    /* grows with each start of that member */
+    uint64_t incarnation;    /* increases with each start of that member */
     uint64_t sequence;       /* from 1 in each incarnation */
-    uint64_t wall_ms;        /* its clock when it made the batch; WALL_BITS of it */
-    uint16_t uncertainty_ms; /* of that clock; 0: it did not say */
+    uint64_t wall_ms;        /* its wall clock when it created the batch; WALL_BITS bits */
+    uint16_t uncertainty_ms; /* of that clock; 0: unknown */
     uint32_t count;          /* commands */
 };
 
@@ -37,12 +39,12 @@ struct batch_header {
 void batch_header_store(uint8_t at[BATCH_HEADER_SIZE], const struct batch_header *header);
 enum status batch_header_load(struct bytes entry, struct batch_header *ret_header) MUST_CHECK;
 
-/* The result of one command. Pointers live in the machine's scratch arena or borrow from the store:
- * valid only during the call that hands the result over. */
+/* The result of one command. Its pointers refer to the machine's scratch arena or to the store, so
+ * they are valid only during the callback that delivers it. */
 struct result {
     enum command_kind kind; /* of the command that it answers */
     enum refusal refusal;
-    int64_t revision; /* for the header; of an operation in a transaction: what it saw */
+    int64_t revision; /* for the response header; in a transaction, the revision it saw */
     union {
         struct {
             bool has_previous;
@@ -68,59 +70,60 @@ struct result {
 
 enum batch_outcome {
     BATCH_APPLIED,
-    BATCH_DUPLICATE, /* its effects are already there, from another slot */
-    BATCH_GAP,       /* an earlier one of its session is missing: the origin must send both again */
-    BATCH_INVALID,   /* bytes that no member writes: skipped by every member alike, and counted */
+    BATCH_DUPLICATE, /* it was applied in an earlier slot, or its incarnation is over */
+    BATCH_GAP,       /* an earlier batch of its session is missing; the origin resends both */
+    BATCH_INVALID,   /* malformed; every member skips and counts it */
 };
 
-/* What the host wants to know of applying. */
+/* Callbacks to the host while entries are applied. */
 struct machine_events {
     void *owner;
-    /* Results are only made for batches of this origin and incarnation. */
+    /* Results are built only for batches of this origin and incarnation. */
     uint16_t node;
     uint64_t incarnation;
     void (*on_result)(void *owner, uint64_t sequence, uint32_t index, const struct result *result);
-    /* After the results of an own batch, or instead of them. */
+    /* Called for each batch of this origin and incarnation, after its results if it was applied. */
     void (*on_batch)(void *owner, uint64_t sequence, enum batch_outcome outcome);
-    /* This member's digest at a slot differs from what a majority has: stop serving. */
+    /* This member's digest at a slot differs from the majority's. The host must stop serving. */
     void (*on_divergence)(void *owner, uint64_t slot, uint64_t own, uint64_t others);
     void (*on_lessor)(void *owner, uint16_t node, uint64_t round);
     /* An event for the local part of a service (machine_emit), in the middle of a command. */
     void (*on_service)(void *owner, unsigned service, void *event);
 };
 
-/* `era` is the first, with which the cluster began; it is copied. */
+/* `era` is the cluster's initial configuration. It is copied. */
 struct machine *machine_new(struct mem *mem, const struct era *era);
 void machine_free(struct machine *machine);
-/* May be called again, to change incarnation after boot. Until the first call nothing is reported.
- */
+/* Nothing is reported before the first call. A later call can change the incarnation. */
 void machine_listen(struct machine *machine, const struct machine_events *events);
 
-/* Applies the entry of a slot (slots come without gaps; an empty entry is a no-op). */
+/* Applies the entry of the next slot. An empty entry is a no-op. */
 void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry);
 /* The slot applied last. */
 uint64_t machine_slot(const struct machine *machine);
 struct store *machine_store(struct machine *machine);
 struct keyspace *machine_keyspace(const struct machine *machine, unsigned id);
-/* Bytes of memory that they all take: the quota counts them with the store's. */
+/* The memory that all keyspaces use, in bytes. It counts against the quota, like the store's. */
 uint64_t machine_keyspaces_size(const struct machine *machine);
-/* Does any service keep something there? Else nothing can depend on how much time passes. */
+/* Returns whether any service has rows in its keyspace. If not, nothing depends on the log
+ * clock. */
 bool machine_needs_time(const struct machine *machine);
 /* The sequence of the last batch applied of that origin and incarnation; 0: none. */
 uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_t incarnation);
-/* The latest start of that member of which a batch was applied; 0: none. */
+/* The latest incarnation of that member from which a batch was applied; 0: none. */
 uint64_t machine_incarnation(const struct machine *machine, uint16_t origin);
-/* Reads what a transaction reads on the current state, and leaves out what it writes; the result
- * lives in the arena. READS_TOO_MUCH if that takes more than `budget` (store_range_within). */
+/* Runs a transaction's comparisons and reads on the current state, and skips its writes. The result
+ * is allocated in the arena. It is READS_TOO_MUCH if the reads exceed `budget`
+ * (store_range_within). */
 void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,
                       uint64_t budget, struct result *ret_result);
 
 /* The running digest: over entries, outcomes, the store's changes, the keyspaces and the clock. */
 uint64_t machine_digest(const struct machine *machine);
-/* Every how many slots a digest is remembered for comparison. */
+/* A digest is kept for comparison through the log at every multiple of this many slots. */
 #define MACHINE_DIGEST_INTERVAL 256
-/* The newest remembered slot and its digest; slot 0: none yet. The host proposes it
- * (COMMAND_DIGEST). */
+/* The latest of those slots and its digest; slot 0: none yet. The host proposes it as
+ * COMMAND_DIGEST. */
 void machine_digest_point(const struct machine *machine, uint64_t *ret_slot, uint64_t *ret_digest);
 
 /* What members compare outside the log. Neither digest is ever 0. */
@@ -145,49 +148,52 @@ struct alarm {
 };
 /* Active alarms, ordered; borrowed until the next apply. */
 const struct alarm *machine_alarms(const struct machine *machine, uint32_t *ret_count);
-/* Is that alarm raised for the member with this id; 0: for any? */
+/* Returns whether the alarm is raised for the member with this id, or for any member if that is
+ * 0. */
 bool machine_alarmed(const struct machine *machine, enum alarm_kind kind, uint64_t member);
 /* Published members, ordered by id; borrowed until the next apply. */
 const struct command_member *machine_members(const struct machine *machine, uint32_t *ret_count);
-/* The one that the log is in behind the last slot applied. */
+/* The configuration that is in effect after the last applied slot. */
 const struct era *machine_era(const struct machine *machine);
-/* Who may do what; borrowed until the next apply. */
+/* Users, roles and permissions; borrowed until the next apply. */
 const struct users *machine_users(const struct machine *machine);
-/* Copies the users of a backup into a machine that has applied nothing yet. They are made by
- * users_apply, and may then be given their revision. The cluster has their level from then on.
- * TOO_LARGE; INVALID: no changes make them. */
+/* Copies the users of a backup into a machine that has applied nothing yet, and raises the cluster
+ * version to USERS_LEVEL. The caller builds `users` with users_apply, and may then set their
+ * revision. Returns TOO_LARGE, or INVALID if no sequence of changes produces them. */
 enum status machine_take_users(struct machine *machine, const struct users *users) MUST_CHECK;
 /* When a cluster is forced to go on without a quorum, acknowledged writes may be lost. This calls
  * `propose` with each command that a service needs to have applied in that case. */
 void machine_force_recovery(const struct machine *machine,
                             void (*propose)(void *owner, const struct command *command),
                             void *owner);
-/* Changes whenever somebody joins, leaves, or publishes other addresses. */
+/* Changes whenever a member joins, leaves or publishes its addresses. */
 uint64_t machine_members_changes(const struct machine *machine);
-/* The highest round of a ballot that the log names: clients see it as the term. It never falls, and
- * grows with each leader and each era. */
+/* The highest ballot round in the log, which clients see as the term. It never decreases, and
+ * increases with each leader and each reconfiguration. */
 uint64_t machine_term(const struct machine *machine);
-/* Who times the leases, and since which round; 0: nobody yet. */
+/* The node number of the lessor, and the round of its claim; 0: there is none yet. */
 uint16_t machine_lessor(const struct machine *machine, uint64_t *ret_round);
 uint64_t machine_invalid_batches(const struct machine *machine);
 
-/* Snapshots: as for the store, which is part of it. The saver is taken at the current slot. */
+/* Saves a snapshot of the current slot, including the store, in slices. The calls work like the
+ * store's. */
 struct machine_saver;
 struct machine_saver *machine_save(struct machine *machine);
 bool machine_save_next(struct machine_saver *saver, struct buffer *slice);
 void machine_save_end(struct machine_saver *saver);
-/* Into a new machine, from a snapshot of a cluster that has this level (ERA_LEVEL) or a lower one:
- * else UNSUPPORTED. After the end, machine_slot is that of the snapshot. */
+/* Loads a snapshot into a new machine. It is UNSUPPORTED if the snapshot's cluster version is above
+ * `level`. After machine_load_end, machine_slot is the snapshot's slot. */
 struct machine_loader;
 struct machine_loader *machine_load(struct machine *machine, uint16_t level);
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece) MUST_CHECK;
 enum status machine_load_end(struct machine_loader *loader) MUST_CHECK;
 
-/* The same for what a backup has beside etcd's own data: the clock and the keyspaces of services.
- * The saver gives exactly `*ret_size` bytes; NULL and 0 if the clock was never used. */
+/* Saves what a backup contains besides etcd's data: the clock and the keyspaces of services. The
+ * saver produces exactly `*ret_size` bytes. Returns NULL and 0 if the clock and those keyspaces are
+ * unused. */
 struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret_size);
-/* Into a machine that has applied nothing yet, whose cluster has the backup's level from then on.
- */
+/* Loads these extras into a machine that has applied nothing yet, and raises its cluster version to
+ * the backup's. */
 struct machine_loader *machine_load_extras(struct machine *machine);
 
 #endif

@@ -1,22 +1,23 @@
-/* Moments are kept in runs, each a row of a keyspace. Its key is the moment and the revision behind
- * which it begins. Its value has three varints for each batch that made revisions: how many, how
- * much later, how uncertain. That is about six bytes a batch. */
+/* Commit timestamps are stored in runs, one per keyspace row. A run's key is the timestamp and the
+ * revision that precede it. Its value has three varints for each batch that created revisions:
+ * their number, the time since the previous batch, and the uncertainty. That takes about 6 bytes
+ * per batch. */
 #include "machine/state.h"
 
 #define KEY_SIZE 16u
 #define RUN_BYTES 96u
-#define FORGET_MAX 64u /* runs that go when one begins */
+#define DROP_MAX 64u /* the most compacted runs that are deleted when a new one begins */
 
 struct run {
     struct moment at; /* of the batch that was read last, with its last revision */
     struct reader rest;
 };
 
-static struct bytes key_of(uint8_t room[KEY_SIZE], uint64_t ms, uint64_t revision)
+static struct bytes key_of(uint8_t storage[KEY_SIZE], uint64_t ms, uint64_t revision)
 {
-    store_be64(room, ms);
-    store_be64(room + 8, revision);
-    return bytes_of(room, KEY_SIZE);
+    store_be64(storage, ms);
+    store_be64(storage + 8, revision);
+    return bytes_of(storage, KEY_SIZE);
 }
 
 static struct run run_of(const struct row *row)
@@ -42,8 +43,8 @@ static bool run_next(struct run *run)
 static bool run_before(const struct machine *machine, uint64_t ms, uint64_t revision,
                        struct row *ret_row)
 {
-    uint8_t room[KEY_SIZE];
-    return keyspace_seek_before(machine->keyspaces[KEYSPACE_MOMENTS], key_of(room, ms, revision),
+    uint8_t storage[KEY_SIZE];
+    return keyspace_seek_before(machine->keyspaces[KEYSPACE_MOMENTS], key_of(storage, ms, revision),
                                 ret_row);
 }
 
@@ -59,7 +60,8 @@ bool moment_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revis
     return true;
 }
 
-/* Both halves of the keys grow together: bisection finds the last run that begins before it. */
+/* Timestamps and revisions increase together, so a binary search on the time finds the last run
+ * that begins before the revision. */
 bool moment_of(const struct machine *machine, int64_t revision, struct moment *ret_moment)
 {
     struct row row;
@@ -84,10 +86,10 @@ uint64_t moments_closed(const struct machine *machine)
     return machine->moment_ms;
 }
 
-static void forget_compacted(struct keyspace *runs, int64_t compacted)
+static void drop_compacted(struct keyspace *runs, int64_t compacted)
 {
     struct row first;
-    for (uint32_t i = 0; i < FORGET_MAX && keyspace_seek(runs, BYTES_EMPTY, &first); i++) {
+    for (uint32_t i = 0; i < DROP_MAX && keyspace_seek(runs, BYTES_EMPTY, &first); i++) {
         struct row second = first;
         if (!keyspace_next(&second) || run_of(&second).at.revision >= compacted)
             return;
@@ -106,7 +108,7 @@ static void append(struct machine *machine, const struct row *last, const struct
     while (run_next(&run))
         continue;
     if (full)
-        forget_compacted(runs, store_compacted(machine->store));
+        drop_compacted(runs, store_compacted(machine->store));
     else
         write_bytes(&w, last->value);
     write_varint(&w, (uint64_t)moment->revision - (uint64_t)run.at.revision);
@@ -123,7 +125,7 @@ void moments_open(struct machine *machine, const struct batch_header *header)
         machine->moment_ms = header->wall_ms;
     if (keyspace_rows(runs) > 0)
         return;
-    /* Of the time before, nothing is known, unless nothing was ever written. */
+    /* Timestamps before the first run are unknown, unless the store was never written. */
     uint64_t revision = (uint64_t)store_revision(machine->store);
     uint8_t key[KEY_SIZE];
     keyspace_put(runs, key_of(key, revision == 1 ? 0 : machine->moment_ms, revision), BYTES_EMPTY);

@@ -1,11 +1,12 @@
-/* The moment of each revision: the time on the wall at which its batch was made, with a bound of
- * uncertainty, as in Spanner (Corbett and others, 2012). It maps times to revisions and back.
+/* Commit timestamps ("moments"). Each revision has the wall-clock time at which its batch was
+ * created, with an uncertainty bound as in Spanner (Corbett et al., 2012). They map times to
+ * revisions and back.
  *
- * No command depends on moments, and they are no part of the digest. So a member notes them at any
- * level; but snapshots have them only from CLOCK_LEVEL on, and backups never.
+ * No command depends on them, and the digest does not cover them. A member therefore records them
+ * at any cluster version. Snapshots contain them from CLOCK_LEVEL on, and backups never do.
  *
- * Invariant: moments never fall as revisions grow. A batch from a clock that is behind gets the
- * moment of the batch before it, and is as much more uncertain. */
+ * Invariant: timestamps never decrease as revisions increase. A batch from a clock that is behind
+ * gets the timestamp of the previous batch, and the difference is added to its uncertainty. */
 #ifndef SYNOD_MACHINE_MOMENTS_H
 #define SYNOD_MACHINE_MOMENTS_H
 
@@ -14,19 +15,21 @@
 struct moment {
     int64_t revision;
     uint64_t ms;             /* since 1970 */
-    uint64_t uncertainty_ms; /* the true time was no further away; 0: not known */
+    uint64_t uncertainty_ms; /* bound on the distance from the true time; 0: unknown */
 };
 
-/* False: the revision is in the future, or its moment is not kept (any more). */
+/* Returns false if the revision is in the future, or its timestamp is not kept. */
 bool moment_of(const struct machine *machine, int64_t revision, struct moment *ret_moment);
-/* The last revision whose moment is not after `ms`. False: moments are not kept so far back. */
+/* The last revision whose timestamp is at most `ms`. Returns false if timestamps are not kept that
+ * far back. */
 bool moment_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revision);
-/* No revision to come will have an earlier moment: before this, moment_as_of is final. */
+/* No future revision will have an earlier timestamp, so moment_as_of is final for earlier times. */
 uint64_t moments_closed(const struct machine *machine);
 
-/* A batch is about to be applied: who hears its results finds earlier moments closed. */
+/* Called before a batch is applied, so that its result callbacks already see earlier times as
+ * closed. */
 void moments_open(struct machine *machine, const struct batch_header *header);
-/* It was applied, and found the store at the revision `before`. */
+/* Called after the batch was applied. `before` is the store's revision before the batch. */
 void moments_note(struct machine *machine, const struct batch_header *header, int64_t before);
 
 #endif

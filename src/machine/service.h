@@ -8,33 +8,34 @@
 #include "machine/machine.h"
 #include "machine/moments.h"
 
-/* One kind of command. The machine calls code, check, authorize, cost and apply in this order,
- * and stops at the first that refuses. */
+/* One kind of command. The machine calls code, check, authorize, cost and apply in this order, and
+ * stops at the first refusal. */
 struct command_type {
-    /* What follows the kind, both ways. Reading fills a zeroed command, and fails for bytes that
-     * writing does not make. NULL: nothing follows. */
+    /* Encodes or decodes the fields after the kind. Decoding fills a zeroed command, and must fail
+     * for bytes that encoding never produces. NULL: the command has no fields. */
     void (*code)(struct codec *c, struct command *command);
-    /* The operation on keys (kv/) that it is or carries, made in `room` if need be; or
-     * NULL. That is checked first, and its cost is added. */
-    const struct command *(*operation)(const struct command *command, struct command *room);
-    /* What is refused whatever the state. Asked before proposing, and again when applying, for the
-     * entry may come from a member that did not check. NULL: nothing. */
+    /* Returns the operation on the store that the command is or carries, built in `storage` if
+     * necessary, or NULL. That operation is checked first, and its cost is added. */
+    const struct command *(*operation)(const struct command *command, struct command *storage);
+    /* Validation that does not depend on the state. It runs before proposing, and again when
+     * applying, because the proposer may not have checked. NULL: the command is always valid. */
     enum refusal (*check)(const struct command *command);
-    /* Asked only while users are enabled. NULL: authorize_administration. */
+    /* Called only while authentication is enabled. NULL: authorize_administration. */
     enum refusal (*authorize)(const struct authority *authority, const struct command *command);
-    /* Bytes that it adds at most. NULL, or 0: it goes on when the quota is used up. */
+    /* The most bytes that the command can add. With NULL or 0, it is accepted even when the quota
+     * is used up. */
     uint64_t (*cost)(const struct command *command);
-    /* Carries it out and fills in machine->result, or refuses and changes nothing. NULL: not a
-     * command by itself. */
+    /* Executes the command and fills in machine->result, or returns a refusal and changes nothing.
+     * NULL: the kind is valid only inside another command. */
     enum refusal (*apply)(struct machine *machine, const struct command *command);
-    /* What it is about: never a value or a password. NULL: nothing. */
+    /* Describes the command for the audit log, without values or passwords. May be NULL. */
     void (*describe)(struct text *fields, const struct command *command);
-    uint16_t level; /* with which it came (quorum/quorum.h); 0: there is no such command */
-    bool data;      /* changes what clients keep here, as opposed to administering the cluster */
-    bool timed;     /* reads the clock (clock.h): its batch gets a TICK in front of it */
-    bool bulk; /* may fill only three quarters of the quota, so that it stops no keys or locks */
-    /* Adds rows without a cost, because it is needed to make room. Refused only when the keyspaces
-     * alone take the quota one and a half times. */
+    uint16_t level; /* cluster version that introduced it (quorum/quorum.h); 0: unused kind */
+    bool data;      /* changes client data, as opposed to administering the cluster */
+    bool timed;     /* reads the log clock (clock.h), so a TICK precedes it in its batch */
+    bool bulk;      /* may fill only 75% of the quota, which leaves space for keys and locks */
+    /* Adds rows without a cost, because it is needed to free space. It is refused only when the
+     * keyspaces alone use 150% of the quota. */
     bool overdraws;
     bool returns_operation; /* the client gets the result of `operation`, so its size is checked */
     bool capped;            /* what it adds depends on the state: it is proposed with a `ceiling` */
@@ -75,12 +76,13 @@ extern const unsigned services_end;
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);
 
-/* For the audit log: members of a JSON object, each behind a comma. */
+/* For the audit log: each appends a comma and a member of a JSON object. */
 void describe_text(struct text *fields, const char *name, struct bytes value);
 void describe_number(struct text *fields, const char *name, int64_t value);
 void describe_range(struct text *fields, const struct key_range *range);
 void describe_lease(struct text *fields, int64_t id);
-/* A JSON string alone. What is too long is cut: nobody hides what he does behind a long key. */
+/* Appends a JSON string. Long values are truncated, so that a long key cannot push other fields out
+ * of the record. */
 void describe_value(struct text *fields, struct bytes value);
 
 #endif

@@ -1,16 +1,16 @@
-/* Snapshots of the machine: one record of its own (doc/formats/command.md), made whole at the
- * beginning because it is small; then a record for each row of the keyspaces, which keep old rows
- * until they are written; and then the store's records as they come.
+/* Snapshots of the machine (doc/formats/command.md). The machine's own record comes first; it is
+ * small, so it is encoded at once. A record for each keyspace row follows, and keyspaces retain old
+ * rows until they are saved. The store's records come last.
  *
- * Members of different versions send each other snapshots. So the number of the format follows the
- * era's level, and what came with a level is there from that level on.
- * Whoever knows less refuses the file for its number, and does not misread it. */
+ * Members of different releases exchange snapshots, so the format number follows the cluster
+ * version. A field is present from the version that introduced it. An older release rejects a newer
+ * format number instead of misreading the file. */
 #include "machine/state.h"
 
 #define RECORD_MACHINE 16u
 #define RECORD_ROW 17u
-#define RECORD_EXTRAS 18u /* in a backup, in the place of the machine's */
-#define ROW_HEAD_SIZE 10u
+#define RECORD_EXTRAS 18u /* replaces RECORD_MACHINE in a backup */
+#define ROW_HEADER_SIZE 10u
 #define SLICE_BYTES ((size_t)128 * 1024)
 #define SLICE_ROWS 2048u
 #define MACHINE_RECORD_MAX ((size_t)64 * 1024 * 1024)
@@ -29,7 +29,7 @@ static void code_sessions(struct codec *c, struct machine *machine)
     }
 }
 
-/* The first record, behind its kind and format. It ends with how many rows follow it. */
+/* The first record, after its kind and format. It ends with the number of rows that follow. */
 static void code_machine(struct codec *c, struct machine *machine, uint8_t kind, uint16_t format,
                          uint64_t *rows)
 {
@@ -61,11 +61,11 @@ static void code_machine(struct codec *c, struct machine *machine, uint8_t kind,
 struct machine_saver {
     struct mem *mem;
     struct store_saver *store;                       /* NULL: only the extras */
-    struct keyspace_saver *keyspaces[KEYSPACES_MAX]; /* NULL: none, or it is out */
-    struct buffer record;                            /* empty once it is out */
+    struct keyspace_saver *keyspaces[KEYSPACES_MAX]; /* NULL: absent, or already saved */
+    struct buffer record;                            /* empty once it is saved */
 };
 
-/* With the keyspaces from `first` on. Adds their bytes, and the first record's, to `*size`. */
+/* Saves the keyspaces from `first` on. Adds their size and the first record's to `*size`. */
 static struct machine_saver *saver_new(struct machine *machine, uint8_t kind, unsigned first,
                                        uint64_t *size)
 {
@@ -86,7 +86,7 @@ static struct machine_saver *saver_new(struct machine *machine, uint8_t kind, un
     buffer_u8(&saver->record, kind);
     buffer_u16(&saver->record, format);
     code_machine(&(struct codec){.out = &saver->record}, machine, kind, format, &rows);
-    *size += sizeof(uint32_t) + saver->record.size + rows * ROW_HEAD_SIZE;
+    *size += sizeof(uint32_t) + saver->record.size + rows * ROW_HEADER_SIZE;
     return saver;
 }
 
@@ -103,13 +103,13 @@ struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret
     return saver_new(machine, RECORD_EXTRAS, KEYSPACE_FIRST_SERVICE, ret_size);
 }
 
-/* False: that was all of this keyspace. */
+/* Returns false when the keyspace is completely saved. */
 static bool save_rows(struct machine_saver *saver, uint8_t id, struct buffer *slice)
 {
     size_t end = slice->size + SLICE_BYTES;
     for (uint32_t i = 0; i < SLICE_ROWS && slice->size < end; i++) {
         struct row row;
-        uint8_t head[ROW_HEAD_SIZE] = {[4] = RECORD_ROW, [5] = id};
+        uint8_t header[ROW_HEADER_SIZE] = {[4] = RECORD_ROW, [5] = id};
         if (!keyspace_save_next(saver->keyspaces[id], &row)) {
             keyspace_save_end(saver->keyspaces[id]);
             saver->keyspaces[id] = NULL;
@@ -117,9 +117,9 @@ static bool save_rows(struct machine_saver *saver, uint8_t id, struct buffer *sl
         }
         if (row.key.size == 0)
             continue;
-        store_u32(head, (uint32_t)(ROW_HEAD_SIZE - 4 + row.key.size + row.value.size));
-        store_u32(head + 6, (uint32_t)row.key.size);
-        buffer_append(slice, bytes_of(head, sizeof head));
+        store_u32(header, (uint32_t)(ROW_HEADER_SIZE - 4 + row.key.size + row.value.size));
+        store_u32(header + 6, (uint32_t)row.key.size);
+        buffer_append(slice, bytes_of(header, sizeof header));
         buffer_append(slice, row.key);
         buffer_append(slice, row.value);
     }
@@ -152,17 +152,16 @@ void machine_save_end(struct machine_saver *saver)
     mem_free(saver->mem, saver, sizeof *saver);
 }
 
-/* --- Loading ------------------------------------------------------------------------------------
- */
+/* --- Loading ---------------------------------------------------------------------------------- */
 
 struct machine_loader {
     struct machine *machine;
     struct store_loader *store; /* NULL: only the extras */
-    struct buffer record;       /* until it is whole */
-    uint16_t level;             /* the newest that is taken */
-    bool begun;                 /* the machine's record is taken */
-    uint64_t rows;              /* still to come; the rest is the store's */
-    enum status status;         /* the first that was not OK */
+    struct buffer record;       /* collects an incomplete record */
+    uint16_t level;             /* the highest cluster version that is accepted */
+    bool begun;                 /* the first record was read */
+    uint64_t rows;              /* still expected; the store's records follow */
+    enum status status;         /* the first error */
 };
 
 struct machine_loader *machine_load_extras(struct machine *machine)
@@ -213,7 +212,7 @@ static enum status load_row(struct machine_loader *loader, struct reader *r)
     uint64_t before = keyspace_rows(keyspace);
     keyspace_put(keyspace, key, value);
     loader->rows--;
-    return keyspace_rows(keyspace) > before ? STATUS_OK : STATUS_INVALID; /* no key comes twice */
+    return keyspace_rows(keyspace) > before ? STATUS_OK : STATUS_INVALID; /* a duplicate key */
 }
 
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece)

@@ -4,21 +4,21 @@
 
 #include "machine/service.h"
 
-/* Statements of a member that are kept; more than one, for members do not state in step. */
-#define STATEMENTS_PER_MEMBER 4u
-#define STATEMENTS_MAX 256u
+/* Digest reports kept per member. Several are needed, because members report at different times. */
+#define REPORTS_PER_MEMBER 4u
+#define REPORTS_MAX 256u
 
-/* What the machine knows of its members: who they are, which alarms are raised, who keeps
- * the leases, and what digest each has stated. Plain sorted arrays: there are few of everything. */
+/* Members, alarms, the lessor and digest reports. The arrays are small, so they are simply kept
+ * sorted. */
 struct cluster {
-    struct command_member *members; /* by id; the bytes of each are one copy */
+    struct command_member *members; /* by id; each has one allocation for its strings */
     uint32_t members_count;
     struct alarm *alarms; /* by member, then kind */
     uint32_t alarms_count;
     struct command_lessor lessor;
-    uint64_t term;                               /* the highest round of any lessor */
-    struct statement statements[STATEMENTS_MAX]; /* oldest first */
-    uint32_t statements_count;
+    uint64_t term;                             /* the highest round of any lessor */
+    struct digest_report reports[REPORTS_MAX]; /* oldest first */
+    uint32_t reports_count;
 };
 
 /* How far the batches of a member have been applied. */
@@ -41,8 +41,9 @@ struct digest_ring {
     uint64_t added;
 };
 
-/* Of the machine's record in a snapshot. 1 had no era: the cluster was in the one with which it
- * began. 2 had no levels, and a lessor without an era. */
+/* Format numbers of the machine's record in a snapshot. Format 1 has no configuration, so the
+ * initial one applies. Format 2 has no cluster version, and its lessor has no configuration
+ * number. */
 #define FORMAT_BEFORE_LEVELS 2u
 
 #define DIGEST_POINTS 32u
@@ -54,16 +55,16 @@ struct machine {
     unsigned keyspaces_count;
     void *caches[SERVICES_MAX];
     struct clock clock;
-    uint64_t incarnation; /* of the batch that is being applied, */
-    uint64_t wall_ms;     /* and its time of day: it may go back, so nothing may end by it */
-    uint64_t batch_work;  /* done in it so far, for services that bound it */
+    uint64_t incarnation; /* of the batch that is being applied */
+    uint64_t wall_ms;     /* of that batch; may decrease, so no timeout may use it */
+    uint64_t batch_work;  /* done in that batch so far, for services that bound it */
     uint64_t moment_ms;   /* the greatest wall clock (moments.h) */
-    /* Of the command that is being applied. Unless this member `answers`, nobody reads it; the
-     * state must not depend on that. */
+    /* The result of the command that is being applied. It is read only if this member `answers` the
+     * client. The replicated state must not depend on `answers`. */
     struct result result;
     bool answers;
     struct arena scratch;
-    struct buffer row; /* where the value of a row is put together */
+    struct buffer row; /* scratch space for encoding a row's value */
     struct machine_events events;
     bool listening;
     uint64_t slot;
@@ -75,7 +76,7 @@ struct machine {
     struct users users;
     struct lease_writer lease_writers[LEASE_WRITERS]; /* not replicated */
     struct era era;
-    uint64_t members_changes;                  /* since this one was made; not replicated */
+    uint64_t members_changes;                  /* since machine_new; not replicated */
     struct digest_point points[DIGEST_POINTS]; /* this member's own, by slot; not replicated */
     struct digest_ring recent;                 /* by slot; not replicated */
     struct digest_ring checkpoints; /* by slot / MACHINE_DIGEST_INTERVAL; not replicated */
@@ -98,11 +99,12 @@ static inline void machine_emit(const struct machine *machine, unsigned service,
 /* code_list for a pointer whose count has the same name, and `_count`. */
 #define CODE_LIST(c, list, least) code_list(c, &(list), &list##_count, sizeof *(list), least)
 
-/* The session of the origin; made if there is none. */
+/* Finds or creates the session of the origin. */
 struct session *machine_session_open(struct machine *machine, uint16_t origin);
 
-/* Arrays of a few items of `size` bytes, without spare room. These return the array with a copy of
- * the item put in at `at`; and without the item, which lies in it. */
+/* For small arrays of `size`-byte items without spare capacity. array_insert copies the item to
+ * index `at`. array_erase removes `item`, which points into the array. Both return the reallocated
+ * array. */
 void *array_insert(struct mem *mem, void *array, uint32_t *count, uint32_t at, const void *item,
                    size_t size);
 void *array_erase(struct mem *mem, void *array, uint32_t *count, void *item, size_t size);
@@ -114,11 +116,11 @@ void digests_release(struct machine *machine);
 
 /* cluster.c */
 void cluster_release(struct machine *machine);
-/* The cluster and the era, in the machine's record of a snapshot. */
+/* Encodes or decodes the cluster and its configuration in the machine's record of a snapshot. */
 void code_cluster(struct codec *c, struct machine *machine, uint16_t format);
 
-/* Operations on keys: PUT, DELETE, RANGE and TXN, which a transaction may hold. These are their
- * entries in the table (service.h), also for services whose commands carry a transaction. */
+/* operation/: PUT, DELETE, RANGE and TXN. These functions implement their command types
+ * (service.h), and serve other services whose commands carry a transaction. */
 
 /* The operations of both branches, as one list. */
 static inline uint32_t txn_size(const struct txn *txn)
@@ -131,17 +133,17 @@ static inline const struct command *txn_at(const struct txn *txn, uint32_t i)
     return i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
 }
 
-/* By command->kind, which is set and is not among the bytes. */
+/* Encodes or decodes the fields for command->kind, which must be set and is not encoded here. */
 void code_operation(struct codec *c, struct command *command);
-/* `depth`: how many transactions are around it. */
+/* `depth` is the number of enclosing transactions. */
 void code_txn(struct codec *c, struct txn *txn, uint32_t depth);
 enum refusal operation_check(const struct command *command, uint32_t ops_max, uint32_t depth);
-/* Of a TXN that was checked: too many operations in all, or a key that is written twice. Too slow
- * to be asked again when it is applied. */
+/* Refuses a checked TXN that has too many operations in total, or writes a key twice. This is too
+ * slow to repeat when applying. */
 enum refusal operation_admit(const struct command *command);
 uint64_t operation_cost(const struct command *commands, uint32_t count);
-/* Carries out one that was checked, in a revision of its own, and fills in the zeroed result. A put
- * has passed store_put_check. A transaction that is refused has changed nothing. */
+/* Executes a checked operation in its own revision, and fills in the zeroed result. A put must have
+ * passed store_put_check. A refused transaction changes nothing. */
 enum refusal operation_apply(struct machine *machine, const struct command *command,
                              struct result *result);
 

@@ -1,12 +1,12 @@
-/* The rules are etcd's, but for two: a request counts for the user who made it as long as he is the
- * same user with the same password, and not only until anybody changes any role; and who is none of
- * the users has no rights, not even those that all of them have. */
+/* The rules are etcd's, with two exceptions. A principal stays valid as long as its user exists
+ * with the same password, whereas etcd invalidates it with any change to a role. A principal that
+ * names no user has no permissions, not even those that every user has. */
 #include "machine/state.h"
 
-/* --- Who ---------------------------------------------------------------------------------------*/
+/* --- Principals ------------------------------------------------------------------------------- */
 
-/* Why the principal is no user. Else `ret_user` is the one whose permissions decide: NULL if he may
- * do everything. */
+/* Refuses a principal that is not a valid user. `*ret_user` is the user whose permissions must be
+ * checked, or NULL if the principal is refused or may do everything. */
 static enum refusal identify(const struct authority *authority, const struct principal *who,
                              const struct user **ret_user)
 {
@@ -40,11 +40,11 @@ enum refusal authorize_root(const struct authority *authority, const struct prin
 
 /* --- Ranges ------------------------------------------------------------------------------------*/
 
-/* The end of a range as a place between keys: behind its last key; nothing is behind `open`. */
+/* A boundary between keys. An `open` boundary comes after all keys. */
 struct edge {
     bool open;
     struct bytes at;
-    bool after; /* behind the key `at` itself, not in front of it */
+    bool after; /* just after the key `at`, instead of just before it */
 };
 
 static struct edge range_end(const struct key_range *range)
@@ -60,17 +60,17 @@ static int edge_compare(const struct edge *a, const struct edge *b)
     if (a->open || b->open)
         return a->open - b->open;
     int order = bytes_compare(a->at, b->at);
-    /* What is directly behind a key: the same key with a zero. */
+    /* The successor of a key is that key with a zero byte appended. */
     if (a->after == b->after || order == 0)
         return order != 0 ? order : a->after - b->after;
-    const struct edge *behind = a->after ? a : b;
+    const struct edge *successor = a->after ? a : b;
     struct bytes other = a->after ? b->at : a->at;
-    bool next = other.size == behind->at.size + 1 && other.data[other.size - 1] == 0 &&
-                bytes_equal(bytes_of(other.data, behind->at.size), behind->at);
+    bool next = other.size == successor->at.size + 1 && other.data[other.size - 1] == 0 &&
+                bytes_equal(bytes_of(other.data, successor->at.size), successor->at);
     return next ? 0 : order;
 }
 
-/* The furthest that the user's permissions reach who contain the edge, or end where it is. */
+/* The furthest end of the user's permissions that begin at or before `from`; at least `from`. */
 static struct edge reach(const struct authority *authority, const struct user *user,
                          enum permission_kind kind, const struct edge *from)
 {
@@ -90,7 +90,7 @@ static struct edge reach(const struct authority *authority, const struct user *u
     return furthest;
 }
 
-/* Goes along the range from permission to permission: several that touch are as good as one. */
+/* Walks the range from one permission to the next, so adjacent permissions count as one. */
 static bool covered(const struct authority *authority, const struct user *user,
                     enum permission_kind kind, const struct key_range *range)
 {
@@ -134,17 +134,17 @@ enum refusal authorize_lease(const struct authority *authority, const struct pri
 
 /* --- Commands ----------------------------------------------------------------------------------*/
 
-/* Whoever may hang a key on a lease may also end it, with all keys that hang there: so he must be
- * allowed to write those. */
-static enum refusal authorize_hanging(const struct authority *authority,
-                                      const struct principal *who, int64_t id)
+/* A user who may attach a key to a lease may also revoke the lease, which deletes all its keys. The
+ * user therefore needs write permission for all of them. */
+static enum refusal authorize_attach(const struct authority *authority, const struct principal *who,
+                                     int64_t id)
 {
     const struct lease_writer writer = {id, authority->users->revision,
                                         users_find(authority->users, who->name)};
-    if (authority->judged != NULL) {
-        if (map_get(authority->judged, (uint64_t)id) != NULL)
-            return REFUSAL_NONE; /* or the transaction would have been refused there */
-        map_put(authority->judged, (uint64_t)id, authority->judged);
+    if (authority->checked_leases != NULL) {
+        if (map_get(authority->checked_leases, (uint64_t)id) != NULL)
+            return REFUSAL_NONE; /* a failed check would have refused the transaction */
+        map_put(authority->checked_leases, (uint64_t)id, authority->checked_leases);
     }
     if (authority->writers == NULL)
         return authorize_lease(authority, who, id, PERMISSION_WRITE);
@@ -163,7 +163,7 @@ static enum refusal authorize_put(const struct authority *authority, const struc
     struct key_range range = {.key = put->key};
     enum refusal refusal = authorize_range(authority, who, &range, PERMISSION_WRITE);
     if (refusal == REFUSAL_NONE && put->lease != 0)
-        refusal = authorize_hanging(authority, who, put->lease);
+        refusal = authorize_attach(authority, who, put->lease);
     if (refusal == REFUSAL_NONE && put->want_previous)
         refusal = authorize_range(authority, who, &range, PERMISSION_READ);
     return refusal;
@@ -185,21 +185,22 @@ static enum refusal authorize_nested(const struct authority *authority, const st
     enum refusal refusal = authorize_user(authority, who); /* even for an empty one */
     for (uint32_t i = 0; i < txn->compares_count && refusal == REFUSAL_NONE; i++)
         refusal = authorize_range(authority, who, &txn->compares[i].range, PERMISSION_READ);
-    /* Both branches, whichever will be taken: the choice would tell what the values are. */
+    /* Both branches are checked, because checking only the chosen one would leak the compared
+     * values. */
     for (uint32_t i = 0; i < txn_size(txn) && refusal == REFUSAL_NONE; i++)
         refusal = authorize_nested(authority, who, txn_at(txn, i));
     return refusal;
 }
 
-/* The keys of a lease are gone through once, however many puts of a transaction name it. */
+/* A lease's keys are checked once per transaction, however many puts name the lease. */
 enum refusal authorize_operation(const struct authority *authority, const struct command *command)
 {
-    struct map judged;
+    struct map checked_leases;
     struct authority once = *authority;
-    map_init(&judged, authority->users->mem);
-    once.judged = command->kind == COMMAND_TXN ? &judged : NULL;
+    map_init(&checked_leases, authority->users->mem);
+    once.checked_leases = command->kind == COMMAND_TXN ? &checked_leases : NULL;
     enum refusal refusal = authorize_nested(&once, command->who, command);
-    map_release(&judged);
+    map_release(&checked_leases);
     return refusal;
 }
 

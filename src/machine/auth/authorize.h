@@ -1,54 +1,54 @@
-/* Authorize: the one place that decides who may do what. Every front and every protocol asks here,
- * about requests as they will be carried out: ranges as the store reads them, with all that hangs
- * on a request (nested transactions, previous pairs, keys of leases).
+/* Authorization for all protocols. It checks a request exactly as it will be executed: ranges as
+ * the store interprets them, nested transactions, requested previous values, and the keys of
+ * leases.
  *
- * Writes are judged when they are applied, on the state of that moment, by every member alike;
- * reads by whoever answers them, on the state that is read. While users are not enabled, everybody
- * may do everything. */
+ * Every member authorizes a write when it applies it, on the state at that log position. The
+ * answering member authorizes a read, on the state that it reads. While authentication is disabled,
+ * everything is allowed. */
 #ifndef SYNOD_MACHINE_AUTH_AUTHORIZE_H
 #define SYNOD_MACHINE_AUTH_AUTHORIZE_H
 
 #include "machine/auth/users.h"
 #include "machine/command.h"
 
-/* Who was found last to be allowed to write all keys of a lease, when the auth revision was this.
- * It holds until somebody else hangs a key there: so who hangs up thousands is not asked about all
- * of them each time. */
+/* Caches the last user that was allowed to write all keys of a lease, at an auth revision. It is
+ * valid until another user attaches a key. A user who attaches thousands of keys therefore does not
+ * have all of them checked each time. */
 struct lease_writer {
-    int64_t lease; /* 0: nobody knows */
+    int64_t lease; /* 0: the entry is empty */
     uint64_t revision;
     const struct user *user;
 };
 
 #define LEASE_WRITERS 64u
 
-/* What is decided on. */
+/* The state that a decision is based on. */
 struct authority {
     const struct users *users;
     const struct store *store;
-    struct arena *arena;          /* for as long as the question takes */
-    struct lease_writer *writers; /* LEASE_WRITERS, by lease, of whoever applies; NULL: none */
-    struct map *judged; /* the leases of the transaction so far; NULL but for authorize.c itself */
+    struct arena *arena;          /* for temporary data */
+    struct lease_writer *writers; /* LEASE_WRITERS entries when applying; otherwise NULL */
+    struct map *checked_leases;   /* in this transaction; NULL outside authorize.c */
 };
 
-/* Any user. */
+/* Requires any authenticated user. */
 enum refusal authorize_user(const struct authority *authority, const struct principal *who);
-/* Somebody with the role root. */
+/* Requires the role root. */
 enum refusal authorize_root(const struct authority *authority, const struct principal *who);
-/* READ, WRITE or BOTH for every key that may be in the range. */
+/* Requires READ, WRITE or BOTH for every possible key in the range. */
 enum refusal authorize_range(const struct authority *authority, const struct principal *who,
                              const struct key_range *range, enum permission_kind kind);
 /* The same for every key of a lease. */
 enum refusal authorize_lease(const struct authority *authority, const struct principal *who,
                              int64_t id, enum permission_kind kind);
-/* For the table of services, while users are enabled: an operation on keys; and what root does, or
- * a member by itself. */
+/* `authorize` hooks for command types. The first is for operations on the store. The second allows
+ * root, and a member's own commands. */
 enum refusal authorize_operation(const struct authority *authority, const struct command *command);
 enum refusal authorize_administration(const struct authority *authority,
                                       const struct command *command);
-/* All that the command does and lets its sender see. What members do by themselves (who keeps the
- * leases, who belongs to the cluster, alarms, compaction by age) has no sender. So a front names
- * one for all that a client asks for: where nobody has said who he is, one of revision 0. */
+/* Authorizes everything that the command changes or reveals. A member's own commands (lessor
+ * claims, membership, alarms, automatic compaction) have no principal. A front end must therefore
+ * set one for every client request, with revision 0 if the client is unauthenticated. */
 enum refusal authorize_command(const struct authority *authority, const struct command *command);
 
 #endif

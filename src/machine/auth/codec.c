@@ -62,30 +62,30 @@ static void load_change(struct codec *c, struct users *users, struct users_chang
     code_check(c, !c->in.failed && users_apply(users, &change) == REFUSAL_NONE);
 }
 
-static void load_changes(struct codec *c, struct users *users, const struct users *head)
+static void load_changes(struct codec *c, struct users *users, const struct users *header)
 {
     for (uint64_t left = read_varint(&c->in); left > 0 && !c->in.failed; left--) {
         struct users_change change = {0};
         uint64_t revision = users->revision;
         code_users_change(c, &change);
         load_change(c, users, change);
-        code_check(c, users->revision != revision); /* nothing is saved that has no effect */
+        code_check(c, users->revision != revision); /* every saved change has an effect */
     }
-    code_check(c, head->enabled || head->secret.size == 0);
-    if (head->enabled)
+    code_check(c, header->enabled || header->secret.size == 0);
+    if (header->enabled)
         load_change(c, users, (struct users_change){.verb = USERS_ENABLE});
-    load_change(c, users, (struct users_change){USERS_SECRET, .value = head->secret});
-    users->revision = head->revision;
+    load_change(c, users, (struct users_change){USERS_SECRET, .value = header->secret});
+    users->revision = header->revision;
 }
 
 void code_users(struct codec *c, struct users *users)
 {
-    struct users head = *users;
-    code_bool(c, &head.enabled);
-    code_u64(c, &head.revision);
-    code_sized(c, &head.secret);
+    struct users header = *users;
+    code_bool(c, &header.enabled);
+    code_u64(c, &header.revision);
+    code_sized(c, &header.secret);
     if (codec_reads(c))
-        load_changes(c, users, &head);
+        load_changes(c, users, &header);
     else
         save_changes(c, users);
     for (uint32_t i = 0; i < users->users_count; i++)
@@ -117,7 +117,7 @@ enum status machine_take_users(struct machine *machine, const struct users *user
     code_users(&c, &machine->users);
     bool done = reader_done(&c.in);
     buffer_release(&whole);
-    if (machine->era.level < USERS_LEVEL) /* or a snapshot would leave them out */
+    if (machine->era.level < USERS_LEVEL) /* otherwise a snapshot would omit them */
         machine->era.level = USERS_LEVEL;
     machine->digest = hash_fold(machine->digest, digest);
     return done ? STATUS_OK : STATUS_INVALID;

@@ -1,8 +1,8 @@
-/* Users and roles: plain sorted arrays, for there are few of either. Their bytes are copies. The
- * answers, and which changes make a revision, are etcd's. */
+/* Users and roles are sorted arrays, because there are few of them. They own their strings. The
+ * refusals, and the changes that increment the revision, match etcd's. */
 #include "machine/state.h"
 
-/* --- Arrays of things with a name --------------------------------------------------------------*/
+/* --- Arrays of named elements ----------------------------------------------------------------- */
 
 static struct bytes copy(struct mem *mem, struct bytes bytes)
 {
@@ -14,8 +14,8 @@ static void drop(struct mem *mem, struct bytes bytes)
     mem_free(mem, (void *)(uintptr_t)bytes.data, bytes.size + 1);
 }
 
-/* Each element begins with its name. Where it is, or belongs. */
-static uint32_t place(const void *array, uint32_t count, size_t size, struct bytes name)
+/* The index at which the name is or would be inserted. Each element must begin with its name. */
+static uint32_t lower_bound(const void *array, uint32_t count, size_t size, struct bytes name)
 {
     uint32_t low = 0;
     uint32_t high = count;
@@ -30,20 +30,20 @@ static uint32_t place(const void *array, uint32_t count, size_t size, struct byt
     return low;
 }
 
-/* NULL: there is none of this name. */
+/* Returns NULL if no element has this name. */
 static void *find(const void *array, uint32_t count, size_t size, struct bytes name)
 {
-    uint32_t at = place(array, count, size, name);
-    if (at == count) /* there may be no array */
+    uint32_t at = lower_bound(array, count, size, name);
+    if (at == count) /* the array may be NULL */
         return NULL;
     uint8_t *found = (uint8_t *)(uintptr_t)array + at * size;
     return bytes_equal(*(struct bytes *)(void *)found, name) ? found : NULL;
 }
 
-/* Puts the element where its name belongs, and returns the array. */
+/* Inserts the element in name order, and returns the reallocated array. */
 static void *insert(struct mem *mem, void *array, uint32_t *count, const void *element, size_t size)
 {
-    uint32_t at = place(array, *count, size, *(const struct bytes *)element);
+    uint32_t at = lower_bound(array, *count, size, *(const struct bytes *)element);
     return array_insert(mem, array, count, at, element, size);
 }
 
@@ -101,7 +101,7 @@ bool user_has_role(const struct user *user, struct bytes role)
     return find(user->roles, user->roles_count, sizeof role, role) != NULL;
 }
 
-/* False: he did not have it. */
+/* Returns false if the user did not have the role. */
 static bool user_drop_role(struct mem *mem, struct user *user, struct bytes role)
 {
     struct bytes *held = find(user->roles, user->roles_count, sizeof role, role);
@@ -180,7 +180,7 @@ static enum refusal change_user(struct users *users, const struct users_change *
 
 /* --- Changes of roles ------------------------------------------------------------------------- */
 
-/* The permission on exactly this range; the count of them if there is none. */
+/* The index of the permission for exactly this range; permissions_count if there is none. */
 static uint32_t role_permission(const struct user_role *role, const struct key_range *range)
 {
     uint32_t at = 0;
@@ -256,7 +256,7 @@ enum refusal users_apply(struct users *users, const struct users_change *change)
     case ROLES_GRANT:
     case ROLES_REVOKE:
         return change_role(users, change);
-    case USERS_SECRET: /* several members may offer one at once: the first counts */
+    case USERS_SECRET: /* several members may propose one concurrently; the first wins */
         if (users->enabled && users->secret.size == 0 && change->value.size > 0)
             users->secret = copy(users->mem, change->value);
         return REFUSAL_NONE;

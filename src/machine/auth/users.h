@@ -1,9 +1,8 @@
-/* Users, roles and what each role may do with which keys: etcd's, so that both can have the same.
- * Part of the replicated state: it changes by commands alone, and every change that has an effect
- * makes a new *auth revision*.
+/* Users, roles and key permissions, compatible with etcd's. They are replicated state, so only
+ * commands change them. Changes increment the auth revision as in etcd.
  *
- * What somebody may do is decided in authorize.h; here is only what is known. Passwords are hashes
- * (bcrypt), made before a command is proposed: nothing here computes or compares one. */
+ * This module only stores them; authorize.h makes the decisions. Passwords are bcrypt hashes, which
+ * are computed before a command is proposed. Nothing here computes or verifies one. */
 #ifndef SYNOD_MACHINE_AUTH_USERS_H
 #define SYNOD_MACHINE_AUTH_USERS_H
 
@@ -19,10 +18,10 @@ enum permission_kind {
 
 struct permission {
     struct key_range range;
-    uint32_t kind; /* one that is not known allows nothing */
+    uint32_t kind; /* enum permission_kind; an unknown value allows nothing */
 };
 
-/* A change of users and roles, as a command has it. */
+/* The kinds of changes to users and roles. */
 enum users_verb {
     USERS_ENABLE = 1,
     USERS_DISABLE,
@@ -35,18 +34,19 @@ enum users_verb {
     ROLES_DELETE,
     ROLES_GRANT,  /* `permission` to role `name` */
     ROLES_REVOKE, /* permission.range */
-    USERS_SECRET, /* `value`: what tokens are signed with; ignored if there is such a secret */
+    USERS_SECRET, /* `value`: the key that signs tokens; ignored if there already is one */
 };
 
 struct users_change {
     enum users_verb verb;
-    bool passwordless; /* the user proves who he is in another way: by a certificate */
+    bool passwordless; /* the user authenticates with a certificate */
     struct bytes name;
     struct bytes value;
     struct permission permission;
 };
 
-/* Somebody who has proved to be a user, when the auth revision was this. 0: nobody has. */
+/* An authenticated user, and the auth revision at the time of authentication. Revision 0 means
+ * unauthenticated. */
 struct principal {
     struct bytes name;
     uint64_t revision;
@@ -62,10 +62,10 @@ struct user {
     struct bytes name;
     struct bytes password; /* its hash */
     bool passwordless;
-    /* The auth revision that made him what he is: created him, or gave him his password, or let
-     * users be asked for who they are no more. Who proved before that to be him, is it no more. */
+    /* The auth revision at which the user was created, its password was changed, or authentication
+     * was last disabled. A principal from an earlier revision is no longer valid. */
     uint64_t since;
-    struct bytes *roles; /* in order */
+    struct bytes *roles; /* sorted */
     uint32_t roles_count;
 };
 
@@ -73,34 +73,35 @@ struct users {
     struct mem *mem;
     bool enabled;
     uint64_t revision;
-    struct bytes secret; /* a member gives the cluster one when it needs it, until users end */
-    struct user *users;  /* by name, as the roles */
+    struct bytes secret; /* proposed on demand; cleared when authentication is disabled */
+    struct user *users;  /* sorted by name, like the roles */
     uint32_t users_count;
     struct user_role *roles;
     uint32_t roles_count;
 };
 
 #define USERS_REVISION_FIRST 1u
-#define USERS_LEVEL 2 /* with which they came (quorum/quorum.h) */
-/* Users and roles are saved whole, and seldom large: beyond this nothing is added. */
+#define USERS_LEVEL 2 /* the cluster version that introduced users (quorum/quorum.h) */
+/* Users and roles are saved in one record. Beyond this size, additions are refused. */
 #define USERS_BYTES_MAX (16u * 1024 * 1024)
 
 void users_init(struct users *users, struct mem *mem);
 void users_release(struct users *users);
-/* NULL: there is none. Borrowed until the next change. */
+/* Both return NULL if there is none. The result is borrowed until the next change. */
 const struct user *users_find(const struct users *users, struct bytes name);
 const struct user_role *users_role(const struct users *users, struct bytes name);
 bool user_has_role(const struct user *user, struct bytes role);
 
-/* What is refused whatever the state is. */
+/* Validation that does not depend on the state. */
 enum refusal users_change_check(const struct users_change *change);
-/* Carries it out, or has changed nothing. */
+/* Applies the change, or returns a refusal and changes nothing. */
 enum refusal users_apply(struct users *users, const struct users_change *change);
 
 void code_users_change(struct codec *c, struct users_change *change);
-/* The whole, as snapshots have it. It is read into new ones. */
+/* Encodes all users and roles for a snapshot, or decodes them into a freshly initialized
+ * `users`. */
 void code_users(struct codec *c, struct users *users);
-/* Of everything, and how many bytes that is when it is saved; the same on all members. */
+/* The digest and the size of that encoding. Both are the same on all members. */
 uint64_t users_digest(const struct users *users, uint64_t *ret_size);
 
 #endif

@@ -1,21 +1,21 @@
-/* Operations before they are applied: their bytes (doc/formats/command.md), whether they are
- * refused whatever the state, and what they cost. */
+/* Encoding (doc/formats/command.md), validation and cost of operations on the store. */
 #include "machine/state.h"
 
-/* Operations of one transaction, nested ones included, among which duplicates are searched. More
- * are refused: the search is quadratic. */
+/* The most operations in a transaction, including nested ones. The search for duplicate keys is
+ * quadratic. */
 #define TXN_OPERATIONS_MAX 2048u
-/* The same for their number times the bytes of their keys: 128 fit in the largest request. */
+/* The limit for the number of operations times the total size of their keys. It allows 128
+ * operations in the largest request. */
 #define TXN_SEARCH_MAX (UINT64_C(129) * 32 * 1024 * 1024)
 
 #define PUT_OVERHEAD 256u
-/* The least bytes that one compare, and one operation with its length, take. */
+/* The minimum encoded sizes of a comparison, and of an operation with its length. */
 #define COMPARE_SIZE_MIN 5u
 #define OPERATION_SIZE_MIN 6u
 
-/* --- Bytes ------------------------------------------------------------------------------------ */
+/* --- Encoding --------------------------------------------------------------------------------- */
 
-/* Most commands are puts: hence flattened, and with its flags by hand. */
+/* Most commands are puts, so this function is flattened and does not use code_flags. */
 __attribute__((flatten)) static void code_put(struct codec *c, struct put *put)
 {
     enum {
@@ -73,8 +73,8 @@ static void code_compare(struct codec *c, struct compare *compare)
         code_signed(c, &compare->number);
 }
 
-/* Each is written as a command by itself. Memory is touched only as far as bytes bear the count
- * out: every level of transactions may claim all that follow. */
+/* Each operation is encoded as a command. Decoding initializes an element only when it reaches its
+ * bytes, because every nesting level may declare a count that covers all remaining input. */
 static void code_branch(struct codec *c, const struct command **branch, uint32_t count,
                         uint32_t depth)
 {
@@ -124,7 +124,7 @@ void code_operation(struct codec *c, struct command *command)
     } else if (command->kind == COMMAND_TXN) {
         code_txn(c, &command->txn, 0);
     } else {
-        code_check(c, command->kind == 0); /* an operation that was left out */
+        code_check(c, command->kind == 0); /* a missing operation */
     }
 }
 
@@ -167,21 +167,21 @@ enum refusal operation_check(const struct command *command, uint32_t ops_max, ui
         return range_query_check(&command->range);
     case COMMAND_TXN:
         return check_txn(&command->txn, ops_max, depth);
-    default: /* an operation that was left out */
+    default: /* a missing operation */
         return REFUSAL_KEY_NOT_FOUND;
     }
 }
 
-/* --- Duplicate keys -----------------------------------------------------------------------------
- *
- * No key may be put twice, or put and deleted, by one transaction; except that of two branches only
- * one is taken. So every pair of operations of one branch is compared, each with all that it holds.
- */
+/* --- Duplicate keys --------------------------------------------------------------------------- */
+
+/* A transaction must not put a key twice, or both put and delete it. Its two
+ * branches are independent, because only one is executed. So every pair of operations in a branch
+ * is compared, including their nested operations. */
 
 static uint64_t count_operations(const struct command *command, uint64_t *key_bytes)
 {
     uint64_t sum = 1;
-    if (command->kind == COMMAND_PUT) /* each comparison has one */
+    if (command->kind == COMMAND_PUT) /* every compared pair includes a put */
         *key_bytes += command->put.key.size;
     for (uint32_t i = 0; command->kind == COMMAND_TXN && i < txn_size(&command->txn); i++)
         sum += count_operations(txn_at(&command->txn, i), key_bytes);
@@ -247,8 +247,8 @@ uint64_t operation_cost(const struct command *commands, uint32_t count)
 /* Of the operation that a service's command carries. */
 static uint64_t carried_copies(const struct store *store, const struct command *command)
 {
-    struct command room;
-    const struct command *op = command_operation(command, &room);
+    struct command storage;
+    const struct command *op = command_operation(command, &storage);
     return op != NULL ? operation_copies(store, op, 1) : 0;
 }
 

@@ -1,5 +1,6 @@
-/* The path of a transaction (which branch of it, and of each transaction inside) is written down
- * first, from the state before; checks and execution follow the same path in the same order. */
+/* Executes transactions in three passes. The first records the path: the branch that each
+ * transaction, including nested ones, takes on the initial state. The check and the execution then
+ * follow that path in the same order. */
 #include "machine/state.h"
 
 #define COMPARE_SLICE 64u
@@ -8,11 +9,11 @@ struct txn_run {
     struct store *store;
     struct arena *arena;
     bool results;
-    bool reading;    /* writes are left out */
+    bool reading;    /* writes are skipped */
     uint64_t budget; /* for what is read */
     bool exhausted;
     bool *path;
-    uint32_t at; /* the next decision, to write or to read */
+    uint32_t at; /* the index of the next decision in `path` */
 };
 
 static const struct command *txn_branch(const struct txn *txn, bool success, uint32_t *ret_count)
@@ -21,10 +22,10 @@ static const struct command *txn_branch(const struct txn *txn, bool success, uin
     return success ? txn->success : txn->failure;
 }
 
-/* --- Comparing ----------------------------------------------------------------------------------
- */
+/* --- Comparing -------------------------------------------------------------------------------- */
 
-/* `kv` NULL: there is no such key. Its numbers count as 0, but it has no value to be compared. */
+/* `kv` is NULL for a missing key. Its numeric fields count as 0, and any comparison of its value
+ * fails. */
 static bool compare_holds(const struct compare *compare, const struct kv *kv)
 {
     static const struct kv missing = {0};
@@ -52,20 +53,20 @@ static bool compare_holds(const struct compare *compare, const struct kv *kv)
     case COMPARE_NOT_EQUAL:
         return order != 0;
     }
-    /* An operator that is not known asks nothing. */
+    /* An unknown operator always succeeds. */
     return true;
 }
 
-/* Takes so much of the budget; false: it is used up. */
-static bool run_pay(struct txn_run *run, uint64_t cost)
+/* Deducts the cost from the budget. Returns false if the budget is exhausted. */
+static bool charge_budget(struct txn_run *run, uint64_t cost)
 {
     run->exhausted = run->exhausted || cost > run->budget;
     run->budget -= run->exhausted ? 0 : cost;
     return !run->exhausted;
 }
 
-/* Does it hold for every key of the range, or for a missing one if there is none? Looks no further
- * than to the first that it does not hold for. */
+/* Returns whether the comparison holds for every key in the range, or for a missing key if the
+ * range is empty. Stops at the first key for which it fails. */
 static bool compare_keys(struct txn_run *run, const struct compare *compare)
 {
     struct range_query query = {.range = compare->range};
@@ -83,7 +84,7 @@ static bool compare_keys(struct txn_run *run, const struct compare *compare)
         ensure(refusal == REFUSAL_NONE);
         for (uint32_t i = 0; i < count && holds; i++)
             holds = compare_holds(compare, &kvs[i]);
-        holds = run_pay(run, (walk.done ? count : COMPARE_SLICE) * READ_KEY_COST) && holds;
+        holds = charge_budget(run, (walk.done ? count : COMPARE_SLICE) * READ_KEY_COST) && holds;
     }
     arena_release(&slice);
     return holds && (walk.given > 0 || compare_holds(compare, NULL));
@@ -114,11 +115,10 @@ static void txn_decide(struct txn_run *run, const struct txn *txn)
     }
 }
 
-/* --- Checking -----------------------------------------------------------------------------------
- */
+/* --- Checking --------------------------------------------------------------------------------- */
 
-/* Unlike a range by itself, one in a transaction does not take a negative revision for the current
- * one: clients of etcd may count on either. Before the first compaction the floor is -1. */
+/* As in etcd, a negative revision means the current one for a standalone range, but not inside a
+ * transaction. Before the first compaction, the lowest valid revision is -1. */
 static enum refusal txn_check_revision(const struct store *store, int64_t revision)
 {
     int64_t compacted = store_compacted(store);
@@ -145,8 +145,7 @@ static enum refusal txn_check(struct txn_run *run, const struct txn *txn)
     return refusal;
 }
 
-/* --- Carrying out -------------------------------------------------------------------------------
- */
+/* --- Executing -------------------------------------------------------------------------------- */
 
 static void txn_range(struct txn_run *run, const struct range_query *query,
                       struct range_result *ret_range)
@@ -162,7 +161,7 @@ static void txn_write(struct txn_run *run, const struct command *command, struct
     bool puts = command->kind == COMMAND_PUT;
     bool previous =
         run->results && (puts ? command->put.want_previous : command->delete.want_previous);
-    if (run->reading) { /* only what it would read: the pairs that were there before */
+    if (run->reading) { /* read only the previous values */
         struct key_range range =
             puts ? (struct key_range){.key = command->put.key} : command->delete.range;
         if (previous)
@@ -177,7 +176,7 @@ static void txn_write(struct txn_run *run, const struct command *command, struct
     }
 }
 
-/* Into a zeroed result. */
+/* `result` must be zeroed. */
 static void txn_execute(struct txn_run *run, const struct command *command, struct result *result)
 {
     if (command->kind == COMMAND_TXN) {
@@ -197,8 +196,8 @@ static void txn_execute(struct txn_run *run, const struct command *command, stru
     result->revision = store_revision(run->store);
 }
 
-static inline enum refusal run_whole(struct txn_run *run, const struct command *command,
-                                     struct result *result)
+static inline enum refusal run_operation(struct txn_run *run, const struct command *command,
+                                         struct result *result)
 {
     enum refusal refusal = REFUSAL_NONE;
     if (command->kind == COMMAND_TXN) {
@@ -218,7 +217,7 @@ enum refusal operation_apply(struct machine *machine, const struct command *comm
     struct txn_run run = {machine->store, &machine->scratch, machine->answers,
                           .budget = UINT64_MAX};
     store_begin(machine->store);
-    result->refusal = run_whole(&run, command, result);
+    result->refusal = run_operation(&run, command, result);
     result->revision = store_commit(machine->store);
     ensure(!run.exhausted);
     return result->refusal;
@@ -233,7 +232,7 @@ void machine_txn_read(struct machine *machine, const struct txn *txn, struct are
     *ret_result = (struct result){0};
     enum refusal refusal = operation_check(&command, UINT32_MAX, 0);
     if (refusal == REFUSAL_NONE)
-        refusal = run_whole(&run, &command, ret_result);
+        refusal = run_operation(&run, &command, ret_result);
     if (refusal != REFUSAL_NONE)
         *ret_result = (struct result){COMMAND_TXN, refusal, .revision = store_revision(run.store)};
 }
