@@ -94,41 +94,41 @@ static void abandon(struct locker *locker)
     poke_at(w, attempt->place, attempt->end_ns);
 }
 
-static void hear(struct locker *locker, enum wait_news news, const struct wait_state *state)
+static void hear(struct locker *locker, enum wait_event event, const struct wait_state *state)
 {
     struct workload *w = locker->all->w;
-    if (news == WAIT_PROBE && !w->stopped) {
+    if (event == WAIT_PROBE && !w->stopped) {
         lease_spoken_of(w, locker->lease);
         wait_renew(locker->attempt->wait);
     } else if (state->refusal == REFUSAL_LEASE_NOT_FOUND) {
         locker->lease = 0;
     } else if (state->refusal == REFUSAL_BARRIER_AHEAD) {
         ARRIVE_COMMAND(&locker->command)->phase = 1; /* somebody has deleted the barrier */
-    } else if (news == WAIT_GRANTED && state->command.kind == COMMAND_LOCK) {
+    } else if (event == WAIT_GRANTED && state->command.kind == COMMAND_LOCK) {
         locker->key = arena_copy(&w->arena, state->key);
         locker->token = state->token;
         locker->since = store_revision(workload_store(w, locker->attempt->place));
         locker->releasing = false;
-    } else if (news == WAIT_GRANTED && draw_percent(w->prng, 85)) {
+    } else if (event == WAIT_GRANTED && draw_percent(w->prng, 85)) {
         ARRIVE_COMMAND(&locker->command)->phase = state->phase;
     }
 }
 
-static void on_news(void *owner, enum wait_news news, const struct wait_state *state)
+static void on_event(void *owner, enum wait_event event, const struct wait_state *state)
 {
     struct attempt *attempt = owner;
     struct workload *w = attempt->locker->all->w;
     bool heard = attempt->locker->attempt == attempt;
-    sim_trace(w->sim, attempt->place, "lock news", news, (uint64_t)state->token);
-    judge_news(attempt, news, state);
-    w->counts.grants += news == WAIT_GRANTED;
-    attempt->granted |= news == WAIT_GRANTED;
-    if (news != WAIT_PROBE)
+    sim_trace(w->sim, attempt->place, "lock news", event, (uint64_t)state->token);
+    judge_news(attempt, event, state);
+    w->counts.grants += event == WAIT_GRANTED;
+    attempt->granted |= event == WAIT_GRANTED;
+    if (event != WAIT_PROBE)
         attempt->state = state;
     if (heard)
-        hear(attempt->locker, news, state);
+        hear(attempt->locker, event, state);
     if (state->step == STEP_OVER)
-        attempt_end(attempt, !heard || news != WAIT_GRANTED);
+        attempt_end(attempt, !heard || event != WAIT_GRANTED);
 }
 
 static void vary_lock(struct locker *locker, struct command_lock *lock, struct wait_spec *spec)
@@ -148,7 +148,7 @@ static void attempt_begin(struct locker *locker, uint32_t place)
     struct replica *replica = sim_replica(w->sim, place);
     struct attempt *attempt = arena_alloc(&w->arena, sizeof *attempt);
     struct command command = locker->command;
-    struct wait_spec spec = {&command, WAIT_FOREVER, .owner = attempt, .on_news = on_news};
+    struct wait_spec spec = {&command, WAIT_FOREVER, .owner = attempt, .on_event = on_event};
     all->fronts[place].used = true;
     if (draw_percent(w->prng, 20))
         spec.limit_ns = prng_below(w->prng, 3) * THINK_NS;

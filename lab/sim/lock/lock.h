@@ -99,7 +99,8 @@ struct lockers {
     uint32_t followed;    /* events of the truth */
 };
 
-void judge_news(const struct attempt *attempt, enum wait_news news, const struct wait_state *state);
+void judge_news(const struct attempt *attempt, enum wait_event event,
+                const struct wait_state *state);
 /* Its member has nothing more to do, at this revision: should it have been told something? */
 void judge_silence(const struct attempt *attempt, int64_t revision);
 /* Has it outlived its lease? */

@@ -128,18 +128,19 @@ static bool may_pass(const struct truth *t, const struct wait_state *state, int6
                        LOCK_COMMAND(command)->shared_by);
 }
 
-void judge_news(const struct attempt *attempt, enum wait_news news, const struct wait_state *state)
+void judge_news(const struct attempt *attempt, enum wait_event event,
+                const struct wait_state *state)
 {
     struct workload *w = attempt->locker->all->w;
     int64_t revision = revision_at(w, attempt->place);
-    if (news == WAIT_GRANTED && state->command.kind == COMMAND_LOCK)
+    if (event == WAIT_GRANTED && state->command.kind == COMMAND_LOCK)
         judge_grant(attempt, state, revision);
-    else if (news == WAIT_GRANTED && !was_open(w->truth, state, revision))
+    else if (event == WAIT_GRANTED && !was_open(w->truth, state, revision))
         object(attempt, "phase", "\"open\" before all had arrived", revision);
-    else if (news == WAIT_LOST && !attempt->hold &&
+    else if (event == WAIT_LOST && !attempt->hold &&
              (has_key(w->truth, state, revision) || may_pass(w->truth, state, revision)))
         object(attempt, oracle_of_keys(attempt), "\"lost\" of what is not", revision);
-    if (news == WAIT_GRANTED)
+    if (event == WAIT_GRANTED)
         oracle_complete(w->oracle, revision);
 }
 

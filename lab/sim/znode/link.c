@@ -291,7 +291,7 @@ void tree_link_ask(struct tree_link *link, struct znode_request *request)
         link->line[request->tag % TREE_LINE_MAX] =
             (struct tree_asked){request->kind, request->since, round, o->acknowledged};
     }
-    znode_ask(&link->client, request);
+    znode_submit(&link->client, request);
 }
 
 void tree_link_check(struct tree_link *link, const struct machine *machine)

@@ -21,7 +21,7 @@ struct waiter {
     bool answered; /* whether the answer has left is known when the call is gone */
 };
 
-static void on_news(void *owner, enum wait_news news, const struct wait_state *state)
+static void on_event(void *owner, enum wait_event event, const struct wait_state *state)
 {
     struct call *call = owner;
     struct waiter *waiter = call->state;
@@ -30,19 +30,19 @@ static void on_news(void *owner, enum wait_news news, const struct wait_state *s
         return;
     if (call_standing(call) != REFUSAL_NONE) {
         call_refuse(call, call_standing(call));
-    } else if (news == WAIT_FAILED && state->status == STATUS_NO_SPACE) {
+    } else if (event == WAIT_FAILED && state->status == STATUS_NO_SPACE) {
         call_refuse(call, REFUSAL_NO_SPACE);
-    } else if (news == WAIT_FAILED && state->status != STATUS_OK) {
+    } else if (event == WAIT_FAILED && state->status != STATUS_OK) {
         call_fail(call, failure_of_status(state->status));
-    } else if (news == WAIT_FAILED) {
+    } else if (event == WAIT_FAILED) {
         call_refuse(call, state->refusal);
-    } else if (news == WAIT_LOST) {
+    } else if (event == WAIT_LOST) {
         call_fail(call, waiter->wording->lost);
-    } else if (news == WAIT_PROBE) {
+    } else if (event == WAIT_PROBE) {
         call_ping(call);
-    } else if (hold || news != WAIT_QUEUED) {
-        waiter->wording->send(call, state, news == WAIT_GRANTED);
-        waiter->answered = !hold || news == WAIT_GAVE_UP;
+    } else if (hold || event != WAIT_QUEUED) {
+        waiter->wording->send(call, state, event == WAIT_GRANTED);
+        waiter->answered = !hold || event == WAIT_GAVE_UP;
         if (waiter->answered)
             call_finish(call);
     }
@@ -63,7 +63,7 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
     command.who = access_who(call);
     spec.command = &command;
     spec.owner = call;
-    spec.on_news = on_news;
+    spec.on_event = on_event;
     struct waiter *waiter = call_state(call, sizeof *waiter);
     waiter->wording = wording;
     waiter->wait = wait_begin(locks_of(front->replica), &spec);

@@ -177,7 +177,7 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
         client->timed_tag = tag.bits;
         client->timed_ms = uv_now(client->front->carrier->loop);
     }
-    znode_ask(&client->znode, request);
+    znode_submit(&client->znode, request);
 }
 
 static void count_latency(struct zk_traffic *traffic, uint64_t ms)
@@ -253,7 +253,7 @@ static bool may_take(const struct zk_client *client)
     if (client->state == ZK_WAITING || client->znode.congested)
         return false;
     return client->outstanding == 0 ||
-           (client->state == ZK_OPEN && znode_has_room(&client->znode) &&
+           (client->state == ZK_OPEN && znode_has_capacity(&client->znode) &&
             client->expected < EXPECTED_MAX && !input_full(client->call->stream.session));
 }
 
@@ -396,7 +396,7 @@ static struct zk_client *client_of(struct call *call)
 static void on_bytes(struct call *call, struct bytes bytes)
 {
     struct zk_client *client = client_of(call);
-    znode_heard(&client->znode);
+    znode_keep_alive(&client->znode);
     call->busy = !go_on(client, bytes);
 }
 

@@ -1,6 +1,7 @@
 /* The service of locks and barriers. Each command is one revision, and counts keys instead of
- * reading them. Nobody waits here: that is a member's business (replica/lock/locks.h). */
+ * reading them. Waiting is up to the local part (local/locks.h). */
 #include "machine/state.h"
+#include "service/lock/command.h"
 #include "service/lock/keys.h"
 
 #define LEVEL 3
@@ -31,9 +32,10 @@ static void code_lock(struct codec *c, struct command *command)
 
 static enum refusal check_lock(const struct command *command)
 {
-    if (LOCK_COMMAND(command)->name.size > LOCK_NAME_MAX)
+    const struct command_lock *lock = LOCK_COMMAND(command);
+    if (lock->name.size > LOCK_NAME_MAX)
         return REFUSAL_LOCK_NAME;
-    return LOCK_COMMAND(command)->lease == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
+    return lock->lease == 0 ? REFUSAL_LEASE_NOT_FOUND : REFUSAL_NONE;
 }
 
 static enum refusal authorize_lock(const struct authority *authority, const struct command *command)
@@ -45,7 +47,8 @@ static enum refusal authorize_lock(const struct authority *authority, const stru
 
 static uint64_t cost_lock(const struct command *command)
 {
-    return KEY_COST + LOCK_COMMAND(command)->name.size + LOCK_COMMAND(command)->value.size;
+    const struct command_lock *lock = LOCK_COMMAND(command);
+    return KEY_COST + lock->name.size + lock->value.size;
 }
 
 static uint64_t count_of(const struct store *store, struct key_range range)
@@ -64,6 +67,7 @@ static uint64_t places_of_lease(struct machine *machine, struct command_lock loc
 
 static enum refusal apply_lock(struct machine *machine, const struct command *command)
 {
+    struct lock_result *result = LOCK_RESULT(&machine->result);
     const struct command_lock *lock = LOCK_COMMAND(command);
     struct store *store = machine->store;
     struct arena *arena = &machine->scratch;
@@ -78,39 +82,41 @@ static enum refusal apply_lock(struct machine *machine, const struct command *co
     if (all - again >= LOCK_LINE_MAX)
         return REFUSAL_LINE_TOO_LONG;
     bool exclusive = count_of(store, lock_line_shared(arena, lock->name)) < all;
-    LOCK_RESULT(&machine->result)->ahead = (uint32_t)(all - again);
-    LOCK_RESULT(&machine->result)->acquired = lock_holds(lock->shared_by, all - again, exclusive);
-    if (lock->try_only && !LOCK_RESULT(&machine->result)->acquired && !again)
+    result->ahead = (uint32_t)(all - again);
+    result->acquired = lock_holds(lock->shared_by, all - again, exclusive);
+    if (lock->try_only && !result->acquired && !again)
         return REFUSAL_NONE;
     /* Also a key that is there: its new mod revision disarms a WITHDRAW. */
     put.ignore_value = again && !lock->has_value;
     store_begin(store);
     (void)store_put(store, &put, NULL);
     int64_t revision = store_commit(store);
-    LOCK_RESULT(&machine->result)->token = again ? before.create_revision : revision;
+    result->token = again ? before.create_revision : revision;
     return REFUSAL_NONE;
 }
 
 static void describe_lock(struct text *fields, const struct command *command)
 {
-    describe_text(fields, "name", LOCK_COMMAND(command)->name);
-    describe_lease(fields, LOCK_COMMAND(command)->lease);
+    const struct command_lock *lock = LOCK_COMMAND(command);
+    describe_text(fields, "name", lock->name);
+    describe_lease(fields, lock->lease);
 }
 
 /* --- WITHDRAW -------------------------------------------------------------------------------- */
 
 static void code_withdraw(struct codec *c, struct command *command)
 {
-    code_sized(c, &WITHDRAW_COMMAND(command)->key);
-    code_u64(c, (uint64_t *)&WITHDRAW_COMMAND(command)->token);
+    struct command_withdraw *withdraw = WITHDRAW_COMMAND(command);
+    code_sized(c, &withdraw->key);
+    code_u64(c, (uint64_t *)&withdraw->token);
 }
 
 static enum refusal apply_withdraw(struct machine *machine, const struct command *command)
 {
-    struct key_range place = {.key = WITHDRAW_COMMAND(command)->key};
+    const struct command_withdraw *withdraw = WITHDRAW_COMMAND(command);
+    struct key_range place = {.key = withdraw->key};
     struct kv kv;
-    if (!store_get(machine->store, place.key, &kv) ||
-        kv.mod_revision != WITHDRAW_COMMAND(command)->token)
+    if (!store_get(machine->store, place.key, &kv) || kv.mod_revision != withdraw->token)
         return REFUSAL_NONE;
     LOCK_RESULT(&machine->result)->withdrawn = true;
     store_begin(machine->store);
@@ -123,11 +129,12 @@ static enum refusal apply_withdraw(struct machine *machine, const struct command
 
 static void code_arrive(struct codec *c, struct command *command)
 {
-    code_sized(c, &ARRIVE_COMMAND(command)->name);
-    code_sized(c, &ARRIVE_COMMAND(command)->party);
-    code_u64(c, (uint64_t *)&ARRIVE_COMMAND(command)->lease);
-    code_varint32(c, &ARRIVE_COMMAND(command)->parties, UINT32_MAX);
-    code_varint(c, &ARRIVE_COMMAND(command)->phase);
+    struct command_arrive *arrive = ARRIVE_COMMAND(command);
+    code_sized(c, &arrive->name);
+    code_sized(c, &arrive->party);
+    code_u64(c, (uint64_t *)&arrive->lease);
+    code_varint32(c, &arrive->parties, UINT32_MAX);
+    code_varint(c, &arrive->phase);
 }
 
 static enum refusal check_arrive(const struct command *command)
@@ -156,8 +163,8 @@ static enum refusal authorize_arrive(const struct authority *authority,
 
 static uint64_t cost_arrive(const struct command *command)
 {
-    return 2 * (KEY_COST + ARRIVE_COMMAND(command)->name.size) +
-           ARRIVE_COMMAND(command)->party.size;
+    const struct command_arrive *arrive = ARRIVE_COMMAND(command);
+    return 2 * (KEY_COST + arrive->name.size) + arrive->party.size;
 }
 
 /* All but the arrival that is about to be put: a key changes at most once in a revision. */
@@ -228,8 +235,9 @@ static enum refusal apply_arrive(struct machine *machine, const struct command *
 
 static void describe_arrive(struct text *fields, const struct command *command)
 {
-    describe_text(fields, "name", ARRIVE_COMMAND(command)->name);
-    describe_text(fields, "party", ARRIVE_COMMAND(command)->party);
+    const struct command_arrive *arrive = ARRIVE_COMMAND(command);
+    describe_text(fields, "name", arrive->name);
+    describe_text(fields, "party", arrive->party);
 }
 
 static const struct command_type types[] = {

@@ -1,5 +1,6 @@
 /* The bytes of the commands and rows of streams (doc/formats/streams.md). */
 #include "service/stream/apply.h"
+#include "service/stream/command.h"
 
 /* Plus one, so that -1 and STREAM_NEVER take one byte. */
 static void code_time(struct codec *c, uint64_t *value)

@@ -1,3 +1,5 @@
+#include "service/stream/read.h"
+
 #include "service/stream/rows.h"
 
 /* A key directly behind the entry's. */

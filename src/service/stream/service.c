@@ -1,5 +1,6 @@
 /* The service of streams as a row of the table of services: checks, rights, costs, timers. */
 #include "service/stream/apply.h"
+#include "service/stream/command.h"
 
 #define STREAM_LEVEL CLOCK_LEVEL
 
@@ -150,11 +151,10 @@ static enum refusal authorize(const struct authority *authority, const struct co
 
 static uint64_t cost_group(const struct command *command)
 {
-    enum group_verb verb = STREAM_COMMAND(command)->group_change.verb;
+    const struct stream_command *s = STREAM_COMMAND(command);
+    enum group_verb verb = s->group_change.verb;
     bool adds = verb == GROUP_CREATE || verb == GROUP_CONFIGURE || verb == GROUP_ADD_CONSUMER;
-    return adds
-               ? ROW_COST + STREAM_COMMAND(command)->name.size + STREAM_COMMAND(command)->group.size
-               : 0;
+    return adds ? ROW_COST + s->name.size + s->group.size : 0;
 }
 
 static uint64_t cost_change(const struct command *command)

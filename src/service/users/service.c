@@ -28,11 +28,11 @@ static bool users_grow(enum users_verb verb)
 /* The digest takes in all that there is, not only the change: these are few, and seldom change. */
 static enum refusal apply(struct machine *machine, const struct command *command)
 {
+    const struct users_change *change = USERS_COMMAND(command);
     uint64_t size;
     (void)users_digest(&machine->users, &size);
-    bool full = size > USERS_BYTES_MAX && users_grow(USERS_COMMAND(command)->verb);
-    enum refusal refusal =
-        full ? REFUSAL_NO_SPACE : users_apply(&machine->users, USERS_COMMAND(command));
+    bool full = size > USERS_BYTES_MAX && users_grow(change->verb);
+    enum refusal refusal = full ? REFUSAL_NO_SPACE : users_apply(&machine->users, change);
     machine->digest = hash_fold(machine->digest, users_digest(&machine->users, &size));
     return refusal;
 }

@@ -1,4 +1,5 @@
 /* The tree's commands as bytes (doc/formats/command.md). */
+#include "service/znode/command.h"
 #include "service/znode/edit.h"
 
 /* What an operation has behind its verb, label and path. */

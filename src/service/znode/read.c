@@ -1,3 +1,5 @@
+#include "service/znode/read.h"
+
 #include "service/znode/edit.h"
 
 uint64_t znode_zxid(const struct machine *machine)

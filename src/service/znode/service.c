@@ -1,4 +1,5 @@
 /* ZooKeeper's tree as a row of the table of services: checks, rights, costs, timers. */
+#include "service/znode/command.h"
 #include "service/znode/edit.h"
 
 #define ZNODE_LEVEL CLOCK_LEVEL
@@ -36,9 +37,10 @@ static struct bytes with_byte(struct arena *arena, struct bytes path, uint8_t la
  * only once it has one. */
 static enum refusal authorize(const struct authority *authority, const struct command *command)
 {
+    const struct znode_command *z = ZNODE_COMMAND(command);
     enum refusal refusal = REFUSAL_NONE;
-    for (uint32_t i = 0; i < ZNODE_COMMAND(command)->ops_count && refusal == REFUSAL_NONE; i++) {
-        const struct znode_op *op = &ZNODE_COMMAND(command)->ops[i];
+    for (uint32_t i = 0; i < z->ops_count && refusal == REFUSAL_NONE; i++) {
+        const struct znode_op *op = &z->ops[i];
         struct key_range range = {.key = op->path};
         if (op->verb == ZNODE_CREATE && znode_sequential(op->mode)) {
             range.key = with_byte(authority->arena, op->path, '-');
@@ -69,10 +71,11 @@ static uint64_t cost(const struct command *command)
 
 static void describe(struct text *fields, const struct command *command)
 {
-    if (ZNODE_COMMAND(command)->ops_count == 0)
+    const struct znode_command *z = ZNODE_COMMAND(command);
+    if (z->ops_count == 0)
         return;
-    describe_text(fields, "path", ZNODE_COMMAND(command)->ops[0].path);
-    describe_number(fields, "operations", ZNODE_COMMAND(command)->ops_count);
+    describe_text(fields, "path", z->ops[0].path);
+    describe_number(fields, "operations", z->ops_count);
 }
 
 /* --- Applying -------------------------------------------------------------------------------- */
@@ -92,10 +95,11 @@ static void leap(struct machine *machine)
 
 static enum refusal apply(struct machine *machine, const struct command *command)
 {
+    const struct znode_command *z = ZNODE_COMMAND(command);
     if (command->kind == COMMAND_ZNODE_GRAFT)
-        znode_apply_ops(machine, ZNODE_COMMAND(command), true);
+        znode_apply_ops(machine, z, true);
     else if (command->kind == COMMAND_ZNODE_ANNOUNCE)
-        znode_announce(machine, &ZNODE_COMMAND(command)->server);
+        znode_announce(machine, &z->server);
     else
         leap(machine);
     return REFUSAL_NONE;

@@ -1,4 +1,4 @@
-/* Sessions. Each is a timer of the log's clock (service/clock.h), which SEAT and TOUCH set anew. So
+/* Sessions. Each is a timer of the log's clock (machine/clock.h), which SEAT and TOUCH set anew. So
  * all members end a session at the same place in the log, and nobody has to decide that it is time.
  *
  * Invariant: a session lives for at least its timeout after a SEAT or TOUCH was proposed that is
@@ -99,10 +99,11 @@ static bool same_password(const struct znode_session *a, const struct znode_sess
 
 enum refusal znode_apply_seat(struct machine *machine, const struct command *command)
 {
-    struct znode_session session = ZNODE_COMMAND(command)->session;
+    const struct znode_command *z = ZNODE_COMMAND(command);
+    struct znode_session session = z->session;
     struct znode_session known;
     struct edit e = {.machine = machine};
-    if (ZNODE_COMMAND(command)->zxid > znode_zxid(machine))
+    if (z->zxid > znode_zxid(machine))
         return REFUSAL_ZXID_AHEAD;
     if (session.id != 0) {
         if (!znode_session(machine, session.id, &known) || !same_password(&session, &known))

@@ -65,7 +65,7 @@ static bool connects(struct probe *p, uint32_t member)
 static int ask(struct probe *p, struct znode_request request)
 {
     uint32_t before = p->answers;
-    znode_ask(&p->client, &request);
+    znode_submit(&p->client, &request);
     for (int i = 0; i < 100 && p->answers == before; i++)
         cluster_run(c, 10 * MILLISECOND);
     assert_int_equal(p->answers, before + 1);
@@ -188,11 +188,11 @@ static void a_line_is_bounded(void **state)
     const struct znode_read sync = {.verb = ZNODE_SYNC};
     uint32_t asked = one.answers = 0;
     (void)state;
-    for (; asked < 2000 && znode_has_room(&one.client); asked++)
-        znode_ask(&one.client, &(struct znode_request){.reads = &sync, .count = 1});
+    for (; asked < 2000 && znode_has_capacity(&one.client); asked++)
+        znode_submit(&one.client, &(struct znode_request){.reads = &sync, .count = 1});
     cluster_run(c, SECOND);
     assert_int_equal(one.answers, 1000);
-    assert_true(znode_has_room(&one.client));
+    assert_true(znode_has_capacity(&one.client));
 }
 
 static void users_need_rights_to_paths(void **state)

@@ -1,14 +1,15 @@
-/* The turn, and the age of the state.
+/* The hooks of the local part of locks, and the read rounds that bound the age of the state.
  *
- * A member that slept, or lags, sees a turn come that is long over. A read round before each grant
- * would show that, but add a round trip to each handover. So the rounds are made beforehand, for as
- * long as anybody stands in a line here, and a grant waits for one only if the last is too old. */
+ * A paused or lagging member may see a wait at the front of its queue although the lock has long
+ * moved on. A read round before each grant would detect that, but add a round trip to each
+ * handover. So the member runs rounds in the background while it has queued waits, and a grant
+ * waits for a round only if the last one is too old. */
 #include "service/lock/local/internal.h"
 
 #define ROUND_INTERVAL_NS (50 * MILLISECOND)
-#define TOLERANCE_MAX_NS (5 * SECOND) /* no request waits less for its answer */
+#define TOLERANCE_MAX_NS (5 * SECOND) /* no request timeout is shorter */
 #define TASK_WORK 32u
-#define TURN_WORK 8192u
+#define TICK_WORK 8192u
 
 static void *locks_open(struct replica *replica, const struct local_config *config)
 {
@@ -96,19 +97,20 @@ struct watcher *locks_watch(struct store *store, struct watch_spec spec, struct 
 
 /* --- The age of the state -------------------------------------------------------------------- */
 
-/* What rounds take counts, or a distant member could never grant. One slow round does not: the
- * member may have slept in it. */
+/* The duration of rounds is included, or a distant member could never grant a lock. A single slow
+ * round is ignored, because the member may have been paused during it. */
 uint64_t locks_tolerance(const struct locks *locks)
 {
-    uint64_t took = min_u64(locks->took_ns[0], locks->took_ns[1]);
-    return min_u64(2 * (ROUND_INTERVAL_NS + took), TOLERANCE_MAX_NS);
+    uint64_t round_time = min_u64(locks->round_times_ns[0], locks->round_times_ns[1]);
+    return min_u64(2 * (ROUND_INTERVAL_NS + round_time), TOLERANCE_MAX_NS);
 }
 
 bool locks_confirms(struct wait *wait)
 {
     struct locks *locks = wait->task.locks;
-    /* Its own command is as good as a round: it came behind all that was complete before. */
-    uint64_t known = wait->asked_ns > locks->fresh_ns ? wait->asked_ns : locks->fresh_ns;
+    /* The wait's own command counts as a round: it is ordered after every write that had completed
+     * when it was submitted. */
+    uint64_t known = wait->submitted_ns > locks->fresh_ns ? wait->submitted_ns : locks->fresh_ns;
     if (replica_now(locks->replica) - known <= locks_tolerance(locks))
         return true;
     locks->counts.delayed++;
@@ -121,13 +123,14 @@ static void on_round(struct request *request, enum status status, const struct r
 {
     struct locks *locks = container_of(request, struct locks, round);
     (void)result;
-    locks->asking = false;
+    locks->round_in_flight = false;
     if (status == STATUS_OK && replica_read_holds(locks->replica, request)) {
-        locks->fresh_ns = locks->asked_ns;
-        locks->took_ns[0] = locks->took_ns[1];
-        locks->took_ns[1] = replica_now(locks->replica) - locks->asked_ns;
+        locks->fresh_ns = locks->submitted_ns;
+        locks->round_times_ns[0] = locks->round_times_ns[1];
+        locks->round_times_ns[1] = replica_now(locks->replica) - locks->submitted_ns;
     }
-    /* A round that ran out while the member slept says nothing about the next one. */
+    /* A background round may time out because the member was paused. Such a timeout fails no
+     * wait. */
     if (status != STATUS_TIMEOUT || locks->round_needed) {
         list_each (at, &locks->unconfirmed)
             container_of(at, struct wait, task.link)->state.status = status;
@@ -139,16 +142,17 @@ static void on_round(struct request *request, enum status status, const struct r
 static uint64_t round_due(const struct locks *locks)
 {
     bool needed = !list_empty(&locks->unconfirmed);
-    if (locks->asking || (!needed && locks->lines.count == 0))
+    if (locks->round_in_flight || (!needed && locks->queues.count == 0))
         return TIME_NEVER;
-    return needed ? replica_now(locks->replica) : locks->asked_ns + ROUND_INTERVAL_NS;
+    return needed ? replica_now(locks->replica) : locks->submitted_ns + ROUND_INTERVAL_NS;
 }
 
-static void ask_round(struct locks *locks)
+static void start_round(struct locks *locks)
 {
-    locks->asking = true;
+    ensure(!locks->round_in_flight);
+    locks->round_in_flight = true;
     locks->round_needed = !list_empty(&locks->unconfirmed);
-    locks->asked_ns = replica_now(locks->replica);
+    locks->submitted_ns = replica_now(locks->replica);
     request_init(&locks->round, on_round);
     replica_read(locks->replica, &locks->round);
 }
@@ -166,7 +170,7 @@ static void locks_tick(void *state, uint64_t now)
         heap_remove(&locks->timers, timer);
         task_wake(&container_of(timer, struct wait, timer)->task);
     }
-    for (locks->work = 0; !list_empty(&locks->ready) && locks->work < TURN_WORK;) {
+    for (locks->work = 0; !list_empty(&locks->ready) && locks->work < TICK_WORK;) {
         struct task *task = container_of(locks->ready.next, struct task, link);
         list_remove(&task->link);
         locks->work += TASK_WORK;
@@ -175,7 +179,7 @@ static void locks_tick(void *state, uint64_t now)
     }
     uint64_t due = round_due(locks);
     if (due <= replica_now(locks->replica))
-        ask_round(locks);
+        start_round(locks);
 }
 
 static uint64_t locks_deadline(const void *state)

@@ -1,14 +1,14 @@
-/* Lines: for all who wait here for one lock in one mode, the tokens of its keys in order, kept up
- * to date by one watcher. Within a mode turns come in the order of tokens, so a change looks at the
- * first wait only, however many there are. */
+/* Lock queues. All waits on this member for one lock in one mode share a sorted list of the lock's
+ * tokens, which one watcher keeps current. Within a mode, waits acquire the lock in token order, so
+ * a change checks only the first wait, however many there are. */
 #include "service/lock/local/internal.h"
 
-/* A line that is further behind than this is read anew. */
+/* A queue that is further behind than this is rebuilt from the store. */
 #define PULLS_MAX 8u
 #define EVENTS_MAX 1024u
 #define PULL_WORK 256u
 
-struct line {
+struct lock_queue {
     struct task task;
     struct id_node node;
     struct watcher *watcher;
@@ -25,7 +25,7 @@ static size_t tokens_count(const struct buffer *tokens)
     return tokens->size / sizeof(int64_t);
 }
 
-/* How many are not greater. */
+/* The number of tokens that are not greater than `token`. */
 static size_t tokens_up_to(const struct buffer *tokens, int64_t token)
 {
     const int64_t *at = (const void *)tokens->data;
@@ -48,9 +48,9 @@ static void tokens_add(struct buffer *tokens, int64_t token)
 static void tokens_remove(struct buffer *tokens, int64_t token)
 {
     int64_t *at = (void *)tokens->data;
-    size_t behind = tokens_up_to(tokens, token);
-    ensure(behind > 0 && at[behind - 1] == token);
-    memmove(at + behind - 1, at + behind, (tokens_count(tokens) - behind) * sizeof token);
+    size_t after = tokens_up_to(tokens, token);
+    ensure(after > 0 && at[after - 1] == token);
+    memmove(at + after - 1, at + after, (tokens_count(tokens) - after) * sizeof token);
     tokens->size -= sizeof token;
 }
 
@@ -68,30 +68,31 @@ static void tokens_sort(struct buffer *tokens, struct arena *arena)
                 sizeof(int64_t), token_compare, NULL);
 }
 
-/* --- A line ---------------------------------------------------------------------------------- */
+/* --- Queues ----------------------------------------------------------------------------------- */
 
-static struct bytes line_name(const struct line *line)
+static struct bytes queue_name(const struct lock_queue *queue)
 {
-    struct bytes prefix = watch_range(line->watcher).key;
+    struct bytes prefix = watch_range(queue->watcher).key;
     return bytes_of(prefix.data, prefix.size - 1);
 }
 
-static void line_change(struct line *line, const struct kv *kv,
-                        void (*change)(struct buffer *tokens, int64_t token))
+static void queue_change(struct lock_queue *queue, const struct kv *kv,
+                         void (*change)(struct buffer *tokens, int64_t token))
 {
-    change(&line->all, kv->create_revision);
-    if (line->shared_by != 0 && lock_key_shared_by(line_name(line), kv->key) == 0)
-        change(&line->exclusive, kv->create_revision);
+    change(&queue->all, kv->create_revision);
+    if (queue->shared_by != 0 && lock_key_shared_by(queue_name(queue), kv->key) == 0)
+        change(&queue->exclusive, kv->create_revision);
 }
 
-/* Up to the store's revision. False: that takes too long, or the history is gone. */
-static bool line_catch_up(struct line *line)
+/* Applies the changes up to the store's revision. Returns false if there are too many, or if their
+ * history was compacted. */
+static bool queue_catch_up(struct lock_queue *queue)
 {
-    struct locks *locks = line->task.locks;
+    struct locks *locks = queue->task.locks;
     uint32_t events = 0;
     for (uint32_t pull = 0; pull < PULLS_MAX; pull++) {
         struct watch_batch batch;
-        enum watch_state state = watch_next(locks_store(locks), line->watcher, &locks->scratch,
+        enum watch_state state = watch_next(locks_store(locks), queue->watcher, &locks->scratch,
                                             UINT64_MAX, EVENTS_MAX, &batch);
         events += batch.count;
         if ((state != WATCH_EVENTS && state != WATCH_AGAIN) || events > EVENTS_MAX)
@@ -102,66 +103,69 @@ static bool line_catch_up(struct line *line)
             if (event->kind == EVENT_DELETE && !event->has_previous)
                 return false;
             if (event->kind == EVENT_DELETE)
-                line_change(line, &event->previous, tokens_remove);
+                queue_change(queue, &event->previous, tokens_remove);
             else if (event->kv.version == 1)
-                line_change(line, &event->kv, tokens_add);
-            if (line->all.failed || locks->mem.used / 2 > locks->bytes_max)
+                queue_change(queue, &event->kv, tokens_add);
+            if (queue->all.failed || locks->mem.used / 2 > locks->bytes_max)
                 return false;
         }
     }
     return false;
 }
 
-/* Keys that one transaction has made count as older than each other: never do both hold. */
-static bool line_admits(const struct line *line, struct wait *wait)
+/* Keys created by one transaction count as older than each other, so conflicting keys never both
+ * hold the lock. */
+static bool queue_admits(const struct lock_queue *queue, struct wait *wait)
 {
-    size_t up_to = tokens_up_to(&line->all, wait->state.token);
+    size_t up_to = tokens_up_to(&queue->all, wait->state.token);
     wait->state.others = up_to == 0 ? 0 : (uint32_t)up_to - 1;
-    return lock_holds(line->shared_by, wait->state.others,
-                      tokens_up_to(&line->exclusive, wait->state.token) > 0);
+    return lock_holds(queue->shared_by, wait->state.others,
+                      tokens_up_to(&queue->exclusive, wait->state.token) > 0);
 }
 
-static void line_free(struct line *line)
+static void queue_free(struct lock_queue *queue)
 {
-    struct locks *locks = line->task.locks;
-    list_remove(&line->task.link);
-    id_tree_remove(&locks->lines, &line->node);
-    watch_close(locks_store(locks), line->watcher);
-    buffer_release(&line->all);
-    buffer_release(&line->exclusive);
-    heap_release(&line->waits);
-    mem_free(&locks->mem, line, sizeof *line);
+    struct locks *locks = queue->task.locks;
+    ensure(queue->waits.count == 0);
+    list_remove(&queue->task.link);
+    id_tree_remove(&locks->queues, &queue->node);
+    watch_close(locks_store(locks), queue->watcher);
+    buffer_release(&queue->all);
+    buffer_release(&queue->exclusive);
+    heap_release(&queue->waits);
+    mem_free(&locks->mem, queue, sizeof *queue);
 }
 
-void line_leave(struct wait *wait)
+void lock_queue_leave(struct wait *wait)
 {
-    struct line *line = wait->line;
-    if (line == NULL)
+    struct lock_queue *queue = wait->queue;
+    if (queue == NULL)
         return;
-    wait->line = NULL;
-    heap_remove(&line->waits, &wait->place);
-    if (line->waits.count == 0)
-        line_free(line);
+    wait->queue = NULL;
+    heap_remove(&queue->waits, &wait->queue_item);
+    if (queue->waits.count == 0)
+        queue_free(queue);
 }
 
-/* Wakes those whose turn it is; or all, if the line is of no use any more. It goes with the last.
- * A wait whose own key is gone finds that out by itself. */
-static void line_run(struct task *task)
+/* Wakes and removes the waits that have acquired the lock, or all waits if the queue must be
+ * rebuilt. The queue is freed when its last wait leaves. A wait detects the deletion of its own key
+ * itself. */
+static void queue_run(struct task *task)
 {
-    struct line *line = container_of(task, struct line, task);
-    bool current = line_catch_up(line);
-    for (uint32_t left = line->waits.count; left > 0; left--) {
-        struct wait *wait = container_of(heap_top(&line->waits), struct wait, place);
-        wait->acquired = current && line_admits(line, wait);
+    struct lock_queue *queue = container_of(task, struct lock_queue, task);
+    bool current = queue_catch_up(queue);
+    for (uint32_t left = queue->waits.count; left > 0; left--) {
+        struct wait *wait = container_of(heap_top(&queue->waits), struct wait, queue_item);
+        wait->acquired = current && queue_admits(queue, wait);
         if (current && !wait->acquired)
             return;
         task_wake(&wait->task);
-        line_leave(wait);
+        lock_queue_leave(wait);
     }
 }
 
-/* NULL, and a failure in the wait. */
-static struct line *line_new(struct wait *wait, int64_t id)
+/* On failure, records the reason in the wait and returns NULL. */
+static struct lock_queue *queue_new(struct wait *wait, int64_t id)
 {
     struct locks *locks = wait->task.locks;
     struct store *store = locks_store(locks);
@@ -174,57 +178,59 @@ static struct line *line_new(struct wait *wait, int64_t id)
     wait->state.refusal = lock_line_read(store, lock->name, &locks->scratch, &keys);
     if (wait->state.refusal != REFUSAL_NONE)
         return NULL;
-    struct line *line = mem_zero(&locks->mem, sizeof *line);
+    struct lock_queue *queue = mem_zero(&locks->mem, sizeof *queue);
     struct watch_spec spec = {.range = lock_line(&locks->scratch, lock->name), .previous = true};
-    task_init(&line->task, locks, line_run);
-    line->node.id = id;
-    line->shared_by = lock->shared_by;
-    line->watcher = locks_watch(store, spec, (struct wakeup){task_wake, &line->task});
-    /* Recipes may add keys beyond what LOCK does. */
-    buffer_init(&line->all, &locks->mem, sizeof(int64_t) * 2 * LOCK_LINE_MAX);
-    buffer_init(&line->exclusive, &locks->mem, line->all.limit);
-    heap_init(&line->waits, &locks->mem);
-    id_tree_add(&locks->lines, &line->node);
+    task_init(&queue->task, locks, queue_run);
+    queue->node.id = id;
+    queue->shared_by = lock->shared_by;
+    queue->watcher = locks_watch(store, spec, (struct wakeup){task_wake, &queue->task});
+    /* Client-side lock recipes may add keys beyond the limit of LOCK. */
+    buffer_init(&queue->all, &locks->mem, sizeof(int64_t) * 2 * LOCK_LINE_MAX);
+    buffer_init(&queue->exclusive, &locks->mem, queue->all.limit);
+    heap_init(&queue->waits, &locks->mem);
+    id_tree_add(&locks->queues, &queue->node);
     for (uint32_t i = 0; i < keys.kvs_count; i++)
-        line_change(line, &keys.kvs[i], tokens_add);
-    tokens_sort(&line->all, &locks->scratch);
-    tokens_sort(&line->exclusive, &locks->scratch);
+        queue_change(queue, &keys.kvs[i], tokens_add);
+    tokens_sort(&queue->all, &locks->scratch);
+    tokens_sort(&queue->exclusive, &locks->scratch);
     locks->work += keys.kvs_count;
-    return line;
+    return queue;
 }
 
-/* Or NULL, and the id for a new one. After a collision of hashes there may be two, at worst. */
-static struct line *line_find(const struct wait *wait, int64_t *ret_id)
+/* Returns NULL if there is none, and an id for a new queue. After a hash collision, a lock may have
+ * two queues, which is harmless. */
+static struct lock_queue *queue_find(const struct wait *wait, int64_t *ret_id)
 {
     const struct locks *locks = wait->task.locks;
     const struct command_lock *lock = LOCK_COMMAND(&wait->state.command);
     for (uint64_t hash = hash_bytes(hash_fold(locks->seed, lock->shared_by), lock->name);;) {
         *ret_id = (int64_t)hash++;
-        struct id_node *node = id_tree_find(&locks->lines, *ret_id);
+        struct id_node *node = id_tree_find(&locks->queues, *ret_id);
         if (node == NULL)
             return NULL;
-        struct line *line = container_of(node, struct line, node);
-        if (line->shared_by == lock->shared_by && bytes_equal(line_name(line), lock->name))
-            return line;
+        struct lock_queue *queue = container_of(node, struct lock_queue, node);
+        if (queue->shared_by == lock->shared_by && bytes_equal(queue_name(queue), lock->name))
+            return queue;
     }
 }
 
-void line_look(struct wait *wait)
+void lock_queue_check(struct wait *wait)
 {
     int64_t id;
-    if (wait->line == NULL) {
-        struct line *line = line_find(wait, &id);
-        wait->line = line != NULL ? line : line_new(wait, id);
-        if (wait->line == NULL)
+    ensure(wait->state.token != 0 && !wait->acquired);
+    if (wait->queue == NULL) {
+        struct lock_queue *queue = queue_find(wait, &id);
+        wait->queue = queue != NULL ? queue : queue_new(wait, id);
+        if (wait->queue == NULL)
             return;
-        heap_set(&wait->line->waits, &wait->place, (uint64_t)wait->state.token, 0);
+        heap_set(&wait->queue->waits, &wait->queue_item, (uint64_t)wait->state.token, 0);
     }
-    line_run(&wait->line->task);
-    if (wait->line != NULL)
-        (void)line_admits(wait->line, wait);
+    queue_run(&wait->queue->task);
+    if (wait->queue != NULL)
+        (void)queue_admits(wait->queue, wait);
 }
 
-/* --- Observers watch the leader's key; while there is none, the whole line -------------------- */
+/* --- Observers watch the leader's key, or all keys of the election while it has no leader ----- */
 
 void observer_close(struct observer *observer, struct store *store)
 {
@@ -233,8 +239,8 @@ void observer_close(struct observer *observer, struct store *store)
     observer->watcher = NULL;
 }
 
-static void watch_behind(struct observer *observer, struct store *store, struct key_range range,
-                         int64_t revision)
+static void watch_after(struct observer *observer, struct store *store, struct key_range range,
+                        int64_t revision)
 {
     struct watch_spec spec = {.range = range, .start_revision = revision + 1};
     observer_close(observer, store);
@@ -242,7 +248,7 @@ static void watch_behind(struct observer *observer, struct store *store, struct 
 }
 
 enum refusal observer_next(struct observer *observer, struct store *store, struct arena *arena,
-                           struct observation *ret_seen)
+                           struct observation *ret_observation)
 {
     struct watch_batch batch = {0};
     if (observer->watcher != NULL) {
@@ -253,18 +259,20 @@ enum refusal observer_next(struct observer *observer, struct store *store, struc
             return REFUSAL_KEY_NOT_FOUND;
     }
     if (batch.count > 0 && batch.events[0].kind == EVENT_PUT) {
-        *ret_seen = (struct observation){batch.events[0].kv, batch.events[0].kv.mod_revision};
-    } else { /* the beginning; or the leader is gone, or the history */
-        ret_seen->revision = store_revision(store);
-        enum refusal refusal = lock_leader(store, observer->name, arena, &ret_seen->leader);
+        *ret_observation =
+            (struct observation){batch.events[0].kv, batch.events[0].kv.mod_revision};
+    } else { /* the first call, or the leader's key or its history is gone */
+        ret_observation->revision = store_revision(store);
+        enum refusal refusal = lock_leader(store, observer->name, arena, &ret_observation->leader);
         if (refusal != REFUSAL_NONE) {
-            watch_behind(observer, store, lock_line(arena, observer->name), ret_seen->revision);
+            watch_after(observer, store, lock_line(arena, observer->name),
+                        ret_observation->revision);
             return refusal;
         }
     }
-    watch_behind(observer, store, (struct key_range){.key = ret_seen->leader.key},
-                 ret_seen->revision);
-    bool known = observer->told == ret_seen->leader.mod_revision;
-    observer->told = ret_seen->leader.mod_revision;
+    watch_after(observer, store, (struct key_range){.key = ret_observation->leader.key},
+                ret_observation->revision);
+    bool known = observer->last_revision == ret_observation->leader.mod_revision;
+    observer->last_revision = ret_observation->leader.mod_revision;
     return known ? REFUSAL_KEY_NOT_FOUND : REFUSAL_NONE;
 }

@@ -1,5 +1,5 @@
-/* One wait. Whatever happens to it (an answer, the deletion of its key, its turn, a deadline) wakes
- * it, and wait_run decides from the state as it is then. */
+/* One wait. A result, the deletion of its key, a change in its queue or a deadline only wakes it.
+ * wait_run then decides from the current state. */
 #include "service/lock/local/internal.h"
 
 #define RETRY_NS (100 * MILLISECOND)
@@ -24,7 +24,7 @@ static bool has_failed(const struct wait *wait)
     return wait->state.status != STATUS_OK || wait->state.refusal != REFUSAL_NONE;
 }
 
-/* Not later than that. */
+/* Wakes the wait at `ns` at the latest. */
 static void wake_at(struct wait *wait, uint64_t ns)
 {
     if (ns != WAIT_FOREVER && (!heap_contains(&wait->timer) || ns < wait->timer.key))
@@ -33,29 +33,30 @@ static void wake_at(struct wait *wait, uint64_t ns)
 
 static void stop_watching(struct wait *wait)
 {
-    line_leave(wait);
+    lock_queue_leave(wait);
     if (wait->watcher != NULL)
         watch_close(locks_store(wait->task.locks), wait->watcher);
     wait->watcher = NULL;
 }
 
-static void tell(struct wait *wait, enum wait_news news)
+static void notify(struct wait *wait, enum wait_event event)
 {
     struct locks_counts *counts = &wait->task.locks->counts;
-    counts->granted += news == WAIT_GRANTED;
-    counts->lost += news == WAIT_LOST;
-    if (news == WAIT_GRANTED && wait->spec.hold) {
+    ensure(wait->state.step != STEP_OVER);
+    counts->granted += event == WAIT_GRANTED;
+    counts->lost += event == WAIT_LOST;
+    if (event == WAIT_GRANTED && wait->spec.hold) {
         wait->state.step = STEP_HOLD;
-    } else if (news != WAIT_QUEUED && news != WAIT_PROBE) {
+    } else if (event != WAIT_QUEUED && event != WAIT_PROBE) {
         wait->state.step = STEP_OVER;
         stop_watching(wait);
     }
     if (!wait->ended)
-        wait->spec.on_news(wait->spec.owner, news, &wait->state);
+        wait->spec.on_event(wait->spec.owner, event, &wait->state);
 }
 
-/* Rights may be taken away while it waits. */
-static enum refusal judge_rights(const struct wait *wait)
+/* Permissions may be revoked during the wait. */
+static enum refusal authorize_wait(const struct wait *wait)
 {
     struct machine *machine = replica_machine(replica_of(wait));
     struct authority authority = {.users = machine_users(machine),
@@ -68,14 +69,16 @@ static enum refusal judge_rights(const struct wait *wait)
 
 static void submit(struct wait *wait, struct command command, request_done_fn done)
 {
+    ensure(!wait->busy);
     wait->busy = true;
     request_init(&wait->request, done);
     replica_submit(replica_of(wait), &wait->request, &command);
 }
 
-/* NULL if it has failed. */
-static struct wait *answered(struct request *request, enum status status,
-                             const struct result *result)
+/* Wakes the wait. Returns it if the write succeeded; otherwise records the failure and returns
+ * NULL. */
+static struct wait *finish_write(struct request *request, enum status status,
+                                 const struct result *result)
 {
     struct wait *wait = container_of(request, struct wait, request);
     enum refusal refusal = status == STATUS_OK ? result->refusal : REFUSAL_NONE;
@@ -90,16 +93,17 @@ static struct wait *answered(struct request *request, enum status status,
 
 static void on_applied(struct request *request, enum status status, const struct result *result)
 {
-    struct wait *wait = answered(request, status, result);
+    struct wait *wait = finish_write(request, status, result);
     if (wait == NULL)
         return;
+    const struct lock_result *applied = LOCK_RESULT(result);
     wait->state.revision = result->revision;
     if (is_lock(wait)) {
-        wait->state.token = LOCK_RESULT(result)->token;
-        wait->state.others = LOCK_RESULT(result)->ahead;
-        wait->acquired = wait->state.at_once = LOCK_RESULT(result)->acquired;
+        wait->state.token = applied->token;
+        wait->state.others = applied->ahead;
+        wait->acquired = wait->state.at_once = applied->acquired;
     } else {
-        wait->state.phase = LOCK_RESULT(result)->phase;
+        wait->state.phase = applied->phase;
     }
     struct watch_spec spec = {.range.key = wait->state.key, .no_put = true};
     if (!wait->ended)
@@ -107,27 +111,28 @@ static void on_applied(struct request *request, enum status status, const struct
                                     (struct wakeup){task_wake, &wait->task});
 }
 
-static void ask(struct wait *wait)
+static void submit_command(struct wait *wait)
 {
     wait->state.step = STEP_WAIT;
-    wait->asked_ns = replica_now(replica_of(wait));
+    wait->submitted_ns = replica_now(replica_of(wait));
     submit(wait, wait->state.command, on_applied);
 }
 
 static void on_withdrawn(struct request *request, enum status status, const struct result *result)
 {
     struct wait *wait = container_of(request, struct wait, request);
-    if (status == STATUS_BUSY) { /* it was not taken; one that timed out is still on its way */
+    if (status == STATUS_BUSY) { /* not accepted; after a timeout it would still be in flight */
         wait->busy = false;
         wake_at(wait, replica_now(replica_of(wait)) + RETRY_NS);
         return;
     }
     wait->withdraw = false;
-    if (answered(request, status, result) != NULL && LOCK_RESULT(result)->withdrawn)
+    if (finish_write(request, status, result) != NULL && LOCK_RESULT(result)->withdrawn)
         wait->state.token = 0;
 }
 
-/* True while there is a withdrawal to wait for. Only the call that made the key withdraws it. */
+/* Submits the withdrawal if one is needed, and returns whether it did. Only the call that created
+ * the key withdraws it. */
 static bool withdrawing(struct wait *wait)
 {
     const struct wait_state *state = &wait->state;
@@ -142,8 +147,9 @@ static bool withdrawing(struct wait *wait)
 
 /* --- The lease ------------------------------------------------------------------------------- */
 
-/* Counted from the question, less what this clock and the lessor's may drift apart. */
-static void lease_lives(struct wait *wait, int64_t ttl)
+/* The TTL counts from the time of the request, less 1/32 for the drift between this member's clock
+ * and the lessor's. */
+static void extend_lease(struct wait *wait, int64_t ttl)
 {
     uint64_t ns = (uint64_t)ttl * SECOND;
     wait->lease_ns = wait->renewal_ns + ns - ns / 32;
@@ -152,9 +158,9 @@ static void lease_lives(struct wait *wait, int64_t ttl)
 
 static void on_granted(struct request *request, enum status status, const struct result *result)
 {
-    struct wait *wait = answered(request, status, result);
+    struct wait *wait = finish_write(request, status, result);
     if (wait != NULL)
-        lease_lives(wait, LEASE_RESULT(result)->ttl);
+        extend_lease(wait, LEASE_RESULT(result)->ttl);
 }
 
 static void on_renewed(struct request *request, enum status status, const struct result *result)
@@ -163,7 +169,7 @@ static void on_renewed(struct request *request, enum status status, const struct
     wait->renewing = false;
     task_wake(&wait->task);
     if (status == STATUS_OK)
-        lease_lives(wait, LEASE_RESULT(result)->ttl);
+        extend_lease(wait, LEASE_RESULT(result)->ttl);
     else
         wait->probe_ns = replica_now(replica_of(wait)) + RETRY_NS;
     if (wait->state.step != STEP_LEASE)
@@ -178,7 +184,7 @@ void wait_renew(struct wait *wait)
     ensure(wait->spec.hold && !wait->ended);
     if (wait->renewing || wait->state.step == STEP_OVER || has_failed(wait))
         return;
-    wait->state.refusal = judge_rights(wait);
+    wait->state.refusal = authorize_wait(wait);
     if (has_failed(wait)) {
         task_wake(&wait->task);
         return;
@@ -189,16 +195,17 @@ void wait_renew(struct wait *wait)
     lease_renew(replica_of(wait), &wait->renewal, LOCK_COMMAND(&wait->state.command)->lease);
 }
 
-/* A member that is cut off sees no loss, so a hold ends when its lease may have. */
-static bool hold_goes_on(struct wait *wait, uint64_t now)
+/* A partitioned member cannot see its key being deleted, so the lock counts as lost as soon as its
+ * lease may have expired. Returns whether the wait continues. */
+static bool check_hold(struct wait *wait, uint64_t now)
 {
     if (now >= wait->lease_ns) {
-        tell(wait, WAIT_LOST);
+        notify(wait, WAIT_LOST);
         return false;
     }
     if (now >= wait->probe_ns) {
         wait->probe_ns = WAIT_FOREVER;
-        tell(wait, WAIT_PROBE);
+        notify(wait, WAIT_PROBE);
     }
     wake_at(wait, wait->lease_ns);
     wake_at(wait, wait->probe_ns);
@@ -209,8 +216,8 @@ static bool hold_goes_on(struct wait *wait, uint64_t now)
 
 static void grant(struct wait *wait)
 {
-    wait->state.refusal = judge_rights(wait);
-    tell(wait, has_failed(wait) ? WAIT_FAILED : WAIT_GRANTED);
+    wait->state.refusal = authorize_wait(wait);
+    notify(wait, has_failed(wait) ? WAIT_FAILED : WAIT_GRANTED);
 }
 
 static void wait_for_others(struct wait *wait, uint64_t now)
@@ -225,7 +232,7 @@ static void wait_for_others(struct wait *wait, uint64_t now)
     wake_at(wait, wait->give_up_ns);
     if (!wait->queued) {
         wait->queued = true;
-        tell(wait, WAIT_QUEUED);
+        notify(wait, WAIT_QUEUED);
     }
 }
 
@@ -236,26 +243,26 @@ static bool has_key(const struct wait *wait)
            kv.create_revision == wait->state.token;
 }
 
-static void look_at_lock(struct wait *wait, uint64_t now)
+static void check_lock(struct wait *wait, uint64_t now)
 {
     if (!has_key(wait)) {
-        tell(wait, wait->state.token == 0 ? WAIT_GAVE_UP : WAIT_LOST);
+        notify(wait, wait->state.token == 0 ? WAIT_GAVE_UP : WAIT_LOST);
         return;
     }
     if (!wait->acquired)
-        line_look(wait);
+        lock_queue_check(wait);
     if (has_failed(wait))
-        tell(wait, WAIT_FAILED);
-    else if (wait->line != NULL)
+        notify(wait, WAIT_FAILED);
+    else if (wait->queue != NULL)
         wait_for_others(wait, now);
     else if (wait->acquired && wait->state.step != STEP_HOLD && locks_confirms(wait))
         grant(wait);
 }
 
-/* A party's key goes when the phase opens, with its lease, or when another run comes this far.
- * The revision of that tells which, even if somebody has removed the barrier since. What is open
- * stays so: an old state will do. */
-static void look_at_barrier(struct wait *wait, uint64_t now)
+/* A party's key is deleted when the phase opens, when its lease ends, or when a later run of the
+ * barrier reaches this phase. The state at the revision of the deletion shows which, even if the
+ * barrier was removed since. An open phase stays open, so a stale state is safe here. */
+static void check_barrier(struct wait *wait, uint64_t now)
 {
     const struct command_arrive *arrive = ARRIVE_COMMAND(&wait->state.command);
     struct store *store = locks_store(wait->task.locks);
@@ -272,7 +279,7 @@ static void look_at_barrier(struct wait *wait, uint64_t now)
         wait->state.others = arrive->parties;
         grant(wait);
     } else if (!store_get(store, wait->state.key, &kv)) {
-        tell(wait, WAIT_LOST);
+        notify(wait, WAIT_LOST);
     } else {
         struct key_range arrivals = barrier_arrivals(arena, arrive->name, arrive->phase);
         wait->state.others = (uint32_t)store_count(store, &arrivals);
@@ -290,24 +297,24 @@ static void wait_run(struct task *task)
     } else if (wait->state.step == STEP_OVER) {
         return;
     } else if (has_failed(wait)) {
-        tell(wait, WAIT_FAILED);
+        notify(wait, WAIT_FAILED);
     } else if (wait->state.step == STEP_LEASE) {
-        ask(wait);
-        task_wake(task); /* a hold's deadlines run meanwhile */
+        submit_command(wait);
+        task_wake(task); /* the lease's deadlines already apply while the command is in flight */
     } else if (wait->state.step == STEP_LEAVE) {
         if (!wait->busy && !withdrawing(wait))
-            tell(wait, WAIT_GAVE_UP);
-    } else if ((!wait->spec.hold || hold_goes_on(wait, now)) && !wait->busy) {
-        (is_lock(wait) ? look_at_lock : look_at_barrier)(wait, now);
-        /* All up to now was looked at; a snapshot, too, makes a watcher ready. */
+            notify(wait, WAIT_GAVE_UP);
+    } else if ((!wait->spec.hold || check_hold(wait, now)) && !wait->busy) {
+        (is_lock(wait) ? check_lock : check_barrier)(wait, now);
+        /* The checks covered the current state. A snapshot also wakes the watcher. */
         if (wait->watcher != NULL)
             watch_skip(wait->watcher);
     }
 }
 
-/* --- Beginning and end ----------------------------------------------------------------------- */
+/* --- Lifecycle -------------------------------------------------------------------------------- */
 
-/* In one block with all that it borrowed. */
+/* Allocates the wait together with copies of all bytes that `draft` borrows. */
 static struct wait *wait_copy(struct locks *locks, struct wait draft)
 {
     struct command *command = &draft.state.command;
@@ -324,9 +331,9 @@ static struct wait *wait_copy(struct locks *locks, struct wait draft)
     for (size_t i = 0; i < 4; i++)
         draft.size += borrowed[i]->size;
     struct wait *wait = mem_alloc(&locks->mem, draft.size);
-    struct writer room = writer_of(wait + 1, draft.size - sizeof draft);
+    struct writer tail = writer_of(wait + 1, draft.size - sizeof draft);
     for (size_t i = 0; i < 4; i++)
-        *borrowed[i] = write_copy(&room, *borrowed[i]);
+        *borrowed[i] = write_copy(&tail, *borrowed[i]);
     if (command->who != NULL)
         command->who = &wait->who;
     *wait = draft;
@@ -344,7 +351,7 @@ struct wait *wait_begin(struct locks *locks, const struct wait_spec *spec)
     task_init(&wait->task, locks, wait_run);
     list_push(&locks->waits, &wait->link);
     locks->counts.waits++;
-    heap_item_init(&wait->place);
+    heap_item_init(&wait->queue_item);
     heap_item_init(&wait->timer);
     request_init(&wait->request, NULL);
     request_init(&wait->renewal, NULL);
@@ -357,9 +364,9 @@ struct wait *wait_begin(struct locks *locks, const struct wait_spec *spec)
             .payload = LEASE_PAYLOAD(LOCK_COMMAND(spec->command)->lease, spec->grant_ttl)};
         submit(wait, lease, on_granted);
     } else if (spec->hold) {
-        wait_renew(wait); /* or nobody knows how long the lease lives */
+        wait_renew(wait); /* to learn when the lease expires */
     } else {
-        ask(wait);
+        submit_command(wait);
     }
     return wait;
 }
@@ -379,13 +386,13 @@ void wait_fail(struct wait *wait, enum status status)
     if (wait->ended || wait->state.step == STEP_OVER)
         return;
     wait->state.status = status;
-    tell(wait, WAIT_FAILED);
+    notify(wait, WAIT_FAILED);
 }
 
 void wait_free(struct wait *wait)
 {
     struct locks *locks = wait->task.locks;
-    ensure(wait->ended && wait->watcher == NULL && wait->line == NULL);
+    ensure(wait->ended && wait->watcher == NULL && wait->queue == NULL);
     replica_cancel(&wait->request);
     replica_cancel(&wait->renewal);
     heap_remove(&locks->timers, &wait->timer);

@@ -1,17 +1,20 @@
-/* A connection's life. It takes its seat through the log: when that is applied here, so is all that
- * its client was ever told anywhere, and what its last connection left under way is decided.
+/* The lifecycle of a connection. It attaches to its session with a SEAT command, which gives it a
+ * seat: a generation number that fences the session's earlier connections. When this member has
+ * applied the SEAT, it has applied everything that the client has seen on any member. The writes of
+ * the previous connection are then applied already, or will be refused.
  *
- * Whatever the client sends leads to a TOUCH, soon for a ping and else now and then. A ping is
- * answered when that is applied. If it is not within a third of the timeout, the connection is
- * closed: a member that is cut off must not let a client believe in its session. In any other doubt
- * it is closed too. The session goes on, and every client knows how to come back. */
+ * Any traffic from the client leads to a TOUCH: promptly for a ping, and otherwise periodically. A
+ * ping is answered when its TOUCH is applied. If that takes more than a third of the session
+ * timeout, the connection is closed, because a partitioned member must not let a client assume that
+ * its session is alive. Any unknown outcome also closes the connection. The session survives, and
+ * the client reconnects. */
 #include "service/znode/local/connection.h"
 
 #define PING_PAUSE_NS (10 * MILLISECOND)
 #define TOUCH_PAUSE_NS_MAX SECOND
 #define CUT_OFF_NS_MIN (2 * SECOND)
-#define WORK_MAX 1000u /* in one turn: touches, or watches of closed connections */
-/* Sessions of a member without a quorum, which no other member knows. */
+#define WORK_MAX 1000u /* per tick: touches, or watches of closed connections */
+/* The ids of read-only sessions, which only the member that created them knows. */
 #define READ_ONLY_IDS (UINT64_C(0xff) << 56)
 
 static uint64_t timeout_ns(const struct znode_connection *c)
@@ -37,7 +40,7 @@ void znode_disconnect(struct znode_client *client)
     client->connection = NULL;
     c->client = NULL;
     if (c->seat != 0)
-        id_tree_remove(&z->seated, &c->session);
+        id_tree_remove(&z->by_session, &c->session);
     heap_remove(&z->due, &c->due);
     list_move(&z->closed, &c->link);
 }
@@ -47,12 +50,13 @@ void znode_close(struct znode_connection *c, enum znode_closed why)
     struct znode_client *client = c->client;
     if (client == NULL)
         return;
-    c->heard &= why != ZNODE_CLOSED_ENDED && why != ZNODE_CLOSED_MOVED;
+    c->active &= why != ZNODE_CLOSED_ENDED && why != ZNODE_CLOSED_MOVED;
     znode_disconnect(client);
     client->callbacks->on_closed(client, why);
 }
 
-/* The end or the move of a seated session has closed its connection before any refusal comes. */
+/* A connection that has a seat is closed by the event for its session's end or move, before any
+ * refusal arrives. */
 void znode_close_for(struct znode_connection *c, enum status status, const struct result *result)
 {
     enum refusal refusal = status == STATUS_OK && c->seat == 0 ? result->refusal : REFUSAL_NONE;
@@ -70,7 +74,7 @@ static void on_event(void *state, void *event)
         znodes_on_change(z, notice->change);
         return;
     }
-    struct id_node *node = id_tree_find(&z->seated, (int64_t)notice->session);
+    struct id_node *node = id_tree_find(&z->by_session, (int64_t)notice->session);
     if (node != NULL)
         znode_close(container_of(node, struct znode_connection, session),
                     notice->ended ? ZNODE_CLOSED_ENDED : ZNODE_CLOSED_MOVED);
@@ -90,10 +94,11 @@ static void on_notice(void *state, enum replica_notice notice)
         close_all(state);
 }
 
-/* --- Staying alive --------------------------------------------------------------------------- */
+/* --- Keepalive -------------------------------------------------------------------------------- */
 
-/* At a multiple of the pause, so that the touches of many connections share one entry. */
-static void plan_touch(struct znode_connection *c)
+/* Aligns the time to a multiple of the pause, so that the touches of many connections share one log
+ * entry. */
+static void schedule_touch(struct znode_connection *c)
 {
     uint64_t now = replica_now(c->replica);
     bool urgent = c->pings > 0 || now - c->touched_ns > timeout_ns(c) / 3;
@@ -105,17 +110,18 @@ static void plan_touch(struct znode_connection *c)
         heap_set(&c->znodes->due, &c->due, due, c->number);
 }
 
-void znode_heard(struct znode_client *client)
+void znode_keep_alive(struct znode_client *client)
 {
     struct znode_connection *c = client->connection;
-    if (c == NULL || c->heard || c->seat == 0)
+    if (c == NULL || c->active || c->seat == 0)
         return;
-    c->heard = true;
-    plan_touch(c);
+    c->active = true;
+    schedule_touch(c);
 }
 
 static void answer_pings(struct znode_connection *c, uint32_t count)
 {
+    ensure(count <= c->pings);
     c->pings -= count;
     for (uint32_t i = 0; i < count; i++)
         znode_answer(c, &(struct znode_answer){.kind = ZNODE_REQUEST_PING, .tag = c->ping_tag});
@@ -128,7 +134,7 @@ void znode_ping(struct znode_connection *c, uint64_t tag)
     if (c->read_only)
         answer_pings(c, 1);
     else
-        plan_touch(c);
+        schedule_touch(c);
 }
 
 static struct command touch_of(const struct znode_connection *c)
@@ -141,20 +147,21 @@ static struct command touch_of(const struct znode_connection *c)
 static void touch(struct znode_connection *c, uint64_t now)
 {
     const struct command command = touch_of(c);
+    ensure(c->seat != 0 && !c->touching);
     c->touching = true;
-    c->heard = false;
+    c->active = false;
     c->touched_ns = now;
-    c->pings_touch = c->pings;
+    c->pings_covered = c->pings;
     heap_set(&c->znodes->due, &c->due, now + timeout_ns(c) / 3, c->number);
     replica_submit(c->replica, &c->touch, &command);
 }
 
-static void take_seat(struct znode_connection *c, const struct znode_result *result)
+static void on_session_attached(struct znode_connection *c, const struct znode_result *result)
 {
     c->client->session.id = result->session;
     c->client->session.seat = c->seat = result->seat;
     c->session.id = (int64_t)result->session;
-    id_tree_add(&c->znodes->seated, &c->session);
+    id_tree_add(&c->znodes->by_session, &c->session);
     c->client->callbacks->on_open(c->client);
 }
 
@@ -166,13 +173,13 @@ static void on_touched(struct request *request, enum status status, const struct
     if (status != STATUS_OK || result->refusal != REFUSAL_NONE) {
         znode_close_for(c, status, result);
     } else if (c->seat == 0) {
-        take_seat(c, ZNODE_RESULT(result));
+        on_session_attached(c, ZNODE_RESULT(result));
     } else {
         c->touching = false;
         heap_remove(&c->znodes->due, &c->due);
-        answer_pings(c, c->pings_touch);
-        if (c->heard && c->client != NULL)
-            plan_touch(c);
+        answer_pings(c, c->pings_covered);
+        if (c->active && c->client != NULL)
+            schedule_touch(c);
     }
 }
 
@@ -188,7 +195,8 @@ bool znode_cut_off(const struct replica *r)
     return replica_now(r) >= cut_off_at(r);
 }
 
-/* Clients that can write look for another member; read-only ones come back to get a session. */
+/* Closes all connections when the member loses or regains its leader. Read-write clients then try
+ * another member, and read-only clients reconnect to get a replicated session. */
 static void follow_quorum(struct znodes *z, uint64_t now)
 {
     bool cut_off = now >= cut_off_at(z->replica);
@@ -197,7 +205,8 @@ static void follow_quorum(struct znodes *z, uint64_t now)
     z->cut_off = cut_off;
 }
 
-/* A replicated session may have ended elsewhere, or not: nothing can be said about it. */
+/* A client with a replicated session is disconnected, because this member cannot know whether the
+ * session has ended. */
 static void open_read_only(struct znode_connection *c)
 {
     struct znode_client *client = c->client;
@@ -214,7 +223,7 @@ static void open_read_only(struct znode_connection *c)
     }
 }
 
-/* --- The part -------------------------------------------------------------------------------- */
+/* --- The hooks -------------------------------------------------------------------------------- */
 
 static void *znodes_open(struct replica *r, const struct local_config *config)
 {
@@ -245,9 +254,9 @@ void znode_connect(struct replica *r, struct znode_client *client)
                                    .client = client,
                                    .number = ++z->connections,
                                    .touched_ns = replica_now(r),
-                                   .held = &c->line};
+                                   .barrier = &c->pipeline};
     follow_quorum(z, c->touched_ns);
-    list_init(&c->line);
+    list_init(&c->pipeline);
     heap_item_init(&c->due);
     request_init(&c->touch, on_touched);
     list_push(&z->open, &c->link);
@@ -271,11 +280,11 @@ static void free_closed(struct znodes *z, uint64_t budget)
         struct znode_connection *c = container_of(z->closed.next, struct znode_connection, link);
         if (znode_unwatch_one(c))
             continue;
-        if (c->heard && replica_serving(r) == STATUS_OK) { /* its last words count too */
+        if (c->active && replica_serving(r) == STATUS_OK) { /* its last traffic also counts */
             const struct command command = touch_of(c);
             replica_propose(r, &command);
         }
-        znode_line_release(c);
+        znode_pipeline_release(c);
         replica_cancel(&c->touch);
         list_remove(&c->link);
         (void)map_take(&z->numbered, c->number);

@@ -1,107 +1,108 @@
-/* The line: a connection's requests take effect and are answered in the order in which they came,
- * though many of its writes are under way at once.
+/* The pipeline of a connection. Requests take effect and are answered in the order of their
+ * arrival, although many writes may be in flight.
  *
- * The machine hands over each result before it applies the next command. So a read behind a write
- * is made in that write's callback: it sees the write, and none behind it. That fails only for a
- * read that has to wait for something else: for a read round, or for its client to take answers.
- * Such a request holds back the writes behind it.
+ * The machine delivers each result before it applies the next command. A read that follows a write
+ * therefore runs in that write's callback, where it sees that write and no later one. This is
+ * impossible for a read that must wait for a read round, or for a congested client. Such a read
+ * holds back the writes after it.
  *
- * Invariant: no request in front of a write that is under way waits for anything but its turn. */
+ * Invariant: a request that precedes a write in flight waits only for the requests before it. */
 #include "service/znode/local/connection.h"
 
-#define LINE_LENGTH_MAX 1000u
-#define LINE_BYTES_MAX ((size_t)4 * 1024 * 1024)
+#define PIPELINE_LENGTH_MAX 1000u
+#define PIPELINE_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define WARN_PAUSE_NS (10 * SECOND)
 
-enum turn_state {
-    TURN_READY,    /* can be answered when it is the first */
-    TURN_IN_ROUND, /* a read that waits for a read round */
-    TURN_HELD,     /* a write that is not submitted yet */
-    TURN_IN_LOG,
+enum pending_state {
+    PENDING_READY,    /* can be answered once it is first */
+    PENDING_IN_ROUND, /* a read that waits for a read round */
+    PENDING_HELD,     /* a write that is not submitted yet */
+    PENDING_IN_LOG,
 };
 
-struct turn {
+struct pending {
     struct list link;
     struct znode_connection *connection;
     struct request request;
-    enum turn_state state;
-    struct znode_request asked; /* without its operations */
+    enum pending_state state;
+    struct znode_request call; /* without its operations */
     uint32_t ids;
     enum znode_error error; /* of a write that is READY */
-    size_t bytes;           /* for which it counts */
+    size_t bytes;           /* its share of the connection's `bytes` */
     struct buffer copy;     /* the reads and their paths; or the command, while it is held */
 };
 
 static void advance(struct znode_connection *c);
 
-static struct turn *turn_at(struct list *link)
+static struct pending *pending_at(struct list *link)
 {
-    return container_of(link, struct turn, link);
+    return container_of(link, struct pending, link);
 }
 
-static struct turn *turn_new(struct znode_connection *c, const struct znode_request *asked,
-                             request_done_fn done)
+static struct pending *pending_new(struct znode_connection *c, const struct znode_request *call,
+                                   request_done_fn done)
 {
-    struct turn *turn = mem_alloc(replica_mem(c->replica), sizeof *turn);
-    turn->connection = c;
-    turn->asked = *asked;
-    turn->asked.ops = NULL;
-    turn->bytes = 0;
-    request_init(&turn->request, done);
-    buffer_init(&turn->copy, replica_mem(c->replica), COMMAND_BYTES_MAX);
-    list_push(&c->line, &turn->link);
+    struct pending *pending = mem_alloc(replica_mem(c->replica), sizeof *pending);
+    pending->connection = c;
+    pending->call = *call;
+    pending->call.ops = NULL;
+    pending->bytes = 0;
+    request_init(&pending->request, done);
+    buffer_init(&pending->copy, replica_mem(c->replica), COMMAND_BYTES_MAX);
+    list_push(&c->pipeline, &pending->link);
     c->length++;
-    if (c->held == &c->line)
-        c->held = &turn->link;
-    return turn;
+    if (c->barrier == &c->pipeline)
+        c->barrier = &pending->link;
+    return pending;
 }
 
-static void count_bytes(struct turn *turn, size_t bytes)
+static void count_bytes(struct pending *pending, size_t bytes)
 {
-    turn->connection->bytes += bytes - turn->bytes;
-    turn->bytes = bytes;
+    pending->connection->bytes += bytes - pending->bytes;
+    pending->bytes = bytes;
 }
 
-/* Before its answer, in which the front asks whether there is room again. */
-static void turn_leave(struct turn *turn)
+/* Call it before answering, because the front end checks the capacity in its callback. */
+static void pending_leave(struct pending *pending)
 {
-    struct znode_connection *c = turn->connection;
-    ensure(c->line.next == &turn->link);
-    if (c->held == &turn->link)
-        c->held = turn->link.next;
-    list_remove(&turn->link);
+    struct znode_connection *c = pending->connection;
+    ensure(c->pipeline.next == &pending->link);
+    if (c->barrier == &pending->link)
+        c->barrier = pending->link.next;
+    list_remove(&pending->link);
     c->length--;
-    count_bytes(turn, 0);
+    count_bytes(pending, 0);
 }
 
-static void turn_free(struct turn *turn)
+static void pending_free(struct pending *pending)
 {
-    replica_cancel(&turn->request);
-    buffer_release(&turn->copy);
-    mem_free(replica_mem(turn->connection->replica), turn, sizeof *turn);
+    replica_cancel(&pending->request);
+    buffer_release(&pending->copy);
+    mem_free(replica_mem(pending->connection->replica), pending, sizeof *pending);
 }
 
-void znode_line_release(struct znode_connection *c)
+void znode_pipeline_release(struct znode_connection *c)
 {
-    list_each (at, &c->line)
-        turn_free(turn_at(at));
+    list_each (at, &c->pipeline)
+        pending_free(pending_at(at));
 }
 
 /* --- Writes ---------------------------------------------------------------------------------- */
 
-static void answer_write(struct turn *turn, const struct znode_result *written)
+static void answer_write(struct pending *pending, const struct znode_result *written)
 {
-    struct znode_answer answer = {.kind = turn->asked.kind,
-                                  .tag = turn->asked.tag,
-                                  .count = turn->asked.count,
-                                  .error = written != NULL ? ZNODE_OK : turn->error,
+    struct znode_answer answer = {.kind = pending->call.kind,
+                                  .tag = pending->call.tag,
+                                  .count = pending->call.count,
+                                  .error = written != NULL ? ZNODE_OK : pending->error,
                                   .written = written};
-    znode_answer(turn->connection, &answer);
+    znode_answer(pending->connection, &answer);
     if (answer.kind == ZNODE_REQUEST_CLOSE)
-        znode_close(turn->connection, ZNODE_CLOSED_ENDED);
+        znode_close(pending->connection, ZNODE_CLOSED_ENDED);
 }
 
-/* What a write that has surely not taken effect is answered with; OK: there is no such answer. */
+/* The error for a write that has certainly not taken effect. ZNODE_OK: no error applies, so the
+ * connection must be closed. */
 static enum znode_error error_of(enum status status, const struct result *result)
 {
     enum refusal refusal = status == STATUS_OK ? result->refusal : REFUSAL_NONE;
@@ -114,76 +115,78 @@ static enum znode_error error_of(enum status status, const struct result *result
 
 static void on_written(struct request *request, enum status status, const struct result *result)
 {
-    struct turn *turn = container_of(request, struct turn, request);
-    struct znode_connection *c = turn->connection;
+    struct pending *pending = container_of(request, struct pending, request);
+    struct znode_connection *c = pending->connection;
     if (c->client == NULL)
         return;
+    ensure(pending->state == PENDING_IN_LOG && c->writes > 0);
     c->writes--;
     if (status == STATUS_OK && result->refusal == REFUSAL_NONE) {
         struct replica *r = c->replica;
         if (ZNODE_RESULT(result)->over_quota &&
             time_for(&c->znodes->warn_ns, replica_now(r), WARN_PAUSE_NS))
             replica_log(r, LOG_WARN, "znodes exceed a soft quota: see " ZNODE_QUOTA_PATH);
-        turn_leave(turn);
-        answer_write(turn, ZNODE_RESULT(result));
-        turn_free(turn);
+        pending_leave(pending);
+        answer_write(pending, ZNODE_RESULT(result));
+        pending_free(pending);
     } else {
-        turn->state = TURN_READY;
-        turn->error = error_of(status, result);
-        if (turn->error == ZNODE_OK)
+        pending->state = PENDING_READY;
+        pending->error = error_of(status, result);
+        if (pending->error == ZNODE_OK)
             znode_close_for(c, status, result);
     }
     advance(c);
 }
 
-/* With none under way, what stands in front of it waits for the client to take its answers. */
-static bool may_submit(const struct turn *turn)
+/* If no write is in flight, any earlier request is waiting for a congested client and holds this
+ * write back. */
+static bool may_submit(const struct pending *pending)
 {
-    const struct znode_connection *c = turn->connection;
-    return c->held == &turn->link && (c->writes > 0 || c->line.next == &turn->link);
+    const struct znode_connection *c = pending->connection;
+    return c->barrier == &pending->link && (c->writes > 0 || c->pipeline.next == &pending->link);
 }
 
-static void submit(struct turn *turn, const struct command *command)
+static void submit(struct pending *pending, const struct command *command)
 {
-    struct znode_connection *c = turn->connection;
-    turn->state = TURN_IN_LOG;
-    c->held = turn->link.next;
+    struct znode_connection *c = pending->connection;
+    pending->state = PENDING_IN_LOG;
+    c->barrier = pending->link.next;
     c->writes++;
-    replica_submit(c->replica, &turn->request, command);
+    replica_submit(c->replica, &pending->request, command);
 }
 
-static void submit_held(struct turn *turn)
+static void submit_held(struct pending *pending)
 {
-    struct arena *arena = &turn->connection->znodes->scratch;
-    struct bytes encoded = bytes_from(buffer_bytes(&turn->copy), sizeof(uint32_t));
+    struct arena *arena = &pending->connection->znodes->scratch;
+    struct bytes encoded = bytes_from(buffer_bytes(&pending->copy), sizeof(uint32_t));
     struct command command;
     enum status status = command_decode(encoded, arena, &command);
     ensure(status == STATUS_OK);
-    submit(turn, &command);
+    submit(pending, &command);
     arena_reset(arena);
 }
 
-static void ask_write(struct znode_connection *c, const struct znode_request *asked)
+static void enqueue_write(struct znode_connection *c, const struct znode_request *call)
 {
-    bool closes = asked->kind == ZNODE_REQUEST_CLOSE;
+    bool closes = call->kind == ZNODE_REQUEST_CLOSE;
     const struct znode_client *client = c->client;
     const struct command command = {
         .kind = closes ? COMMAND_ZNODE_CLOSE : COMMAND_ZNODE_WRITE,
         .who = client->who,
         .payload = ZNODE_PAYLOAD(.session = client->session, .ids = client->ids,
-                                 .hard_quotas = client->hard_quotas, .ops = asked->ops,
-                                 .ops_count = asked->count)};
-    struct turn *turn = turn_new(c, asked, on_written);
+                                 .hard_quotas = client->hard_quotas, .ops = call->ops,
+                                 .ops_count = call->count)};
+    struct pending *pending = pending_new(c, call, on_written);
     if (c->read_only) {
-        turn->state = TURN_READY;
-        turn->error = closes ? ZNODE_OK : ZNODE_NOT_READ_ONLY;
-    } else if (may_submit(turn)) {
-        count_bytes(turn, command_cost(&command));
-        submit(turn, &command);
+        pending->state = PENDING_READY;
+        pending->error = closes ? ZNODE_OK : ZNODE_NOT_READ_ONLY;
+    } else if (may_submit(pending)) {
+        count_bytes(pending, command_cost(&command));
+        submit(pending, &command);
     } else {
-        turn->state = TURN_HELD;
-        command_encode(&turn->copy, &command);
-        count_bytes(turn, turn->copy.size);
+        pending->state = PENDING_HELD;
+        command_encode(&pending->copy, &command);
+        count_bytes(pending, pending->copy.size);
     }
 }
 
@@ -191,75 +194,75 @@ static void ask_write(struct znode_connection *c, const struct znode_request *as
 
 static void on_round(struct request *request, enum status status, const struct result *result)
 {
-    struct turn *turn = container_of(request, struct turn, request);
-    struct znode_connection *c = turn->connection;
+    struct pending *pending = container_of(request, struct pending, request);
+    struct znode_connection *c = pending->connection;
     if (status != STATUS_OK) {
         znode_close_for(c, status, result);
     } else if (!replica_read_holds(c->replica, request)) {
         replica_read(c->replica, request);
     } else {
-        turn->state = TURN_READY;
+        pending->state = PENDING_READY;
         advance(c);
     }
 }
 
-static void copy_reads(struct turn *turn, const struct znode_request *asked)
+static void copy_reads(struct pending *pending, const struct znode_request *call)
 {
-    size_t size = asked->count * sizeof *asked->reads;
-    for (uint32_t i = 0; i < asked->count; i++)
-        size += asked->reads[i].path.size;
-    void *room = buffer_extend(&turn->copy, size + 1);
-    ensure(room != NULL);
-    struct znode_read *reads = room;
-    struct writer paths = writer_of(reads + asked->count, size - asked->count * sizeof *reads);
-    for (uint32_t i = 0; i < asked->count; i++) {
-        reads[i] = asked->reads[i];
-        reads[i].path = write_copy(&paths, asked->reads[i].path);
+    size_t size = call->count * sizeof *call->reads;
+    for (uint32_t i = 0; i < call->count; i++)
+        size += call->reads[i].path.size;
+    void *buffer = buffer_extend(&pending->copy, size + 1);
+    ensure(buffer != NULL);
+    struct znode_read *reads = buffer;
+    struct writer paths = writer_of(reads + call->count, size - call->count * sizeof *reads);
+    for (uint32_t i = 0; i < call->count; i++) {
+        reads[i] = call->reads[i];
+        reads[i].path = write_copy(&paths, call->reads[i].path);
     }
-    turn->asked.reads = reads;
-    count_bytes(turn, size);
+    pending->call.reads = reads;
+    count_bytes(pending, size);
 }
 
-static void ask_read(struct znode_connection *c, const struct znode_request *asked)
+static void enqueue_read(struct znode_connection *c, const struct znode_request *call)
 {
-    bool round = asked->count > 0 && !c->read_only && znode_needs_round(c, &asked->reads[0]);
+    bool round = call->count > 0 && !c->read_only && znode_needs_round(c, &call->reads[0]);
     if (!round && c->length == 0) {
-        znode_read(c, asked, c->client->ids.count);
+        znode_read(c, call, c->client->ids.count);
         return;
     }
-    struct turn *turn = turn_new(c, asked, on_round);
-    turn->ids = c->client->ids.count;
-    turn->state = round ? TURN_IN_ROUND : TURN_READY;
-    copy_reads(turn, asked);
+    struct pending *pending = pending_new(c, call, on_round);
+    pending->ids = c->client->ids.count;
+    pending->state = round ? PENDING_IN_ROUND : PENDING_READY;
+    copy_reads(pending, call);
     if (round)
-        replica_read(c->replica, &turn->request);
+        replica_read(c->replica, &pending->request);
 }
 
-/* --- The line -------------------------------------------------------------------------------- */
+/* --- Order ------------------------------------------------------------------------------------ */
 
 static bool answer_first(struct znode_connection *c)
 {
-    struct turn *turn = turn_at(c->line.next);
-    if (turn->state != TURN_READY || (c->client->congested && c->writes == 0))
+    struct pending *pending = pending_at(c->pipeline.next);
+    if (pending->state != PENDING_READY || (c->client->congested && c->writes == 0))
         return false;
-    turn_leave(turn);
-    if (turn->asked.kind == ZNODE_REQUEST_READ)
-        znode_read(c, &turn->asked, turn->ids);
+    pending_leave(pending);
+    if (pending->call.kind == ZNODE_REQUEST_READ)
+        znode_read(c, &pending->call, pending->ids);
     else
-        answer_write(turn, NULL);
-    turn_free(turn);
+        answer_write(pending, NULL);
+    pending_free(pending);
     return true;
 }
 
-static bool pass_held(struct znode_connection *c)
+static bool advance_barrier(struct znode_connection *c)
 {
-    if (c->held == &c->line)
+    if (c->barrier == &c->pipeline)
         return false;
-    struct turn *turn = turn_at(c->held);
-    if (turn->state == TURN_READY)
-        c->held = turn->link.next;
-    else if (turn->state == TURN_HELD && may_submit(turn))
-        submit_held(turn);
+    struct pending *pending = pending_at(c->barrier);
+    if (pending->state == PENDING_READY)
+        c->barrier = pending->link.next;
+    else if (pending->state == PENDING_HELD && may_submit(pending))
+        submit_held(pending);
     else
         return false;
     return true;
@@ -270,33 +273,34 @@ static void advance(struct znode_connection *c)
     if (c->advancing) /* a write was refused while it was being submitted */
         return;
     c->advancing = true;
-    while (c->client != NULL && c->length > 0 && (answer_first(c) || pass_held(c)))
+    while (c->client != NULL && c->length > 0 && (answer_first(c) || advance_barrier(c)))
         continue;
     c->advancing = false;
 }
 
-void znode_ask(struct znode_client *client, const struct znode_request *request)
+void znode_submit(struct znode_client *client, const struct znode_request *request)
 {
     struct znode_connection *c = client->connection;
     ensure(c != NULL && (c->seat != 0 || c->read_only) && !c->advancing);
-    znode_heard(client);
+    znode_keep_alive(client);
     if (replica_serving(c->replica) == STATUS_CORRUPT)
         znode_close(c, ZNODE_CLOSED_MEMBER);
     else if (request->kind == ZNODE_REQUEST_READ)
-        ask_read(c, request);
+        enqueue_read(c, request);
     else if (request->kind == ZNODE_REQUEST_PING)
         znode_ping(c, request->tag);
     else
-        ask_write(c, request);
+        enqueue_write(c, request);
     advance(c);
 }
 
-/* A write for which the member has no room would cost its client the connection. */
-bool znode_has_room(const struct znode_client *client)
+/* A write that the replica rejects as BUSY would close the connection, so a crowded replica gets
+ * only one write at a time. */
+bool znode_has_capacity(const struct znode_client *client)
 {
     const struct znode_connection *c = client->connection;
-    return c != NULL && c->length + c->pings < LINE_LENGTH_MAX && c->bytes < LINE_BYTES_MAX &&
-           (c->writes == 0 || !replica_crowded(c->replica));
+    return c != NULL && c->length + c->pings < PIPELINE_LENGTH_MAX &&
+           c->bytes < PIPELINE_BYTES_MAX && (c->writes == 0 || !replica_crowded(c->replica));
 }
 
 void znode_resume(struct znode_client *client)

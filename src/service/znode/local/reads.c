@@ -1,5 +1,5 @@
-/* Reads, from this member's state. A read and the watch that it sets are one step, so no change
- * falls between them. */
+/* Reads of this member's state. A read sets its watch atomically, so no change is missed between
+ * the two. */
 #include "service/znode/local/connection.h"
 
 bool znode_needs_round(const struct znode_connection *c, const struct znode_read *read)
@@ -42,7 +42,8 @@ static enum znode_error read_node(struct znode_connection *c, struct znode_ids i
     return exists ? ZNODE_OK : ZNODE_NO_NODE;
 }
 
-/* A watch that the client had at its last connection fires now if it has missed something. */
+/* Restores a watch from the client's previous connection, or fires it if the client has missed a
+ * change. */
 static void rewatch(struct znode_connection *c, const struct znode_read *read, uint64_t since)
 {
     bool children = read->verb == ZNODE_REWATCH_CHILDREN;
@@ -68,7 +69,7 @@ static enum znode_error read_one(struct znode_connection *c, uint64_t since, uin
         return ZNODE_NOT_READ_ONLY;
     if (!znode_affords(effort))
         return ZNODE_BAD_ARGUMENTS;
-    /* The room for watches is shared: who is nobody must not use it up. */
+    /* Memory for watches is shared, so unauthenticated clients must not exhaust it. */
     if ((read->verb == ZNODE_ADD_WATCH || read->verb >= ZNODE_REWATCH_DATA) &&
         c->client->who == NULL && machine_users(replica_machine(c->replica))->enabled)
         return ZNODE_NO_AUTH;

@@ -1,11 +1,11 @@
-/* Watches belong to a connection, and are not replicated. They are rows of a keyspace of this
- * member's own, which no choice of paths makes slow:
+/* Watches belong to a connection and are not replicated. They are rows of a private keyspace, a
+ * tree whose performance does not depend on the paths that clients choose:
  *
- *     'p', size of the path, path, connection: its kinds
+ *     'p', size of the path, path, connection: the kinds of watches
  *     'c', connection, path
  *
- * Events are sent while their change is applied. So each comes before the answer to its own writer,
- * and before every answer that could show the change. */
+ * An event is sent while its change is applied. It therefore precedes the writer's answer, and
+ * every answer that could show the change. */
 #include "service/znode/local/connection.h"
 
 #define BY_PATH 'p'
@@ -13,14 +13,14 @@
 #define PATH_AT 3u
 #define NUMBER_SIZE 8u
 #define KEY_SIZE_MAX (PATH_AT + ZNODE_PATH_MAX + NUMBER_SIZE)
-#define WATCH_COST 96u /* beside the path, twice */
+#define WATCH_COST 96u /* in addition to twice the path */
 #define CONNECTION_BYTES_MAX ((size_t)128 * 1024 * 1024)
 #define MEMBER_BYTES_MAX ((size_t)512 * 1024 * 1024)
 #define ONE_SHOT (ZNODE_WATCH_DATA | ZNODE_WATCH_CHILDREN)
 
-static struct bytes by_path(uint8_t room[KEY_SIZE_MAX], struct bytes path, uint64_t number)
+static struct bytes by_path(uint8_t buffer[KEY_SIZE_MAX], struct bytes path, uint64_t number)
 {
-    struct writer w = writer_of(room, KEY_SIZE_MAX);
+    struct writer w = writer_of(buffer, KEY_SIZE_MAX);
     write_u8(&w, BY_PATH);
     write_u16(&w, (uint16_t)path.size);
     write_bytes(&w, path);
@@ -28,22 +28,22 @@ static struct bytes by_path(uint8_t room[KEY_SIZE_MAX], struct bytes path, uint6
     return writer_bytes(&w);
 }
 
-static struct bytes by_connection(uint8_t room[KEY_SIZE_MAX], uint64_t number, struct bytes path)
+static struct bytes by_connection(uint8_t buffer[KEY_SIZE_MAX], uint64_t number, struct bytes path)
 {
-    struct writer w = writer_of(room, KEY_SIZE_MAX);
+    struct writer w = writer_of(buffer, KEY_SIZE_MAX);
     write_u8(&w, BY_CONNECTION);
     write_u64(&w, __builtin_bswap64(number));
     write_bytes(&w, path);
     return writer_bytes(&w);
 }
 
-/* The next connection behind this number that watches the path, or NULL. */
+/* The first connection with a number greater than `after` that watches the path, or NULL. */
 static struct znode_connection *next_watcher(const struct znodes *z, struct bytes path,
-                                             uint64_t behind, unsigned *ret_kinds)
+                                             uint64_t after, unsigned *ret_kinds)
 {
-    uint8_t room[KEY_SIZE_MAX];
+    uint8_t buffer[KEY_SIZE_MAX];
     struct row row;
-    struct bytes from = by_path(room, path, behind + 1);
+    struct bytes from = by_path(buffer, path, after + 1);
     struct bytes prefix = bytes_of(from.data, PATH_AT + path.size);
     if (!keyspace_seek(z->watches, from, &row) || !bytes_begin(row.key, prefix))
         return NULL;
@@ -51,32 +51,33 @@ static struct znode_connection *next_watcher(const struct znodes *z, struct byte
     return map_get(&z->numbered, load_be64(row.key.data + prefix.size));
 }
 
-/* While the watch has no row by its path. The path may be borrowed from its other row. */
-static void enter(struct znode_connection *c, struct bytes path, bool comes)
+/* Updates the totals and the 'c' row for a watch that is added or removed. Its 'p' row must not
+ * exist. `path` may point into the 'c' row. */
+static void account_watch(struct znode_connection *c, struct bytes path, bool added)
 {
     struct znodes *z = c->znodes;
-    uint8_t room[KEY_SIZE_MAX];
-    uint64_t step = comes ? 1 : UINT64_MAX; /* which subtracts */
+    uint8_t buffer[KEY_SIZE_MAX];
+    uint64_t step = added ? 1 : UINT64_MAX; /* adding UINT64_MAX subtracts 1 */
     unsigned kinds;
     z->totals.watches += step;
     z->totals.paths += next_watcher(z, path, 0, &kinds) == NULL ? step : 0;
     z->totals.connections -= c->watch_bytes > 0;
     c->watch_bytes += step * (WATCH_COST + 2 * path.size);
     z->totals.connections += c->watch_bytes > 0;
-    if (comes)
-        keyspace_put(z->watches, by_connection(room, c->number, path), BYTES_EMPTY);
+    if (added)
+        keyspace_put(z->watches, by_connection(buffer, c->number, path), BYTES_EMPTY);
     else
-        (void)keyspace_delete(z->watches, by_connection(room, c->number, path));
+        (void)keyspace_delete(z->watches, by_connection(buffer, c->number, path));
 }
 
 uint8_t znode_watch(struct znode_connection *c, struct bytes path, unsigned add, unsigned remove)
 {
     struct znodes *z = c->znodes;
-    uint8_t room[KEY_SIZE_MAX];
+    uint8_t buffer[KEY_SIZE_MAX];
     struct bytes value;
-    if (path.size > ZNODE_PATH_MAX) /* nothing will ever happen there */
+    if (path.size > ZNODE_PATH_MAX) /* no node can have this path */
         return 0;
-    struct bytes key = by_path(room, path, c->number);
+    struct bytes key = by_path(buffer, path, c->number);
     uint8_t had = keyspace_get(z->watches, key, &value) ? value.data[0] : 0;
     uint8_t has = (uint8_t)((had | add) & ~remove & ZNODE_WATCH_ANY);
     if (has == had)
@@ -91,7 +92,7 @@ uint8_t znode_watch(struct znode_connection *c, struct bytes path, unsigned add,
     if (has == 0)
         (void)keyspace_delete(z->watches, key);
     if (has == 0 || had == 0)
-        enter(c, path, had == 0);
+        account_watch(c, path, had == 0);
     if (has != 0)
         keyspace_put(z->watches, key, bytes_of(&has, 1));
     return had;
@@ -99,14 +100,15 @@ uint8_t znode_watch(struct znode_connection *c, struct bytes path, unsigned add,
 
 bool znode_unwatch_one(struct znode_connection *c)
 {
-    uint8_t room[KEY_SIZE_MAX];
-    struct bytes prefix = by_connection(room, c->number, BYTES_EMPTY);
+    uint8_t buffer[KEY_SIZE_MAX];
+    struct bytes prefix = by_connection(buffer, c->number, BYTES_EMPTY);
     struct row row;
     return c->watch_bytes > 0 && keyspace_seek(c->znodes->watches, prefix, &row) &&
            znode_watch(c, bytes_from(row.key, prefix.size), 0, ZNODE_WATCH_ANY) != 0;
 }
 
-/* Once for each connection. A one-shot watch is used up even if its owner may not read the node. */
+/* A connection gets at most one event per change. A one-shot watch is consumed even if its owner
+ * may not read the node. */
 static void fire(const struct znodes *z, const struct znode_change *change, struct bytes watched,
                  unsigned firing)
 {
@@ -114,9 +116,9 @@ static void fire(const struct znodes *z, const struct znode_change *change, stru
     unsigned kinds;
     for (struct znode_connection *c = next_watcher(z, watched, 0, &kinds); c != NULL;
          c = next_watcher(z, watched, c->number, &kinds)) {
-        if ((kinds & firing) == 0 || c->client == NULL || c->told == z->changes)
+        if ((kinds & firing) == 0 || c->client == NULL || c->last_change == z->changes)
             continue;
-        c->told = z->changes;
+        c->last_change = z->changes;
         if (kinds & firing & ONE_SHOT)
             (void)znode_watch(c, watched, 0, firing & ONE_SHOT);
         if (c->effort_zxid != znode_zxid(machine))
