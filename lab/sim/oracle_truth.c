@@ -319,10 +319,10 @@ static void apply_tick(struct truth *t, const struct command *command)
 {
     const struct stamp *stamp = &command->tick;
     struct clock *c = &t->clock;
-    if (stamp->keeper != 0 && stamp->keeper != c->keeper)
+    if (stamp->owner != 0 && stamp->owner != c->owner)
         *c = (struct clock){
-            .now = c->now, .keeper = stamp->keeper, .shift = c->shift + 1, .base = c->now};
-    else if (stamp->keeper != 0 && stamp->shift == c->shift && c->base + stamp->ms > c->now)
+            .now = c->now, .owner = stamp->owner, .epoch = c->epoch + 1, .base = c->now};
+    else if (stamp->owner != 0 && stamp->epoch == c->epoch && c->base + stamp->ms > c->now)
         c->now = c->base + stamp->ms;
     stream_model_apply(t, command);
     tree_model_apply(t, command);

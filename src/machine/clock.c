@@ -34,11 +34,11 @@ uint64_t machine_due(const struct machine *machine)
  * between under another owner's clock. */
 static void advance(struct clock *clock, const struct stamp *stamp)
 {
-    if (stamp->keeper != clock->keeper) {
-        clock->keeper = stamp->keeper;
-        clock->shift++;
+    if (stamp->owner != clock->owner) {
+        clock->owner = stamp->owner;
+        clock->epoch++;
         clock->base = clock->now;
-    } else if (stamp->shift == clock->shift) {
+    } else if (stamp->epoch == clock->epoch) {
         uint64_t stamped =
             stamp->ms < CLOCK_MAX - clock->base ? clock->base + stamp->ms : CLOCK_MAX;
         clock->now = stamped > clock->now ? stamped : clock->now;
@@ -47,7 +47,7 @@ static void advance(struct clock *clock, const struct stamp *stamp)
 
 void clock_tick(struct machine *machine, const struct stamp *stamp)
 {
-    if (stamp->keeper == 0)
+    if (stamp->owner == 0)
         return;
     advance(&machine->clock, stamp);
     for (uint32_t work = 0; work < CLOCK_TIMERS_MAX;) {
@@ -59,7 +59,7 @@ void clock_tick(struct machine *machine, const struct stamp *stamp)
     }
 }
 
-size_t stamp_place(struct bytes entry)
+size_t stamp_offset(struct bytes entry)
 {
     for (size_t at = BATCH_HEADER_SIZE; at + TICK_SIZE <= entry.size;) {
         const uint8_t *command = entry.data + at;
@@ -73,7 +73,7 @@ size_t stamp_place(struct bytes entry)
 
 void stamp_store(uint8_t *at, const struct stamp *stamp)
 {
-    store_u64(at, stamp->keeper);
-    store_u64(at + 8, stamp->shift);
+    store_u64(at, stamp->owner);
+    store_u64(at + 8, stamp->epoch);
     store_u64(at + 16, stamp->ms);
 }

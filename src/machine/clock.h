@@ -27,8 +27,8 @@ struct machine;
 
 /* The fields of a TICK. */
 struct stamp {
-    uint64_t keeper; /* clock owner: random for each leadership; 0: unstamped, so a no-op */
-    uint64_t shift;  /* the clock epoch in which `ms` was measured */
+    uint64_t owner; /* clock owner: random for each leadership; 0: unstamped, so a no-op */
+    uint64_t epoch; /* the clock epoch in which `ms` was measured */
     uint64_t ms;
 };
 
@@ -37,8 +37,8 @@ struct stamp {
 
 struct clock {
     uint64_t now; /* milliseconds; never decreases */
-    uint64_t keeper;
-    uint64_t shift;  /* the current clock epoch, counted from 1 */
+    uint64_t owner;
+    uint64_t epoch;  /* the current clock epoch, counted from 1 */
     uint64_t base;   /* `now` when this epoch began */
     uint64_t tokens; /* the last token issued, as for a delivery; strictly increasing */
 };
@@ -48,7 +48,7 @@ const struct clock *machine_clock(const struct machine *machine);
 uint64_t machine_due(const struct machine *machine);
 
 /* The offset of the stamp of a batch's first TICK; 0 if it has none. */
-size_t stamp_place(struct bytes entry);
+size_t stamp_offset(struct bytes entry);
 /* Writes a stamp at that offset. */
 void stamp_store(uint8_t *at, const struct stamp *stamp);
 

@@ -306,8 +306,8 @@ static enum refusal apply_digest(struct machine *machine, const struct command *
 
 static void code_tick(struct codec *c, struct command *command)
 {
-    code_u64(c, &command->tick.keeper);
-    code_u64(c, &command->tick.shift);
+    code_u64(c, &command->tick.owner);
+    code_u64(c, &command->tick.epoch);
     code_u64(c, &command->tick.ms);
 }
 

@@ -298,7 +298,7 @@ uint64_t machine_digest(const struct machine *machine)
 {
     const struct clock *clock = &machine->clock;
     uint64_t digest = hash_fold(machine->digest, store_digest(machine->store));
-    if (clock->shift > 0)
+    if (clock->epoch > 0)
         digest = hash_fold(hash_fold(digest, clock->now), clock->tokens);
     for (unsigned i = KEYSPACE_FIRST_SERVICE; i < machine->keyspaces_count; i++) {
         if (keyspace_rows(machine->keyspaces[i]) > 0)

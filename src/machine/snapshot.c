@@ -48,8 +48,8 @@ static void code_machine(struct codec *c, struct machine *machine, uint8_t kind,
     if (kind == RECORD_MACHINE)
         code_u64(c, &machine->moment_ms);
     code_u64(c, &clock->now);
-    code_u64(c, &clock->keeper);
-    code_u64(c, &clock->shift);
+    code_u64(c, &clock->owner);
+    code_u64(c, &clock->epoch);
     code_u64(c, &clock->base);
     code_u64(c, &clock->tokens);
     code_check(c, clock->now <= CLOCK_MAX && clock->base <= clock->now);
@@ -98,7 +98,7 @@ struct machine_saver *machine_save(struct machine *machine)
 struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret_size)
 {
     *ret_size = 0;
-    if (machine->clock.shift == 0 && !machine_needs_time(machine))
+    if (machine->clock.epoch == 0 && !machine_needs_time(machine))
         return NULL;
     return saver_new(machine, RECORD_EXTRAS, KEYSPACE_FIRST_SERVICE, ret_size);
 }

@@ -232,10 +232,10 @@ static void end_delays(struct stream_model *m)
 
 static void tick(struct stream_model *m, const struct stamp *stamp)
 {
-    if (stamp->keeper == 0)
+    if (stamp->owner == 0)
         return;
-    m->counted = stamp->keeper == m->clock.keeper && stamp->shift == m->clock.shift;
-    if (stamp->keeper != m->clock.keeper)
+    m->counted = stamp->owner == m->clock.owner && stamp->epoch == m->clock.epoch;
+    if (stamp->owner != m->clock.owner)
         m->idle_takes = 0;
     m->clock = m->truth->clock;
     end_delays(m);

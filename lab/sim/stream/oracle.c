@@ -22,7 +22,7 @@ struct stream_oracle *stream_oracle_new(struct oracle *oracle)
 
 void stream_oracle_proposed(struct stream_oracle *o, uint32_t place, struct bytes entry)
 {
-    if (stamp_place(entry) == 0)
+    if (stamp_offset(entry) == 0)
         return;
     uint64_t hash = oracle_entry_hash(entry);
     fact_set(o->model, FACT(FACT_PROPOSED, hash), sim_now(o->sim));
@@ -51,8 +51,8 @@ static void check_time(struct stream_oracle *o, uint64_t clock)
     demand(o, clock == o->clock || lag + ROUNDING_NS >= o->lag_ns, "held",
            "the clock gains %" PRId64 " ns on true time at slot %" PRIu64, o->lag_ns - lag,
            o->slot);
-    if (m->counted && o->pace_shift != m->clock.shift) {
-        o->pace_shift = m->clock.shift;
+    if (m->counted && o->pace_shift != m->clock.epoch) {
+        o->pace_shift = m->clock.epoch;
         o->pace_ns = ns;
         o->pace_clock = clock;
     }

@@ -271,7 +271,7 @@ void tree_model_apply(struct truth *truth, const struct command *command)
     if (m == NULL)
         return;
     if (command->kind == COMMAND_TICK) {
-        while (command->tick.keeper != 0 && run_timer(m))
+        while (command->tick.owner != 0 && run_timer(m))
             continue;
         return;
     }

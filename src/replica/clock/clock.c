@@ -4,7 +4,7 @@
  * timer is due. It also proposes one occasionally, because the time since the last TICK is lost
  * when the leader fails.
  *
- * Invariant: all stamps of one clock epoch (`shift`) count from the instant at which its first
+ * Invariant: all stamps of one clock epoch count from the instant at which its first
  * stamp was applied here. */
 #include "replica/clock/clock.h"
 
@@ -16,9 +16,9 @@
 
 struct log_clock {
     struct replica *replica;
-    uint64_t keeper;   /* this member's ID as clock owner; 0: none drawn for this leadership yet */
-    uint64_t shift;    /* the log's clock epoch, as last observed */
-    uint64_t shift_ns; /* when that epoch was first observed */
+    uint64_t owner;    /* this member's ID as clock owner; 0: none drawn for this leadership yet */
+    uint64_t epoch;    /* the log's clock epoch, as last observed */
+    uint64_t epoch_ns; /* when that epoch was first observed */
     uint64_t seen;     /* the log's time, as last observed */
     uint64_t seen_ns;  /* when that time or the epoch last changed */
     uint64_t used_ns;  /* when a client's batch was last stamped */
@@ -45,7 +45,7 @@ void log_clock_stop(struct replica *r)
 /* Under its old owner ID, this member would count the time in which there was no leader. */
 void log_clock_on_leadership(struct replica *r)
 {
-    r->log_clock->keeper = 0;
+    r->log_clock->owner = 0;
     r->log_clock->used_ns = replica_now(r);
 }
 
@@ -53,27 +53,27 @@ static void observe(struct replica *r, uint64_t now)
 {
     struct log_clock *t = r->log_clock;
     const struct clock *clock = machine_clock(r->machine);
-    if (clock->shift != t->shift)
-        t->shift_ns = now;
-    if (clock->shift != t->shift || clock->now != t->seen)
+    if (clock->epoch != t->epoch)
+        t->epoch_ns = now;
+    if (clock->epoch != t->epoch || clock->now != t->seen)
         t->seen_ns = now;
-    t->shift = clock->shift;
+    t->epoch = clock->epoch;
     t->seen = clock->now;
 }
 
 struct blob *log_clock_stamp(struct replica *r, struct blob *entry)
 {
     struct log_clock *t = r->log_clock;
-    size_t index = stamp_place(blob_bytes(entry));
+    size_t index = stamp_offset(blob_bytes(entry));
     if (index == 0)
         return blob_keep(entry);
     uint64_t now = replica_now(r);
     observe(r, now);
-    if (t->keeper == 0)
-        t->keeper = replica_random(r) | 1;
+    if (t->owner == 0)
+        t->owner = replica_random(r) | 1;
     if (t->tick.kind == REQUEST_NONE)
         t->used_ns = now;
-    struct stamp stamp = {t->keeper, t->shift, (now - t->shift_ns) / MILLISECOND};
+    struct stamp stamp = {t->owner, t->epoch, (now - t->epoch_ns) / MILLISECOND};
     struct blob *stamped = blob_copy(r->mem, blob_bytes(entry));
     stamp_store(stamped->data + index, &stamp);
     return stamped;
@@ -83,7 +83,7 @@ uint64_t replica_log_time(const struct replica *r)
 {
     const struct log_clock *t = r->log_clock;
     const struct clock *clock = machine_clock(r->machine);
-    bool seen = clock->shift == t->shift && clock->now == t->seen;
+    bool seen = clock->epoch == t->epoch && clock->now == t->seen;
     return clock->now + (seen ? (replica_now(r) - t->seen_ns) / MILLISECOND : 0);
 }
 
@@ -93,7 +93,7 @@ static uint64_t tick_at(const struct replica *r)
     if (r->role != ROLE_LEADER || t->tick.kind != REQUEST_NONE || !machine_needs_time(r->machine))
         return TIME_NEVER;
     uint64_t due = machine_due(r->machine);
-    bool keeps_time = t->keeper != 0 && t->keeper == machine_clock(r->machine)->keeper;
+    bool keeps_time = t->owner != 0 && t->owner == machine_clock(r->machine)->owner;
     if (!keeps_time || due <= t->seen)
         return t->tick_ns;
     uint64_t pause = t->seen_ns > t->used_ns ? (t->seen_ns - t->used_ns) / 8 : 0;

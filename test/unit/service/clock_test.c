@@ -29,9 +29,9 @@ static void apply_at(struct feed *feed, uint64_t wall_ms, const struct command *
     machine_apply(feed->machine, ++feed->slot, buffer_bytes(&feed->buffer));
 }
 
-static uint64_t tick(struct feed *feed, uint64_t keeper, uint64_t shift, uint64_t ms)
+static uint64_t tick(struct feed *feed, uint64_t owner, uint64_t epoch, uint64_t ms)
 {
-    apply_at(feed, 0, &(struct command){.kind = COMMAND_TICK, .tick = {keeper, shift, ms}});
+    apply_at(feed, 0, &(struct command){.kind = COMMAND_TICK, .tick = {owner, epoch, ms}});
     return machine_clock(feed->machine)->now;
 }
 
