@@ -139,7 +139,7 @@ member_set configuration_all(const struct configuration *configuration);
 /* Members of different versions work together, so what is new may only be said when all know it. A
  * *level* stands for all commands, messages and parts of snapshots that came with one release. This
  * is the newest that this program knows. An era has the one that all of its members do: it begins
- * with 1 and rises when somebody wants more (command_level in service/command.h,
+ * with 1 and rises when somebody wants more (command_level in machine/command.h,
  * replica/proposals/version.c).
  */
 #define ERA_LEVEL 4 /* 2: users, three more engines; 3: time in the log, locks, streams */

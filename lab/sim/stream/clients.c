@@ -318,7 +318,7 @@ static void investigate(struct actor *a)
     struct stream_oracle *o = a->cast->oracle;
     uint64_t error = a->cast->w->options->wall_error_ms;
     struct moment moment;
-    /* Members may differ on moments from before the level rose (service/moments.h). */
+    /* Members may differ on moments from before the level rose (machine/moments.h). */
     if (error == 0 || sim_wall_ms(sim_now(o->sim)) <= sim_wall_ms(a->cast->made_ns) + 2 * error)
         return;
     if (a->step == STEP_WRITE) {
