@@ -35,11 +35,11 @@ static const struct method *route_find(const struct front *front, struct bytes p
 
 /* --- Origins -----------------------------------------------------------------------------------*/
 
-/* Any page in a browser may post to wherever its reader can reach. Browsers, and nothing else, say
- * which page it is, and only this member's own dashboard is let in.
+/* Any web page can post to every address that its visitor can reach. Only browsers send an Origin
+ * header, and only this member's own dashboard is accepted.
  *
- * That the origin is the host that was asked is not enough: a foreign page can have its own name
- * resolve to this member (DNS rebinding). So the name must be one that no stranger controls. */
+ * An origin that equals the Host header is not enough, because a foreign page can make its own name
+ * resolve to this member (DNS rebinding). So the name must be one that no attacker controls. */
 
 static bool is_advertised(const struct front_config *config, const char *host)
 {

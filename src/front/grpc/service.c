@@ -84,8 +84,8 @@ static void write_by_method(const struct front *front, struct buffer *out, const
                       (double)front_counted(front, &front->methods[i], stat));
 }
 
-/* A rate misses the first failures unless it has seen a zero before them. Methods that nobody
- * calls are spared these lines, which would be most of the page. */
+/* A rate misses the first failures unless it has seen a zero before them. Methods that were never
+ * called omit these samples, which would be most of the page. */
 static void write_handled(const struct front *front, struct buffer *out)
 {
     static const char name[] = "grpc_server_handled_total";
@@ -111,7 +111,7 @@ static void write_durations(const struct front *front, struct buffer *out)
     for (size_t i = 0; i < front->methods_count; i++) {
         struct histogram took = {0};
         front_add_durations(front, &front->methods[i], &took);
-        if (took.count > 0 && !front->methods[i].waits) /* to wait for a lock is not to be slow */
+        if (took.count > 0 && !front->methods[i].waits) /* waiting for a lock is not latency */
             metric_buckets(out, name, method_labels(&front->methods[i], labels), &took,
                            SHORT_FIRST_NS / 1e9, 1e9);
         if (!method_lasts(&front->methods[i]))

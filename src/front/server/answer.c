@@ -1,9 +1,9 @@
-/* The output of calls: shares of connections, and what is held, in the order in which clients last
- * took something. All of it is the core's. */
+/* The output budget: each connection's share, and the output that calls hold, ordered by when their
+ * clients last read. All of this runs on the core thread. */
 #include "front/server/call.h"
 
 #define POSTING_KEPT ((size_t)1024 * 1024)
-#define OUTPUT_TINY ((size_t)1024) /* is not kept back while less than ANSWERS_HIGH waits */
+#define OUTPUT_TINY ((size_t)1024) /* never held while less than ANSWERS_HIGH is unread */
 #define SHARE_MIN ((uint64_t)64 * 1024)
 #define SHARE_MAX ((uint64_t)4 * 1024 * 1024)
 #define WOKEN_AT_ONCE 16U
@@ -11,7 +11,7 @@
 struct answer {
     struct buffer bytes;
     size_t sent;
-    size_t held; /* counted of it */
+    size_t held; /* the part that counts against the budget */
 };
 
 /* --- Before the log ---------------------------------------------------------------------------*/
@@ -65,7 +65,7 @@ size_t call_output_waiting(const struct call *call)
     return atomic_load_explicit(&call->stream.waiting, memory_order_relaxed);
 }
 
-/* How much may wait on the call's connection. */
+/* How much unread output the call's connection may have. */
 static size_t connection_share(const struct call *call)
 {
     const struct front *front = call->front;
@@ -88,7 +88,7 @@ bool call_has_room(struct call *call)
 {
     if (call_room(call))
         return true;
-    /* What it has on its I/O thread itself wakes it when it was taken. */
+    /* If the call has much output of its own, NEWS_DRAINED wakes it. */
     if (call_output_waiting(call) < FRONT_OUTPUT_HIGH && !connection_has_room(call)) {
         list_move(&call->stream.session->crowded, &call->woken);
         call->crowded = true;
@@ -96,7 +96,7 @@ bool call_has_room(struct call *call)
     return false;
 }
 
-/* Who was woken does this as well when it has run, so that the last one is woken too. */
+/* Each woken call does this again after it has run, so that all are woken eventually. */
 void answer_make_way(struct call *call)
 {
     struct list *crowded = &call->stream.session->crowded;
@@ -127,8 +127,8 @@ void call_hold(struct call *call, size_t more, size_t less)
     }
 }
 
-/* Room on the I/O thread, counted as waiting there. On the core's own it is the stream's buffer;
- * for another it is made in the front's, and posted. */
+/* Returns space for output, counted as unread. On the core's I/O thread it is in the stream's
+ * buffer. Otherwise it is in the front's buffer, and is posted later. */
 static uint8_t *io_extend(struct call *call, size_t size)
 {
     struct front *front = call->front;

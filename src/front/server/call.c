@@ -1,5 +1,5 @@
-/* Calls, as far as the core has to do with them: messages come in as news from the I/O thread, and
- * what handlers say goes out as orders to it. See io_thread.h for the two sides. */
+/* The core's half of a call. It receives news from the I/O thread, and sends the handlers' results
+ * back as orders (io_thread.h). */
 #include "front/server/call.h"
 
 /* --- Beginning and end ------------------------------------------------------------------------*/
@@ -15,8 +15,8 @@ void call_init(struct call *call, struct front *front)
     request_init(&call->request, NULL);
 }
 
-/* Memory that lives as long as the call. A client decides how much of it there is, and how long the
- * call waits: so it counts with what is still arriving of requests. */
+/* Allocates memory that lives as long as the call. The client controls its size and its lifetime,
+ * so it counts against the input budget. */
 static void *call_keep(struct call *call, size_t size)
 {
     (void)input_hold(call->stream.session, size, 0);
@@ -45,7 +45,7 @@ void call_await_input(struct call *call, size_t size)
                           memory_order_relaxed);
 }
 
-/* Ends what the call has under way, and lets its handler give back what it holds; once. */
+/* Cancels the call's pending work, and runs method->over exactly once. */
 static void call_end(struct call *call)
 {
     replica_cancel(&call->request);
@@ -58,7 +58,7 @@ static void call_end(struct call *call)
         call_method(call)->over(call);
 }
 
-/* Marks the end. What the handler holds is given back later, when it is not on the stack. */
+/* Marks the call as finished. method->over runs later, when no handler is on the stack. */
 static void call_close(struct call *call, enum grpc_code code)
 {
     call->finished = true;
@@ -75,7 +75,7 @@ void call_order(struct call *call, struct mail order, struct bytes bytes)
     io_order(call->stream.session->io, &order, bytes);
 }
 
-/* The stream is closed: the last that is heard of the call. */
+/* The stream is closed. No further news of the call will arrive. */
 static void call_gone(struct call *call)
 {
     if (!call->finished)
@@ -106,8 +106,9 @@ void *call_state(struct call *call, size_t size)
 
 /* --- News -------------------------------------------------------------------------------------*/
 
-/* Watches and renewals that begin during a takeover wait for its end, as those do that began
- * before. Other calls cannot: to their clients "no leader" means that nothing was done. */
+/* Watches and renewals that begin during an election wait for its end, like those that began
+ * earlier. Other calls fail at once, because to their clients "no leader" means that nothing was
+ * done. */
 static void call_needs_leader(struct call *call)
 {
     struct front *front = call->front;
@@ -130,7 +131,7 @@ void call_listen(struct call *call, bool needs_leader)
     list_move(&front->listening, &call->listening);
 }
 
-/* Lets the next message come. Who does not read may not ask. */
+/* Requests the next message, unless the client has too much unread output. */
 static void call_next(struct call *call)
 {
     call->unheard = call->answer != NULL || call_output_waiting(call) >= ANSWERS_HIGH;
@@ -138,7 +139,7 @@ static void call_next(struct call *call)
         call_order(call, (struct mail){.kind = ORDER_NEXT}, BYTES_EMPTY);
 }
 
-/* All that the client was told was taken. */
+/* The transport has taken all of the call's output. */
 static void call_drained(struct call *call)
 {
     if (call->unheard)
@@ -147,7 +148,7 @@ static void call_drained(struct call *call)
         call_wake(call);
 }
 
-/* Handlers run between these two. One may cause another to run. */
+/* Handlers run between these two functions, and may be nested. */
 static struct front *handler_enter(struct call *call)
 {
     call->front->handlers_running++;
@@ -233,7 +234,7 @@ void call_hear(struct call *call, enum news news, struct bytes bytes)
             call_close(call, GRPC_CANCELED);
         break;
     case NEWS_GONE:
-        /* What is still on its way to the I/O thread. */
+        /* Subtract the output that is still on its way to the I/O thread. */
         atomic_fetch_sub_explicit(&call->stream.session->output_bytes, call_output_waiting(call),
                                   memory_order_relaxed);
         answer_make_way(call);
@@ -301,7 +302,7 @@ void call_finish(struct call *call)
     if (call->answer == NULL)
         call_end_with(call, GRPC_OK, BYTES_EMPTY);
     else
-        call_close(call, GRPC_OK); /* the end comes behind what is kept */
+        call_close(call, GRPC_OK); /* the end follows the held output */
 }
 
 void call_gave_all(struct call *call)
@@ -379,8 +380,8 @@ void call_ask(struct call *call, request_done_fn done)
     call->request.who = access_who(call);
 }
 
-/* Whether he may is judged when the command is applied. But it shows how large something is, if it
- * is too large: that is only looked at for who may already. */
+/* Permissions are enforced when the command is applied. The size check reveals something about the
+ * data, so it runs only for a user who has permission now. */
 static enum refusal call_admit(struct call *call, const struct command *command)
 {
     struct front *front = call->front;
@@ -390,7 +391,7 @@ static enum refusal call_admit(struct call *call, const struct command *command)
     refusal = access_command(call, command);
     if (refusal == REFUSAL_NONE && answer_too_large(front, command))
         return REFUSAL_READS_TOO_MUCH;
-    /* Who is nobody gets no room in the log. */
+    /* An unauthenticated request never enters the log. */
     return refusal == REFUSAL_TOKEN_INVALID || refusal == REFUSAL_USER_EMPTY ? refusal
                                                                              : REFUSAL_NONE;
 }
@@ -398,7 +399,7 @@ static enum refusal call_admit(struct call *call, const struct command *command)
 bool call_may_submit(struct call *call, const struct command *command)
 {
     if (call->finished)
-        return false; /* given up while its password was hashed; the audit log is done with it */
+        return false; /* it was cancelled while its password was hashed, and is already audited */
     audit_command(call, command);
     return call_passes(call, call_admit(call, command));
 }
@@ -465,7 +466,7 @@ bool call_read_holds(struct call *call)
 struct call *call_done(struct request *request, enum status status)
 {
     struct call *call = container_of(request, struct call, request);
-    /* Before a read he was judged on what was known here then. */
+    /* A read was authorized on an older state, so it is authorized again. */
     enum refusal refusal = call->written ? REFUSAL_NONE : access_method(call);
     if (status == STATUS_OK)
         return call_passes(call, refusal) ? call : NULL;

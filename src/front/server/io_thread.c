@@ -1,4 +1,4 @@
-/* I/O threads: what travels between them and the core, their turns, and how they begin and end. */
+/* I/O threads: their timers, their messages to and from the core, and their start and end. */
 #include "front/server/call.h"
 
 #include <pthread.h>
@@ -10,8 +10,8 @@ static bool is_first(const struct io_thread *io)
 
 /* --- Timers ----------------------------------------------------------------------------------- */
 
-/* The loop's timer is never moved later, only earlier: a deadline that was cleared costs one idle
- * wake-up instead of a system's worth of re-arming for every call that ends in time. */
+/* The loop's timer only moves earlier. A cleared deadline costs one idle wake-up, which is cheaper
+ * than re-arming the timer for every call that ends in time. */
 
 static void timers_arm(struct timers *timers);
 
@@ -74,11 +74,11 @@ void timer_clear(struct timers *timers, struct timer *timer)
 
 /* --- Mailboxes ---------------------------------------------------------------------------------*/
 
-/* A mailbox is two buffers that change places: one is filled while the other is read. Messages lie
- * in it one after the other, each followed by its bytes and padding. */
+/* A mailbox has two buffers that are swapped: one is filled while the other is read. Each message
+ * is followed by its bytes and by padding. */
 
 #define MAIL_ALIGN ((size_t)16)
-#define KEPT_BYTES ((size_t)1024 * 1024) /* a larger buffer is given back when it was read */
+#define KEPT_BYTES ((size_t)1024 * 1024) /* a larger buffer is freed after it is read */
 
 static void mailbox_init(struct mailbox *box, const struct mem *mem)
 {
@@ -113,7 +113,7 @@ static size_t mailbox_post(struct mailbox *box, const struct mail *mail, struct 
     return waiting;
 }
 
-/* Returns how many bytes there were. What is posted meanwhile is for the next time. */
+/* Returns the number of bytes read. Messages that are posted meanwhile wait for the next call. */
 static size_t mailbox_empty(struct mailbox *box,
                             void (*read)(void *owner, const struct mail *mail, struct bytes bytes),
                             void *owner)
@@ -139,11 +139,10 @@ static size_t mailbox_empty(struct mailbox *box,
 
 /* --- News and orders ---------------------------------------------------------------------------*/
 
-/* What I/O threads and the core say to each other: plain calls on the first I/O thread, messages
- * otherwise. What was posted in a turn is announced once, at its end. */
+/* News and orders are function calls on the first I/O thread, and messages on the others. The
+ * receiver is signalled once, at the end of the loop iteration. */
 
-/* What an I/O thread has told and the core has not heard yet: above that, the I/O thread's clients
- * wait. */
+/* An I/O thread stops reading while the core is this far behind its news. */
 #define NEWS_BYTES_MAX ((size_t)16 * 1024 * 1024)
 
 static void io_read(struct io_thread *io, bool on)
@@ -194,7 +193,7 @@ static void read_order(void *owner, const struct mail *order, struct bytes bytes
         io_stop(io);
         break;
     case ORDER_CLOSE:
-        io_flush(io); /* what was answered before */
+        io_flush(io); /* send the responses that are ready */
         io_close(io);
         break;
     case ORDER_READ_ON:
@@ -251,7 +250,7 @@ void io_read_news(struct io_thread *io)
 
 /* --- The turn ---------------------------------------------------------------------------------*/
 
-/* Idle handles keep the loop from sleeping; the work is done when it prepares to. */
+/* An idle handle keeps the loop from sleeping. The work is done in the prepare handle. */
 static void on_idle(uv_idle_t *idle)
 {
     (void)idle;
@@ -371,7 +370,7 @@ enum status io_start(struct io_thread *io, struct front *front, const struct mem
         io->running = true;
         return STATUS_OK;
     }
-    /* It never ran: what it has is ended here. */
+    /* The thread never ran, so its handles are closed here. */
     io_close(io);
     (void)uv_run(&io->own_loop, UV_RUN_DEFAULT);
     io_release(io);
@@ -407,7 +406,7 @@ void io_check_end(struct io_thread *io)
 {
     if (!io->closing || io->ending || !list_empty(&io->sockets) || io->blocks > 0)
         return;
-    /* The others still have something to say to the core, whose turns are the first I/O thread's.
+    /* The other I/O threads still send news, and the core needs this one's handles to process it.
      */
     if (is_first(io) && io->front->threads_left > 0)
         return;
@@ -419,7 +418,7 @@ void io_check_end(struct io_thread *io)
         uv_close((uv_handle_t *)&io->wake, on_own_handle_closed);
 }
 
-/* The last one of a thread lets its loop end, and io_main says so. */
+/* Closing a thread's last handle ends its loop, and io_main reports that. */
 void io_handle_closed(struct io_thread *io)
 {
     ensure(io->handles > 0);
@@ -448,7 +447,7 @@ void io_release(struct io_thread *io)
         mailbox_release(&io->orders);
         mailbox_release(&io->news);
     }
-    /* No earlier: the core may have called an I/O thread that had just ended. */
+    /* Not earlier: the core may have signalled an I/O thread that had just ended. */
     if (io->loop == &io->own_loop)
         (void)uv_loop_close(&io->own_loop);
 }

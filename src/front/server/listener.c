@@ -1,5 +1,5 @@
-/* Listeners: from a URL to a socket that accepts. A host is an address or "localhost"; names are
- * not looked up, so that what a member listens on never depends on a resolver. */
+/* Listeners. A host is an address or "localhost". Names are not resolved, so the addresses that a
+ * member listens on never depend on DNS. */
 #include "front/server/call.h"
 
 #define BACKLOG 1024
@@ -10,7 +10,7 @@ static void on_connection(uv_stream_t *stream, int status)
         front_socket_accept(stream->data, stream);
 }
 
-/* The listener that an earlier URL has made on the same socket. */
+/* The listener of an earlier URL with the same socket address, or NULL. */
 static struct front_listener *listener_there(const struct front_listener *listener)
 {
     for (struct front_listener *at = listener->front->listeners; at < listener; at++) {

@@ -22,7 +22,7 @@ void front_add_durations(const struct front *front, const struct method *method,
     }
 }
 
-/* So that somebody is warned before clients and members turn away. */
+/* Lets operators alert before clients and peers reject an expired certificate. */
 static void write_certificates(const struct front *front, struct buffer *out)
 {
     static const char name[] = "synod_tls_certificate_expiry_timestamp_seconds";
@@ -42,7 +42,7 @@ static void write_protocols(struct front *front, struct buffer *out)
 {
     struct front_protocol *const *all = front->config.listen_protocols;
     for (uint32_t i = 0; all != NULL && i < front->config.listen_urls_count; i++) {
-        bool again = i > 0 && all[i] == all[i - 1]; /* the URLs of one flag stand together */
+        bool again = i > 0 && all[i] == all[i - 1]; /* the URLs of one protocol are adjacent */
         if (all[i] != NULL && all[i]->metrics != NULL && !again)
             all[i]->metrics(all[i], front, out);
     }
@@ -68,7 +68,7 @@ void front_metrics_write(struct front *front, struct buffer *out)
                    "Client connections closed for sending too many pings or stream resets.",
                    front_counted(front, NULL, CONNECTIONS_ABUSED));
     metric_gauge(out, "synod_front_calls", "Calls in progress.",
-                 front->calls - (front->calls > 0)); /* not the one that asks */
+                 front->calls - (front->calls > 0)); /* except this request */
     metric_gauge(out, "synod_front_input_bytes",
                  "Memory held for requests that are arriving or waiting, in bytes.",
                  front->input_bytes);

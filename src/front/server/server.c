@@ -2,7 +2,7 @@
 #include "front/server/call.h"
 
 #define MIB (UINT64_C(1024) * 1024)
-#define TURN_NS UINT64_C(4000000) /* for calls that go on before the turn ends */
+#define TURN_NS UINT64_C(4000000) /* the time for woken calls in one loop iteration */
 
 const struct replica_status *front_status(struct front *front)
 {
@@ -54,7 +54,7 @@ void front_log(struct front *front, enum log_level level, const char *message, c
 
 /* --- The end of a turn ------------------------------------------------------------------------*/
 
-/* Many that go on at once, each with its slice, would add up: the rest is first in the next turn.
+/* The time is bounded, because many woken calls add up. The rest run first in the next iteration.
  */
 static void run_calls(struct front *front)
 {
@@ -160,7 +160,7 @@ static uint64_t or_else(uint64_t value, uint64_t otherwise)
     return value != 0 ? value : otherwise;
 }
 
-/* What may wait for clients follows the memory that there is, as the quota does. */
+/* The output budget scales with the available memory, as the quota does. */
 static uint64_t output_bytes(struct replica *replica)
 {
     struct replica_status status;
@@ -229,7 +229,7 @@ enum status front_open(const struct front_config *config, struct text *error,
 
 /* --- End --------------------------------------------------------------------------------------*/
 
-/* What every other I/O thread is to do. */
+/* Sends an order to every I/O thread except the core's. */
 static void front_order(struct front *front, enum order order)
 {
     for (uint32_t i = 0; i < front->threads_count; i++)

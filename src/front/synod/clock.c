@@ -1,4 +1,5 @@
-/* The service synod.v1.Clock: from revisions to their moments and back, and commit wait. */
+/* The service synod.v1.Clock: maps revisions to commit timestamps and back, and offers commit wait.
+ */
 #include "front/synod/internal.h"
 
 struct question {
@@ -53,8 +54,10 @@ static void call_moment(struct call *call, const void *message)
     struct question *question = call_state(call, sizeof *question);
     question->moment.revision = request->revision > 0 ? request->revision : current;
     question->wait = request->wait;
-    /* At once, but for the first time: then it raises the level, and snapshots keep moments. */
-    call_when_applied(call, on_moments_kept)->who = NULL; /* the member's own business */
+    /* Continues at once, except on first use. That raises the cluster version, so that snapshots
+     * keep commit timestamps. */
+    call_when_applied(call, on_moments_kept)->who =
+        NULL; /* submitted by the member, not on behalf of a user */
     (void)replica_close_moment(call->front->replica, &call->request, 0);
 }
 
@@ -79,7 +82,8 @@ static void call_as_of(struct call *call, const void *message)
     const Synod__V1__AsOfRequest *request = message;
     struct question *question = call_state(call, sizeof *question);
     question->as_of_ms = request->time_ms > 0 ? (uint64_t)request->time_ms : 0;
-    call_when_applied(call, on_closed)->who = NULL; /* the member's own business */
+    call_when_applied(call, on_closed)->who =
+        NULL; /* submitted by the member, not on behalf of a user */
     if (!replica_close_moment(call->front->replica, &call->request, question->as_of_ms))
         call_fail_text(call, GRPC_OUT_OF_RANGE, to_come);
 }

@@ -1,4 +1,5 @@
-/* The service synod.Cluster: how the cluster is, how it agrees, and changing that. */
+/* The service synod.Cluster: the health status, and reading and changing the consensus algorithm.
+ */
 #include "front/http/pages.h"
 #include "front/synod/internal.h"
 
@@ -41,7 +42,7 @@ static void call_agreement(struct call *call, const void *message)
 
 static void on_working(struct call *call);
 
-/* It is in the log. A read shows that the new engine works. */
+/* The change is in the log. A linearizable read shows that the new algorithm works. */
 static void on_changed(struct call *call, const struct result *result)
 {
     (void)result;
@@ -57,7 +58,7 @@ static void submit(struct call *call, const struct replica_change *change)
         call_fail_text(call, GRPC_INVALID_ARGUMENT, room);
 }
 
-/* The first era may only have raised the cluster's level. */
+/* The first reconfiguration may only have raised the cluster version. */
 static void on_working(struct call *call)
 {
     bool *wants_direct = call->state;

@@ -1,5 +1,5 @@
-/* The services by which `synod import` writes: synod.v1.Tree takes ZooKeeper's nodes with their
- * whole Stat, synod.v1.Import an etcd's history with its revisions. */
+/* The services that `synod import` uses. synod.v1.Tree takes ZooKeeper's nodes with their whole
+ * Stat, and synod.v1.Import takes etcd's history with its revisions. */
 #include "front/synod/internal.h"
 #include "service/znode/read.h"
 

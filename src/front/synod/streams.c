@@ -1,4 +1,5 @@
-/* The service synod.v1.Stream: entries on their way, and looking after streams and groups. */
+/* The service synod.v1.Stream: publishing and consuming entries, and managing streams and groups.
+ */
 #include "front/synod/internal.h"
 #include "service/stream/local/waiting.h"
 
@@ -265,7 +266,8 @@ static void call_stream_settle(struct call *call, struct bytes message)
 
 /* --- Read ------------------------------------------------------------------------------------ */
 
-/* Nothing is queued for a reader: whenever its client has room, it reads on from its place. */
+/* Nothing is queued for a reader. It continues from its position whenever its client has capacity.
+ */
 struct reading {
     struct stream_source place;
     uint64_t stream; /* its number when it was last read; 0: there was none */
@@ -282,7 +284,7 @@ static void on_entries(struct call *call)
     call_wake(call);
 }
 
-/* Sends the next piece, if there is anything to say; true: there may be more. */
+/* Sends the next piece, if there is one. True: there may be more. */
 static bool read_piece(struct call *call, struct reading *reading)
 {
     struct arena *arena = &call->front->arena;
@@ -365,7 +367,7 @@ static void call_stream_read(struct call *call, const void *message)
 
 /* --- Configure ------------------------------------------------------------------------------- */
 
-/* Two commands, one after the other; both are judged before the first is submitted. */
+/* Submits two commands in sequence. Both are checked before the first is submitted. */
 struct configuring {
     struct command steps[2];
     uint32_t count;

@@ -3,14 +3,14 @@
 
 /* --- Who --------------------------------------------------------------------------------------*/
 
-/* Somebody who is that user no more has to show another token. */
+/* A token is invalid once its user was deleted, or changed after it was issued. */
 static enum refusal identify_token(struct call *call, struct bytes token)
 {
     struct front *front = call->front;
     const struct users *users = front_users(call->front);
     struct login *login = login_open(front, token);
     if (login == NULL)
-        return REFUSAL_TOKEN_INVALID; /* what he was given before stays his */
+        return REFUSAL_TOKEN_INVALID; /* the call keeps its earlier login */
     if (call->login != NULL)
         login_drop(&front->logins, call->login);
     call->login = login;
@@ -19,7 +19,7 @@ static enum refusal identify_token(struct call *call, struct bytes token)
     return user == NULL || login->who.revision < user->since ? REFUSAL_TOKEN_INVALID : REFUSAL_NONE;
 }
 
-/* Who the call comes from: by its token, or else by the client's certificate. */
+/* Identifies the call's user by its token, or else by the client certificate. */
 static enum refusal identify(struct call *call)
 {
     const struct users *users = front_users(call->front);
@@ -31,7 +31,7 @@ static enum refusal identify(struct call *call)
     if (token.size > 0)
         return identify_token(call, token);
     call->who = (struct principal){BYTES_EMPTY, 0};
-    /* A certificate proves it again each time. */
+    /* A certificate authenticates the user anew each time, at the current auth revision. */
     if (certified.size > 0)
         call->who = (struct principal){certified, users->revision};
     return REFUSAL_NONE;
@@ -60,7 +60,7 @@ const struct principal *access_who(const struct call *call)
 
 /* --- What -------------------------------------------------------------------------------------*/
 
-/* What the rules are asked on. While users are disabled they allow everything. */
+/* The state that the rules check. They allow everything while authentication is disabled. */
 static struct authority authority_of(struct front *front)
 {
     if (front->slice.used > 0)

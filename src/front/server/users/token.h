@@ -1,7 +1,8 @@
-/* Tokens: what a client shows with each call once it has proved by a password who it is.
+/* Authentication tokens, which a client sends with each call after it has logged in with a
+ * password.
  *
- * A simple token is signed with a secret that all members know (service/users/users.h), so each of
- * them takes what another one gave, and none has to remember it. */
+ * A simple token is signed with a secret in the replicated state. So every member accepts it, and
+ * none has to store it. */
 #ifndef SYNOD_FRONT_SERVER_USERS_TOKEN_H
 #define SYNOD_FRONT_SERVER_USERS_TOKEN_H
 
@@ -12,8 +13,8 @@ struct jwt;
 #define TOKEN_SECRET_SIZE 32
 
 struct token_claims {
-    struct principal who; /* borrows from the room that was given */
-    uint64_t issued_s;    /* since 1970, by the clock of whoever issued it */
+    struct principal who; /* borrows from `room` */
+    uint64_t issued_s;    /* Unix time, by the issuing member's clock */
 };
 
 /* Appends the token's text. */
@@ -24,38 +25,37 @@ bool token_verify(struct bytes secret, struct bytes text, struct buffer *room,
 
 /* Base64 as in URLs, without padding. */
 void base64url_encode(struct bytes bytes, struct buffer *text);
-/* False: it is none. */
+/* False: the text is invalid. */
 bool base64url_decode(struct bytes text, struct buffer *bytes);
-/* The same for whoever takes the other alphabet as well. */
+/* The same, but also accepts the standard alphabet. */
 bool base64_decode(struct bytes text, struct buffer *bytes);
 
 /* --- JWT ---------------------------------------------------------------------------------------*/
 
-/* JSON Web Tokens: signed with a key that all members were started with, and that other programs
- * may have too. They are not remembered, and have an end that use does not move. */
+/* JSON Web Tokens are signed with a key that all members were started with, and that other programs
+ * may share. Using one does not extend its expiry. */
 
 struct jwt_claims {
-    struct principal who; /* borrows from the room that was given */
-    uint64_t expires_s;   /* since 1970; UINT64_MAX: never */
+    struct principal who; /* borrows from `room` */
+    uint64_t expires_s;   /* Unix time; UINT64_MAX: never */
 };
 
 struct jwt_config {
-    const char *method; /* RS256 and so on */
-    const char
-        *private_file; /* PEM; of HS256 and its like, the secret itself. NULL: there is none */
-    const char *public_file; /* PEM; NULL: it is in the private one */
+    const char *method;       /* RS256 and so on */
+    const char *private_file; /* PEM, or the secret itself for HS256 and the like; may be NULL */
+    const char *public_file;  /* PEM; NULL: derived from the private key */
     uint64_t ttl_s;
 };
 
-/* NULL, and what is wrong. */
+/* On failure returns NULL, and `error` has the cause. */
 struct jwt *jwt_open(const struct jwt_config *config, struct text *error);
 /* NULL is allowed. */
 void jwt_close(struct jwt *jwt);
-/* Appends a token that is good from `now_s` on for as long as the options say. False: there is only
- * a public key. */
+/* Appends a token that is valid for the configured TTL from `now_s`. False: there is only a public
+ * key. */
 bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s,
               struct buffer *text);
-/* False: it is none, was not signed with our key, or is not good now. */
+/* False: the token is malformed, has a wrong signature, or is not valid now. */
 bool jwt_verify(const struct jwt *jwt, struct bytes text, uint64_t now_s, struct buffer *room,
                 struct jwt_claims *ret_claims);
 
