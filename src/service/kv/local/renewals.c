@@ -33,8 +33,8 @@ static void code_message(struct codec *c, struct lease_message *m, bool is_answe
 
 static void send_message(struct lessor *l, uint16_t to, bool is_answer, struct lease_message m)
 {
-    uint8_t room[LESSOR_MESSAGE_MAX];
-    struct buffer out = buffer_over(room, sizeof room);
+    uint8_t storage[LESSOR_MESSAGE_MAX];
+    struct buffer out = buffer_over(storage, sizeof storage);
     code_message(&(struct codec){.out = &out}, &m, is_answer);
     ensure(!out.failed);
     replica_send_lessor(l->replica, to, is_answer, buffer_bytes(&out));
