@@ -69,9 +69,11 @@ struct service {
 extern const struct service *const services[];
 extern const unsigned services_end;
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): the argument is a name that is declared here */
 #define services_each(number)                                                                      \
     for (unsigned number = 1; (number) < services_end; (number)++)                                 \
         if (services[number] != NULL)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);
