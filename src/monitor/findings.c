@@ -108,6 +108,11 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
             "%s is cut off%s: it is running and responds to this client, but cannot reach %s\n"
             "Repair the network between them: check firewalls and routes to and from %s.",
             name, since, view_names(view, verdict->alive, " or ").text, member->peer_url);
+    else if (member->trouble == LINK_CLOSED && view->bootstrapping)
+        add(verdict, "down", PLACE(place),
+            "%s is silent%s: its machine is up, but the process is not running\n"
+            "Start %s with the same --initial-cluster as the other members.",
+            name, since, name);
     else if (member->trouble == LINK_CLOSED)
         add(verdict, "down", PLACE(place),
             "%s is silent%s: its machine is up, but the process is not running\n"
@@ -261,7 +266,15 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
                  view->configuration->members[place].awaits;
     if (has_diverged(view, place))
         return;
-    if (voter && !report->votes)
+    member_set missing = configuration_all(view->configuration) & ~verdict->alive;
+    if (view->bootstrapping && missing != 0 && !report->votes)
+        add(verdict, "no vote", PLACE(place),
+            "%s has no vote yet: it is waiting for the remaining initial members (%s)\n"
+            "Start them: a new cluster bootstraps only with all its initial members. To bootstrap "
+            "without one that has never had data, restart the others with "
+            "--initial-cluster-without NAME.",
+            name, view_names(view, missing, " and ").text);
+    else if (voter && !report->votes)
         add(verdict, "no vote", PLACE(place),
             "%s has no vote yet: its data directory is new, or was lost, damaged or copied\n"
             "Keep all other members running: it recovers from them and then votes. Start or remove "

@@ -242,6 +242,7 @@ static void monitor_judge(struct monitor *m, const struct monitor_question *ques
             view->corrupt |= PLACE(i);
     }
     view->running = question->era == machine_era(machine)->number ? question->running : 0;
+    view->bootstrapping = m->status.bootstrapping;
     view->wall_ms = m->config.world->ops->wall_ms(m->config.world);
     view->zoned = question->zoned;
     view->zone_minutes = question->zone_minutes;

@@ -40,6 +40,7 @@ struct view {
     const struct configuration *configuration;
     uint32_t self; /* the judge's place; the count of members if it has none */
     struct view_member members[MEMBERS_MAX];
+    bool bootstrapping; /* the judge is a new initial member, and knows of no cluster yet */
     bool no_space;      /* that alarm is raised */
     member_set corrupt; /* that one, for these */
     member_set running; /* whoever asks has reached these, even if no member does */

@@ -141,6 +141,25 @@ static void a_death_is_no_cut_while_the_others_have_not_reported_it(void **state
     assert_string_equal(headline(), SILENT("m3") "no further failure is safe");
 }
 
+static void a_bootstrap_names_the_missing_members_and_no_data_loss(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.bootstrapping = true;
+    for (uint32_t i = 0; i < 3; i++)
+        view.members[i].report.votes = view.members[i].report.leader = 0;
+    stop(3);
+    assert_string_equal(headline(), "No quorum: start m3");
+    assert_int_equal(verdict.findings_count, 3);
+    assert_string_equal(verdict.findings[1].text,
+                        "m1 has no vote yet: it is waiting for the remaining initial members (m3)");
+    assert_non_null(strstr(verdict.findings[1].advice, "--initial-cluster-without"));
+    for (uint32_t i = 0; i < verdict.findings_count; i++) {
+        assert_null(strstr(verdict.findings[i].text, "lost"));
+        assert_null(strstr(verdict.findings[i].advice, "lost"));
+    }
+}
+
 static void a_member_that_runs_may_still_be_of_no_use(void **state)
 {
     (void)state;
@@ -281,6 +300,7 @@ int main(void)
         cmocka_unit_test(the_margin_is_what_trying_every_set_gives),
         cmocka_unit_test(links_count_as_members_do),
         cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
+        cmocka_unit_test(a_bootstrap_names_the_missing_members_and_no_data_loss),
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
         cmocka_unit_test(states_that_differ_at_one_slot_are_not_healthy),
         cmocka_unit_test(a_reported_difference_names_the_smaller_side),
