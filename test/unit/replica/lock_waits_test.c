@@ -1,7 +1,7 @@
 /* A member that has diverged stops ticking its local parts, so it must end its lock waits first.
  * Otherwise a client would wait forever, or would never learn that its lease is not renewed. */
 #include "machine/state.h"
-#include "replica/attachment.h"
+#include "replica/internal.h"
 #include "replica/support_cluster.h"
 #include "service/lock/local/locks.h"
 #include "test.h"
@@ -14,6 +14,8 @@ struct locker {
     enum wait_event last;
     enum status status;
     bool ends_itself; /* in the callback of its failure, as front ends do */
+    const char *name;
+    struct replica *diverges; /* at its grant */
 };
 
 static void on_event(void *owner, enum wait_event event, const struct wait_state *state)
@@ -22,6 +24,8 @@ static void on_event(void *owner, enum wait_event event, const struct wait_state
     locker->events++;
     locker->last = event;
     locker->status = state->status;
+    if (event == WAIT_GRANTED && locker->diverges != NULL)
+        locker->diverges->diverged = true;
     if (event == WAIT_FAILED && locker->ends_itself)
         wait_end(locker->wait, true);
 }
@@ -29,7 +33,9 @@ static void on_event(void *owner, enum wait_event event, const struct wait_state
 static void begin(struct replica *replica, struct locker *locker, int64_t lease)
 {
     const struct command command = {
-        .kind = COMMAND_LOCK, .payload = LOCK_PAYLOAD(.name = bytes_text("mutex"), .lease = lease)};
+        .kind = COMMAND_LOCK,
+        .payload = LOCK_PAYLOAD(.name = bytes_text(locker->name != NULL ? locker->name : "mutex"),
+                                .lease = lease)};
     locker->wait = wait_begin(locks_of(replica), &(struct wait_spec){.command = &command,
                                                                      .limit_ns = WAIT_FOREVER,
                                                                      .grant_ttl = LEASE_TTL,
@@ -95,11 +101,30 @@ static void waits_fail_on_a_diverged_leader(void **state)
     diverge_with_waits(true);
 }
 
+/* Both locks are free, and both waits become ready in the same loop iteration. */
+static void no_lock_is_granted_between_divergence_and_retirement(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(1, 1);
+    struct replica *replica =
+        cluster_replica(c, (uint32_t)cluster_run_until_leader(c, 10 * SECOND));
+    struct locker first = {.ends_itself = true, .name = "first", .diverges = replica};
+    struct locker second = {.ends_itself = true, .name = "second"};
+    cluster_run(c, SECOND);
+    begin(replica, &first, 1001);
+    begin(replica, &second, 1002);
+    cluster_run(c, SECOND);
+    expect(&first, 2, WAIT_FAILED, STATUS_CORRUPT);
+    expect(&second, 1, WAIT_FAILED, STATUS_CORRUPT);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(waits_fail_on_a_diverged_follower),
         cmocka_unit_test(waits_fail_on_a_diverged_leader),
+        cmocka_unit_test(no_lock_is_granted_between_divergence_and_retirement),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

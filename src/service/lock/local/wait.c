@@ -214,8 +214,11 @@ static bool check_hold(struct wait *wait, uint64_t now)
 
 /* --- Waiting --------------------------------------------------------------------------------- */
 
+/* A member that has diverged still ticks for a moment, but its state proves nothing. */
 static void grant(struct wait *wait)
 {
+    if (replica_serving(replica_of(wait)) == STATUS_CORRUPT)
+        wait->state.status = STATUS_CORRUPT;
     wait->state.refusal = authorize_wait(wait);
     notify(wait, has_failed(wait) ? WAIT_FAILED : WAIT_GRANTED);
 }
