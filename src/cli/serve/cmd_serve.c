@@ -148,8 +148,9 @@ static enum exit_code run_member(struct serve *s)
 {
     uv_loop_init(&s->loop);
     s->outcome = member_open(&s->config, &s->error, &s->member);
+    /* A disk thread may still signal the loop, so `s` must outlive the process. */
     if (s->outcome != MEMBER_OK)
-        return s->outcome == MEMBER_RESTART ? restart(s) : serve_start_failed(s);
+        exit((int)(s->outcome == MEMBER_RESTART ? restart(s) : serve_start_failed(s)));
     serve_notify("STATUS=waiting for the other members");
     listen_signals(s);
     serve_watchdog(&s->loop, &s->watchdog);
