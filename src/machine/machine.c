@@ -66,9 +66,12 @@ struct machine *machine_new(struct mem *mem, const struct era *era)
     machine->era = *era;
     machine->store = store_new(mem);
     machine->keyspaces_count = KEYSPACE_FIRST_SERVICE;
+    unsigned claimed = 0; /* no two services may share a keyspace */
     services_each (number) {
         const struct service *service = services[number];
         ensure(service->keyspace < KEYSPACES_MAX);
+        ensure(service->keyspace == 0 || (claimed >> service->keyspace & 1) == 0);
+        claimed |= 1U << service->keyspace;
         if (service->keyspace >= machine->keyspaces_count)
             machine->keyspaces_count = service->keyspace + 1;
         if (service->cache_size > 0)
