@@ -34,7 +34,8 @@ struct replica {
     uint64_t alive_ns; /* when it was opened */
     uint64_t request_timeout_ns;
 
-    /* Written by loop/, and read by all. */
+    /* Written by loop/, and read by all. storage/ sets `machine` at boot; replica_fail, `failed`.
+     */
     struct journal *journal;
     struct machine *machine;
     const struct engine_ops *ops;
@@ -61,7 +62,7 @@ struct replica {
     uint64_t incarnation;          /* recovery/: no number is used twice */
     bool store_work;               /* storage/: a compaction may have work */
     bool quorum_disks_full;        /* storage/: no quorum of peers has disk space */
-    struct snapshot_info snapshot; /* catchup/: the newest published one */
+    struct snapshot_info snapshot; /* catchup/, storage/ at boot: the newest published one */
     uint16_t lessor_node;          /* membership/: according to the log; NODE_NONE: none yet */
     uint64_t lessor_round;
     struct replica_counts counts; /* any part */

@@ -259,7 +259,7 @@ bool download_on_answer(struct replica *r, uint16_t from, const struct message *
     if (d->receiver == NULL || d->complete || from != d->from || m->id < d->id)
         return true;
     if (m->kind == MESSAGE_NOTHING) {
-        download_abandon(r, "the source cannot serve its snapshot any more: starting again");
+        download_abandon(r, "the source no longer has this snapshot; starting again");
         return true;
     }
     if (m->slot != d->slot)

@@ -84,6 +84,10 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
         replica_fail(r, version_too_old);
         return;
     }
-    replica_log(r, LOG_WARN, "the received snapshot is damaged or incomplete; requesting it again");
+    replica_log_with(r, LOG_WARN, "cannot store or load the received snapshot; requesting it again",
+                     ",\"reason\":\"%s\"",
+                     status_text(status != STATUS_OK   ? status
+                                 : loaded != STATUS_OK ? loaded
+                                                       : STATUS_INVALID));
     fetch_on_download(r, NODE_NONE);
 }

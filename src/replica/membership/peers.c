@@ -76,8 +76,8 @@ static void on_remembered(void *owner, enum status status)
     r->peers->told = 0; /* something may have changed since */
     if (status != STATUS_OK && !r->failed)
         replica_log(r, LOG_WARN,
-                    "cannot write the file \"identity\" in the data directory, and will retry; "
-                    "check the disk and its free space");
+                    "cannot write the file \"identity\" in the data directory; check the disk and "
+                    "its free space, then restart this member to write the file again");
 }
 
 /* With this file, a member that loses its log and snapshots still knows where to recover from. It

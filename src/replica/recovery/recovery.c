@@ -51,7 +51,7 @@ void recovery_log_loss(const struct replica *r, int witness)
             : "this member's data directory is older than the state that a peer has seen";
     members_log(r, LOG_WARN, what, witness < 0 ? 0 : (member_set)1 << witness);
     members_log(r, LOG_WARN,
-                "this member is recovering from its peers, and has no vote until it has caught up",
+                "this member is recovering from its peers, and has no vote until they restore it",
                 0);
 }
 
