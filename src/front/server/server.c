@@ -219,12 +219,8 @@ enum status front_open(const struct front_config *config, struct text *error,
     enum status status = front_start_threads(front, error);
     if (status == STATUS_OK)
         status = front_listeners_open(front, error);
-    if (status != STATUS_OK) {
-        front_close(front, NULL, NULL);
-        return status;
-    }
     *ret_front = front;
-    return STATUS_OK;
+    return status;
 }
 
 /* --- End --------------------------------------------------------------------------------------*/

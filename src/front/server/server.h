@@ -191,7 +191,8 @@ struct front_config {
     struct mem threads_mem; /* a template for their allocators; must be thread-safe */
 };
 
-/* Listens on every URL. On failure, `error` names the address and the cause. */
+/* Listens on every URL. On failure, `error` names the address and the cause. The caller closes the
+ * front end in either case, and keeps the replica open until that is done. */
 enum status front_open(const struct front_config *config, struct text *error,
                        struct front **ret_front) MUST_CHECK;
 /* Begins a graceful shutdown: accepts no new connections or calls, and ends streams. Requests that
