@@ -21,7 +21,7 @@ foreach(module ${modules})
     if(module STREQUAL journal OR module STREQUAL replica) # in the simulated world
         target_link_libraries(test_${module} INTERFACE synod_sim synod_plan)
     endif()
-    if(module STREQUAL front_etcd) # behind the whole API
+    if(module MATCHES "^front_(etcd|http)$") # behind the whole API
         target_link_libraries(test_${module} INTERFACE synod_front_synod)
     endif()
     if(module STREQUAL consensus) # in the host that transcripts have, too

@@ -71,8 +71,8 @@ def admin(check, ensemble, server, client):
     check.equal("voting_view", {number: one["client_address"] for number, one in got["voting_view"]["current_config"].items()},
                 {str(number): one.address for number, one in enumerate(ensemble.servers, 1)})
     cluster.wait_until("leader", lambda: command(server, "leader").get("leader_id") == ensemble.servers.index(ensemble.leader()) + 1)
-    check.equal("others", [command(server, name)["error"] for name in ("nix", "snapshot")],
-                ["Unknown command: nix", "Use synod snapshot save"])
+    check.equal("others", [command(server, name)["error"] for name in ("nix", "%FF", "snapshot")],
+                ["Unknown command: nix", "Unknown command: %FF", "Use synod snapshot save"])
     with socket.create_connection(("127.0.0.1", server.admin), 60) as link:
         link.sendall(b"\xff\0 nonsense\r\n\r\n")
         check("no request", link.makefile("rb").readline().startswith(b"HTTP/1.1 400"))
@@ -83,6 +83,11 @@ def admin(check, ensemble, server, client):
     for asked in [client.exists_async(f"/{number:04000}", watch=id) for number in range(140)]:
         asked.get()
     check("a long list is cut", word(server.port, "wchc").endswith("(truncated)\n"))
+    with socket.create_connection(("127.0.0.1", server.admin), 60) as link:
+        link.sendall(b"GET /commands/wchc HTTP/1.0\r\n\r\n")
+        link.shutdown(socket.SHUT_WR)
+        header, _, body = link.makefile("rb").read().partition(b"\r\n\r\n")
+        check("a half-closed client gets a large page", len(body) > 256 * 1024 and b"Content-Length: %d\r" % len(body) in header, len(body))
 
 
 def observer(run, check, ensemble):

@@ -180,6 +180,11 @@ bool json_call_must_yield(const struct json_call *json)
     return json->iteration == session->io->iteration && session->parse_cost >= ITERATION_COST_MAX;
 }
 
+static const char *too_large_text(const struct json_call *json)
+{
+    return json->stream->session->errors->of_refusal(REFUSAL_TOO_LARGE).text;
+}
+
 static void count_message(struct json_call *json, size_t size)
 {
     struct front_session *session = json->stream->session;
@@ -198,6 +203,8 @@ static bool convert_request(struct json_call *json, struct bytes text)
     struct text error = text_of(why, sizeof why);
     count_message(json, text.size);
     json_t *object = json_load_request(text, io->mem, &error);
+    if (object == NULL && error.size == 0)
+        text_add(&error, too_large_text(json));
     bool valid = object != NULL && json_to_message(object, method_types(stream->method)->input,
                                                    &json->request, &error);
     uint64_t size_max = io->front->config.request_bytes_max + FRONT_MESSAGE_SLACK;
@@ -239,7 +246,7 @@ bool json_call_next(struct json_call *json, struct bytes *input, struct bytes *r
     }
     bool valid = false;
     if (partial->failed || json->scanner.values > REQUEST_VALUES_MAX)
-        json_call_reject(json, "etcdserver: request is too large");
+        json_call_reject(json, too_large_text(json));
     else if (complete)
         valid = convert_request(json, text);
     else

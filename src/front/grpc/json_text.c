@@ -172,9 +172,7 @@ json_t *json_load_request(struct bytes text, struct mem *mem, struct text *error
     struct bytes exact = rewrite_numbers(text, &copy);
     json_t *value =
         copy.failed ? NULL : json_loadb((const char *)exact.data, exact.size, 0, &where);
-    if (copy.failed) {
-        text_add(error, "etcdserver: request is too large");
-    } else if (value == NULL) {
+    if (value == NULL && !copy.failed) {
         const char *quote = strstr(where.text, " near ");
         size_t size = quote != NULL ? (size_t)(quote - where.text) : strlen(where.text);
         text_bytes(error, bytes_of(where.text, size));

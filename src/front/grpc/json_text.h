@@ -30,7 +30,8 @@ bool json_integer_parse(struct bytes text, struct json_integer *ret_integer);
 
 /* Parses a request without rounding or rejecting any number: an integer in any notation becomes a
  * JSON integer, or a string if it exceeds int64. Any other number becomes a real, whose value is
- * meaningless. NULL: `error` says why, and quotes nothing, since the text may hold a password. */
+ * meaningless. NULL: `error` says why, and quotes nothing, since the text may hold a password.
+ * It stays empty if the text is too large. */
 json_t *json_load_request(struct bytes text, struct mem *mem, struct text *error);
 
 #endif

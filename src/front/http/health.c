@@ -38,18 +38,11 @@ static const char *alarm_problem(struct http_pages *pages, struct bytes query)
     return NULL;
 }
 
-static const char *read_problem(enum status status)
+/* Any other failure of the read is reported as a timeout. */
+static const char *read_problem(const struct error_texts *errors, enum status status)
 {
-    switch (status) {
-    case STATUS_OK:
-        return NULL;
-    case STATUS_CORRUPT:
-        return "etcdserver: corrupt cluster";
-    case STATUS_STOPPED:
-        return "etcdserver: server stopped";
-    default:
-        return "etcdserver: request timed out";
-    }
+    bool named = status == STATUS_CORRUPT || status == STATUS_STOPPED;
+    return status == STATUS_OK ? NULL : errors->of_status(named ? status : STATUS_TIMEOUT).text;
 }
 
 static const char *check_problem(struct http_pages *pages, const struct replica_status *status,
@@ -61,9 +54,11 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
                    ? "alarm activated: CORRUPT"
                    : NULL;
     case CHECK_SERIALIZABLE_READ:
-        return status->serving && !status->diverged ? NULL : "etcdserver: not capable";
+        return status->serving && !status->diverged
+                   ? NULL
+                   : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
     case CHECK_LINEARIZABLE_READ:
-        return read_problem(read);
+        return read_problem(pages->errors, read);
     default:
         return status->votes ? NULL : "the member is a learner";
     }
@@ -129,7 +124,7 @@ static unsigned write_health(struct http_pages *pages, struct bytes query, enum 
         buffer_print(out, "{\"health\":\"false\",\"reason\":\"%s\"}\n", problem);
     else if (read != STATUS_OK)
         buffer_print(out, "{\"health\":\"false\",\"reason\":\"RANGE ERROR:%s\"}\n",
-                     read_problem(read));
+                     read_problem(pages->errors, read));
     else
         buffer_text(out, "{\"health\":\"true\",\"reason\":\"\"}");
     return pages->health.holds ? 200 : 503;

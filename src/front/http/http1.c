@@ -19,6 +19,7 @@ struct http1 {
     size_t output_held;   /* of the input budget, for streamed responses not yet written */
     enum limit limit;     /* that ended the connection; LIMITS: none */
     bool ended;           /* no further request is read */
+    bool half_closed;     /* the client sends no more */
     bool uploading;       /* a request's header is complete, but its body is not */
     bool continued;       /* "100 Continue" was sent */
     bool parsing;         /* parse_requests is on the stack */
@@ -386,7 +387,7 @@ static void http1_read(struct front_socket *socket, bool allowed)
     struct stream *stream = current_stream(socket);
     bool congested = http->upgraded && stream != NULL && http->streaming->congested(stream);
     if (!socket->stream.writing)
-        (void)net_stream_read(&socket->stream, allowed && !congested);
+        (void)net_stream_read(&socket->stream, allowed && !congested && !http->half_closed);
 }
 
 static void http1_input(struct front_socket *socket, struct bytes bytes)
@@ -425,6 +426,12 @@ static void release_responses(struct http1 *http)
     http->output_held = 0;
 }
 
+/* Has the handler responded, so that the call only waits for the client to read? */
+static bool is_sending(const struct http1 *http)
+{
+    return current_stream(http->socket) != NULL && http->streaming == NULL && http->responding;
+}
+
 static bool http1_produce(struct front_socket *socket)
 {
     struct http1 *http = socket->state;
@@ -440,7 +447,18 @@ static bool http1_produce(struct front_socket *socket)
         set_timeout(http, true);
     buffer_append(&socket->io->gather, buffer_bytes(&http->output));
     buffer_release(&http->output);
+    if (http->half_closed)
+        return is_sending(http);
     return current_stream(socket) != NULL || !(http->ended || socket->ending);
+}
+
+/* A client that has gone looks the same, so a call that waits or streams is cancelled. */
+static bool http1_half_closed(struct front_socket *socket)
+{
+    struct http1 *http = socket->state;
+    http->half_closed = true;
+    front_socket_touch(socket);
+    return current_stream(socket) == NULL || is_sending(http);
 }
 
 static void http1_written(struct front_socket *socket)
@@ -494,6 +512,7 @@ const struct transport http1_transport = {.open = http1_open,
                                           .stop = http1_stop,
                                           .read = http1_read,
                                           .written = http1_written,
+                                          .half_closed = http1_half_closed,
                                           .local = true};
 
 const struct transport *const http1_transports[] = {&http1_transport, NULL};

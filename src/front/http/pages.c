@@ -9,8 +9,11 @@ extern const struct bytes dashboard_page; /* dashboard.html */
 
 void http_pages_init(struct http_pages *pages, struct front *front, const char *api_version)
 {
-    *pages = (struct http_pages){
-        .front = front, .api_version = api_version, .started_s = (uint64_t)time(NULL)};
+    const struct front_api *api = front->config.api;
+    *pages = (struct http_pages){.front = front,
+                                 .errors = api != NULL ? api->errors : &generic_errors,
+                                 .api_version = api_version,
+                                 .started_s = (uint64_t)time(NULL)};
 }
 
 void http_respond_page(struct call *call, struct http_response response, struct buffer *body)

@@ -21,8 +21,9 @@ struct health_count {
 
 struct http_pages {
     struct front *front;
-    const char *api_version; /* of etcd's API, for /version */
-    uint64_t started_s;      /* Unix time */
+    const struct error_texts *errors; /* of the front's API, for failed health checks */
+    const char *api_version;          /* of etcd's API, for /version */
+    uint64_t started_s;               /* Unix time */
     struct health_count health;
     struct health_count checks[2][CHECKS]; /* of /livez and of /readyz */
 };

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #define RESPONSE_HEADER_MAX ((size_t)64 * 1024)
+#define EXEMPT_SIZE_MAX 2048
 
 /* --- Decoding ---------------------------------------------------------------------------------*/
 
@@ -65,12 +66,13 @@ static void on_request(struct call *call, struct bytes message)
     struct reader r = reader_of(message);
     (void)bytes_copy((void *)&request.owner, read_bytes(&r, sizeof request.owner));
     request.method = read_sized(&r);
-    struct bytes path = read_sized(&r);
+    request.path = request.raw_path = read_sized(&r);
     request.query = read_sized(&r);
     request.headers = read_sized(&r);
     request.body = read_rest(&r);
     ensure(!r.failed);
-    if (percent_decode(&call->front->arena, path, false, &request.path))
+    if (!route_of(call)->decodes_path ||
+        percent_decode(&call->front->arena, request.raw_path, false, &request.path))
         route_of(call)->handle(call, &request);
     else
         http_respond_text(call, 400, "invalid percent-encoding in the request path\n");
@@ -92,6 +94,7 @@ static void on_woken(struct call *call)
     .name = "http", .access = ACCESS_ASKED, .message = on_request, .over = on_over,                \
     .woken = on_woken
 
+static const struct method exempt_method = {ROUTE_METHOD, .exempt = true};
 static const struct method prompt_method = {ROUTE_METHOD};
 static const struct method waiting_method = {ROUTE_METHOD, .waits = true};
 
@@ -218,17 +221,31 @@ void http_set_token(struct stream *stream, struct bytes value)
     stream_set_token(stream, bytes_from(value, prefixed ? size : 0));
 }
 
+/* Health checks and metrics must answer under overload. HTTP/2 can have thousands of calls on one
+ * connection, so beside other calls the parts that a call may keep must be small. */
+static bool is_exempt(const struct stream *stream, const struct http_route *route,
+                      const struct http_request *request)
+{
+    const struct list *streams = &stream->session->streams;
+    bool alone = streams->next == streams->prev;
+    return !route->waits && route->body_max == 0 &&
+           (alone ||
+            request->path.size + request->query.size + stream->token.size <= EXEMPT_SIZE_MAX);
+}
+
 bool http_route_begin(struct stream *stream, struct route_match match,
                       const struct http_request *request, struct bytes headers,
                       struct buffer *message)
 {
-    stream->method = match.route->waits ? &waiting_method : &prompt_method;
     stream->context = match.route;
     stream->ignores_certificate = true; /* a browser presents its certificate for any page */
     http_set_token(stream, http_request_token(request));
+    stream->method = is_exempt(stream, match.route, request) ? &exempt_method
+                     : match.route->waits                    ? &waiting_method
+                                                             : &prompt_method;
     if (match.route->waits && stream->session->io->stopping)
         stream_fault(stream, FAULT_STOPPED);
-    if (stream->finished || !stream_admit_token(stream))
+    if (stream->finished || (!stream->method->exempt && !stream_admit_token(stream)))
         return false;
     buffer_append(message, bytes_of((const void *)&match.owner, sizeof match.owner));
     buffer_sized(message, request->method);

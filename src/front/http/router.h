@@ -15,9 +15,10 @@
 struct route_request {
     void *owner; /* as passed to http_router_add */
     struct bytes method;
-    struct bytes path;    /* percent-decoded */
-    struct bytes query;   /* not decoded; see http_query_value, and parser.h */
-    struct bytes headers; /* see http_header_value */
+    struct bytes path;     /* percent-decoded if the route has `decodes_path` */
+    struct bytes raw_path; /* as the client sent it */
+    struct bytes query;    /* not decoded; see http_query_value, and parser.h */
+    struct bytes headers;  /* see http_header_value */
     struct bytes body;
     const char *remote;       /* the client's address; also in call->stream.session */
     struct bytes certificate; /* the common name in its verified certificate; or empty */
@@ -40,8 +41,9 @@ struct http_route {
     const char *path;   /* matched before decoding. A final '*' matches any suffix. */
     /* Must call http_respond or fail the call, now or later. */
     void (*handle)(struct call *call, const struct route_request *request);
-    size_t body_max; /* a larger body gets status 413. If 0, the body is ignored. */
-    bool waits;      /* it may wait for minutes, so a shutdown fails it with status 503 */
+    size_t body_max;   /* a larger body gets status 413. If 0, the body is ignored. */
+    bool waits;        /* it may wait for minutes, so a shutdown fails it with status 503 */
+    bool decodes_path; /* a malformed escape in the path then gets status 400 */
     /* These two are optional, and run only for a call that has a state (call_state).
      * The call has ended: it was answered, it failed, or the client has gone. */
     void (*over)(struct call *call);

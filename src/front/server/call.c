@@ -190,7 +190,7 @@ void call_message(struct call *call, struct bytes message)
     if (call->finished || !call_passes(call, access_method(call)))
         return;
     call->message_size = message.size;
-    if (!input_admits(call->stream.session, message.size)) {
+    if (!call_method(call)->exempt && !input_admits(call->stream.session, message.size)) {
         call_log_limit(call, LIMIT_INPUT_SHARE);
         call_fault(call, FAULT_OVERLOADED);
     } else if (call_method(call)->fresh) {

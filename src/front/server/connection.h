@@ -45,9 +45,11 @@ struct transport {
     void (*read)(struct front_socket *socket, bool allowed);
     /* A write that had to wait has completed, and the socket's timeout was cleared. */
     void (*written)(struct front_socket *socket);
+    /* The client has shut down its sending side, but may still read, as netcat does. False: close
+     * the connection now, which is the default. */
+    bool (*half_closed)(struct front_socket *socket);
     /* Its connections stay on the core thread, and may use the slots reserved for health checks. */
     bool local;
-    bool half_close; /* a client that has shut down its sending side may still read */
 };
 
 /* raw.c: a connection that is one call of its protocol's method. Input arrives as messages of any

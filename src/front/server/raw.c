@@ -132,6 +132,15 @@ static void raw_written(struct front_socket *socket)
         front_socket_expire(socket, LIMIT_IDLE, SOCKET_HANDSHAKE_MS);
 }
 
+static bool raw_half_closed(struct front_socket *socket)
+{
+    if (socket->stream.secure != NULL || socket->ending)
+        return false;
+    front_socket_stop(socket);
+    front_socket_expire(socket, LIMIT_IDLE, SOCKET_HANDSHAKE_MS);
+    return true;
+}
+
 /* A raw connection cannot drop one request and continue, so it is closed. */
 static bool raw_check_uploads(struct front_socket *socket)
 {
@@ -154,4 +163,4 @@ const struct transport raw_transport = {.open = raw_open,
                                         .check_uploads = raw_check_uploads,
                                         .read = raw_read,
                                         .written = raw_written,
-                                        .half_close = true};
+                                        .half_closed = raw_half_closed};

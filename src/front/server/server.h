@@ -76,7 +76,8 @@ struct method {
     /* The request waits until the local state is linearizable, and is authorized on that state. A
      * partitioned member may not know yet that authentication was enabled. */
     bool fresh;
-    bool raw; /* the call is a whole connection; see front_protocol */
+    bool exempt; /* its request is admitted even if the input budget is used up */
+    bool raw;    /* the call is a whole connection; see front_protocol */
     /* A message arrived. A unary call gets at most one. A call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
     /* For an API that decodes messages: its `message` handler calls this one. */

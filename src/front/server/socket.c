@@ -199,15 +199,12 @@ static void log_tls_failure(struct front_socket *socket, int error)
 static void on_lost(struct net_stream *stream, int error)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
-    bool may_read = socket->transport != NULL && socket->transport->half_close;
+    const struct transport *transport = socket->transport;
     if (error == UV_EPROTO)
         log_tls_failure(socket, error);
-    if (error != UV_EOF || !may_read || stream->secure != NULL || socket->ending) {
+    if (error != UV_EOF || transport == NULL || transport->half_closed == NULL ||
+        !transport->half_closed(socket))
         front_socket_close(socket);
-        return;
-    }
-    front_socket_stop(socket); /* the client may still read, as netcat does */
-    front_socket_expire(socket, LIMIT_IDLE, SOCKET_HANDSHAKE_MS);
 }
 
 void front_socket_read(struct front_socket *socket, bool on)

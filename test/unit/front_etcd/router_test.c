@@ -55,6 +55,9 @@ static void echo(struct call *call, const struct route_request *request)
     struct bytes value;
     struct buffer out;
     assert_ptr_equal(request->owner, &api);
+    assert_true(bytes_begin(request->path, bytes_text("/echo/a/b"))
+                    ? bytes_is(request->raw_path, "/echo/a%2Fb+c.d")
+                    : bytes_equal(request->raw_path, request->path));
     assert_int_equal(request->certificate.size, 0);
     assert_ptr_equal(request->remote, call->stream.session->remote);
     buffer_init(&out, fake_mem(), MIB);
@@ -83,10 +86,19 @@ static void store(struct call *call, const struct route_request *request)
     call_submit(call, &put, on_stored);
 }
 
+static void large_page(struct call *call, const struct route_request *request)
+{
+    static const uint8_t page[2 * MIB];
+    (void)request;
+    respond_index(call, 200, bytes_of(page, sizeof page));
+}
+
 static const struct http_route routes[] = {
+    {"GET", "/large", .handle = large_page},
+    {"GET", "/page/*", .handle = echo},
     {"GET", "/wait", wait_for_change, .waits = true, .over = on_query_over},
     {"PUT", "/kv/*", store, .body_max = BODY_MAX},
-    {NULL, "/echo/*", echo, .body_max = BODY_MAX},
+    {NULL, "/echo/*", echo, .body_max = BODY_MAX, .decodes_path = true},
     {0},
 };
 
@@ -191,6 +203,8 @@ static void a_handler_sees_the_whole_request(void **state)
     assert_int_equal(client_response(200, true).size, 0);
     client_send("GET", "/echo/%4", BYTES_EMPTY);
     (void)client_response(400, false);
+    client_send("GET", "/page/%41%4", BYTES_EMPTY);
+    assert_true(bytes_is(client_response(200, true), "GET/page/%41%4secret"));
     client_send("GET", "/health", BYTES_EMPTY); /* a route of other listeners */
     (void)client_response(404, false);
     client_send("DELETE", "/kv/a", BYTES_EMPTY);
@@ -227,6 +241,54 @@ static void a_body_counts_against_the_input_budget(void **state)
     client_send("PUT", "/echo/", bytes_of(value, sizeof value));
     (void)client_response(429, false);
     assert_int_equal(client.rig->front->input_bytes, 0);
+    client_close();
+}
+
+static void a_page_is_served_when_the_input_budget_is_used_up(void **state)
+{
+    char target[160];
+    snprintf(target, sizeof target, "/page/%0150d", 0);
+    client_open(state, (struct front_config){.input_bytes_max = 50000, .request_bytes_max = 1000});
+    client.rig->front->input_bytes += MIB;
+    client_send("GET", target, BYTES_EMPTY);
+    (void)client_response(200, true);
+    memcpy(target, "/echo", 5);
+    client_send("GET", target, BYTES_EMPTY);
+    (void)client_response(429, false);
+    client.rig->front->input_bytes -= MIB;
+    client_close();
+}
+
+static void client_half_close(const char *requests)
+{
+    front_socket_receive(client.socket, bytes_text(requests));
+    (void)rig_step(client.rig);
+    front_socket_take(client.socket, &client.received);
+    client.socket->stream.events->lost(&client.socket->stream, UV_EOF);
+    client_turn();
+    assert_null(client.socket);
+    assert_int_equal(client.rig->front->calls, 0);
+}
+
+static void a_half_close_does_not_cut_a_response(void **state)
+{
+    client_open(state, (struct front_config){0});
+    client_half_close("GET /large HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_int_equal(client_response(200, true).size, 2 * MIB);
+    client_close();
+}
+
+static void a_half_close_ends_a_parked_request(void **state)
+{
+    client_open(state, (struct front_config){0});
+    client_half_close("GET /wait HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_false(client_has_response());
+    assert_int_equal(api.ended, 1);
+    client.socket = connect_http1(); /* also one that parks after the end of the input */
+    client_half_close("GET /large HTTP/1.1\r\nHost: a\r\n\r\n"
+                      "GET /wait HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_int_equal(client_response(200, true).size, 2 * MIB);
+    assert_int_equal(api.ended, 2);
     client_close();
 }
 
@@ -318,6 +380,9 @@ int main(void)
         OVER_BOTH(a_handler_sees_the_whole_request),
         OVER_BOTH(a_put_is_answered_when_it_is_applied),
         OVER_BOTH(a_body_counts_against_the_input_budget),
+        OVER_BOTH(a_page_is_served_when_the_input_budget_is_used_up),
+        cmocka_unit_test(a_half_close_does_not_cut_a_response),
+        cmocka_unit_test(a_half_close_ends_a_parked_request),
         OVER_BOTH(a_parked_request_is_answered_later),
         OVER_BOTH(a_disconnect_ends_a_parked_request),
         OVER_BOTH(a_shutdown_fails_a_parked_request),

@@ -1,5 +1,6 @@
 /* The pages, as bytes in and bytes out. */
 #include "front/http/pages.h"
+#include "front/synod/synod.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 
@@ -33,6 +34,7 @@ static struct page *page_open(void)
     struct front_config config = {.loop = &page->loop, .replica = page->replica, .mem = fake_mem()};
     assert_int_equal(front_open(&config, &error, &page->front), STATUS_OK);
     http_pages_init(&page->pages, page->front, "3.6.0");
+    page->pages.errors = synod_api.errors;
     http_router_init(&page->router, http1_transports);
     http_router_add(&page->router, http_page_routes, &page->pages);
     buffer_init(&page->output, fake_mem(), sizeof page->text - 1);
@@ -207,6 +209,8 @@ static void only_get_is_allowed_and_only_known_paths_exist(void **state)
     (void)state;
     struct page *page = page_open();
     assert_answer(page_get(page, "/nothing"), 404, "404 page not found\n");
+    assert_answer(page_get(page, "/x%zz"), 404, "404 page not found\n");
+    assert_answer(page_get(page, "/%6civez"), 404, "404 page not found\n");
     static const char post[] = "POST /health HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
     assert_true(page_send(page, bytes_text(post)));
     const char *answer = page_output(page);
