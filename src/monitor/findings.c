@@ -13,6 +13,9 @@
 #define HALF_A_DAY_MS UINT64_C(43200000)
 /* On the flags of its first start, a member that began alone would make a second cluster. */
 #define TO_JOIN "all members in --initial-cluster and --initial-cluster-state existing"
+#define LOST_DIRECTORY                                                                             \
+    "%s has lost its data directory: it is still running, but its writes will not survive a "      \
+    "restart\n"
 
 /* Takes a member out of the set. Places follow ids; people look for names in their order. */
 static uint32_t take_first(const struct view *view, member_set *set)
@@ -55,6 +58,19 @@ add(struct cluster_verdict *verdict, const char *kind, member_set members, const
     finding->members = members;
     (void)bytes_to_string(bytes_cut(&rest, '\n'), finding->text, sizeof finding->text);
     (void)bytes_to_string(rest, finding->advice, sizeof finding->advice);
+}
+
+/* Do the voters that are up and have their data form a quorum? If not, a member that restarts with
+ * an empty data directory may never get its vote back, so no advice may suggest that. */
+static bool has_intact_quorum(const struct view *view, const struct cluster_verdict *verdict)
+{
+    member_set intact = verdict->alive & configuration_voters(view->configuration);
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        const struct view_member *member = &view->members[i];
+        if (member->reported && (!member->report.votes || member->report.directory_lost))
+            intact &= ~PLACE(i);
+    }
+    return quorum_suffices(&view->configuration->quorums, intact);
 }
 
 /* --- Members that are not heard ---------------------------------------------------------------*/
@@ -113,12 +129,24 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
             "%s is silent%s: its machine is up, but the process is not running\n"
             "Start %s with the same --initial-cluster as the other members.",
             name, since, name);
+    else if (member->unnamed && silent >= SILENT_EVER &&
+             (member->trouble == LINK_CLOSED || member->trouble == LINK_UNREACHABLE))
+        add(verdict, member->trouble == LINK_CLOSED ? "down" : "silent", PLACE(place),
+            "%s is silent: it was added, but has not started%s\n"
+            "Run the command that `synod member add` printed, on the machine at %s. To undo the "
+            "addition, run `synod member remove %s`.",
+            name, member->trouble == LINK_CLOSED ? "" : " or is unreachable", member->peer_url,
+            name);
     else if (member->trouble == LINK_CLOSED)
         add(verdict, "down", PLACE(place),
             "%s is silent%s: its machine is up, but the process is not running\n"
-            "Start %s again. If its log does not say why it stopped, it was killed. If its data "
-            "directory is lost, start it with " TO_JOIN ".",
-            name, since, name);
+            "Start %s again. Check the end of its log; if it ends abruptly, look for an "
+            "out-of-memory kill. %s",
+            name, since, name,
+            has_intact_quorum(view, verdict)
+                ? "If its data directory is lost, start it with " TO_JOIN "."
+                : "If half or more of the voters or their data are lost for good, see `synod help "
+                  "recover`.");
     else if (member->trouble == LINK_MUTE ||
              (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))
         add(verdict, "frozen", PLACE(place),
@@ -176,13 +204,19 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
     const struct report *report = &view->members[place].report;
     const char *name = view->members[place].name;
     bool stuck = report->disk_wait_ms >= STUCK_MS;
-    if (report->directory_lost)
+    if (report->directory_lost && has_intact_quorum(view, verdict))
         add(verdict, "lost directory", PLACE(place),
-            "%s has lost its data directory: it is still running, but its writes will not survive "
-            "a restart\n"
-            "First take a backup with `synod snapshot save FILE`. Then restart %s with " TO_JOIN
-            ". It recovers its data from the other members.",
+            LOST_DIRECTORY "Keep the other members running, and restart %s with " TO_JOIN
+                           ". It recovers its data from them.",
             name, name);
+    else if (report->directory_lost)
+        add(verdict, "lost directory", PLACE(place),
+            LOST_DIRECTORY "Keep %s running: too few other voters are up with their data. First "
+                           "take a backup from it with "
+                           "`synod snapshot save FILE --endpoints %s`. Then start any voter that "
+                           "is down. If half or more of the voters "
+                           "have lost their data, restore that backup or see `synod help recover`.",
+            name, name, view->members[place].client_url);
     else if (report->disk_full)
         add(verdict, "full disk", PLACE(place),
             "the disk of %s is full: it rejects writes\n"
@@ -253,7 +287,8 @@ static void find_difference(const struct view *view, uint32_t place,
         "is faulty\n"
         "Each side may hold acknowledged writes that the other lacks, so run `synod snapshot save "
         "FILE` against each. Then stop the side that you want to discard, and start it with an "
-        "empty data directory, " TO_JOIN ".",
+        "empty data directory, " TO_JOIN
+        ". If that side is half or more of the voters, see `synod help recover` instead.",
         view->members[place].name, view_names(view, others, " and ").text);
 }
 
@@ -277,10 +312,15 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
     else if (voter && !report->votes)
         add(verdict, "no vote", PLACE(place),
             "%s has no vote yet: its data directory is new, or was lost, damaged or copied\n"
-            "Keep all other members running: it recovers from them and then votes. Start or remove "
-            "any voter that is down. If the directory was only moved, restart the member once with "
-            "--data-dir-moved. If most members lost their data, see `synod help recover`.",
-            name);
+            "%s If the directory was only moved, restart the member once with --data-dir-moved. "
+            "If half or more of the voters have lost their data for good, see `synod help "
+            "recover`.",
+            name,
+            has_intact_quorum(view, verdict)
+                ? "Keep all other members running: it recovers from them and then votes. Start or "
+                  "remove any voter that is down."
+                : "Keep all members running, start any voter that is down, and do not empty any "
+                  "data directory.");
     else if (member->lag_s >= LAGGING_S)
         add(verdict, "lagging", PLACE(place),
             "%s is lagging: it is %" PRIu64 " slot%s and at least %" PRIu64 " s behind\n"
@@ -356,7 +396,8 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
             add(verdict, "corrupt", PLACE(i),
                 "%s has diverged: its state differs from that of the other members\n"
                 "Stop each diverged member, move its data directory aside, and start it with an "
-                "empty one, " TO_JOIN ". Then run `synod alarm disarm`.",
+                "empty one, " TO_JOIN ". Then run `synod alarm disarm`. If half or more of the "
+                "voters have diverged, see `synod help recover` instead.",
                 view->members[i].name);
         else
             find_difference(view, i, verdict);

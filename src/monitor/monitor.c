@@ -191,7 +191,8 @@ static void view_addresses(struct monitor *m)
         struct view_member *member = &m->view.members[i];
         struct text name = text_of(member->name, sizeof member->name);
         text_bytes(&name, known->name);
-        if (name.size == 0)
+        member->unnamed = name.size == 0;
+        if (member->unnamed)
             text_hex(&name, known->id);
         if (known->client_urls_count > 0)
             (void)bytes_to_string(known->client_urls[0], member->client_url,

@@ -24,6 +24,7 @@ struct view_member {
     char name[256]; /* its id while it has none */
     char client_url[272];
     char peer_url[272];
+    bool unnamed;  /* it was added, and has not published its name yet */
     bool older;    /* its version sends no reports */
     bool reported; /* `report` is current; otherwise it is the last one, or zero */
     struct report report;

@@ -63,7 +63,7 @@ static void print_option(const struct option *option, FILE *out, size_t column, 
     option_label(option, label, sizeof label);
     text_add(&text, option->help);
     if (option->choice != NULL) {
-        text_add(&text, ": ");
+        text_add(&text, ". Values: ");
         choices_text(option, &text);
     }
     if (option->preset != NULL && option->preset[0] != '\0' &&

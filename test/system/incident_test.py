@@ -121,7 +121,7 @@ class Site:
 # verb: (the advice that asks for it, what it is for a person)
 REMEDIES = {
     "start": (r"Start (m\d) again", "M: start its process"),
-    "restart": (r"Then restart (m\d) with", "M: kill its process, and start it again"),
+    "restart": (r"and restart (m\d) with", "M: kill its process, and start it again"),
     "resume": (r"Resume (m\d)", "M: kill -CONT"),
     "reconnect": (r"Repair the network from (m\d) to (m\d)", "M N: open firewalls and routes from M to N"),
     "relieve": (r"workloads on the disk of (m\d)", "M: stop all else that uses its disk"),
@@ -175,7 +175,7 @@ FAILURES = [
      "Degraded: {0} has a slow disk, one more failure is safe", r"a sync takes about \d\d\d ms"),
     ("full quota", fill, 1, "Degraded: writes are refused for a full quota, one more failure is safe", "NOSPACE"),
     ("lost directory", lose, 1,
-     "Degraded: {0} has lost its data directory, no further failure is safe", "still running.*snapshot save.*restart"),
+     "Degraded: {0} has lost its data directory, no further failure is safe", "still running.*restart m. with"),
     ("clock off", lambda site, m, _: pathlib.Path(f"{m.data}.clock").touch(), 1,
      "Degraded: the clock of {0} is off, one more failure is safe", "90 s ahead"),
     ("lagging", throttle, 1, "Degraded: {0} is lagging, no further failure is safe", "s behind"),

@@ -35,8 +35,8 @@ static void describe_data(const struct recovery_report *report)
         strftime(when, sizeof when, ", last written %Y-%m-%d %H:%M:%S UTC", &parts);
     printf("log       up to entry %" PRIu64 "%s\n", report->slot_proposed, when);
     if (report->slot_proposed > report->slot_applied)
-        printf("          Entries from %" PRIu64
-               " on are not known to be committed. Recovery commits them.\n",
+        printf("          Recovery commits the entries from %" PRIu64
+               " on, even if they were never acknowledged.\n",
                report->slot_applied + 1);
     if (!report->votes)
         printf("          This member was not a voter, so its log may be far behind. Prefer a "
@@ -45,13 +45,13 @@ static void describe_data(const struct recovery_report *report)
 
 static void describe(const struct recovery_report *report)
 {
-    print_safely(stdout, "member    %.*s, ID %016" PRIx64 ", in cluster %016" PRIx64 "\n",
+    print_safely(stdout, "member    %.*s, ID %" PRIx64 ", in cluster %" PRIx64 "\n",
                  (int)report->self.name.size, (const char *)report->self.name.data, report->self.id,
                  report->cluster);
     describe_data(report);
     for (uint32_t i = 0; i < report->others_count; i++) {
         const struct recovery_member *other = &report->others[i];
-        print_safely(stdout, "removes   %.*s, ID %016" PRIx64 ", %.*s\n", (int)other->name.size,
+        print_safely(stdout, "removes   %.*s, ID %" PRIx64 ", %.*s\n", (int)other->name.size,
                      (const char *)other->name.data, other->id, (int)other->peer_url.size,
                      (const char *)other->peer_url.data);
     }
@@ -60,8 +60,9 @@ static void describe(const struct recovery_report *report)
         "Acknowledged writes that never reached this member will be lost, and cannot be "
         "identified\n"
         "from here. The removed members can never rejoin with their data directories. If one of\n"
-        "those directories is still readable, check whether its log is longer before you "
-        "continue.\n");
+        "those directories is still readable, run synod recover on it and answer no: that shows\n"
+        "how long its log is. Recover the member with the longest log.\n"
+        "All ZooKeeper sessions expire, with their ephemeral nodes and locks.\n");
 }
 
 static bool confirmed(void)

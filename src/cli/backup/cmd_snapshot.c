@@ -220,11 +220,12 @@ static enum exit_code restore(const struct database *database, const struct opti
     }
     if (change.bump > 0 && !change.mark_compacted)
         fputs("Without --mark-compacted, watchers are not told to read the keys again.\n", stderr);
-    print_safely(stdout, "%s has %" PRIu64 " key%s and %" PRIu64 " lease%s at revision %" PRId64,
-                 directory, COUNTED(restored.keys), COUNTED(restored.leases), restored.revision);
+    print_safely(stdout, "Restored %" PRIu64 " key%s%s %" PRIu64 " lease%s", COUNTED(restored.keys),
+                 restored.znodes > 0 ? "," : " and", COUNTED(restored.leases));
     if (restored.znodes > 0)
-        printf(", and %" PRIu64 " znode%s", COUNTED(restored.znodes));
-    print_safely(stdout, ". Start its member:\nsynod serve --name %s --data-dir %s ...\n",
+        printf(" and %" PRIu64 " znode%s", COUNTED(restored.znodes));
+    print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
+    print_safely(stdout, "Start the member with:\nsynod serve --name %s --data-dir %s ...\n",
                  options_string(options, "name"), directory);
     return EXIT_CODE_OK;
 }

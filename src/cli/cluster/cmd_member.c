@@ -61,8 +61,23 @@ static const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
 const struct rpc_method rpc_change = {
     "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member engine"};
 
+/* The list calls a member a voter as soon as it is added, and while it recovers. */
+static const char *state_text(const Etcdserverpb__Member *member, bool down, const json_t *status)
+{
+    char id[20];
+    snprintf(id, sizeof id, "%" PRIx64, member->id);
+    const json_t *report = json_object_get(survey_member(status, id), "report");
+    if (member->name[0] == '\0')
+        return member->islearner ? "learns, not started" : "not started";
+    if (member->islearner)
+        return down ? "learns, down" : "learns";
+    if (down)
+        return "votes, down";
+    return strcmp(survey_text(report, "role"), "learner") == 0 ? "no vote yet" : "votes";
+}
+
 static void print_list(const struct membership *list, const char *const *states,
-                       const char *verdict)
+                       const json_t *status)
 {
     static const char *const titles[] = {"MEMBER", "ID",      "STATE", ">RANK",
                                          "PEERS",  "CLIENTS", NULL};
@@ -77,10 +92,7 @@ static void print_list(const struct membership *list, const char *const *states,
         table_cell(&table, "%" PRIx64, member->id);
         bool down = states != NULL && strcmp(states[i], "down") == 0;
         missing |= down && member->name[0] != '\0';
-        table_cell(&table, "%s%s", member->islearner ? "learns" : "votes",
-                   member->name[0] == '\0' ? ", not started"
-                   : down                  ? ", down"
-                                           : "");
+        table_cell(&table, "%s", state_text(member, down, status));
         table_cell(&table, "%" PRId32, member_rank(member));
         table_cell(&table, "%s", member->n_peerurls > 0 ? member->peerurls[0] : "");
         table_cell(&table, "%s", member->n_clienturls > 0 ? member->clienturls[0] : "");
@@ -88,7 +100,8 @@ static void print_list(const struct membership *list, const char *const *states,
     table_print(&table, stdout);
     table_release(&table);
     membership_describe(list, &text);
-    print_safely(stdout, "\n%s\n", missing ? verdict : room);
+    print_safely(stdout, "\n%s\n",
+                 missing ? survey_text(json_object_get(status, "verdict"), "text") : room);
 }
 
 static void show_list(const struct session *session, const json_t *status)
@@ -108,8 +121,7 @@ static void show_list(const struct session *session, const json_t *status)
         json_members(&json, NULL, &list, known ? states : NULL);
         json_line(&json);
     } else {
-        print_list(&list, known ? states : NULL,
-                   survey_text(json_object_get(status, "verdict"), "text"));
+        print_list(&list, known ? states : NULL, status);
     }
 }
 

@@ -5,6 +5,7 @@
 #include "terminal/terminal.h"
 
 #include <stdarg.h>
+#include <stdlib.h>
 
 /* A change of users or roles: all of them answer with a header alone. */
 #define USERS_METHOD(name, find_out)                                                               \
@@ -12,20 +13,27 @@
         "/etcdserverpb.Auth/" name, &etcdserverpb__auth_enable_response__descriptor, find_out      \
     }
 
+/* Makes a change. With --json, it prints the response, which is only a header. */
+static enum exit_code users_call(struct session *session, const struct rpc_method *method,
+                                 const ProtobufCMessage *request)
+{
+    enum exit_code code = session_call(session, method, request);
+    if (code == EXIT_CODE_OK && session->json) {
+        const Etcdserverpb__AuthEnableResponse *response = session_response(session);
+        struct json json = json_answer(response->header);
+        json_end(&json);
+    }
+    return code;
+}
+
 /* Makes the change, and says that what `format` describes was done. */
 PRINTF_LIKE(4)
 static enum exit_code users_change(struct session *session, const struct rpc_method *method,
                                    const ProtobufCMessage *request, const char *format, ...)
 {
-    enum exit_code code = session_call(session, method, request);
-    if (code != EXIT_CODE_OK)
+    enum exit_code code = users_call(session, method, request);
+    if (code != EXIT_CODE_OK || session->json)
         return code;
-    if (session->json) {
-        const Etcdserverpb__AuthEnableResponse *response = session_response(session);
-        struct json json = json_answer(response->header);
-        json_end(&json);
-        return EXIT_CODE_OK;
-    }
     va_list arguments;
     va_start(arguments, format);
     vprint_safely(stdout, format, arguments);
@@ -210,14 +218,30 @@ static const char *kind_name(Authpb__Permission__Type kind)
     return (unsigned)kind < COUNT_OF(kinds) ? kinds[kind] : "nothing";
 }
 
-static void print_permission(const Authpb__Permission *permission)
+static bool is_prefix_range(struct bytes key, struct bytes end)
 {
+    uint8_t *expected = allocated(malloc(key.size + 1));
+    bool is_prefix = bytes_equal(end, bytes_of(expected, prefix_end(key.data, key.size, expected)));
+    free(expected);
+    return is_prefix;
+}
+
+/* Ends the line. */
+static void print_keys(const Authpb__Permission *permission)
+{
+    struct bytes key = bytes_pb(permission->key);
     struct bytes end = bytes_pb(permission->range_end);
-    print_safely(stdout, "%-9s  ", kind_name(permission->permtype));
-    print_escaped(stdout, bytes_pb(permission->key));
-    if (end.size == 1 && end.data[0] == 0) {
+    bool unbounded = end.size == 1 && end.data[0] == 0;
+    if (unbounded && bytes_equal(key, end)) {
+        puts("all keys");
+        return;
+    }
+    bool prefix = !unbounded && is_prefix_range(key, end);
+    fputs(prefix ? "prefix " : "", stdout);
+    print_escaped(stdout, key);
+    if (unbounded) {
         printf(" and all later keys");
-    } else if (end.size > 0) {
+    } else if (end.size > 0 && !prefix) {
         printf(" up to, not including, ");
         print_escaped(stdout, end);
     }
@@ -231,8 +255,10 @@ static enum exit_code role_get(struct session *session, const ProtobufCMessage *
         return code;
     const Etcdserverpb__AuthRoleGetResponse *response = session_response(session);
     if (!session->json) {
-        for (size_t i = 0; i < response->n_perm; i++)
-            print_permission(response->perm[i]);
+        for (size_t i = 0; i < response->n_perm; i++) {
+            printf("%-9s  ", kind_name(response->perm[i]->permtype));
+            print_keys(response->perm[i]);
+        }
         return EXIT_CODE_OK;
     }
     struct json json = json_answer(response->header);
@@ -278,8 +304,13 @@ static enum exit_code role_grant(struct session *session, const struct options *
     permission.range_end = range.end;
     request.name = options->arguments[1];
     request.perm = &permission;
-    return users_change(session, &rpc_role_grant, &request.base, "role %s can now %s these keys",
-                        request.name, kind == 2 ? "read and write" : kinds[kind]);
+    code = users_call(session, &rpc_role_grant, &request.base);
+    if (code == EXIT_CODE_OK && !session->json) {
+        print_safely(stdout, "role %s can now %s ", request.name,
+                     kind == 2 ? "read and write" : kinds[kind]);
+        print_keys(&permission);
+    }
+    return code;
 }
 
 static enum exit_code role_revoke(struct session *session, const struct options *options)

@@ -97,10 +97,13 @@ static void print_added(const struct change *change, const Etcdserverpb__Member 
         print_change(change->who, "added", added->id, after);
         printf("\nStart it on its machine with an empty data directory:\n\n");
         serve_command_print(&command, stdout);
-        print_safely(stdout, "\nThe data directory is ./%s.etcd unless you add --data-dir.\n",
+        print_safely(stdout,
+                     "\nAdd --data-dir (the default is ./%s.etcd), and the remaining flags of the "
+                     "other members:\n"
+                     "TLS, --auth-token, --engine, --listen-zookeeper-urls and so on.\n",
                      change->who);
         if (added->n_peerurls > 0 && strncmp(added->peerurls[0], "https://", 8) == 0)
-            printf("Add its certificates, using the same TLS flags as the other members.\n");
+            printf("Its peer URL uses TLS, so it needs a certificate for its own address.\n");
         if (added->islearner)
             print_safely(
                 stdout,
@@ -152,8 +155,9 @@ static enum exit_code update(struct change *change)
 
 /* --- remove -----------------------------------------------------------------------------------*/
 
-/* Asks each member for its status: would enough of the others be up? */
-static bool others_suffice(struct change *change, struct text *ret_why)
+/* Asks each member for its status: would enough of the others be up? `ret_down` gets the names of
+ * the other voters that are not. */
+static bool others_suffice(struct change *change, struct text *ret_why, struct text *ret_down)
 {
     size_t count;
     const struct membership *before = &change->before;
@@ -166,6 +170,12 @@ static bool others_suffice(struct change *change, struct text *ret_why)
             up[i] |= before->members[i]->id == response->header->member_id && !response->islearner;
     }
     bool suffice = membership_can_lose(before, change->member, up, ret_why);
+    for (size_t i = 0; i < before->count; i++) {
+        if (up[i] || before->members[i] == change->member || before->members[i]->islearner)
+            continue;
+        text_add(ret_down, ret_down->size > 0 ? " or " : "");
+        member_label(before->members[i], ret_down);
+    }
     free(up);
     targets_free(change->session, targets, count);
     free(endpoints);
@@ -175,13 +185,15 @@ static bool others_suffice(struct change *change, struct text *ret_why)
 static enum exit_code remove_member(struct change *change)
 {
     char room[1024];
+    char names[1024];
     struct text why = text_of(room, sizeof room);
+    struct text down = text_of(names, sizeof names);
     if (!change->member->islearner && !options_bool(change->options, "force") &&
-        !others_suffice(change, &why)) {
-        print_safely(stderr,
-                     "synod member: cannot remove %s: %s.\n"
-                     "Use --force to skip this check; the cluster may still reject the change.\n",
-                     change->label, room);
+        !others_suffice(change, &why, &down)) {
+        print_safely(stderr, "synod member: cannot remove %s: %s.\n", change->label, room);
+        if (down.size > 0)
+            print_safely(stderr, "Start %s, or remove it first.\n", names);
+        fputs("Use --force to skip this check; the cluster may still reject the change.\n", stderr);
         return EXIT_CODE_FAILED;
     }
     Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;

@@ -102,8 +102,9 @@ const struct option serve_flags[] = {
     {"client-cert-auth", OPTION_BOOL,
      .help = "require a client certificate from a trusted CA; its common name is the user"},
     {"trusted-ca-file", OPTION_STRING, .hint = "FILE",
-     .help = "trusted CAs (default: the system's); requires client certificates, and implies "
-             "--client-cert-auth unless that is false"},
+     .help = "CAs that sign client certificates (default: the system's). With this flag, every "
+             "client needs a certificate. Its common name is the user, unless you set "
+             "--client-cert-auth=false"},
     {"client-crl-file", OPTION_STRING, .hint = "FILE", .help = "certificate revocation list (CRL)"},
     {"client-cert-allowed-hostname", OPTION_LIST, .hint = "HOST,...",
      .help = "accept only certificates that are valid for one of these host names"},

@@ -114,8 +114,8 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
     static const char *const titles[] = {"MEMBER", "ROLE", ">TERM",    ">REVISION",
                                          ">SLOTS", ">LAG", ">CONTACT", ">SYNC P99",
                                          ">QUOTA", ">AGE", "VERSION",  NULL};
-    static const char *const spare[] = {"REVISION", "TERM", "SLOTS", "QUOTA",
-                                        "SYNC P99", "AGE",  NULL};
+    static const char *const spare[] = {"SYNC P99", "REVISION", "TERM", "SLOTS",
+                                        "QUOTA",    "AGE",      NULL};
     const void *sorted[MEMBERS_MAX];
     size_t count = 0;
     double furthest = 0;
@@ -153,6 +153,28 @@ static bool is_explained(const json_t *members, const char *endpoint)
     return false;
 }
 
+/* Names the flags that correct a failed TLS handshake. The causes are those of net/verify.c. */
+static void print_tls_advice(const char *why, FILE *out)
+{
+    static const struct {
+        const char *cause, *advice;
+    } known[] = {
+        {"not valid for the requested host",
+         "In --endpoints, use a host that the member's certificate lists."},
+        {"certificate verification failed",
+         "Check the member's certificate, and pass the CA that signed it with --cacert."},
+        {"rejected the TLS handshake",
+         "Pass a client certificate that the member trusts with --cert and --key."},
+        {"does not speak TLS", "Use http:// in --endpoints."},
+    };
+    for (size_t i = 0; i < COUNT_OF(known); i++) {
+        if (strstr(why, known[i].cause) != NULL) {
+            print_wrapped(out, "  ", known[i].advice);
+            return;
+        }
+    }
+}
+
 static void print_unanswered(const struct survey *survey, const json_t *members, FILE *out)
 {
     for (void *at = json_object_iter(survey->unanswered); at != NULL;
@@ -166,6 +188,7 @@ static void print_unanswered(const struct survey *survey, const json_t *members,
         snprintf(line, sizeof line, "No status from %s%s%s", named ? "" : endpoint,
                  named ? "" : ": ", why);
         print_wrapped(out, "? ", line);
+        print_tls_advice(why, out);
         fputc('\n', out);
     }
 }

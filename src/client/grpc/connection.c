@@ -181,8 +181,12 @@ static void on_timer(struct grpc_timer *timer)
                !list_empty(&connection->dirty)) {
         connection_dialled(connection); /* it is our turn to speak: we were away */
     } else if (connection->state == GRPC_CONNECTING) {
-        grpc_connection_fail(connection, connection->accepted ? "the server is not responding"
-                                                              : "connection timed out");
+        grpc_connection_fail(
+            connection,
+            !connection->accepted ? "connection timed out"
+            : connection->ssl == NULL
+                ? "the server is not responding"
+                : "the server is not responding; if it does not use TLS, connect with http://");
         connection->refusals = 0;
     } else if (connection->probed) {
         grpc_connection_fail(connection, "the server is not responding");

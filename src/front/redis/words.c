@@ -70,10 +70,11 @@ bool redis_succeeded(struct redis_request *request, enum status status, bool wri
     if (status == STATUS_NO_SPACE || status == STATUS_TOO_LARGE)
         return redis_fail(request, status == STATUS_NO_SPACE ? no_memory : too_large);
     bool unsure = written && status != STATUS_NO_LEADER && status != STATUS_BUSY;
-    return redis_fail_for(request,
-                          unsure ? "ERR outcome unknown: %w; it may have been done, or may still be"
-                                 : "TRYAGAIN %w; nothing was changed",
-                          bytes_text(status_text(status)));
+    return redis_fail_for(
+        request,
+        unsure ? "ERR outcome unknown: %w; the write may have been applied, or may be applied later"
+               : "TRYAGAIN %w; nothing was changed",
+        bytes_text(status_text(status)));
 }
 
 static struct bytes cut(struct bytes word, size_t most)

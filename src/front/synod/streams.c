@@ -45,7 +45,7 @@ void stream_reword(const struct call *call, enum status status, enum refusal ref
                         "operations: send fewer at a time";
     else if (call->written && (status == STATUS_TIMEOUT || status == STATUS_STOPPED))
         *failure = (struct failure){GRPC_UNKNOWN, GRPC_OUTCOME_UNKNOWN
-                                    ": it may have been done, or may still be"};
+                                    ": the write may have been applied, or may be applied later"};
     else if (call->written && status == STATUS_NO_LEADER)
         failure->text = "synod: no leader; nothing was changed: try another member";
     else if (call->written && status == STATUS_NO_SPACE)

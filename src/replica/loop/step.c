@@ -126,6 +126,20 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     }
 }
 
+static void log_leader(const struct replica *r)
+{
+    char name[256];
+    char line[6 * sizeof name + 96]; /* if every byte is escaped */
+    struct text shown = text_of(name, sizeof name);
+    struct text fields = text_of(line, sizeof line);
+    text_bytes(&shown, members_name(r, r->leader));
+    text_print(&fields, ",\"leader\":\"%" PRIx64 "\",\"term\":%" PRIu64 ",\"leader-name\":",
+               members_id(r, r->leader), r->ballot.round);
+    text_json(&fields, bytes_text(name));
+    r->world->ops->log(r->world, LOG_INFO,
+                       r->role == ROLE_LEADER ? "became leader" : "found a leader", line);
+}
+
 static void effect_role(struct replica *r, const struct effect *fx)
 {
     bool moved =
@@ -139,9 +153,7 @@ static void effect_role(struct replica *r, const struct effect *fx)
         return;
     if (r->leader != NODE_NONE) {
         r->leaderless_since = 0;
-        replica_log_with(r, LOG_INFO, r->role == ROLE_LEADER ? "became leader" : "found a leader",
-                         ",\"leader\":\"%" PRIx64 "\",\"term\":%" PRIu64, members_id(r, r->leader),
-                         r->ballot.round);
+        log_leader(r);
     } else if (r->leaderless_since == 0) {
         r->leaderless_since = replica_now(r);
     }
@@ -286,9 +298,12 @@ void configuration_switch(struct replica *r, bool delivered)
         return;
     if (delivered)
         write_end(r);
-    replica_log_with(r, LOG_INFO, "the cluster has changed its members, quorums, engine or level",
-                     ",\"era\":%u,\"engine\":\"%s\",\"voters\":%d", r->era.number, r->ops->name,
-                     __builtin_popcountll(configuration_voters(&r->era.configuration)));
+    replica_log_with(
+        r, LOG_INFO, "the cluster has changed its members, quorums, engine or level",
+        ",\"era\":%u,\"engine\":\"%s\",\"voters\":%d,\"member-count\":%u,\"cluster-version\":%u",
+        r->era.number, r->ops->name,
+        __builtin_popcountll(configuration_voters(&r->era.configuration)),
+        r->era.configuration.count, (unsigned)r->era.level);
     r->role = ROLE_FOLLOWER;
     r->leader = NODE_NONE;
     r->leaderless_since = replica_now(r);

@@ -264,8 +264,10 @@ static void complain_if_isolated(struct replica *r, uint64_t now)
     if (configuration->count > 1 && d->hints_count == 0 &&
         time_for(&d->complain_ns, now, ISOLATED_REPEAT_NS))
         replica_log(r, LOG_WARN,
-                    "cannot reach any other member: if they have moved or were replaced while this "
-                    "member was down, restart it with the current peer addresses in "
+                    "cannot reach any other member: start them, or see synod help recover if they "
+                    "are lost for good. "
+                    "If they moved or were replaced while this member was down, restart it with "
+                    "the current peer addresses in "
                     "--initial-cluster, and keep its data directory");
 }
 

@@ -51,7 +51,7 @@ void recovery_log_loss(const struct replica *r, int witness)
             : "this member's data directory is older than the state that a peer has seen";
     members_log(r, LOG_WARN, what, witness < 0 ? 0 : (member_set)1 << witness);
     members_log(r, LOG_WARN,
-                "this member is recovering from its peers, and has no vote until they restore it",
+                "this member is catching up with its peers, and has no vote until it has finished",
                 0);
 }
 
@@ -147,7 +147,7 @@ void recovery_finish(struct replica *r, const struct recovery_plan *plan)
     ensure(plan->complete && voter_is_lost(r));
     become_intact(r, plan->slot);
     replica_log(r, LOG_INFO,
-                "this member knows again all that it may have promised: it has its vote back");
+                "this member has recovered its state from its peers: it has its vote back");
 }
 
 bool recovery_awaits_slot(const struct replica *r)
@@ -183,7 +183,9 @@ static void take_vote(struct replica *r)
     if (r->metadata->voter_status != VOTER_LOST || !members_vote(r) || named(r) != r->incarnation)
         return;
     become_intact(r, 0);
-    members_log(r, LOG_INFO, "the log gives this member its vote: it votes from now on", 0);
+    members_log(r, LOG_INFO,
+                "this member has caught up and is now a voter: the log gives this member its vote",
+                0);
 }
 
 /* The peers' reports describe promises of the old configuration, so they are requested again. */

@@ -24,9 +24,8 @@ static const char *complaint(const struct replica *r, member_set *ret_whom)
                "writes";
     }
     if (*ret_whom != 0 && is_new)
-        return "waiting for the remaining initial members to bootstrap the cluster or to report "
-               "that it exists; start them, or name those that never had data in "
-               "--initial-cluster-without";
+        return "waiting for the remaining initial members to start. To bootstrap without one that "
+               "has never had data, name it in --initial-cluster-without";
     if (*ret_whom != 0)
         return "this member has lost data, and cannot vote until these members answer or a quorum "
                "of intact members restores its vote; start them";

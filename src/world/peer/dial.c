@@ -126,8 +126,9 @@ static const char *dial_refusal(uint16_t kind)
                                   "and the data directories of both; if the peer was rebuilt with "
                                   "synod recover, this member must rejoin as a new member";
     case GREETING_WRONG_MEMBER:
-        return "rejected by the peer: a different member listens at this address; check "
-               "--initial-cluster";
+        return "rejected by the peer: a different member listens at this address. This is expected "
+               "while a new member catches up past the replacement of a peer; if it persists, "
+               "check --initial-cluster";
     case GREETING_UNKNOWN_MEMBER:
         return "rejected by the peer: this member is not in its configuration (removed, or not "
                "added yet); check synod member list and --initial-cluster";

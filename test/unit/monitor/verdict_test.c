@@ -243,6 +243,56 @@ static void a_member_without_data_is_told_to_join(void **state)
         assert_non_null(strstr(verdict.findings[i].advice, "--initial-cluster-state existing"));
 }
 
+static void an_added_member_is_told_to_start_for_the_first_time(void **state)
+{
+    (void)state;
+    begin(4, "majority");
+    stop(4);
+    view.members[3].unnamed = true;
+    verdict_reach(&view, &verdict); /* it has been heard, so it has run */
+    assert_non_null(strstr(verdict.findings[0].advice, "out-of-memory kill"));
+    for (uint32_t i = 0; i < 3; i++)
+        view.members[i].report.peers[3] = (struct report_peer){4, false, SILENT_EVER};
+    assert_string_equal(headline(), "Degraded: m4 is silent, no further failure is safe");
+    assert_string_equal(verdict.findings[0].kind, "down");
+    assert_string_equal(verdict.findings[0].text,
+                        "m4 is silent: it was added, but has not started");
+    assert_non_null(strstr(verdict.findings[0].advice, "`synod member add` printed"));
+    view.members[3].trouble = LINK_UNREACHABLE;
+    verdict_reach(&view, &verdict);
+    assert_string_equal(verdict.findings[0].kind, "silent");
+    assert_non_null(strstr(verdict.findings[0].text, "has not started or is unreachable"));
+}
+
+static void assert_advises_recovery(uint32_t findings)
+{
+    verdict_reach(&view, &verdict);
+    assert_int_equal(verdict.findings_count, findings);
+    for (uint32_t i = 0; i < findings; i++) {
+        assert_non_null(strstr(verdict.findings[i].advice, "`synod help recover`"));
+        assert_null(strstr(verdict.findings[i].advice, "--initial-cluster-state existing"));
+        assert_null(strstr(verdict.findings[i].advice, "it recovers"));
+    }
+}
+
+static void half_of_the_voters_are_not_told_to_rejoin(void **state)
+{
+    (void)state;
+    begin(4, "majority");
+    stop(3);
+    stop(4);
+    assert_advises_recovery(2);
+    begin(3, "majority");
+    view.members[1].report.votes = view.members[2].report.votes = 0;
+    assert_advises_recovery(2);
+    begin(3, "majority");
+    stop(3);
+    view.members[1].report.directory_lost = 1;
+    strcpy(view.members[1].client_url, "http://m2:2379");
+    assert_advises_recovery(2);
+    assert_non_null(strstr(verdict.findings[1].advice, "save FILE --endpoints http://m2:2379"));
+}
+
 static void advice_to_compact_says_what_is_lost(void **state)
 {
     (void)state;
@@ -306,6 +356,8 @@ int main(void)
         cmocka_unit_test(a_reported_difference_names_the_smaller_side),
         cmocka_unit_test(divergence_is_said_before_silence),
         cmocka_unit_test(a_member_without_data_is_told_to_join),
+        cmocka_unit_test(an_added_member_is_told_to_start_for_the_first_time),
+        cmocka_unit_test(half_of_the_voters_are_not_told_to_rejoin),
         cmocka_unit_test(advice_to_compact_says_what_is_lost),
         cmocka_unit_test(the_judge_finds_its_own_clock_off),
         cmocka_unit_test(members_of_an_older_version_count_without_reports),
