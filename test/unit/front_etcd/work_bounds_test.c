@@ -267,11 +267,13 @@ static void assert_unread_response_counts(size_t value_size)
     rig_turn(rig);
     assert_in_range(rig->front->input_bytes, value_size, 2 * value_size);
     buffer_init(&responses, fake_mem(), SIZE_MAX / 2);
-    for (int i = 0; i < 2; i++) {
+    bool complete = false; /* the connection may be closed and freed then */
+    for (int i = 0; i < 2 && !complete; i++) {
         front_socket_take(socket, &responses);
         rig_turn(rig);
+        complete = memmem(responses.data, responses.size, "HTTP/1.1 404", 12) != NULL;
     }
-    assert_non_null(memmem(responses.data, responses.size, "HTTP/1.1 404", 12));
+    assert_true(complete);
     assert_int_equal(rig->front->input_bytes, 0);
     buffer_release(&responses);
     free(value);
@@ -281,8 +283,8 @@ static void assert_unread_response_counts(size_t value_size)
 static void a_pipelined_refusal_leaves_an_unread_response_counted(void **state)
 {
     (void)state;
-    assert_unread_response_counts(MIB);   /* the refusal is written later */
-    assert_unread_response_counts(40000); /* both are written together */
+    assert_unread_response_counts(MIB);   /* exceeds the bound for pipelined responses */
+    assert_unread_response_counts(40000); /* within it */
 }
 
 int main(void)
