@@ -19,7 +19,6 @@
 #define INDEX_OF(kind) (0xffu & (unsigned)(kind))
 
 #define SERVICE_KV 1u
-#define SERVICE_CLUSTER 3u
 
 enum command_kind {
     COMMAND_PUT = 0x0101,

@@ -124,11 +124,11 @@ void reads_retry(struct replica *r)
 uint64_t reads_next_round(struct replica *r)
 {
     struct reads *reads = &r->reads;
-    uint64_t now = replica_now(r);
-    if ((list_empty(&reads->waiting) && !refresh_due(r)) || now < reads->retry_ns)
+    if (list_empty(&reads->waiting) && !refresh_due(r))
         return 0;
+    uint64_t now = replica_now(r);
     struct read_round *round = round_find(r, 0);
-    if (round == NULL || replica_proposer(r) == NODE_NONE)
+    if (now < reads->retry_ns || round == NULL || replica_proposer(r) == NODE_NONE)
         return 0;
     round->token = ++reads->token_last;
     round->confirmed = false;
@@ -234,13 +234,13 @@ void reads_expire(struct replica *r, uint64_t now)
 uint64_t reads_wake(const struct replica *r)
 {
     const struct reads *reads = &r->reads;
-    uint64_t now = replica_now(r);
     uint64_t wake = requests_wake(&reads->waiting, requests_wake(&reads->recent, TIME_NEVER));
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
         wake = requests_wake(&reads->rounds[i].requests, wake);
     /* An overdue round waits for a leader or for a free round. Either event wakes the loop. */
-    if (r->config.staleness_ns != 0 && reads->refresh_ns > now && reads->refresh_ns < wake)
+    if (r->config.staleness_ns != 0 && reads->refresh_ns < wake &&
+        reads->refresh_ns > replica_now(r))
         wake = reads->refresh_ns;
-    bool retry = !list_empty(&reads->waiting) && reads->retry_ns > now;
+    bool retry = !list_empty(&reads->waiting) && reads->retry_ns > replica_now(r);
     return retry && reads->retry_ns < wake ? reads->retry_ns : wake;
 }

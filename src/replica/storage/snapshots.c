@@ -237,14 +237,14 @@ void snapshots_start_if_due(struct replica *r,
                             void (*done)(void *owner, enum status status, uint64_t size))
 {
     struct snapshots *s = r->snapshots;
-    if (s->begun.slot != 0 || r->failed || r->diverged || replica_now(r) < s->retry_ns)
+    if (s->begun.slot != 0 || r->failed || r->diverged)
         return;
     /* A snapshot blocks compaction. Under load a compaction would starve unless it runs between two
      * snapshots. */
     if (r->store_work && !s->demanded)
         return;
     uint64_t applied = machine_slot(r->machine);
-    if (!is_due(r) || (applied == r->snapshot.slot && !s->demanded))
+    if (!is_due(r) || (applied == r->snapshot.slot && !s->demanded) || replica_now(r) < s->retry_ns)
         return;
     ensure(s->writer == NULL && applied >= r->snapshot.slot);
     s->begun.slot = applied;

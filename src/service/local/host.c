@@ -3,29 +3,25 @@
 
 const struct local_part no_local = {0};
 
-/* Calls a hook, with the part's state and any further arguments, in every part that has it. */
+/* Calls a hook, in every part that has it. The arguments may name the part as `at`. */
 #define CALL_EACH(host, hook, ...)                                                                 \
-    for (unsigned i = 0; i < (host)->count; i++) {                                                 \
-        const struct local_part *part = local_parts[(host)->numbers[i]];                           \
-        void *state = (host)->states[(host)->numbers[i]];                                          \
-        if (part->hook != NULL)                                                                    \
-            part->hook(__VA_ARGS__);                                                               \
-    }
+    for (const struct open_part *at = (host)->parts; at->hooks != NULL; at++)                      \
+        if (at->hooks->hook != NULL)                                                               \
+            at->hooks->hook(__VA_ARGS__);
 
 static void tick(void *owner, uint64_t now)
 {
     const struct local_host *host = owner;
-    CALL_EACH(host, tick, state, now)
+    CALL_EACH(host, tick, at->state, now)
 }
 
 static uint64_t deadline(const void *owner)
 {
     const struct local_host *host = owner;
     uint64_t first = TIME_NEVER;
-    for (unsigned i = 0; i < host->count; i++) {
-        unsigned number = host->numbers[i];
-        if (local_parts[number]->deadline != NULL)
-            first = min_u64(first, local_parts[number]->deadline(host->states[number]));
+    for (const struct open_part *at = host->parts; at->hooks != NULL; at++) {
+        if (at->hooks->deadline != NULL)
+            first = min_u64(first, at->hooks->deadline(at->state));
     }
     return first;
 }
@@ -41,19 +37,19 @@ static void on_event(void *owner, unsigned service, void *event)
 static void on_notice(void *owner, enum replica_notice notice)
 {
     const struct local_host *host = owner;
-    CALL_EACH(host, on_notice, state, notice)
+    CALL_EACH(host, on_notice, at->state, notice)
 }
 
 static void on_lessor_message(void *owner, uint16_t from, bool is_answer, struct bytes body)
 {
     const struct local_host *host = owner;
-    CALL_EACH(host, on_lessor_message, state, from, is_answer, body)
+    CALL_EACH(host, on_lessor_message, at->state, from, is_answer, body)
 }
 
 static void stop(void *owner)
 {
     const struct local_host *host = owner;
-    CALL_EACH(host, stop, state)
+    CALL_EACH(host, stop, at->state)
 }
 
 /* In reverse, because a part may have requests at an earlier one. */
@@ -61,7 +57,7 @@ static void close_all(void *owner)
 {
     struct local_host *host = owner;
     for (unsigned i = host->count; i-- > 0;)
-        local_parts[host->numbers[i]]->close(host->states[host->numbers[i]]);
+        host->parts[i].hooks->close(host->parts[i].state);
     mem_free(host->mem, host, sizeof *host);
 }
 
@@ -83,6 +79,6 @@ void local_parts_open(struct replica *replica, const struct local_config *config
             continue;
         ensure(part->open != NULL && part->close != NULL);
         host->states[number] = part->open(replica, config);
-        host->numbers[host->count++] = number;
+        host->parts[host->count++] = (struct open_part){part, host->states[number]};
     }
 }

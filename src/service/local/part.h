@@ -35,8 +35,11 @@ extern const struct local_part *const local_parts[SERVICES_MAX];
 /* The open parts of one member. */
 struct local_host {
     struct mem *mem;
-    void *states[SERVICES_MAX];     /* by service number */
-    unsigned numbers[SERVICES_MAX]; /* of the services that have a part, ascending */
+    void *states[SERVICES_MAX]; /* by service number */
+    struct open_part {
+        const struct local_part *hooks;
+        void *state;
+    } parts[SERVICES_MAX]; /* in the order of their numbers; ends with NULL hooks */
     unsigned count;
 };
 

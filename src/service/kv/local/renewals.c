@@ -221,8 +221,11 @@ static void asks_dispatch(struct lessor *l)
 
 void asks_tick(struct lessor *l, uint64_t now)
 {
+    bool repeat = time_for(&l->ask_again_ns, now, ASK_AGAIN_NS);
+    if (list_empty(&l->asks))
+        return;
     requests_fail(l->replica, &l->asks, now, STATUS_TIMEOUT);
-    if (time_for(&l->ask_again_ns, now, ASK_AGAIN_NS))
+    if (repeat)
         asks_repeat(l);
     if (now >= l->ask_retry_ns)
         asks_dispatch(l);

@@ -38,10 +38,17 @@ static void expire_waiters(struct waiting *w, uint64_t now)
     }
 }
 
+static bool is_idle(const struct waiting *w)
+{
+    return list_empty(&w->queues) && list_empty(&w->dirty_watches);
+}
+
 static void waiting_tick(void *state, uint64_t now)
 {
     struct waiting *w = state;
     struct heap_item *item;
+    if (is_idle(w))
+        return;
     expire_waiters(w, now);
     while ((item = heap_top(&w->redeliveries)) != NULL && item->key <= now) {
         heap_remove(&w->redeliveries, item);
@@ -62,6 +69,8 @@ static void waiting_tick(void *state, uint64_t now)
 static uint64_t waiting_deadline(const void *state)
 {
     const struct waiting *w = state;
+    if (is_idle(w))
+        return TIME_NEVER;
     const struct heap_item *deadline = heap_top(&w->deadlines);
     const struct heap_item *redelivery = heap_top(&w->redeliveries);
     if (!list_empty(&w->dirty_queues) || !list_empty(&w->dirty_watches))
