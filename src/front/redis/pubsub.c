@@ -1,4 +1,4 @@
-/* Publish and subscribe. The replica hands out broadcasts (replica/stream/streams.h); here is who
+/* Publish and subscribe. Broadcasts come from service/stream/local/waiting.h; here is who
  * has subscribed to what, for PUBSUB and for the counts in confirmations. The channel of sentinels
  * is this member's own: it is not in the log, so nobody can publish a false leader.
  *

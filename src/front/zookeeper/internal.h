@@ -1,5 +1,5 @@
 /* What the files of this folder share. Order, sessions and watches are the replica's
- * (replica/znode/znodes.h); here bytes become its calls, and its callbacks become bytes.
+ * (service/znode/local/znodes.h); here bytes become its calls, and its callbacks become bytes.
  *
  *     client.c    a connection: packets, its session, when the next packet is taken
  *     requests.c  from a packet to reads or operations
