@@ -61,7 +61,7 @@ add(struct cluster_verdict *verdict, const char *kind, member_set members, const
 }
 
 /* Do the voters that are up and have their data form a quorum? If not, a member that restarts with
- * an empty data directory may never get its vote back, so no advice may suggest that. */
+ * an empty data directory may never become a voter again, so no advice may suggest that. */
 static bool has_intact_quorum(const struct view *view, const struct cluster_verdict *verdict)
 {
     member_set intact = verdict->alive & configuration_voters(view->configuration);

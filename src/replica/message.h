@@ -46,11 +46,11 @@ struct message {
     bool more;
     bool ask;             /* for an answer of the same kind */
     uint8_t voter_status; /* the replica's, */
-    bool behind;          /* but it still lacks what the others had when it got its vote back */
+    bool behind;          /* but it still lacks entries from before its recovery */
     uint64_t disk;        /* number of the sender's data directory */
     uint64_t previous;    /* its last start with a vote that the receiver holds, and the records */
     uint64_t records;     /* that its log had in the end: so it continues that one */
-    bool recall;          /* the sender is about to get its vote back in this start */
+    bool recall;          /* the sender is about to vote again, in this incarnation */
     uint64_t met;   /* the last start of the receiver that it has met; 0: none. The last in which */
     uint64_t voted; /* the receiver may have had a vote, and how far its log was durable then, as */
     uint64_t met_log; /* it said itself */

@@ -32,7 +32,7 @@ struct handshake {
 struct recovery_plan {
     bool prepares; /* all voters know this incarnation: ask them to record it as a voting one */
     bool complete; /* they have done so, and the fields below are final */
-    uint64_t slot; /* nobody may rely on this member's log until it has delivered this slot */
+    uint64_t slot; /* no peer relies on this member's log until it has delivered this slot */
     bool at_once;  /* it may vote before that */
     struct ballot ballot; /* it must promise this ballot */
 };

@@ -24,7 +24,7 @@ struct metadata {
     uint64_t start_lsn; /* of the first record with the current incarnation */
     enum voter_status voter_status;
     bool gap;       /* replay found that the log lacks records */
-    uint64_t reach; /* after a recovery: nobody relies on this member's log before this slot */
+    uint64_t reach; /* after a recovery: no peer relies on this member's log before this slot */
     bool founded;   /* the cluster is known to exist */
     uint64_t disks[MEMBERS_MAX]; /* the charter: disk IDs of the initial members; 0: absent */
     struct peer_record met[MEMBERS_MAX];

@@ -31,7 +31,7 @@ static enum refusal identify(struct call *call)
     if (token.size > 0)
         return identify_token(call, token);
     call->who = (struct principal){BYTES_EMPTY, 0};
-    /* A certificate authenticates the user anew each time, at the current auth revision. */
+    /* A certificate authenticates the user again each time, at the current auth revision. */
     if (certified.size > 0)
         call->who = (struct principal){certified, users->revision};
     return REFUSAL_NONE;
