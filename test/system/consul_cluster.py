@@ -224,7 +224,7 @@ class Balancer:
             threading.Thread(target=self.forward, args=[self.listener.accept()[0]], daemon=True).start()
 
     def connect(self):
-        for member in (self.preferred, *self.members):
+        for member in (self.preferred, *self.members) if self.preferred else ():
             with contextlib.suppress(OSError):
                 return socket.create_connection(("127.0.0.1", member.consul_port))
         return None
@@ -254,7 +254,7 @@ class Balancer:
                 end.shutdown(socket.SHUT_RDWR)
 
     def move_to(self, member):
-        """Closes all connections, so that the clients reconnect to this member."""
+        """Closes all connections, so that the clients reconnect to this member. None cuts them off from all members."""
         self.preferred = member
         for client in list(self.connections):
             with contextlib.suppress(OSError):

@@ -5,6 +5,7 @@ build/foreign/, and any other run raises `Unavailable` with the command that ins
 command that runs the program.
 """
 import functools
+import glob
 import os
 import re
 import shutil
@@ -33,6 +34,8 @@ def environment(run, **more):
 def has_version(path, version, argument):
     if not os.access(path, os.X_OK):
         return False
+    if glob.glob(f"../conda-meta/{os.path.basename(path)}-{version}-*.json", root_dir=os.path.dirname(os.path.realpath(path))):
+        return True  # conda-forge's Prometheus does not print its version
     done = subprocess.run([path, argument], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
                           timeout=120, env={**os.environ, "CHECKPOINT_DISABLE": "1"})
     return re.search(rf"(?<![\d.]){re.escape(version)}(?![\d.])", done.stdout) is not None
@@ -81,7 +84,7 @@ def vault():
 
 def consul_template():
     return find("consul-template", CONSUL_TEMPLATE, "-version", "go",
-                f"GOBIN=$PWD/env/bin go install github.com/hashicorp/consul-template@v{CONSUL_TEMPLATE}")
+                f"CGO_ENABLED=0 GOBIN=$PWD/env/bin go install github.com/hashicorp/consul-template@v{CONSUL_TEMPLATE}")
 
 
 def patroni():
@@ -93,3 +96,11 @@ def dig():
     if not shutil.which("dig"):
         raise cluster.Unavailable("dig is not installed: run `script/deps test`, or install the package bind9-dnsutils")
     return ["dig"]
+
+
+def postgresql():
+    """The folder of the server's programs. Debian's package decides the version."""
+    found = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=None)
+    if not found:
+        raise cluster.Unavailable("PostgreSQL is not installed: run `script/deps nightly`, or install the package postgresql")
+    return os.path.dirname(os.path.realpath(found))
