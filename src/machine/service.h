@@ -46,12 +46,16 @@ struct service {
     const struct command_type *types; /* by INDEX_OF */
     uint32_t types_count;
     unsigned keyspace; /* the number of its keyspace, below KEYSPACES_MAX; 0: it has none */
+    /* The cluster version that a backup requires if that keyspace has rows; 0: CLOCK_LEVEL. */
+    uint16_t keyspace_level;
     size_t cache_size; /* of machine_cache */
     /* A snapshot is loaded completely: rebuilds the cache. Returns INVALID if the keyspace has rows
      * that the service never writes. After a `backup`, clients may have seen a later state. */
     enum status (*loaded)(struct machine *machine, bool backup);
     /* A reconfiguration (COMMAND_ERA) was applied. */
     void (*reconfigured)(struct machine *machine);
+    /* A user was deleted. */
+    void (*user_deleted)(struct machine *machine, struct bytes name);
     /* See machine_force_recovery. Returns false if no command is needed. */
     bool (*recovery_command)(const struct machine *machine, struct command *ret_command);
 

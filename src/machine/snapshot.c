@@ -65,13 +65,23 @@ struct machine_saver {
     struct buffer record;                            /* empty once it is saved */
 };
 
+/* A backup requires only the version that its contents need, so older programs can restore it. */
+static uint64_t extras_level(const struct machine *machine)
+{
+    uint64_t level = min_u64(machine->era.level, CLOCK_LEVEL);
+    services_each (i) {
+        if (keyspace_rows(machine->keyspaces[services[i]->keyspace]) > 0)
+            level = max_u64(level, services[i]->keyspace_level);
+    }
+    return level;
+}
+
 /* Saves the keyspaces from `first` on. Adds their size and the first record's to `*size`. */
 static struct machine_saver *saver_new(struct machine *machine, uint8_t kind, unsigned first,
                                        uint64_t *size)
 {
     struct machine_saver *saver = mem_zero(machine->mem, sizeof *saver);
-    /* Later levels add nothing to a backup's extras, so older programs can still restore them. */
-    uint64_t level = min_u64(machine->era.level, kind == RECORD_EXTRAS ? CLOCK_LEVEL : UINT16_MAX);
+    uint64_t level = kind == RECORD_EXTRAS ? extras_level(machine) : machine->era.level;
     uint16_t format = (uint16_t)(FORMAT_BEFORE_LEVELS + level);
     uint64_t rows = 0;
     saver->mem = machine->mem;

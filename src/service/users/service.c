@@ -34,6 +34,11 @@ static enum refusal apply(struct machine *machine, const struct command *command
     bool full = size > USERS_BYTES_MAX && users_grow(change->verb);
     enum refusal refusal = full ? REFUSAL_NO_SPACE : users_apply(&machine->users, change);
     machine->digest = hash_fold(machine->digest, users_digest(&machine->users, &size));
+    services_each (number) {
+        if (refusal == REFUSAL_NONE && change->verb == USERS_DELETE &&
+            services[number]->user_deleted != NULL)
+            services[number]->user_deleted(machine, change->name);
+    }
     return refusal;
 }
 

@@ -1,0 +1,21 @@
+/* The settings of Consul's API. Strings and lists are borrowed for the life of the member. */
+#ifndef SYNOD_FRONT_CONSUL_CONFIG_H
+#define SYNOD_FRONT_CONSUL_CONFIG_H
+
+#include "base/base.h"
+
+struct consul_config {
+    const char *datacenter;
+    const char *domain;       /* for DNS, without dots at its ends */
+    const char *default_user; /* for requests without a token, and for DNS; NULL: none */
+    uint64_t session_ttl_min_ns;
+    uint64_t value_bytes_max; /* of a value, and of the body of a transaction */
+    /* In CIDR notation. Checks may connect to these, besides the address that registered them. */
+    const char *const *check_networks;
+    size_t check_networks_count;
+    /* HOST:PORT. DNS is served on each, over UDP and TCP. */
+    const char *const *dns_addresses;
+    size_t dns_addresses_count;
+};
+
+#endif

@@ -1,0 +1,165 @@
+/* The commands that register and deregister nodes, services and checks. Permissions are checked
+ * here, because they depend on the records that a command replaces. */
+#include "service/consul/mutation.h"
+
+/* Members and callers have a `serfHealth` that Synod maintains. That of an external node is an
+ * ordinary check. */
+static bool is_reserved(const struct machine *machine, struct bytes node_name, struct bytes id,
+                        bool agent)
+{
+    struct consul_node node;
+    return bytes_is(id, CONSUL_NODE_CHECK) && (agent || (consul_node(machine, node_name, &node) &&
+                                                         (node.member != 0 || !node.external)));
+}
+
+static enum refusal may_write(const struct mutation *m, const struct command *command,
+                              enum consul_resource resource, struct bytes name)
+{
+    struct authority authority = mutation_authority(m);
+    return consul_authorize(&authority, command->who, resource, name, PERMISSION_WRITE);
+}
+
+/* May the user replace or remove the instance, if it exists? */
+static enum refusal may_write_instance(const struct mutation *m, const struct command *command,
+                                       struct bytes node, struct bytes id)
+{
+    struct consul_instance old;
+    return consul_instance(m->machine, node, id, &old)
+               ? may_write(m, command, CONSUL_RESOURCE_SERVICE, old.name)
+               : REFUSAL_NONE;
+}
+
+static enum refusal may_write_check(const struct mutation *m, const struct command *command,
+                                    struct bytes node, struct bytes id)
+{
+    struct authority authority = mutation_authority(m);
+    struct consul_check old;
+    if (is_reserved(m->machine, node, id, CONSUL_COMMAND(command)->agent))
+        return mutation_refuse(m, REFUSAL_CONSUL_RESERVED, id);
+    return consul_check(m->machine, node, id, &old)
+               ? consul_authorize_check(m->machine, &authority, command->who, &old,
+                                        PERMISSION_WRITE)
+               : REFUSAL_NONE;
+}
+
+static enum refusal may_add_check(const struct mutation *m, const struct command *command,
+                                  const struct consul_check *check)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    struct consul_instance instance;
+    enum refusal refusal = may_write_check(m, command, c->node->name, check->id);
+    if (refusal != REFUSAL_NONE ||
+        (c->instance != NULL && bytes_equal(check->service_id, c->instance->id)))
+        return refusal;
+    if (check->service_id.size == 0)
+        return may_write(m, command, CONSUL_RESOURCE_NODE, c->node->name);
+    if (!consul_instance(m->machine, c->node->name, check->service_id, &instance))
+        return mutation_refuse(m, REFUSAL_CONSUL_NO_SERVICE, check->service_id);
+    return may_write(m, command, CONSUL_RESOURCE_SERVICE, instance.name);
+}
+
+static bool writes_node(const struct machine *machine, const struct consul_command *c)
+{
+    struct consul_node node;
+    return !c->agent && !(c->keeps_node && consul_node(machine, c->node->name, &node));
+}
+
+static enum refusal may_register(const struct mutation *m, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    enum refusal refusal = REFUSAL_NONE;
+    if (writes_node(m->machine, c))
+        refusal = may_write(m, command, CONSUL_RESOURCE_NODE, c->node->name);
+    if (refusal == REFUSAL_NONE && c->instance != NULL)
+        refusal = may_write(m, command, CONSUL_RESOURCE_SERVICE, c->instance->name);
+    if (refusal == REFUSAL_NONE && c->instance != NULL)
+        refusal = may_write_instance(m, command, c->node->name, c->instance->id);
+    for (uint32_t i = 0; i < c->checks_count && refusal == REFUSAL_NONE; i++)
+        refusal = may_add_check(m, command, &c->checks[i]);
+    return refusal;
+}
+
+static void put_external_node(struct mutation *m, struct consul_node node)
+{
+    struct consul_node old;
+    (void)consul_node(m->machine, node.name, &old);
+    node.member = old.member;
+    node.external = true;
+    node_put(m, node);
+}
+
+static bool names_check(const struct consul_command *c, struct bytes id)
+{
+    for (uint32_t i = 0; i < c->checks_count; i++) {
+        if (bytes_equal(c->checks[i].id, id))
+            return true;
+    }
+    return false;
+}
+
+static void remove_unnamed_checks(struct mutation *m, const struct consul_command *c)
+{
+    struct consul_cursor cursor =
+        consul_instance_checks(m->machine, c->node->name, c->instance->id);
+    struct bytes *unnamed = NULL;
+    size_t count = 0;
+    for (struct consul_check check; consul_checks_next(&cursor, &check);) {
+        if (names_check(c, check.id))
+            continue;
+        unnamed = arena_more(&m->machine->scratch, unnamed, count, sizeof *unnamed);
+        unnamed[count++] = mutation_keep(m, check.id);
+    }
+    for (size_t i = 0; i < count; i++)
+        check_remove(m, c->node->name, unnamed[i]);
+}
+
+enum refusal registration_apply(struct mutation *m, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    enum refusal refusal = may_register(m, command);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    if (c->agent)
+        node_adopt(m, c->node);
+    else if (writes_node(m->machine, c))
+        put_external_node(m, *c->node);
+    if (c->instance != NULL) {
+        struct consul_instance instance = *c->instance;
+        instance.node = c->node->name;
+        instance_put(m, instance);
+        if (c->replaces_checks)
+            remove_unnamed_checks(m, c);
+    }
+    for (uint32_t i = 0; i < c->checks_count; i++) {
+        struct consul_check check = c->checks[i];
+        check.node = c->node->name;
+        check_put(m, check);
+    }
+    return REFUSAL_NONE;
+}
+
+enum refusal deregistration_apply(struct mutation *m, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    struct bytes node = c->node_name;
+    struct consul_instance instance;
+    enum refusal refusal;
+    if (c->id.size > 0) {
+        if (c->service_id.size > 0 && !consul_instance(m->machine, node, c->service_id, &instance))
+            return mutation_refuse(m, REFUSAL_CONSUL_NO_SERVICE, c->service_id);
+        refusal = may_write_check(m, command, node, c->id);
+        if (refusal == REFUSAL_NONE)
+            check_remove(m, node, c->id);
+    } else if (c->service_id.size > 0) {
+        refusal = may_write_instance(m, command, node, c->service_id);
+        if (refusal == REFUSAL_NONE)
+            instance_remove(m, node, c->service_id);
+    } else {
+        refusal = may_write(m, command, CONSUL_RESOURCE_NODE, node);
+        if (refusal == REFUSAL_NONE)
+            node_remove(m, node);
+    }
+    if (refusal == REFUSAL_NONE)
+        node_prune(m, node);
+    return refusal;
+}

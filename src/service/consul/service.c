@@ -1,0 +1,247 @@
+/* The Consul service as a row of the service table: its command types, costs and timers. */
+#include "service/consul/mutation.h"
+
+/* After a restore or a forced recovery, the index skips all that clients may have seen. */
+#define INDEX_LEAP (UINT64_C(1) << 32)
+#define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
+
+/* --- Costs ------------------------------------------------------------------------------------ */
+
+/* Deleting and unlocking go on when the quota is used up. */
+static uint64_t cost_keys(const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    uint64_t bytes = 0;
+    for (const struct consul_op *op = c->ops; op < c->ops + c->ops_count; op++) {
+        if (op->verb < CONSUL_UNLOCK || (op->verb == CONSUL_UNLOCK && op->value.size > 0))
+            bytes += 2 * (KEYSPACE_ROW_OVERHEAD + op->key.size) + op->value.size;
+    }
+    return bytes;
+}
+
+/* Names are repeated in the keys of several rows. */
+static uint64_t cost_records(const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    const struct consul_session *s = c->session;
+    const struct consul_instance *i = c->instance;
+    uint64_t fixed = RECORD_COST + (c->node != NULL ? 8 * c->node->name.size : 0);
+    uint64_t bytes = fixed;
+    if (c->node != NULL)
+        bytes += c->node->meta.size + c->node->tagged_addresses.size;
+    if (s != NULL)
+        bytes += fixed + s->name.size + 8 * (s->node_checks.size + s->service_checks.size);
+    if (i != NULL)
+        bytes += fixed + 4 * (i->id.size + i->name.size) + i->tags.size + i->meta.size +
+                 i->tagged_addresses.size;
+    for (uint32_t k = 0; k < c->checks_count; k++) {
+        const struct consul_check *check = &c->checks[k];
+        const struct consul_definition *d = &check->definition;
+        bytes += fixed + 8 * check->id.size + check->name.size + check->notes.size +
+                 CONSUL_OUTPUT_MAX + d->target.size + d->headers.size + d->body.size;
+    }
+    return bytes;
+}
+
+/* --- The audit log ---------------------------------------------------------------------------- */
+
+static void describe_uuid(struct text *fields, const char *name, struct bytes uuid)
+{
+    char text[CONSUL_UUID_TEXT];
+    if (uuid.size == CONSUL_UUID_SIZE)
+        describe_text(fields, name, consul_uuid_format(uuid.data, text));
+}
+
+static void describe_if(struct text *fields, const char *name, struct bytes value)
+{
+    if (value.size > 0)
+        describe_text(fields, name, value);
+}
+
+static void describe_action(struct text *fields, const struct command *command)
+{
+    static const char *const actions[] = {
+        [INDEX_OF(COMMAND_CONSUL_KV)] = "kv",
+        [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = "session-create",
+        [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = "session-renew",
+        [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = "session-destroy",
+        [INDEX_OF(COMMAND_CONSUL_REGISTER)] = "register",
+        [INDEX_OF(COMMAND_CONSUL_DEREGISTER)] = "deregister",
+        [INDEX_OF(COMMAND_CONSUL_CHECK_UPDATE)] = "check-update",
+        [INDEX_OF(COMMAND_CONSUL_TOKEN_ADD)] = "token-add",
+        [INDEX_OF(COMMAND_CONSUL_TOKEN_DELETE)] = "token-delete",
+    };
+    describe_text(fields, "consul", bytes_text(actions[INDEX_OF(command->kind)]));
+}
+
+static void describe_keys(struct text *fields, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    const struct consul_op *op = c->ops;
+    describe_action(fields, command);
+    if (c->ops_count == 0)
+        return;
+    while (op + 1 < c->ops + c->ops_count && op->verb >= CONSUL_GET)
+        op++; /* to the first write */
+    describe_text(fields, "verb", bytes_text(consul_verb_names[op->verb]));
+    describe_text(fields, "key", op->key);
+    describe_number(fields, "operations", c->ops_count);
+}
+
+static void describe_session(struct text *fields, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    describe_action(fields, command);
+    describe_uuid(fields, "session", c->session != NULL ? c->session->id : c->id);
+}
+
+static void describe_catalog(struct text *fields, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    describe_action(fields, command);
+    describe_text(fields, "node", c->node != NULL ? c->node->name : c->node_name);
+    describe_if(fields, "service", c->instance != NULL ? c->instance->id : c->service_id);
+    describe_if(fields, "check", c->checks_count > 0 ? c->checks[0].id : c->id);
+}
+
+static void describe_token(struct text *fields, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    describe_action(fields, command);
+    describe_uuid(fields, "token_id", c->token != NULL ? c->token->id : c->id);
+    describe_if(fields, "name", c->token != NULL ? c->token->user : BYTES_EMPTY);
+}
+
+/* --- Applying --------------------------------------------------------------------------------- */
+
+/* Every index of a read rises, except those of existing keys, which are their ModifyIndex. */
+static void raise_index(struct mutation *m, uint64_t index)
+{
+    struct consul_indexes *i = m->indexes;
+    m->index = max_u64(m->index, index + 1);
+    i->keys = i->sessions = i->nodes = i->services = i->checks = i->extinction = m->index;
+    i->leap = m->index;
+    mutation_announce(m, &i->floor, CONSUL_TOPIC_ALL, BYTES_EMPTY);
+}
+
+static enum refusal apply_raise_index(struct mutation *m, const struct command *command)
+{
+    raise_index(m, CONSUL_COMMAND(command)->index);
+    return REFUSAL_NONE;
+}
+
+static enum refusal apply(struct machine *machine, const struct command *command)
+{
+    static enum refusal (*const appliers[])(struct mutation *, const struct command *) = {
+        [INDEX_OF(COMMAND_CONSUL_KV)] = keys_apply,
+        [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = session_apply_create,
+        [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = session_apply_renew,
+        [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = session_apply_destroy,
+        [INDEX_OF(COMMAND_CONSUL_REGISTER)] = registration_apply,
+        [INDEX_OF(COMMAND_CONSUL_DEREGISTER)] = deregistration_apply,
+        [INDEX_OF(COMMAND_CONSUL_CHECK_UPDATE)] = check_apply_update,
+        [INDEX_OF(COMMAND_CONSUL_PROBE)] = check_apply_probe,
+        [INDEX_OF(COMMAND_CONSUL_HEARTBEAT)] = member_apply_heartbeat,
+        [INDEX_OF(COMMAND_CONSUL_TOKEN_ADD)] = token_apply_add,
+        [INDEX_OF(COMMAND_CONSUL_TOKEN_DELETE)] = token_apply_delete,
+        [INDEX_OF(COMMAND_CONSUL_RAISE_INDEX)] = apply_raise_index,
+    };
+    struct mutation m = mutation_begin(machine);
+    enum refusal refusal = appliers[INDEX_OF(command->kind)](&m, command);
+    mutation_end(&m);
+    return refusal;
+}
+
+/* --- Timers ----------------------------------------------------------------------------------- */
+
+static struct consul_cursor timers(const struct machine *machine)
+{
+    static const uint8_t type = ROW_TIMER;
+    return rows_with_prefix(machine, bytes_of(&type, 1));
+}
+
+static uint64_t due(const struct machine *machine)
+{
+    if (consul_cache(machine)->indexes.latest == 0)
+        return CLOCK_NEVER;
+    struct consul_cursor first = timers(machine);
+    return first.more ? load_be64(first.row.key.data + 1) : CLOCK_NEVER;
+}
+
+/* A lock-delay is over when its timer is gone. */
+static uint32_t fire(struct machine *machine)
+{
+    struct mutation m = mutation_begin(machine);
+    struct bytes timer = mutation_keep(&m, timers(machine).row.key);
+    struct bytes subject = bytes_from(timer, ROW_NUMBERED);
+    mutation_delete(&m, timer);
+    mutation_timer(&m, subject, CLOCK_NEVER);
+    if (subject.data[0] == ROW_SESSION)
+        session_expire(&m, bytes_from(subject, 1));
+    else if (subject.data[0] == ROW_CHECK || subject.data[0] == ROW_REAP)
+        check_expire(&m, subject);
+    mutation_end(&m);
+    return 1 + m.work / 4;
+}
+
+/* --- Snapshots and recovery ------------------------------------------------------------------- */
+
+static uint64_t leap_target(const struct machine *machine)
+{
+    return min_u64(consul_indexes(machine)->latest + INDEX_LEAP, CONSUL_INDEX_MAX);
+}
+
+/* Sessions are kept. Ending them would free locks whose holders still rely on their TTL. */
+static enum status loaded(struct machine *machine, bool backup)
+{
+    if (!rows_load(machine))
+        return STATUS_INVALID;
+    if (backup && consul_indexes(machine)->latest != 0) {
+        struct mutation m = mutation_begin(machine);
+        raise_index(&m, leap_target(machine));
+        mutation_end(&m);
+    }
+    return STATUS_OK;
+}
+
+static bool recovery_command(const struct machine *machine, struct command *ret_command)
+{
+    *ret_command = (struct command){.kind = COMMAND_CONSUL_RAISE_INDEX,
+                                    .payload = CONSUL_PAYLOAD(.index = leap_target(machine))};
+    return consul_indexes(machine)->latest != 0;
+}
+
+#define COMMON                                                                                     \
+    .level = CONSUL_LEVEL, .code = consul_code_command, .check = consul_check_command,             \
+    .apply = apply
+#define CLIENT COMMON, .data = true, .authorize = consul_authorize_command
+#define SESSION CLIENT, .timed = true, .describe = describe_session
+#define CATALOG CLIENT, .timed = true, .describe = describe_catalog
+
+static const struct command_type types[] = {
+    [INDEX_OF(COMMAND_CONSUL_KV)] = {CLIENT, .cost = cost_keys, .describe = describe_keys},
+    [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = {SESSION, .cost = cost_records},
+    [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = {SESSION},
+    [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = {SESSION},
+    [INDEX_OF(COMMAND_CONSUL_REGISTER)] = {CATALOG, .cost = cost_records},
+    [INDEX_OF(COMMAND_CONSUL_DEREGISTER)] = {CATALOG},
+    [INDEX_OF(COMMAND_CONSUL_CHECK_UPDATE)] = {CATALOG},
+    [INDEX_OF(COMMAND_CONSUL_PROBE)] = {COMMON, .timed = true},
+    [INDEX_OF(COMMAND_CONSUL_HEARTBEAT)] = {COMMON, .timed = true},
+    [INDEX_OF(COMMAND_CONSUL_TOKEN_ADD)] = {COMMON, .describe = describe_token},
+    [INDEX_OF(COMMAND_CONSUL_TOKEN_DELETE)] = {COMMON, .describe = describe_token},
+    [INDEX_OF(COMMAND_CONSUL_RAISE_INDEX)] = {COMMON},
+};
+
+const struct service consul_service = {
+    .types = types,
+    .types_count = COUNT_OF(types),
+    .keyspace = KEYSPACE_CONSUL,
+    .keyspace_level = CONSUL_LEVEL,
+    .cache_size = sizeof(struct consul_cache),
+    .loaded = loaded,
+    .recovery_command = recovery_command,
+    .user_deleted = tokens_remove_user,
+    .due = due,
+    .fire = fire,
+};
