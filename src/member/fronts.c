@@ -1,6 +1,7 @@
 /* The front ends: listeners, their protocols, and tokens. */
 #include "member/internal.h"
 
+#include "front/consul/front.h"
 #include "front/etcd/etcd.h"
 #include "front/redis/front.h"
 #include "front/synod/synod.h"
@@ -14,6 +15,7 @@ const struct listener_type listener_types[LISTEN_KINDS] = {
     [LISTEN_REDIS] = {"listen-redis-urls", "redis", true, 6379},
     [LISTEN_ZOOKEEPER] = {"listen-zookeeper-urls", ZOOKEEPER_SCHEME, true, 2181},
     [LISTEN_ZOOKEEPER_ADMIN] = {"listen-zookeeper-admin-urls", "http", false, 8080},
+    [LISTEN_CONSUL] = {"listen-consul-urls", "http", true, 8500},
     [LISTEN_CLIENT_HTTP] = {"listen-client-http-urls", "http", true, 0},
     [LISTEN_METRICS] = {"listen-metrics-urls", "http", false, 0},
     [LISTEN_PEER] = {"listen-peer-urls", "http", true, 0},
@@ -73,9 +75,15 @@ bool fronts_prepare(struct local_member *m, struct real_world_config *world)
     if (listen[LISTEN_ZOOKEEPER].count > 0)
         m->zookeeper = zookeeper_front_new(mem_system(), &m->config.zookeeper);
     ensure(m->zookeeper != NULL || listen[LISTEN_ZOOKEEPER_ADMIN].count == 0);
+    if (listen[LISTEN_CONSUL].count > 0) {
+        m->consul = consul_front_new(mem_system(), &m->config.consul, &m->error);
+        if (m->consul == NULL)
+            return false;
+    }
     if (!add_listeners(m, LISTEN_CLIENT, NULL) || !add_listeners(m, LISTEN_REDIS, m->redis) ||
         !add_listeners(m, LISTEN_ZOOKEEPER, m->zookeeper) ||
         !add_listeners(m, LISTEN_ZOOKEEPER_ADMIN, zookeeper_front_admin(m->zookeeper)) ||
+        !add_listeners(m, LISTEN_CONSUL, consul_front_http(m->consul)) ||
         !add_listeners(m, LISTEN_CLIENT_HTTP, NULL) || !add_listeners(m, LISTEN_METRICS, NULL) ||
         !check_advertised(m))
         return false;
@@ -147,7 +155,8 @@ bool fronts_open(struct local_member *m)
         .connections_max = m->connections,
         .leaderless_ns_max = 3 * c->election_ns,
     };
-    return front_open(&config, &m->error, &m->front) == STATUS_OK;
+    return front_open(&config, &m->error, &m->front) == STATUS_OK &&
+           consul_front_open(m->consul, m->front, &m->error);
 }
 
 static bool is_loopback(const struct net_address *address)
@@ -182,8 +191,10 @@ void fronts_ready(struct local_member *m)
                     "clients of this address bypass all ZooKeeper ACLs: block access to the port, "
                     "set --listen-client-urls to 127.0.0.1 or to https with --client-cert-auth, or "
                     "enable authentication (synod auth --help)");
-    if (!m->stopping)
+    if (!m->stopping) {
         zookeeper_front_start(m->zookeeper, m->front);
+        consul_front_start(m->consul);
+    }
     for (uint32_t i = 0; i < m->listeners_count; i++) {
         char line[512];
         struct text fields = text_of(line, sizeof line);
@@ -203,6 +214,7 @@ void fronts_drain(struct local_member *m)
 void fronts_close(struct local_member *m, void (*closed)(void *member))
 {
     zookeeper_front_stop(m->zookeeper);
+    consul_front_stop(m->consul);
     if (m->front != NULL)
         front_close(m->front, closed, m);
     else
@@ -213,5 +225,6 @@ void fronts_free(struct local_member *m)
 {
     redis_front_free(m->redis);
     zookeeper_front_free(m->zookeeper);
+    consul_front_free(m->consul);
     jwt_close(m->jwt);
 }

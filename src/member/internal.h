@@ -61,6 +61,7 @@ struct local_member {
     struct front *front;
     struct front_protocol *redis;
     struct front_protocol *zookeeper; /* NULL without a listener */
+    struct consul_front *consul;      /* likewise */
     struct jwt *jwt;                  /* NULL: simple tokens */
     uint32_t listeners_count;
     const char *listener_urls[LISTEN_MAX];

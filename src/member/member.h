@@ -6,6 +6,7 @@
 #ifndef SYNOD_MEMBER_MEMBER_H
 #define SYNOD_MEMBER_MEMBER_H
 
+#include "front/consul/config.h"
 #include "front/zookeeper/config.h"
 #include "net/net.h"
 #include "world/log.h"
@@ -35,6 +36,7 @@ enum listener_kind {
     LISTEN_REDIS,
     LISTEN_ZOOKEEPER,
     LISTEN_ZOOKEEPER_ADMIN, /* needs a LISTEN_ZOOKEEPER */
+    LISTEN_CONSUL,
     LISTEN_CLIENT_HTTP,
     LISTEN_METRICS,
     LISTEN_PEER,
@@ -130,6 +132,7 @@ struct member_config {
     } jwt;
     /* Used only with a LISTEN_ZOOKEEPER. Then member_open takes over `sasl`, even if it fails. */
     struct zookeeper_config zookeeper;
+    struct consul_config consul; /* used only with a LISTEN_CONSUL */
 
     /* All callbacks but on_fatal may be NULL. The first two are called within member_open. */
     void *owner;

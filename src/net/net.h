@@ -52,6 +52,9 @@ uint32_t net_address_collect(const struct addrinfo *found, uint16_t port,
 int net_address_resolve(const struct net_address *address, struct sockaddr_storage *ret_addresses,
                         uint32_t *ret_count);
 
+/* What net_stream_peer writes for a Unix socket. */
+#define NET_PEER_LOCAL "a local socket"
+
 /* What an errno means, to stand in the middle of a line. */
 void net_errno_text(int number, struct text *text);
 

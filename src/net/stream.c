@@ -241,7 +241,7 @@ uint16_t net_stream_peer(const struct net_stream *stream, struct text *text)
     int size = sizeof address;
     char host[64];
     if (stream->detached || stream->handle.any.type != UV_TCP) {
-        text_add(text, "a local socket");
+        text_add(text, NET_PEER_LOCAL);
     } else if (uv_tcp_getpeername(&stream->handle.tcp, (struct sockaddr *)&address, &size) != 0 ||
                uv_ip_name((struct sockaddr *)&address, host, sizeof host) != 0) {
         text_add(text, "unknown");

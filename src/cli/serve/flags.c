@@ -227,6 +227,30 @@ const struct option serve_flags[] = {
     {"log-outputs", OPTION_LIST, .hint = "OUTPUT,...",
      .help = "stderr (the default), stdout, systemd/journal, or files to append to; at most 8"},
 
+    {"listen-consul-urls", OPTION_LIST, .group = "Consul clients", .hint = "URL,...",
+     .help = "URLs for Consul's HTTP API, such as http://127.0.0.1:8500 (https:// for TLS). Rules "
+             "out a rollback to a release without this API"},
+    {"advertise-consul-address", OPTION_STRING, .hint = "HOST",
+     .help = "this machine's address in the catalog, also for clients that connect through the "
+             "loopback interface (default: the host of --listen-consul-urls, or of the peer URL)"},
+    {"consul-datacenter", OPTION_STRING, .preset = "dc1", .hint = "NAME",
+     .help = "name of the datacenter; use the same on all members"},
+    {"consul-domain", OPTION_STRING, .preset = "consul", .hint = "DOMAIN",
+     .help = "domain of DNS names for services and nodes"},
+    {"consul-check-networks", OPTION_LIST, .hint = "CIDR,...",
+     .help = "networks that HTTP and TCP checks may connect to, besides the address that "
+             "registered them; use the same on all members"},
+    {"consul-default-user", OPTION_STRING, .hint = "USER",
+     .help = "while authentication is enabled, the user for DNS and for requests without a token "
+             "(default: they are denied)"},
+    {"consul-session-ttl-min", OPTION_DURATION, .preset = "10s", .minimum = INT64_C(1000000),
+     .maximum = INT64_C(86400000000000), .hint = "DURATION",
+     .help = "shortest TTL that a session may request"},
+    {"consul-max-value-bytes", OPTION_NUMBER, .preset = "524288", .minimum = 1, .maximum = 3145728,
+     .hint = "BYTES", .rules = OPTION_UNITS,
+     .help =
+         "maximum size of a value or a transaction, up to 3 MiB; --max-request-bytes applies too"},
+
     {"listen-zookeeper-urls", OPTION_LIST, .group = "ZooKeeper clients", .hint = "URL,...",
      .help =
          "URLs to listen on for ZooKeeper clients, such as zk://127.0.0.1:2181 (zks:// for TLS)"},

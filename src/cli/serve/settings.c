@@ -164,6 +164,23 @@ static void read_tls(struct serve *s)
     c->self_signed_years = (unsigned)options_number(o, "self-signed-cert-validity");
 }
 
+static void read_consul(struct serve *s)
+{
+    const struct options *o = s->options;
+    struct string_list networks = list_of(o, "consul-check-networks");
+    s->config.listen[LISTEN_CONSUL] = list_of(o, "listen-consul-urls");
+    s->config.consul = (struct consul_config){
+        .datacenter = options_string(o, "consul-datacenter"),
+        .domain = options_string(o, "consul-domain"),
+        .default_user = options_file(o, "consul-default-user"),
+        .advertised = options_file(o, "advertise-consul-address"),
+        .election_ns = (uint64_t)options_number(o, "election-timeout") * MILLISECOND,
+        .session_ttl_min_ns = (uint64_t)options_duration_ns(o, "consul-session-ttl-min"),
+        .value_bytes_max = (uint64_t)options_number(o, "consul-max-value-bytes"),
+        .check_networks = networks.of,
+        .check_networks_count = networks.count};
+}
+
 /* --- ZooKeeper -------------------------------------------------------------------------------- */
 
 static const char *problem_of(const struct options *o, const struct zookeeper_config *config)
@@ -337,6 +354,7 @@ bool serve_settings_read(struct serve *s)
 {
     read_replica(s);
     read_tls(s);
+    read_consul(s);
     return read_fronts(s) && read_zookeeper(s) && check_timing(s) && read_compaction(s) &&
            read_tokens(s);
 }

@@ -6,16 +6,15 @@
 
 struct consul_config {
     const char *datacenter;
-    const char *domain;       /* for DNS, without dots at its ends */
+    const char *domain;       /* for DNS; it may end with a dot */
     const char *default_user; /* for requests without a token, and for DNS; NULL: none */
+    const char *advertised;   /* the address of this member's machine; NULL: derived from URLs */
+    uint64_t election_ns;
     uint64_t session_ttl_min_ns;
     uint64_t value_bytes_max; /* of a value, and of the body of a transaction */
     /* In CIDR notation. Checks may connect to these, besides the address that registered them. */
     const char *const *check_networks;
     size_t check_networks_count;
-    /* HOST:PORT. DNS is served on each, over UDP and TCP. */
-    const char *const *dns_addresses;
-    size_t dns_addresses_count;
 };
 
 #endif

@@ -252,7 +252,11 @@ static struct bytes feed_json(struct rpc *rpc, struct bytes input)
 static struct bytes feed_route(struct rpc *rpc, struct bytes input)
 {
     if (input.size > rpc->body_left) {
-        rpc_reject(rpc, "413");
+        const struct http_route *route = rpc->call.stream.context;
+        if (route->too_large != NULL)
+            stream_fail(&rpc->call.stream, (struct failure){GRPC_OUT_OF_RANGE, route->too_large});
+        else
+            rpc_reject(rpc, "413");
         input_release(rpc);
     } else {
         rpc->body_left -= input.size;

@@ -13,16 +13,17 @@ struct http1 {
     struct front_socket *socket;
     struct buffer input;
     struct buffer output;
-    struct buffer chunks; /* the part of a chunked body that has arrived */
-    size_t body_used;     /* the input that it came from */
-    size_t input_held;    /* of the input budget, for a request */
-    size_t output_held;   /* of the input budget, for streamed responses not yet written */
-    enum limit limit;     /* that ended the connection; LIMITS: none */
-    bool ended;           /* no further request is read */
-    bool half_closed;     /* the client sends no more */
-    bool uploading;       /* a request's header is complete, but its body is not */
-    bool continued;       /* "100 Continue" was sent */
-    bool parsing;         /* parse_requests is on the stack */
+    struct buffer chunks;  /* the part of a chunked body that has arrived */
+    size_t body_used;      /* the input that it came from */
+    size_t input_held;     /* of the input budget, for a request */
+    size_t output_held;    /* of the input budget, for streamed responses not yet written */
+    enum limit limit;      /* that ended the connection; LIMITS: none */
+    uint64_t discard_left; /* of a rejected body, which is read before the connection closes */
+    bool ended;            /* no further request is read */
+    bool half_closed;      /* the client sends no more */
+    bool uploading;        /* a request's header is complete, but its body is not */
+    bool continued;        /* "100 Continue" was sent */
+    bool parsing;          /* parse_requests is on the stack */
 
     /* The current request. */
     const struct http_streaming *streaming; /* of its route; or NULL */
@@ -312,6 +313,16 @@ static void dispatch(struct http1 *http, struct route_match match,
     consume_request(http, size);
 }
 
+/* Closing a socket with unread input resets it, and the client may then never see the response. */
+static void reject_body(struct http1 *http, const struct http_route *route,
+                        const struct http_request *request, size_t header_size)
+{
+    uint64_t arrived = min_u64(http->input.size - header_size, request->body_size);
+    reject(http, LIMITS, 413, route->too_large);
+    http->discard_left = request->chunked ? UINT64_MAX : request->body_size - arrived;
+    timer_clear(&http->socket->io->timers, &http->socket->timer); /* set_timeout bounds the wait */
+}
+
 /* False: the request is incomplete. */
 static bool parse_request(struct http1 *http)
 {
@@ -335,6 +346,8 @@ static bool parse_request(struct http1 *http)
     http->uploading = parsed == HTTP_PARSED_MORE;
     if (parsed == HTTP_PARSED_REQUEST)
         dispatch(http, match, &request, size, body);
+    else if (parsed == HTTP_PARSED_TOO_LARGE && match.route->too_large != NULL)
+        reject_body(http, match.route, &request, size);
     else if (parsed != HTTP_PARSED_MORE)
         reject(http, LIMIT_REQUEST_SIZE, parsed == HTTP_PARSED_BAD ? 400 : 413,
                "the request body is malformed or too large\n");
@@ -403,6 +416,7 @@ static void http1_input(struct front_socket *socket, struct bytes bytes)
     }
     if (stream != NULL && http->input.size + bytes.size > AHEAD_INPUT_MAX)
         end_by(http, LIMIT_PIPELINE);
+    http->discard_left -= min_u64(http->discard_left, bytes.size);
     if (http->ended)
         return;
     buffer_append(&http->input, bytes);
@@ -449,7 +463,8 @@ static bool http1_produce(struct front_socket *socket)
     buffer_release(&http->output);
     if (http->half_closed)
         return is_sending(http);
-    return current_stream(socket) != NULL || !(http->ended || socket->ending);
+    bool reading = !http->ended || http->discard_left > 0;
+    return current_stream(socket) != NULL || (reading && !socket->ending);
 }
 
 /* A client that has gone looks the same, so a call that waits or streams is cancelled. */

@@ -159,12 +159,15 @@ void http_render_failure(struct stream *stream)
 {
     uint8_t space[128];
     struct buffer header = buffer_over(space, sizeof space);
+    const struct http_router *router =
+        container_of(stream->session->socket->protocol, struct http_router, protocol);
     ensure(stream->finished && stream->output.size == 0);
     stream_output_add(stream, bytes_text(stream_text(stream)));
-    stream_output_add(stream, bytes_text(stream->text != NULL ? "\n" : ""));
+    stream_output_add(stream,
+                      bytes_text(stream->text != NULL && !router->exact_errors ? "\n" : ""));
     http_encode_header(&header,
-                       &(struct http_response){http_status_of(stream->code), HTTP_TYPE_TEXT, NULL,
-                                               stream_unsent(stream)});
+                       &(struct http_response){router->status_of(stream->code), HTTP_TYPE_TEXT,
+                                               NULL, stream_unsent(stream)});
     stream->ops->metadata(stream, buffer_bytes(&header));
 }
 
@@ -172,7 +175,8 @@ void http_render_failure(struct stream *stream)
 
 void http_router_init(struct http_router *router, const struct transport *const *transports)
 {
-    *router = (struct http_router){.protocol = {.method.name = "http", .transports = transports}};
+    *router = (struct http_router){.protocol = {.method.name = "http", .transports = transports},
+                                   .status_of = http_status_of};
 }
 
 void http_router_add(struct http_router *router, const struct http_route *routes, void *owner)

@@ -51,12 +51,17 @@ struct http_route {
     void (*woken)(struct call *call);
     /* Replaces `handle`, for a route that streams on the I/O thread (exchange.h). */
     const struct http_streaming *streaming;
+    /* The response to a body above `body_max`, for clients that act on its text. The body is then
+     * read and dropped, so that a client that is still sending gets the response. May be NULL. */
+    const char *too_large;
 };
 
 /* The routes of a listener. Pass `&router->protocol` in front_config.listen_protocols. */
 struct http_router {
     struct front_protocol protocol;
     bool single_request; /* an HTTP/1.1 connection closes after its first response */
+    bool exact_errors;   /* no line break follows the text of a failed call */
+    unsigned (*status_of)(enum grpc_code code); /* of a failed call; http_status_of at first */
     struct {
         const struct http_route *routes;
         void *owner;

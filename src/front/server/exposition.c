@@ -19,14 +19,23 @@ void buffer_print(struct buffer *out, const char *format, ...)
 void json_quoted(struct buffer *out, struct bytes text)
 {
     buffer_u8(out, '"');
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = text.data[i];
-        if (c == '"' || c == '\\')
-            buffer_u8(out, '\\');
-        if (c >= ' ')
-            buffer_u8(out, c);
+    while (text.size > 0) {
+        size_t plain = 0;
+        while (plain < text.size && text.data[plain] >= ' ' && text.data[plain] < 0x80 &&
+               text.data[plain] != '"' && text.data[plain] != '\\')
+            plain++;
+        buffer_append(out, bytes_take(&text, plain));
+        if (text.size == 0)
+            break;
+        uint8_t c = text.data[0];
+        size_t size = utf8_size(text);
+        if (size == 0 || c < ' ')
+            buffer_print(out, "\\u%04x", size == 0 ? 0xfffdU : c);
+        else if (size == 1)
+            buffer_print(out, "\\%c", c);
         else
-            buffer_print(out, "\\u%04x", c);
+            buffer_append(out, bytes_of(text.data, size));
+        text = bytes_from(text, size > 0 ? size : 1);
     }
     buffer_u8(out, '"');
 }

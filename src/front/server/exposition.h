@@ -12,7 +12,7 @@ enum metric_type {
 
 /* Appends formatted text. Appends nothing if that has 512 bytes or more. */
 void buffer_print(struct buffer *out, const char *format, ...) PRINTF_LIKE(2);
-/* Appends a JSON string, with its quotes. */
+/* Appends a JSON string, with its quotes. Bytes that are not UTF-8 become U+FFFD. */
 void json_quoted(struct buffer *out, struct bytes text);
 /* Adds name="value" for a value that a client chose. Bytes other than plain ASCII become %XX. */
 void metric_label(struct text *labels, const char *name, struct bytes value);

@@ -1,0 +1,308 @@
+/* /v1/agent: the services and checks of the caller's own node, at any member. */
+#include "front/consul/api.h"
+
+#include "front/consul/definition.h"
+#include "front/consul/encode.h"
+#include "front/consul/selection.h"
+
+/* Joins three parts in the request's arena. */
+static struct bytes joined(struct query *query, const char *before, struct bytes middle,
+                           const char *after)
+{
+    size_t size = strlen(before) + middle.size + strlen(after);
+    struct writer w = writer_of(arena_alloc(query_arena(query), size), size);
+    write_bytes(&w, bytes_text(before));
+    write_bytes(&w, middle);
+    write_bytes(&w, bytes_text(after));
+    return writer_bytes(&w);
+}
+
+/* --- Registering ------------------------------------------------------------------------------ */
+
+static void register_service(struct query *query, struct decoder *d)
+{
+    json_t *root = decode_root(d, JSON_OBJECT);
+    struct caller caller;
+    struct consul_instance instance;
+    struct check_list list;
+    struct bytes replaces;
+    struct consul_command command = {
+        .node = query_caller(query, &caller), .agent = true, .instance = &instance};
+    if (!decode_check_list(d, root, &list) || !decode_instance(d, root, "Name", &instance))
+        return;
+    for (uint32_t i = 0; i < list.count; i++) {
+        struct consul_check *check = &list.checks[i];
+        char suffix[16] = "";
+        if (list.count > 1)
+            snprintf(suffix, sizeof suffix, ":%u", i + 1);
+        check->id = decode_string(d, list.objects[i], "CheckID");
+        check->name = decode_string(d, list.objects[i], "Name");
+        check->service_id = instance.id;
+        if (check->id.size == 0)
+            check->id = joined(query, "service:", instance.id, suffix);
+        if (check->name.size == 0)
+            check->name = joined(query, "Service '", instance.name, "' check");
+        if (!decode_check(d, list.objects[i], command.node, check))
+            return;
+        check->keeps_status = true;
+    }
+    command.checks = list.checks;
+    command.checks_count = list.count;
+    command.replaces_checks = query_value(query, "replace-existing-checks", &replaces) &&
+                              (replaces.size == 0 || bytes_is(replaces, "true"));
+    query_submit(query, COMMAND_CONSUL_REGISTER, &command, respond_empty);
+}
+
+static void submit_check(struct query *query, const struct consul_node *node,
+                         const struct consul_check *check)
+{
+    query_submit(
+        query, COMMAND_CONSUL_REGISTER,
+        &(struct consul_command){.node = node, .agent = true, .checks = check, .checks_count = 1},
+        respond_empty);
+}
+
+static void register_check(struct query *query, struct decoder *d)
+{
+    json_t *root = decode_root(d, JSON_OBJECT);
+    struct caller caller;
+    const struct consul_node *node = query_caller(query, &caller);
+    struct consul_check check = {.id = decode_string(d, root, "ID"),
+                                 .name = decode_string(d, root, "Name"),
+                                 .service_id = decode_string(d, root, "ServiceID")};
+    check.id = check.id.size > 0 ? check.id : check.name;
+    if (!decode_done(d))
+        return;
+    if (check.name.size == 0)
+        (void)query_fail(query, ERROR_400, "Missing check name");
+    else if (decode_check(d, root, node, &check))
+        submit_check(query, node, &check);
+}
+
+static void submit_removal(struct query *query, struct bytes service_id, struct bytes check_id)
+{
+    struct caller caller;
+    query_submit(query, COMMAND_CONSUL_DEREGISTER,
+                 &(struct consul_command){.node_name = query_caller(query, &caller)->name,
+                                          .service_id = service_id,
+                                          .id = check_id},
+                 respond_empty);
+}
+
+/* Without an ID, the command would remove the whole node. */
+static void deregister_service(struct query *query, struct decoder *d)
+{
+    (void)d;
+    if (query->name.size == 0)
+        (void)query_fail(query, ERROR_500, "ServiceID missing");
+    else
+        submit_removal(query, query->name, BYTES_EMPTY);
+}
+
+static void deregister_check(struct query *query, struct decoder *d)
+{
+    (void)d;
+    if (query->name.size == 0)
+        (void)query_fail(query, ERROR_500, "CheckID missing");
+    else
+        submit_removal(query, BYTES_EMPTY, query->name);
+}
+
+/* Maintenance is a critical check. The query names a service, or nothing for the node. */
+static void set_maintenance(struct query *query, struct decoder *d)
+{
+    bool of_node = query->name.size == 0;
+    struct consul_check check = {
+        .id = of_node ? bytes_text(CONSUL_NODE_MAINTENANCE)
+                      : joined(query, CONSUL_SERVICE_MAINTENANCE, query->name, ""),
+        .name = bytes_text(of_node ? "Node Maintenance Mode" : "Service Maintenance Mode"),
+        .service_id = query->name,
+        .status = CONSUL_CRITICAL};
+    struct caller caller;
+    struct bytes value;
+    bool enable;
+    (void)d;
+    if (!query_value(query, "reason", &check.notes) || check.notes.size == 0)
+        check.notes = joined(query, "Maintenance mode is enabled for this ",
+                             bytes_text(of_node ? "node" : "service"),
+                             ", but no reason was provided. This is a default message.");
+    if (!query_value(query, "enable", &value))
+        (void)query_fail(query, ERROR_400, "Missing value for enable");
+    else if (!consul_parse_bool(value, &enable))
+        (void)query_fail_with(query, ERROR_400, "Invalid value for enable: %q", value);
+    else if (enable)
+        submit_check(query, query_caller(query, &caller), &check);
+    else
+        submit_removal(query, query->name, check.id);
+}
+
+/* --- TTL checks ------------------------------------------------------------------------------- */
+
+static void report(struct query *query, enum consul_health status, struct bytes output)
+{
+    struct caller caller;
+    query_submit(query, COMMAND_CONSUL_CHECK_UPDATE,
+                 &(struct consul_command){.node_name = query_caller(query, &caller)->name,
+                                          .id = query->name,
+                                          .status = status,
+                                          .output = bytes_take(&output, CONSUL_OUTPUT_MAX)},
+                 respond_empty);
+}
+
+static void report_by_path(struct query *query, struct decoder *d)
+{
+    const char *path = query->endpoint->path;
+    struct bytes note;
+    (void)d;
+    (void)query_value(query, "note", &note);
+    report(query,
+           strstr(path, "pass") != NULL   ? CONSUL_PASSING
+           : strstr(path, "warn") != NULL ? CONSUL_WARNING
+                                          : CONSUL_CRITICAL,
+           note);
+}
+
+static void report_by_body(struct query *query, struct decoder *d)
+{
+    json_t *root = decode_root(d, JSON_OBJECT);
+    struct bytes name = decode_string(d, root, "Status");
+    struct bytes output = decode_output(d, root);
+    enum consul_health status;
+    if (!decode_done(d))
+        return;
+    if (consul_health_parse(name, &status))
+        report(query, status, output);
+    else
+        (void)query_fail_with(query, ERROR_400, "Invalid check status: '%s'", name);
+}
+
+/* --- Reading ---------------------------------------------------------------------------------- */
+
+static unsigned get_services(struct query *query, struct buffer *out)
+{
+    struct caller caller;
+    struct consul_cursor cursor =
+        consul_node_instances(query_machine(query), query_caller(query, &caller)->name);
+    encode_raw(out, "{");
+    for (struct consul_instance instance;
+         !out->failed && consul_instances_next(&cursor, &instance);) {
+        if (!query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name))
+            continue;
+        encode_name(out, instance.id);
+        encode_agent_instance(out, &instance);
+    }
+    buffer_text(out, "}");
+    return 200;
+}
+
+static unsigned get_checks(struct query *query, struct buffer *out)
+{
+    struct caller caller;
+    struct consul_cursor cursor =
+        consul_checks(query_machine(query), query_caller(query, &caller)->name);
+    encode_raw(out, "{");
+    for (struct consul_check check; !out->failed && consul_checks_next(&cursor, &check);) {
+        if (bytes_is(check.id, CONSUL_NODE_CHECK) || !query_sees_check(query, &check))
+            continue;
+        encode_name(out, check.id);
+        encode_check(out, query, &check);
+    }
+    buffer_text(out, "}");
+    return 200;
+}
+
+/* False: the call has failed. */
+static bool find_instance(struct query *query, const char *unknown,
+                          struct consul_instance *ret_instance)
+{
+    struct caller caller;
+    if (!consul_instance(query_machine(query), query_caller(query, &caller)->name, query->name,
+                         ret_instance))
+        return query_fail_with(query, ERROR_404, unknown, query->name);
+    return query_sees(query, CONSUL_RESOURCE_SERVICE, ret_instance->name) ||
+           call_passes(query->call, REFUSAL_DENIED);
+}
+
+static unsigned get_service(struct query *query, struct buffer *out)
+{
+    struct consul_instance instance;
+    if (find_instance(query, "unknown service ID: %s", &instance))
+        encode_agent_instance(out, &instance);
+    return 200;
+}
+
+static enum consul_health encode_health(struct query *query, const struct consul_instance *instance,
+                                        struct buffer *out)
+{
+    const struct machine *machine = query_machine(query);
+    enum consul_health health = consul_instance_health(machine, instance);
+    encode_raw(out, "{");
+    encode_string(out, "AggregatedStatus", bytes_text(consul_health_names[health]));
+    encode_raw(out, "\"Service\":");
+    encode_agent_instance(out, instance);
+    encode_raw(out, "\"Checks\":[");
+    encode_checks(out, query, consul_instance_checks(machine, instance->node, instance->id));
+    buffer_text(out, "]}");
+    return health;
+}
+
+/* Load balancers read the health from the HTTP status. */
+static unsigned finish_health(struct query *query, enum consul_health health, struct buffer *out)
+{
+    static const unsigned statuses[] = {200, 429, 503};
+    struct bytes format;
+    query->plain_text = query_value(query, "format", &format) && bytes_is(format, "text");
+    if (query->plain_text) {
+        buffer_clear(out);
+        buffer_text(out, consul_health_names[health]);
+    }
+    return statuses[health];
+}
+
+static unsigned get_health_by_id(struct query *query, struct buffer *out)
+{
+    struct consul_instance instance;
+    if (!find_instance(query, "ServiceId %s not found", &instance))
+        return 0;
+    return finish_health(query, encode_health(query, &instance, out), out);
+}
+
+static unsigned get_health_by_name(struct query *query, struct buffer *out)
+{
+    struct caller caller;
+    struct consul_cursor cursor =
+        consul_node_instances(query_machine(query), query_caller(query, &caller)->name);
+    enum consul_health worst = CONSUL_PASSING;
+    bool found = false;
+    if (!query_sees(query, CONSUL_RESOURCE_SERVICE, query->name))
+        return call_passes(query->call, REFUSAL_DENIED);
+    encode_raw(out, "[");
+    for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
+        if (!bytes_equal(instance.name, query->name))
+            continue;
+        enum consul_health health = encode_health(query, &instance, out);
+        worst = health > worst ? health : worst;
+        found = true;
+    }
+    buffer_text(out, "]");
+    return found ? finish_health(query, worst, out) : 404;
+}
+
+const struct endpoint consul_agent_endpoints[] = {
+    {"agent/services", .get = get_services, .prepare = selection_prepare},
+    {"agent/checks", .get = get_checks, .prepare = selection_prepare},
+    {"agent/maintenance", .put = set_maintenance},
+    {"agent/service/register", .put = register_service},
+    {"agent/service/deregister/", .put = deregister_service},
+    {"agent/service/maintenance/", "Missing service ID", .put = set_maintenance},
+    {"agent/service/", "Missing service ID", .get = get_service},
+    {"agent/check/register", .put = register_check},
+    {"agent/check/deregister/", .put = deregister_check},
+    {"agent/check/pass/", .put = report_by_path},
+    {"agent/check/warn/", .put = report_by_path},
+    {"agent/check/fail/", .put = report_by_path},
+    {"agent/check/update/", .put = report_by_body},
+    {"agent/health/service/id/", "Missing serviceID", .get = get_health_by_id},
+    {"agent/health/service/name/", "Missing service Name", .get = get_health_by_name},
+    {0},
+};

@@ -1,0 +1,191 @@
+/* What the files of Consul's API share: the front end's state, and one request. */
+#ifndef SYNOD_FRONT_CONSUL_API_H
+#define SYNOD_FRONT_CONSUL_API_H
+
+#include "front/consul/front.h"
+#include "front/consul/target.h"
+#include "front/http/router.h"
+#include "service/consul/local/consul.h"
+
+/* The release of Consul whose behavior the API follows. Clients choose features by it. */
+#define CONSUL_API_VERSION "1.7.3"
+
+/* The IDs of the checks that mark maintenance. The second is followed by the service's ID. */
+#define CONSUL_NODE_MAINTENANCE "_node_maintenance"
+#define CONSUL_SERVICE_MAINTENANCE "_service_maintenance:"
+
+/* The label of a request in metrics. */
+enum consul_area {
+    AREA_KV,
+    AREA_TXN,
+    AREA_SESSION,
+    AREA_AGENT,
+    AREA_CATALOG,
+    AREA_HEALTH,
+    AREA_STATUS,
+    AREAS,
+};
+
+struct consul_front {
+    struct http_router router;
+    struct http_route routes[3];
+    struct mem *mem;
+    struct consul_config config;
+    struct front *front;         /* NULL until consul_front_open */
+    struct consul_guard guard;   /* its `member_address` is `address` */
+    char address[NET_HOST_MAX];  /* of this member's machine: an IP address if one is known */
+    uint16_t port;               /* of its first HTTP listener; 0: none */
+    char too_large[192];         /* the response to a body that is not read at all */
+    uint64_t requests[AREAS][2]; /* reads and writes */
+};
+
+/* The node that a client stands for. */
+struct caller {
+    struct consul_node node;
+    char id[CONSUL_UUID_TEXT];
+};
+
+struct decoder;
+struct endpoint;
+
+/* One request, from its arrival to its response. It is the state of its call. */
+struct query {
+    struct consul_front *api;
+    struct call *call;
+    const struct endpoint *endpoint;
+    struct bytes name;       /* the decoded rest of the path after the endpoint's own */
+    struct bytes parameters; /* not decoded */
+    struct bytes body;       /* kept only for a transaction that reads */
+    bool has_token;
+    uint8_t token_hash[CONSUL_TOKEN_HASH_SIZE];
+
+    /* Of a read. */
+    bool stale;            /* it uses the local state */
+    bool plain_text;       /* the response is not JSON */
+    bool blocked;          /* it has waited for a change */
+    bool resuming;         /* it has asked for call_wake */
+    uint64_t max_stale_ns; /* 0: no limit */
+    struct consul_wait wait;
+    uint8_t uuid[CONSUL_UUID_SIZE]; /* of the session that it names */
+
+    /* Of a write: responds to its result, unless it was refused. */
+    void (*applied)(struct query *query, const struct consul_result *result);
+    uint8_t storage[];
+};
+
+/* Appends the body of a successful read, and returns its status. It may also fail the call. */
+typedef unsigned render_fn(struct query *query, struct buffer *out);
+typedef void write_fn(struct query *query, struct decoder *body);
+
+struct endpoint {
+    const char *path;    /* after /v1/. If it ends with a slash, a name follows. */
+    const char *missing; /* the error for an empty name; NULL: it may be empty */
+    render_fn *get;
+    write_fn *put;
+    write_fn *delete;
+
+    /* The rest concerns reads. `prepare` validates a request, and may adjust `wait`. `admits`
+     * checks permissions before the read blocks. Both return false after failing the call. */
+    bool (*prepare)(struct query *query);
+    bool (*admits)(struct query *query);
+    uint64_t (*index)(const struct query *query); /* NULL: it has none, and does not block */
+    enum consul_topic topic;
+    bool local;        /* it describes this member, so it needs no leader */
+    bool anonymous;    /* it needs no token */
+    bool reads_by_put; /* `put` may start a read, which then gets the body; GET is not allowed */
+};
+
+/* Each ends with a NULL path. */
+extern const struct endpoint consul_kv_endpoints[];
+extern const struct endpoint consul_txn_endpoints[];
+extern const struct endpoint consul_session_endpoints[];
+extern const struct endpoint consul_agent_endpoints[];
+extern const struct endpoint consul_catalog_endpoints[];
+extern const struct endpoint consul_health_endpoints[];
+extern const struct endpoint consul_status_endpoints[];
+
+/* dispatch.c: the handler of every route. */
+void consul_dispatch(struct call *call, const struct route_request *request);
+
+/* --- query.c ---------------------------------------------------------------------------------- */
+
+static inline struct machine *query_machine(const struct query *query)
+{
+    return front_machine(query->call->front);
+}
+
+/* It is reset when the handler returns. */
+static inline struct arena *query_arena(const struct query *query)
+{
+    return &query->call->front->arena;
+}
+
+/* The decoded value of the first parameter of that name. */
+bool query_value(const struct query *query, const char *name, struct bytes *ret_value);
+bool query_has(const struct query *query, const char *name);
+/* Go's notations of a boolean, and of a duration. */
+bool consul_parse_bool(struct bytes text, bool *ret_value);
+bool consul_parse_duration(struct bytes text, int64_t *ret_ns);
+/* Reads the parameters for consistency and blocking. False: the call has failed. */
+bool query_read_options(struct query *query);
+/* Runs the endpoint's `get` on a state that is recent enough, after blocking if requested. */
+void query_read(struct query *query);
+/* The route's `woken`. */
+void query_woken(struct call *call);
+void query_submit(struct query *query, enum command_kind kind, const struct consul_command *fields,
+                  void (*applied)(struct query *query, const struct consul_result *result));
+/* An empty buffer with the limit of a response. The caller releases it. */
+struct buffer query_buffer(const struct query *query);
+/* Responds with the JSON in the buffer, and releases that. */
+void query_respond(struct query *query, unsigned status, struct buffer *json);
+/* Two values for `applied`: an empty body; and `true`, or `false` if an operation failed. */
+void respond_empty(struct query *query, const struct consul_result *result);
+void respond_success(struct query *query, const struct consul_result *result);
+/* The milliseconds for X-Consul-LastContact. */
+uint64_t query_last_contact_ms(const struct query *query);
+bool query_knows_leader(const struct query *query);
+
+/* --- caller.c --------------------------------------------------------------------------------- */
+
+/* Remembers the request's token. */
+void query_take_token(struct query *query, const struct route_request *request);
+/* Determines the user on the current state. False: the call has failed. */
+bool query_identify(struct query *query);
+struct authority query_authority(const struct query *query);
+/* May the user read it? */
+bool query_sees(const struct query *query, enum consul_resource resource, struct bytes name);
+bool query_sees_check(const struct query *query, const struct consul_check *check);
+/* The result borrows from `storage`, the connection and the arena. */
+const struct consul_node *query_caller(const struct query *query, struct caller *storage);
+
+/* --- errors.c --------------------------------------------------------------------------------- */
+
+/* The codes of failed calls, named after the HTTP status that consul_status_of gives them. */
+#define ERROR_400 GRPC_INVALID_ARGUMENT
+#define ERROR_401 GRPC_UNAUTHENTICATED
+#define ERROR_403 GRPC_PERMISSION_DENIED
+#define ERROR_404 GRPC_NOT_FOUND
+#define ERROR_413 GRPC_OUT_OF_RANGE
+#define ERROR_500 GRPC_FAILED_PRECONDITION
+#define ERROR_501 GRPC_UNIMPLEMENTED
+
+extern const struct error_texts consul_errors;
+unsigned consul_status_of(enum grpc_code code);
+/* These fail the call and return false. */
+bool query_fail(struct query *query, enum grpc_code code, const char *text);
+/* In `format`, %s stands for `value` as it is, and %q for it in quotes, as Go writes it. */
+bool query_fail_with(struct query *query, enum grpc_code code, const char *format,
+                     struct bytes value);
+/* The body has `size` bytes, which exceeds --consul-max-value-bytes. */
+bool query_fail_size(struct query *query, size_t size);
+/* Appends a format like that of query_fail_with. */
+void consul_format(struct buffer *out, const char *format, struct bytes value);
+void query_refuse(struct query *query, enum refusal refusal, struct bytes subject);
+/* Appends Consul's text for a session ID that is no UUID. */
+void explain_malformed_session(struct buffer *out, struct bytes id);
+/* Appends Consul's text for a failed operation. */
+void explain_failure(struct buffer *out, const struct consul_failure *failure);
+/* Fails the call with the text in the buffer, and releases that. */
+bool query_fail_buffer(struct query *query, enum grpc_code code, struct buffer *text);
+
+#endif

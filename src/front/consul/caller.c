@@ -1,0 +1,104 @@
+/* Who sends a request: the user of its token, and the node that it stands for. */
+#include "front/consul/api.h"
+
+#include <openssl/sha.h>
+
+void query_take_token(struct query *query, const struct route_request *request)
+{
+    struct bytes token;
+    if ((!query_value(query, "token", &token) || token.size == 0) &&
+        (!http_header_value(request, "X-Consul-Token", &token) || token.size == 0) &&
+        http_header_value(request, "Authorization", &token)) {
+        if (!consul_same_name(bytes_cut(&token, ' '), bytes_text("Bearer")))
+            token = BYTES_EMPTY;
+        while (bytes_begin(token, bytes_text(" ")))
+            token = bytes_from(token, 1);
+    }
+    query->has_token = token.size > 0 && !bytes_is(token, "anonymous");
+    if (query->has_token)
+        (void)SHA256(token.data, token.size, query->token_hash);
+}
+
+/* A token proves the user again each time, at the current auth revision. */
+bool query_identify(struct query *query)
+{
+    const struct users *users = front_users(query->call->front);
+    const char *fallback = query->api->config.default_user;
+    struct consul_token token = {.user = bytes_text(fallback != NULL ? fallback : "")};
+    if (!users->enabled)
+        return true;
+    if (query->has_token &&
+        !consul_token(query_machine(query), bytes_of(query->token_hash, CONSUL_TOKEN_HASH_SIZE),
+                      &token))
+        return query_fail(query, ERROR_403, "ACL not found");
+    if (users_find(users, token.user) == NULL)
+        return call_passes(query->call, REFUSAL_USER_EMPTY);
+    access_log_in(query->call, token.user, users->revision);
+    return true;
+}
+
+struct authority query_authority(const struct query *query)
+{
+    struct front *front = query->call->front;
+    return (struct authority){
+        .users = front_users(front), .store = front_store(front), .arena = &front->arena};
+}
+
+bool query_sees(const struct query *query, enum consul_resource resource, struct bytes name)
+{
+    struct authority authority = query_authority(query);
+    return consul_authorize(&authority, &query->call->who, resource, name, PERMISSION_READ) ==
+           REFUSAL_NONE;
+}
+
+bool query_sees_check(const struct query *query, const struct consul_check *check)
+{
+    struct authority authority = query_authority(query);
+    return consul_authorize_check(query_machine(query), &authority, &query->call->who, check,
+                                  PERMISSION_READ) == REFUSAL_NONE;
+}
+
+/* A client on this member's machine stands for that machine, so it is the same node whether it asks
+ * here through the loopback interface, or another member through the network. */
+static struct bytes caller_address(const struct query *query)
+{
+    struct bytes remote = bytes_text(query->call->stream.session->remote);
+    struct bytes own = bytes_text(query->api->address);
+    struct consul_ip ip;
+    if (bytes_is(remote, NET_PEER_LOCAL))
+        return own;
+    if (!consul_ip_parse(remote, &ip) || !consul_ip_is_loopback(&ip))
+        return remote;
+    return consul_ip_parse(own, &ip) && consul_ip_is_loopback(&ip) ? remote : own;
+}
+
+/* Names of nodes appear in DNS, which has no colons. */
+static struct bytes address_as_name(struct arena *arena, struct bytes address)
+{
+    char *name = arena_string(arena, address);
+    for (char *colon = name; (colon = strchr(colon, ':')) != NULL;)
+        *colon = '-';
+    return bytes_text(name);
+}
+
+const struct consul_node *query_caller(const struct query *query, struct caller *storage)
+{
+    struct bytes address = caller_address(query);
+    struct bytes name = query->call->stream.session->certified;
+    uint8_t uuid[CONSUL_UUID_SIZE];
+    if (!consul_name_valid(name, CONSUL_NAME_MAX))
+        name = address_as_name(query_arena(query), address);
+    store_u64(uuid, hash_bytes(1, name));
+    store_u64(uuid + 8, hash_bytes(2, name));
+    size_t capacity = 2 * (address.size + 8);
+    struct writer tagged = writer_of(arena_alloc(query_arena(query), capacity), capacity);
+    write_sized(&tagged, bytes_text("lan"));
+    write_sized(&tagged, address);
+    write_sized(&tagged, bytes_text("wan"));
+    write_sized(&tagged, address);
+    storage->node = (struct consul_node){.name = name,
+                                         .id = consul_uuid_format(uuid, storage->id),
+                                         .address = address,
+                                         .tagged_addresses = writer_bytes(&tagged)};
+    return &storage->node;
+}

@@ -1,0 +1,217 @@
+/* /v1/catalog. */
+#include "front/consul/api.h"
+
+#include "front/consul/definition.h"
+#include "front/consul/encode.h"
+#include "front/consul/selection.h"
+
+/* --- Reading ---------------------------------------------------------------------------------- */
+
+static unsigned get_datacenters(struct query *query, struct buffer *out)
+{
+    encode_raw(out, "[");
+    encode_string(out, NULL, bytes_text(query->api->config.datacenter));
+    buffer_text(out, "]");
+    return 200;
+}
+
+static unsigned get_nodes(struct query *query, struct buffer *out)
+{
+    struct consul_cursor cursor = consul_nodes(query_machine(query));
+    encode_raw(out, "[");
+    for (struct consul_node node; !out->failed && consul_nodes_next(&cursor, &node);) {
+        if (query_sees(query, CONSUL_RESOURCE_NODE, node.name) &&
+            selects_node(query, node.name, &node))
+            encode_node(out, query, &node);
+    }
+    buffer_text(out, "]");
+    return 200;
+}
+
+static int compare_tags(const void *a, const void *b, const void *context)
+{
+    (void)context;
+    return bytes_compare(*(const struct bytes *)a, *(const struct bytes *)b);
+}
+
+/* Writes the service, if any of its instances is selected, with the tags of all that are. */
+static void encode_service(struct query *query, struct bytes name, struct buffer *out)
+{
+    struct consul_cursor cursor = consul_instances(query_machine(query), name);
+    struct consul_node node;
+    struct bytes *tags = NULL;
+    size_t count = 0;
+    bool any = false;
+    for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
+        if (!selects_node(query, instance.node, &node))
+            continue;
+        any = true;
+        for (struct bytes tag; consul_list_next(&instance.tags, &tag);) {
+            tags = arena_more(query_arena(query), tags, count, sizeof *tags);
+            tags[count++] = tag;
+        }
+    }
+    if (!any)
+        return;
+    if (count > 1)
+        sort_stable(tags, arena_alloc(query_arena(query), count * sizeof *tags), count,
+                    sizeof *tags, compare_tags, NULL);
+    encode_name(out, name);
+    encode_raw(out, "[");
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || !bytes_equal(tags[i], tags[i - 1]))
+            encode_string(out, NULL, tags[i]);
+    }
+    buffer_text(out, "]");
+}
+
+static unsigned get_services(struct query *query, struct buffer *out)
+{
+    struct consul_cursor cursor = consul_instances(query_machine(query), BYTES_EMPTY);
+    struct bytes last = BYTES_EMPTY;
+    encode_raw(out, "{");
+    for (struct consul_instance instance;
+         !out->failed && consul_instances_next(&cursor, &instance);) {
+        if (!consul_same_name(instance.name, last) &&
+            query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name))
+            encode_service(query, instance.name, out);
+        last = instance.name;
+    }
+    buffer_text(out, "}");
+    return 200;
+}
+
+static unsigned get_service(struct query *query, struct buffer *out)
+{
+    struct consul_cursor cursor = consul_instances(query_machine(query), query->name);
+    struct consul_node node;
+    encode_raw(out, "[");
+    for (struct consul_instance instance;
+         !out->failed && consul_instances_next(&cursor, &instance);) {
+        if (selects_instance(query, &instance, &node))
+            encode_flat_instance(out, query, &node, &instance);
+    }
+    buffer_text(out, "]");
+    return 200;
+}
+
+static unsigned encode_node_services(struct query *query, bool by_id, struct buffer *out)
+{
+    struct consul_cursor cursor = consul_node_instances(query_machine(query), query->name);
+    struct consul_node node;
+    if (!query_sees(query, CONSUL_RESOURCE_NODE, query->name) ||
+        !consul_node(query_machine(query), query->name, &node)) {
+        encode_raw(out, by_id ? "null" : "{\"Node\":null,\"Services\":null}");
+        return 200;
+    }
+    encode_raw(out, "{\"Node\":");
+    encode_node(out, query, &node);
+    encode_raw(out, by_id ? "\"Services\":{" : "\"Services\":[");
+    for (struct consul_instance instance;
+         !out->failed && consul_instances_next(&cursor, &instance);) {
+        if (!query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name))
+            continue;
+        if (by_id)
+            encode_name(out, instance.id);
+        encode_instance(out, &instance);
+    }
+    buffer_text(out, by_id ? "}}" : "]}");
+    return 200;
+}
+
+static unsigned get_node(struct query *query, struct buffer *out)
+{
+    return encode_node_services(query, true, out);
+}
+
+static unsigned get_node_services(struct query *query, struct buffer *out)
+{
+    return encode_node_services(query, false, out);
+}
+
+/* --- Writing ---------------------------------------------------------------------------------- */
+
+static bool node_given(struct query *query, struct bytes datacenter, struct bytes node)
+{
+    if (datacenter.size > 0 && !bytes_is(datacenter, query->api->config.datacenter))
+        return query_fail(query, ERROR_500, "No path to datacenter");
+    return node.size > 0 || query_fail(query, ERROR_500, "Must provide node");
+}
+
+/* Nothing runs such a check. It keeps its status until it is registered again. */
+static bool decode_manual_check(struct decoder *d, json_t *object, struct consul_check *check)
+{
+    struct bytes status = decode_string(d, object, "Status");
+    *check = (struct consul_check){.id = decode_string(d, object, "CheckID"),
+                                   .name = decode_string(d, object, "Name"),
+                                   .service_id = decode_string(d, object, "ServiceID"),
+                                   .notes = decode_string(d, object, "Notes"),
+                                   .output = decode_output(d, object),
+                                   .status = CONSUL_CRITICAL};
+    check->id = check->id.size > 0 ? check->id : check->name;
+    if (!decode_done(d))
+        return false;
+    if (check->id.size == 0)
+        return query_fail(d->query, ERROR_500, "Must provide CheckID or Name");
+    return status.size == 0 || consul_health_parse(status, &check->status) ||
+           query_fail(d->query, ERROR_400,
+                      "Status for checks must 'passing', 'warning', 'critical'");
+}
+
+static void put_register(struct query *query, struct decoder *d)
+{
+    json_t *root = decode_root(d, JSON_OBJECT);
+    json_t *service = decode_field(d, root, "Service", JSON_OBJECT);
+    struct bytes datacenter = decode_string(d, root, "Datacenter");
+    struct consul_node node = {.name = decode_string(d, root, "Node"),
+                               .id = decode_string(d, root, "ID"),
+                               .address = decode_string(d, root, "Address"),
+                               .tagged_addresses = decode_map(d, root, "TaggedAddresses"),
+                               .meta = decode_map(d, root, "NodeMeta")};
+    struct consul_instance instance;
+    struct consul_command command = {.node = &node,
+                                     .keeps_node = decode_bool(d, root, "SkipNodeUpdate"),
+                                     .instance = service != NULL ? &instance : NULL};
+    struct check_list list;
+    if (!decode_check_list(d, root, &list) || !node_given(query, datacenter, node.name))
+        return;
+    if (node.address.size == 0 && !command.keeps_node) {
+        (void)query_fail(query, ERROR_500, "Must provide address if SkipNodeUpdate is not set");
+        return;
+    }
+    if (service != NULL && !decode_instance(d, service, "Service", &instance))
+        return;
+    for (uint32_t i = 0; i < list.count; i++) {
+        if (!decode_manual_check(d, list.objects[i], &list.checks[i]))
+            return;
+    }
+    command.checks = list.checks;
+    command.checks_count = list.count;
+    query_submit(query, COMMAND_CONSUL_REGISTER, &command, respond_success);
+}
+
+static void put_deregister(struct query *query, struct decoder *d)
+{
+    json_t *root = decode_root(d, JSON_OBJECT);
+    struct bytes datacenter = decode_string(d, root, "Datacenter");
+    struct consul_command command = {.node_name = decode_string(d, root, "Node"),
+                                     .service_id = decode_string(d, root, "ServiceID"),
+                                     .id = decode_string(d, root, "CheckID")};
+    if (command.service_id.size > 0)
+        command.id = BYTES_EMPTY;
+    if (decode_done(d) && node_given(query, datacenter, command.node_name))
+        query_submit(query, COMMAND_CONSUL_DEREGISTER, &command, respond_success);
+}
+
+const struct endpoint consul_catalog_endpoints[] = {
+    {"catalog/datacenters", .get = get_datacenters, .local = true, .anonymous = true},
+    {"catalog/nodes", .get = get_nodes, SELECTION(CONSUL_TOPIC_NODES)},
+    {"catalog/services", .get = get_services, SELECTION(CONSUL_TOPIC_SERVICES)},
+    {"catalog/service/", "Missing service name", get_service, SELECTION(CONSUL_TOPIC_SERVICE)},
+    {"catalog/node/", "Missing node name", get_node, SELECTION(CONSUL_TOPIC_NODE)},
+    {"catalog/node-services/", "Missing node name", get_node_services,
+     SELECTION(CONSUL_TOPIC_NODE)},
+    {"catalog/register", .put = put_register},
+    {"catalog/deregister", .put = put_deregister},
+    {0},
+};

@@ -1,0 +1,266 @@
+/* Typed access to JSON bodies, over Jansson. */
+#include "front/consul/decode.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#define PARSE_FLAGS (JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL)
+#define LONG_DIGITS 19u /* the fewest that can exceed INT64_MAX */
+
+struct decoder decoder_of(struct query *query, struct bytes body)
+{
+    return (struct decoder){.query = query, .body = body};
+}
+
+void decoder_release(struct decoder *d)
+{
+    json_decref(d->root);
+}
+
+static void decode_fail(struct decoder *d, const char *name, const char *problem)
+{
+    if (d->error[0] == '\0')
+        snprintf(d->error, sizeof d->error, "%s %s", name, problem);
+}
+
+/* Jansson's integers are signed, but Flags and indexes are not. This turns each long unsigned
+ * integer into a string that begins with a zero byte, which decode_number reads. */
+static struct bytes quote_long_integers(struct arena *arena, struct bytes json)
+{
+    struct writer w = writer_of(arena_alloc(arena, 2 * json.size), 2 * json.size);
+    bool quoted = false;
+    while (json.size > 0) {
+        size_t size = 0;
+        size_t digits = 0;
+        while (!quoted && size < json.size && json.data[size] != 0 &&
+               strchr("0123456789+-.eE", json.data[size]) != NULL)
+            digits += isdigit(json.data[size++]) != 0;
+        bool is_long = digits == size && size >= LONG_DIGITS;
+        if (size == 0) {
+            size = quoted && json.data[0] == '\\' ? 2 : 1;
+            quoted ^= json.data[0] == '"';
+        }
+        write_bytes(&w, bytes_text(is_long ? "\"\\u0000" : ""));
+        write_bytes(&w, bytes_take(&json, size));
+        write_bytes(&w, bytes_text(is_long ? "\"" : ""));
+    }
+    return writer_bytes(&w);
+}
+
+json_t *decode_root(struct decoder *d, json_type type)
+{
+    json_error_t error;
+    struct bytes body = d->body;
+    if (body.size == 0) {
+        snprintf(d->error, sizeof d->error, "EOF");
+        return NULL;
+    }
+    d->root = json_loadb((const char *)body.data, body.size, PARSE_FLAGS, &error);
+    if (d->root == NULL && json_error_code(&error) == json_error_numeric_overflow) {
+        body = quote_long_integers(query_arena(d->query), body);
+        d->root = json_loadb((const char *)body.data, body.size, PARSE_FLAGS, &error);
+    }
+    if (d->root == NULL)
+        decode_fail(d, "invalid JSON:", error.text);
+    return decode_as(d, d->root, type, "the body");
+}
+
+bool decode_ok(struct decoder *d, const char *prefix)
+{
+    if (d->error[0] == '\0')
+        return true;
+    struct buffer text = query_buffer(d->query);
+    buffer_text(&text, prefix);
+    consul_format(&text, "%s", bytes_text(d->error));
+    return query_fail_buffer(d->query, ERROR_400, &text);
+}
+
+bool decode_done(struct decoder *d)
+{
+    return decode_ok(d, "Request decode failed: ");
+}
+
+/* --- Fields ----------------------------------------------------------------------------------- */
+
+static bool names_match(const char *given, const char *name)
+{
+    for (;; given++, name++) {
+        while (*given == '_')
+            given++;
+        if (tolower((unsigned char)*given) != tolower((unsigned char)*name))
+            return false;
+        if (*name == '\0')
+            return true;
+    }
+}
+
+json_t *decode_find(json_t *object, const char *name)
+{
+    json_t *last = NULL;
+    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+        if (names_match(json_object_iter_key(at), name))
+            last = json_object_iter_value(at);
+    }
+    return last;
+}
+
+json_t *decode_as(struct decoder *d, json_t *value, json_type type, const char *name)
+{
+    if (value == NULL || json_is_null(value))
+        return NULL;
+    if (json_typeof(value) == type)
+        return value;
+    decode_fail(d, name,
+                type == JSON_OBJECT  ? "must be an object"
+                : type == JSON_ARRAY ? "must be an array"
+                                     : "must be a string");
+    return NULL;
+}
+
+json_t *decode_field(struct decoder *d, json_t *object, const char *name, json_type type)
+{
+    return decode_as(d, decode_find(object, name), type, name);
+}
+
+struct bytes decode_string(struct decoder *d, json_t *object, const char *name)
+{
+    return json_bytes(decode_field(d, object, name, JSON_STRING));
+}
+
+/* Go requires the padding, and skips line breaks. */
+struct bytes decode_base64(struct decoder *d, json_t *object, const char *name)
+{
+    struct bytes text = decode_string(d, object, name);
+    uint8_t *letters = arena_alloc(query_arena(d->query), text.size);
+    struct buffer out = buffer_over(arena_alloc(query_arena(d->query), text.size), text.size);
+    size_t size = 0;
+    bool standard = true;
+    for (size_t i = 0; i < text.size; i++) {
+        standard &= text.data[i] != '-' && text.data[i] != '_';
+        if (text.data[i] != '\r' && text.data[i] != '\n')
+            letters[size++] = text.data[i];
+    }
+    standard &= size % 4 == 0;
+    for (int padding = 0; padding < 2 && size > 0 && letters[size - 1] == '='; padding++)
+        size--;
+    if (!standard || !base64_decode(bytes_of(letters, size), &out))
+        decode_fail(d, name, "has illegal base64 data");
+    return buffer_bytes(&out);
+}
+
+bool decode_bool(struct decoder *d, json_t *object, const char *name)
+{
+    const json_t *value = decode_find(object, name);
+    if (value != NULL && !json_is_null(value) && !json_is_boolean(value))
+        decode_fail(d, name, "must be true or false");
+    return json_is_true(value);
+}
+
+uint64_t decode_number(struct decoder *d, json_t *object, const char *name, uint64_t max)
+{
+    const json_t *value = decode_find(object, name);
+    if (value == NULL || json_is_null(value))
+        return 0;
+    if (json_is_integer(value) && json_integer_value(value) >= 0 &&
+        (uint64_t)json_integer_value(value) <= max)
+        return (uint64_t)json_integer_value(value);
+    struct reader r = reader_of(json_bytes(value));
+    bool marked = read_u8(&r) == 0;
+    uint64_t number = read_digits(&r, 10, max);
+    if (marked && reader_done(&r))
+        return number;
+    char problem[64];
+    snprintf(problem, sizeof problem, "must be an integer from 0 to %" PRIu64, max);
+    decode_fail(d, name, problem);
+    return 0;
+}
+
+void explain_duration(struct text *text, struct bytes value)
+{
+    size_t unit = value.size;
+    while (unit > 0 && !isdigit(value.data[unit - 1]))
+        unit--;
+    if (unit == 0 || isalpha(value.data[0])) {
+        text_add(text, "time: invalid duration ");
+    } else if (unit == value.size) {
+        text_add(text, "time: missing unit in duration ");
+    } else {
+        text_add(text, "time: unknown unit ");
+        text_bytes(text, bytes_from(value, unit));
+        text_add(text, " in duration ");
+    }
+    text_bytes(text, value);
+}
+
+int64_t decode_duration(struct decoder *d, json_t *object, const char *name, int64_t absent)
+{
+    const json_t *value = decode_find(object, name);
+    int64_t ns = 0;
+    if (value == NULL || json_is_null(value) ||
+        (json_is_string(value) && json_string_length(value) == 0))
+        return absent;
+    if (json_is_integer(value))
+        return json_integer_value(value);
+    if (json_is_real(value) && json_real_value(value) > -9e18 && json_real_value(value) < 9e18)
+        return (int64_t)json_real_value(value);
+    if (!json_is_string(value)) {
+        decode_fail(d, name, "must be a duration such as \"10s\"");
+    } else if (!consul_parse_duration(json_bytes(value), &ns) && d->error[0] == '\0') {
+        struct text text = text_of(d->error, sizeof d->error);
+        explain_duration(&text, json_bytes(value));
+    }
+    return ns;
+}
+
+/* --- Lists and maps --------------------------------------------------------------------------- */
+
+void packed_add(struct decoder *d, struct packed *list, struct bytes item)
+{
+    size_t size = list->bytes.size;
+    size_t needed = size + VARINT_SIZE_MAX + item.size;
+    uint8_t *data = (uint8_t *)list->bytes.data;
+    if (data == NULL || needed > list->capacity) {
+        list->capacity = 2 * needed;
+        data = arena_alloc(query_arena(d->query), list->capacity);
+        (void)bytes_copy(data, list->bytes);
+    }
+    size += store_varint(data + size, item.size);
+    list->bytes = bytes_of(data, size + bytes_copy(data + size, item).size);
+}
+
+struct bytes decode_list(struct decoder *d, json_t *object, const char *name)
+{
+    json_t *array = decode_field(d, object, name, JSON_ARRAY);
+    struct packed list = {0};
+    for (size_t i = 0; i < json_array_size(array); i++)
+        packed_add(d, &list, json_bytes(decode_as(d, json_array_get(array, i), JSON_STRING, name)));
+    return list.bytes;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+const char **decode_names(struct decoder *d, json_t *object)
+{
+    size_t count = 0;
+    const char **names = (const char **)arena_zero(query_arena(d->query),
+                                                   (json_object_size(object) + 1) * sizeof *names);
+    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at))
+        names[count++] = json_object_iter_key(at);
+    qsort((void *)names, count, sizeof *names, compare_names);
+    return names;
+}
+
+struct bytes decode_map(struct decoder *d, json_t *object, const char *name)
+{
+    json_t *map = decode_field(d, object, name, JSON_OBJECT);
+    struct packed list = {0};
+    for (const char **key = decode_names(d, map); *key != NULL; key++) {
+        packed_add(d, &list, bytes_text(*key));
+        packed_add(d, &list,
+                   json_bytes(decode_as(d, json_object_get(map, *key), JSON_STRING, name)));
+    }
+    return list.bytes;
+}

@@ -1,0 +1,274 @@
+/* Services and checks, from the JSON of a registration. */
+#include "front/consul/definition.h"
+
+#include "front/consul/encode.h"
+
+#include <ctype.h>
+
+#define INTERVAL_MS_MIN 1000u
+#define TIMEOUT_MS_DEFAULT 10000u
+#define DEREGISTER_MS_MIN 60000u
+
+/* Clients send every field, most of them empty. */
+static bool is_empty(json_t *value)
+{
+    if (json_is_object(value)) {
+        for (void *at = json_object_iter(value); at != NULL;
+             at = json_object_iter_next(value, at)) {
+            json_t *field = json_object_iter_value(at);
+            if (json_is_true(field) || json_string_length(field) > 0 ||
+                json_array_size(field) > 0 || json_object_size(field) > 0 ||
+                json_number_value(field) != 0)
+                return false;
+        }
+        return true;
+    }
+    return !json_is_true(value) && json_string_length(value) == 0 && json_array_size(value) == 0;
+}
+
+bool decode_check_list(struct decoder *d, json_t *object, struct check_list *ret_list)
+{
+    json_t *one = decode_field(d, object, "Check", JSON_OBJECT);
+    json_t *many = decode_field(d, object, "Checks", JSON_ARRAY);
+    size_t most = json_array_size(many) + 1;
+    struct arena *arena = query_arena(d->query);
+    if (most > CONSUL_CHECKS_MAX)
+        return query_fail(d->query, ERROR_413,
+                          "A registration may have 255 checks. Register the others separately.");
+    *ret_list = (struct check_list){(json_t **)arena_zero(arena, most * sizeof(json_t *)),
+                                    arena_zero(arena, most * sizeof(struct consul_check)), 0};
+    if (!is_empty(one))
+        ret_list->objects[ret_list->count++] = one;
+    for (size_t i = 0; i + 1 < most; i++) {
+        json_t *check = decode_as(d, json_array_get(many, i), JSON_OBJECT, "Checks");
+        if (check != NULL)
+            ret_list->objects[ret_list->count++] = check;
+    }
+    return decode_done(d);
+}
+
+struct bytes decode_output(struct decoder *d, json_t *object)
+{
+    struct bytes output = decode_string(d, object, "Output");
+    return bytes_take(&output, CONSUL_OUTPUT_MAX);
+}
+
+/* --- Services --------------------------------------------------------------------------------- */
+
+static void add_tagged(struct decoder *d, struct packed *list, const char *name,
+                       struct bytes address, uint64_t port)
+{
+    char digits[8];
+    snprintf(digits, sizeof digits, "%u", (uint16_t)port);
+    packed_add(d, list, bytes_text(name));
+    packed_add(d, list, address);
+    packed_add(d, list, bytes_text(digits));
+}
+
+/* Consul's agent adds the service's own IP address under two names. */
+static struct bytes decode_tagged(struct decoder *d, json_t *object, bool agent,
+                                  const struct consul_instance *instance)
+{
+    static const char *const implied[2][2] = {{"lan_ipv6", "wan_ipv6"}, {"lan_ipv4", "wan_ipv4"}};
+    json_t *map = decode_field(d, object, "TaggedAddresses", JSON_OBJECT);
+    struct packed list = {0};
+    struct consul_ip ip;
+    for (const char **name = decode_names(d, map); *name != NULL; name++) {
+        json_t *one = decode_as(d, json_object_get(map, *name), JSON_OBJECT, "TaggedAddresses");
+        add_tagged(d, &list, *name, decode_string(d, one, "Address"),
+                   decode_number(d, one, "Port", UINT16_MAX));
+    }
+    for (size_t i = 0; i < 2 && agent && consul_ip_parse(instance->address, &ip); i++) {
+        const char *name = implied[consul_ip_is_v4(&ip)][i];
+        if (json_object_get(map, name) == NULL)
+            add_tagged(d, &list, name, instance->address, instance->port);
+    }
+    return list.bytes;
+}
+
+static bool uses_mesh(struct decoder *d, json_t *object)
+{
+    json_t *connect = decode_field(d, object, "Connect", JSON_OBJECT);
+    return decode_string(d, object, "Kind").size > 0 || decode_bool(d, connect, "Native") ||
+           decode_field(d, connect, "SidecarService", JSON_OBJECT) != NULL;
+}
+
+bool decode_instance(struct decoder *d, json_t *object, const char *name_field,
+                     struct consul_instance *ret_instance)
+{
+    bool agent = strcmp(name_field, "Name") == 0;
+    json_t *weights = decode_field(d, object, "Weights", JSON_OBJECT);
+    struct consul_instance instance = {
+        .id = decode_string(d, object, "ID"),
+        .name = decode_string(d, object, name_field),
+        .address = decode_string(d, object, "Address"),
+        .tags = decode_list(d, object, "Tags"),
+        .meta = decode_map(d, object, "Meta"),
+        .port = (uint32_t)decode_number(d, object, "Port", UINT16_MAX),
+        .weight_passing = (uint32_t)decode_number(d, weights, "Passing", UINT16_MAX),
+        .weight_warning = (uint32_t)decode_number(d, weights, "Warning", UINT16_MAX),
+        .tag_override = decode_bool(d, object, "EnableTagOverride")};
+    struct consul_ip ip;
+    bool mesh = uses_mesh(d, object);
+    instance.tagged_addresses = decode_tagged(d, object, agent, &instance);
+    instance.id = instance.id.size > 0 ? instance.id : instance.name;
+    if (weights == NULL || (!agent && is_empty(weights))) /* Go's catalog client sends zeros */
+        instance.weight_passing = instance.weight_warning = 1;
+    *ret_instance = instance;
+    if (!decode_done(d))
+        return false;
+    if (instance.name.size == 0)
+        return agent ? query_fail(d->query, ERROR_400, "Missing service name")
+                     : query_fail(d->query, ERROR_500, "Must provide service name with ID");
+    if (consul_ip_parse(instance.address, &ip) && consul_ip_is_unspecified(&ip))
+        return query_fail(d->query, agent ? ERROR_400 : ERROR_500, "Invalid service address");
+    if (instance.weight_passing == 0)
+        return query_fail(d->query, ERROR_400, "Invalid Weights: Passing must be greater than 0");
+    return !mesh || query_fail(d->query, ERROR_501,
+                               "Synod does not implement Consul's service mesh (Connect). Register "
+                               "the service without Kind and Connect.");
+}
+
+/* --- Checks ----------------------------------------------------------------------------------- */
+
+static uint64_t decode_ms(struct decoder *d, json_t *object, const char *name)
+{
+    int64_t ns = decode_duration(d, object, name, 0);
+    return ns > 0 ? ((uint64_t)ns + MILLISECOND - 1) / MILLISECOND : 0;
+}
+
+static struct bytes decode_headers(struct decoder *d, json_t *object)
+{
+    json_t *map = decode_field(d, object, "Header", JSON_OBJECT);
+    struct packed list = {0};
+    for (const char **name = decode_names(d, map); *name != NULL; name++) {
+        json_t *values = decode_as(d, json_object_get(map, *name), JSON_ARRAY, "each Header");
+        for (size_t i = 0; i < json_array_size(values) && list.bytes.size <= CONSUL_TEXT_MAX; i++) {
+            packed_add(d, &list, bytes_text(*name));
+            packed_add(d, &list,
+                       json_bytes(decode_as(d, json_array_get(values, i), JSON_STRING, "Header")));
+        }
+    }
+    return list.bytes;
+}
+
+static bool is_http_token(struct bytes text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = text.data[i];
+        if (!isalnum(c) && (c == 0 || strchr("!#$%&'*+-.^_`|~", c) == NULL))
+            return false;
+    }
+    return text.size > 0;
+}
+
+/* A line break would let a client write its own request. */
+static bool request_valid(const struct consul_definition *definition)
+{
+    struct bytes rest = definition->headers;
+    bool valid = definition->method.size == 0 || is_http_token(definition->method);
+    for (struct bytes name, value;
+         consul_list_next(&rest, &name) && consul_list_next(&rest, &value);) {
+        valid &= is_http_token(name);
+        for (size_t i = 0; i < value.size; i++)
+            valid &= value.data[i] >= ' ' || value.data[i] == '\t';
+    }
+    return valid;
+}
+
+/* A host name is judged each time that it is resolved. */
+static bool target_allowed(struct query *query, struct consul_check *check)
+{
+    struct consul_definition *definition = &check->definition;
+    const struct consul_guard *guard = &query->api->guard;
+    struct consul_target target;
+    struct consul_ip ip;
+    char storage[1024];
+    struct text why = text_of(storage, sizeof storage);
+    const char *problem = consul_target_parse(definition, &target);
+    if (problem != NULL)
+        return query_fail_with(query, ERROR_400, "Invalid check: the target is invalid: %s",
+                               bytes_text(problem));
+    if (!request_valid(definition))
+        return query_fail(query, ERROR_400, "Invalid check: Method or Header is not valid in HTTP");
+    const char *host = target.address.host;
+    if (!consul_ip_parse(bytes_text(strcmp(host, "localhost") == 0 ? "127.0.0.1" : host), &ip))
+        return true;
+    definition->pinned = consul_ip_is_loopback(&ip);
+    if (consul_guard_allows(guard, definition, &ip) ||
+        (definition->pinned && consul_probers(query_machine(query), check).first != 0))
+        return true;
+    consul_guard_explain(definition, host, &why);
+    return query_fail_with(query, ERROR_400, "Invalid check: %s", bytes_text(storage));
+}
+
+static bool type_supported(struct decoder *d, json_t *object)
+{
+    static const char *const fields[] = {
+        "Args", "ScriptArgs", "Script", "DockerContainerID", "AliasNode", "AliasService",
+        "GRPC", "H2PING",     "UDP",    "OSService",         "TCPUseTLS"};
+    for (size_t i = 0; i < COUNT_OF(fields); i++) {
+        if (!is_empty(decode_find(object, fields[i])))
+            return query_fail_with(d->query, ERROR_501,
+                                   "Synod does not implement checks with %s. Use a TTL, HTTP or "
+                                   "TCP check.",
+                                   bytes_text(fields[i]));
+    }
+    return true;
+}
+
+static void decode_probe(struct decoder *d, json_t *object, struct consul_definition *definition)
+{
+    struct bytes url = decode_string(d, object, "HTTP");
+    struct bytes address = decode_string(d, object, "TCP");
+    uint64_t timeout_ms = decode_ms(d, object, "Timeout");
+    if (url.size == 0 && address.size == 0)
+        return;
+    definition->type = url.size > 0 ? CONSUL_CHECK_HTTP : CONSUL_CHECK_TCP;
+    definition->target = url.size > 0 ? url : address;
+    definition->timeout_ms = timeout_ms > 0 ? timeout_ms : TIMEOUT_MS_DEFAULT;
+    definition->successes = (uint32_t)decode_number(d, object, "SuccessBeforePassing", UINT32_MAX);
+    definition->failures = (uint32_t)decode_number(d, object, "FailuresBeforeCritical", UINT32_MAX);
+    definition->method = decode_string(d, object, "Method");
+    definition->headers = decode_headers(d, object);
+    definition->body = decode_string(d, object, "Body");
+    definition->server_name = decode_string(d, object, "TLSServerName");
+    definition->skip_verify = decode_bool(d, object, "TLSSkipVerify");
+}
+
+bool decode_check(struct decoder *d, json_t *object, const struct consul_node *caller,
+                  struct consul_check *check)
+{
+    struct query *query = d->query;
+    struct consul_definition *definition = &check->definition;
+    struct bytes status = decode_string(d, object, "Status");
+    uint64_t ttl_ms = decode_ms(d, object, "TTL");
+    uint64_t interval_ms = decode_ms(d, object, "Interval");
+    uint64_t deregister_ms = decode_ms(d, object, "DeregisterCriticalServiceAfter");
+    *definition = (struct consul_definition){
+        .type = CONSUL_CHECK_TTL,
+        .deregister_ms = deregister_ms > 0 ? max_u64(deregister_ms, DEREGISTER_MS_MIN) : 0};
+    decode_probe(d, object, definition);
+    bool probed = definition->type != CONSUL_CHECK_TTL;
+    definition->interval_ms = probed ? max_u64(interval_ms, INTERVAL_MS_MIN) : ttl_ms;
+    definition->origin = probed ? caller->address : BYTES_EMPTY;
+    check->notes = decode_string(d, object, "Notes");
+    check->status = CONSUL_CRITICAL;
+    check->keeps_status = status.size == 0;
+    if (!decode_done(d) || !type_supported(d, object))
+        return false;
+    if (interval_ms > 0 && ttl_ms > 0)
+        return query_fail(query, ERROR_400,
+                          "Invalid check: Interval and TTL cannot both be specified");
+    if (probed && interval_ms == 0)
+        return query_fail(query, ERROR_400,
+                          "Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks");
+    if (!probed && ttl_ms == 0)
+        return query_fail(query, ERROR_400, "Invalid check: TTL must be > 0 for TTL checks");
+    if (status.size > 0 && !consul_health_parse(status, &check->status))
+        return query_fail(query, ERROR_400,
+                          strstr(query->endpoint->path, "check") != NULL
+                              ? "Bad check status"
+                              : "Status for checks must 'passing', 'warning', 'critical'");
+    return !probed || target_allowed(query, check);
+}

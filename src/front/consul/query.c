@@ -1,0 +1,293 @@
+/* The life of a request: its options, the loop of a blocking read, and the response. */
+#include "front/consul/api.h"
+
+#include "front/consul/encode.h"
+
+#define WAIT_DEFAULT_NS (300 * SECOND)
+#define WAIT_MAX_NS (600 * SECOND)
+
+bool query_value(const struct query *query, const char *name, struct bytes *ret_value)
+{
+    struct bytes rest = query->parameters;
+    *ret_value = BYTES_EMPTY;
+    return rest.size > 0 && http_query_value(query_arena(query), &rest, name, ret_value);
+}
+
+bool query_has(const struct query *query, const char *name)
+{
+    return query->parameters.size > 0 && http_query_has(query->parameters, name, NULL);
+}
+
+bool consul_parse_bool(struct bytes text, bool *ret_value)
+{
+    static const char *const words[] = {"0",     "1",    "f",     "t",    "F",     "T",
+                                        "false", "true", "False", "True", "FALSE", "TRUE"};
+    for (size_t i = 0; i < COUNT_OF(words); i++) {
+        *ret_value = i % 2 == 1;
+        if (bytes_is(text, words[i]))
+            return true;
+    }
+    return false;
+}
+
+bool consul_parse_duration(struct bytes text, int64_t *ret_ns)
+{
+    char string[128];
+    return bytes_to_string(text, string, sizeof string) && duration_parse(string, ret_ns);
+}
+
+/* --- Options ---------------------------------------------------------------------------------- */
+
+static bool read_consistency(struct query *query)
+{
+    struct bytes value;
+    int64_t max_stale = 0;
+    bool consistent = query_has(query, "consistent");
+    bool cached = query_has(query, "cached");
+    if (query_value(query, "max_stale", &value) && value.size > 0 &&
+        !consul_parse_duration(value, &max_stale))
+        return query_fail_with(query, ERROR_400, "Invalid max_stale value %q", value);
+    bool stale = query_has(query, "stale") || max_stale > 0;
+    if (consistent && (stale || cached))
+        return query_fail_with(query, ERROR_400,
+                               "Cannot specify ?%s with ?consistent, conflicting semantics.",
+                               bytes_text(stale ? "stale" : "cached"));
+    query->stale = stale || cached;
+    query->max_stale_ns = max_stale > 0 ? (uint64_t)max_stale : 0;
+    return true;
+}
+
+/* Unlike Consul, this adds no jitter, because some clients allow for very little. */
+bool query_read_options(struct query *query)
+{
+    struct bytes value;
+    int64_t wait = 0;
+    if (query->parameters.size == 0)
+        return true;
+    if (!read_consistency(query))
+        return false;
+    if (query_value(query, "wait", &value) && value.size > 0 &&
+        !consul_parse_duration(value, &wait))
+        return query_fail(query, ERROR_400, "Invalid wait time");
+    if (query_value(query, "index", &value) && value.size > 0) {
+        struct reader r = reader_of(value);
+        query->wait.index = read_digits(&r, 10, UINT64_MAX);
+        if (!reader_done(&r))
+            return query_fail(query, ERROR_400, "Invalid index");
+    }
+    query->wait.until_ns = replica_now(query->call->front->replica) +
+                           (wait > 0 ? min_u64((uint64_t)wait, WAIT_MAX_NS) : WAIT_DEFAULT_NS);
+    return true;
+}
+
+/* --- Responses -------------------------------------------------------------------------------- */
+
+bool query_knows_leader(const struct query *query)
+{
+    return !query->stale || front_status(query->call->front)->leader != 0;
+}
+
+/* An upper bound. A follower that knows a leader has heard from it within an election timeout, and
+ * more precisely when its last report arrived. */
+uint64_t query_last_contact_ms(const struct query *query)
+{
+    struct front *front = query->call->front;
+    if (!query->stale || front_status(front)->leading)
+        return 0;
+    const struct replica_status *status = front_status(front);
+    uint64_t ns =
+        query->api->config.election_ns + (status->leader == 0 ? status->leaderless_ns : 0);
+    for (uint32_t i = 0; i < status->peers_count; i++) {
+        const struct replica_peer *peer = &status->peers[i];
+        if (peer->id == status->leader && peer->contact != NULL)
+            ns = min_u64(ns, replica_now(front->replica) - peer->contact->report_ns);
+    }
+    return ns / MILLISECOND;
+}
+
+struct buffer query_buffer(const struct query *query)
+{
+    struct front *front = query->call->front;
+    struct buffer buffer;
+    buffer_init(&buffer, front->mem,
+                (size_t)max_u64(front->config.output_bytes_max, answer_bytes_max(front)));
+    return buffer;
+}
+
+static void respond_with(struct query *query, unsigned status, const struct http_header *headers,
+                         struct bytes body)
+{
+    struct buffer pretty = query_buffer(query);
+    bool is_json = !query->plain_text && body.size > 0;
+    if (is_json && query_has(query, "pretty")) {
+        encode_indented(&pretty, body);
+        body = pretty.failed ? body : buffer_bytes(&pretty);
+    }
+    http_respond(
+        query->call,
+        &(struct http_response){status, is_json ? HTTP_TYPE_JSON : HTTP_TYPE_TEXT, headers, body});
+    buffer_release(&pretty);
+}
+
+static void fail_response_size(struct query *query, const struct buffer *out)
+{
+    char text[160];
+    snprintf(text, sizeof text,
+             "The response would exceed %zu bytes. Request a longer prefix, or fewer keys at once.",
+             out->limit);
+    (void)query_fail(query, ERROR_413, text);
+}
+
+void query_respond(struct query *query, unsigned status, struct buffer *json)
+{
+    if (json->failed)
+        fail_response_size(query, json);
+    else
+        respond_with(query, status, NULL, buffer_bytes(json));
+    buffer_release(json);
+}
+
+void respond_empty(struct query *query, const struct consul_result *result)
+{
+    (void)result;
+    respond_with(query, 200, NULL, BYTES_EMPTY);
+}
+
+void respond_success(struct query *query, const struct consul_result *result)
+{
+    respond_with(query, 200, NULL, bytes_text(result->failures_count == 0 ? "true" : "false"));
+}
+
+/* `index` is 0 for a read that has none. */
+static void render(struct query *query, uint64_t index)
+{
+    char index_text[24];
+    char contact_text[24];
+    struct text number = text_of(index_text, sizeof index_text);
+    text_u64(&number, index);
+    number = text_of(contact_text, sizeof contact_text);
+    text_u64(&number, query_last_contact_ms(query));
+    const struct http_header headers[] = {
+        {"X-Consul-Index", index_text},
+        {"X-Consul-KnownLeader", query_knows_leader(query) ? "true" : "false"},
+        {"X-Consul-LastContact", contact_text},
+        {0}};
+    struct buffer out = query_buffer(query);
+    unsigned status = query->endpoint->get(query, &out);
+    if (out.failed)
+        fail_response_size(query, &out);
+    else if (!query->call->finished)
+        respond_with(query, status, query->endpoint->local ? NULL : headers + (index == 0),
+                     buffer_bytes(&out));
+    buffer_release(&out);
+}
+
+/* --- Reads ------------------------------------------------------------------------------------ */
+
+/* After a restore, a client may hold an index of the history that was lost. An existing key then
+ * has a lower one, and the client must hear of it. */
+static bool should_block(const struct query *query, uint64_t index)
+{
+    uint64_t seen = query->wait.index;
+    bool lost = index < seen && seen < consul_indexes(query_machine(query))->leap;
+    return index <= seen && !lost &&
+           replica_now(query->call->front->replica) < query->wait.until_ns;
+}
+
+static void on_waited(struct call *call)
+{
+    struct query *query = call->state;
+    query->blocked = true;
+    query_read(query);
+}
+
+/* A linearizable query fails when its member loses the leader for long. That is how the holder of a
+ * lock learns that it is in doubt. */
+static void answer(struct query *query)
+{
+    const struct endpoint *endpoint = query->endpoint;
+    struct call *call = query->call;
+    if ((!endpoint->anonymous && !query_identify(query)) ||
+        (endpoint->admits != NULL && !endpoint->admits(query)))
+        return;
+    uint64_t index = endpoint->index != NULL ? max_u64(endpoint->index(query), 1) : 0;
+    if (index == 0 || !should_block(query, index)) {
+        render(query, index);
+        return;
+    }
+    if (!query->stale)
+        call_listen(call, true);
+    consul_wait(call->front->replica, call_then(call, on_waited), &query->wait);
+}
+
+/* One change can wake thousands of queries. The server spreads woken calls over loop iterations. */
+static void on_recent(struct call *call)
+{
+    struct query *query = call->state;
+    query->resuming = query->blocked;
+    if (query->resuming)
+        call_wake(call);
+    else
+        answer(query);
+}
+
+void query_woken(struct call *call)
+{
+    struct query *query = call->state;
+    if (!query->resuming)
+        return;
+    query->resuming = false;
+    answer(query);
+}
+
+/* The state only gets newer, so it may be read after this check. */
+static void on_fresh(struct call *call)
+{
+    if (call_read_holds(call))
+        on_recent(call);
+}
+
+void query_read(struct query *query)
+{
+    struct call *call = query->call;
+    if (query->max_stale_ns > 0 && query_last_contact_ms(query) * MILLISECOND > query->max_stale_ns)
+        query->stale = false;
+    if (query->endpoint->local)
+        answer(query);
+    else if (!query->stale)
+        call_when_fresh(call, on_fresh);
+    else if (!call_passes(call, call_standing(call)))
+        return;
+    else if (call_recent(call))
+        on_recent(call);
+    else
+        replica_read_recent(call->front->replica, call_then(call, on_recent));
+}
+
+/* --- Writes ----------------------------------------------------------------------------------- */
+
+static void on_written(struct request *request, enum status status, const struct result *result)
+{
+    struct call *call = call_done(request, status);
+    if (call == NULL)
+        return;
+    struct query *query = call->state;
+    if (result->refusal != REFUSAL_NONE)
+        query_refuse(query, result->refusal, CONSUL_RESULT(result)->subject);
+    else
+        query->applied(query, CONSUL_RESULT(result));
+}
+
+void query_submit(struct query *query, enum command_kind kind, const struct consul_command *fields,
+                  void (*applied)(struct query *query, const struct consul_result *result))
+{
+    struct call *call = query->call;
+    struct command command = {.kind = kind};
+    *CONSUL_COMMAND(&command) = *fields;
+    if (!call_may_submit(call, &command))
+        return;
+    query->applied = applied;
+    call->written = true;
+    call_ask(call, on_written);
+    replica_submit(call->front->replica, &call->request, &command);
+}

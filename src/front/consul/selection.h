@@ -1,0 +1,19 @@
+/* The parameters that select among nodes, instances and checks, and the indexes of such reads. */
+#ifndef SYNOD_FRONT_CONSUL_SELECTION_H
+#define SYNOD_FRONT_CONSUL_SELECTION_H
+
+#include "front/consul/api.h"
+
+/* The `prepare` of every such read. It rejects ?filter, which would otherwise be ignored. */
+bool selection_prepare(struct query *query);
+/* Does the node exist, with every ?node-meta=NAME:VALUE? */
+bool selects_node(const struct query *query, struct bytes name, struct consul_node *ret_node);
+/* Does the instance have every ?tag, and does its node match? */
+bool selects_instance(const struct query *query, const struct consul_instance *instance,
+                      struct consul_node *ret_node);
+/* The `index` of an endpoint whose topic is one of the catalog. */
+uint64_t selection_index(const struct query *query);
+
+#define SELECTION(topic_) .prepare = selection_prepare, .index = selection_index, .topic = (topic_)
+
+#endif

@@ -1,0 +1,179 @@
+/* IP addresses, the guard of checks, and their URLs. */
+#include "front/consul/target.h"
+
+#include <arpa/inet.h>
+#include <ctype.h>
+
+#define V4_OFFSET 12u
+
+static const uint8_t v4_prefix[V4_OFFSET] = {[10] = 0xff, [11] = 0xff};
+
+bool consul_ip_parse(struct bytes text, struct consul_ip *ret_ip)
+{
+    char string[INET6_ADDRSTRLEN];
+    *ret_ip = (struct consul_ip){0};
+    memcpy(ret_ip->bytes, v4_prefix, V4_OFFSET);
+    return bytes_to_string(text, string, sizeof string) &&
+           (inet_pton(AF_INET, string, ret_ip->bytes + V4_OFFSET) == 1 ||
+            inet_pton(AF_INET6, string, ret_ip->bytes) == 1);
+}
+
+bool consul_ip_of(const struct sockaddr *address, struct consul_ip *ret_ip)
+{
+    char text[INET6_ADDRSTRLEN];
+    return uv_ip_name(address, text, sizeof text) == 0 && consul_ip_parse(bytes_text(text), ret_ip);
+}
+
+bool consul_ip_is_v4(const struct consul_ip *ip)
+{
+    return memcmp(ip->bytes, v4_prefix, V4_OFFSET) == 0;
+}
+
+bool consul_ip_is_unspecified(const struct consul_ip *ip)
+{
+    static const uint8_t zeros[sizeof ip->bytes];
+    size_t start = consul_ip_is_v4(ip) ? V4_OFFSET : 0;
+    return memcmp(ip->bytes + start, zeros, sizeof zeros - start) == 0;
+}
+
+bool consul_ip_is_loopback(const struct consul_ip *ip)
+{
+    return consul_ip_is_unspecified(ip) ||
+           (consul_ip_is_v4(ip) ? ip->bytes[V4_OFFSET] == 127
+                                : memcmp(ip->bytes, &in6addr_loopback, sizeof ip->bytes) == 0);
+}
+
+/* --- The guard -------------------------------------------------------------------------------- */
+
+bool consul_guard_add(struct consul_guard *guard, const char *network)
+{
+    struct bytes rest = bytes_text(network);
+    struct bytes address = bytes_cut(&rest, '/');
+    struct consul_network parsed = {.bits = 128};
+    if (guard->networks_count == CONSUL_NETWORKS_MAX || !consul_ip_parse(address, &parsed.ip))
+        return false;
+    if (strchr(network, '/') != NULL) {
+        unsigned width = memchr(address.data, ':', address.size) != NULL ? 128 : 32;
+        struct reader r = reader_of(rest);
+        parsed.bits = 128 - width + (unsigned)read_digits(&r, 10, width);
+        if (!reader_done(&r))
+            return false;
+    }
+    guard->networks[guard->networks_count++] = parsed;
+    return true;
+}
+
+/* An IPv6 network such as ::/0 does not include IPv4 addresses. */
+static bool in_network(const struct consul_network *network, const struct consul_ip *ip)
+{
+    size_t whole = network->bits / 8;
+    unsigned rest = network->bits % 8;
+    return consul_ip_is_v4(ip) == consul_ip_is_v4(&network->ip) &&
+           memcmp(ip->bytes, network->ip.bytes, whole) == 0 &&
+           (rest == 0 || (ip->bytes[whole] ^ network->ip.bytes[whole]) >> (8 - rest) == 0);
+}
+
+bool consul_guard_lists(const struct consul_guard *guard, const struct consul_ip *ip)
+{
+    for (size_t i = 0; i < guard->networks_count; i++) {
+        if (in_network(&guard->networks[i], ip))
+            return true;
+    }
+    return false;
+}
+
+/* No listed network opens a member's loopback addresses, where services trust their clients. */
+bool consul_guard_allows(const struct consul_guard *guard,
+                         const struct consul_definition *definition, const struct consul_ip *ip)
+{
+    struct consul_ip origin;
+    if (consul_ip_is_loopback(ip))
+        return consul_at_origin(definition, bytes_text(guard->member_address));
+    return consul_guard_lists(guard, ip) || (consul_ip_parse(definition->origin, &origin) &&
+                                             memcmp(&origin, ip, sizeof origin) == 0);
+}
+
+void consul_guard_explain(const struct consul_definition *definition, const char *host,
+                          struct text *text)
+{
+    struct consul_ip ip;
+    int size = (int)definition->origin.size;
+    const char *origin = size > 0 ? (const char *)definition->origin.data : "";
+    if (strcmp(host, "localhost") == 0 ||
+        (consul_ip_parse(bytes_text(host), &ip) && consul_ip_is_loopback(&ip)))
+        text_print(text,
+                   "Synod's members run the checks, so a check cannot connect to %s on the "
+                   "caller's machine; use the caller's address %.*s, or a TTL check",
+                   host, size, origin);
+    else
+        text_print(text,
+                   "a check may not connect to %s; use the caller's address %.*s, or add the "
+                   "network to --consul-check-networks on every member",
+                   host, size, origin);
+}
+
+/* --- URLs ------------------------------------------------------------------------------------- */
+
+static size_t span_until(struct bytes text, const char *stops)
+{
+    size_t size = 0;
+    while (size < text.size && strchr(stops, text.data[size]) == NULL)
+        size++;
+    return size;
+}
+
+/* `address->port` is the default, or 0 if the port is required. */
+static const char *parse_authority(struct bytes text, struct net_address *address)
+{
+    struct consul_ip ip;
+    struct bytes host;
+    if (bytes_begin(text, bytes_text("["))) {
+        host = bytes_from(bytes_take(&text, span_until(text, "]")), 1);
+        if (bytes_take(&text, 1).size == 0 || !consul_ip_parse(host, &ip))
+            return "the IPv6 address is malformed";
+    } else {
+        host = bytes_take(&text, span_until(text, ":"));
+        for (size_t i = 0; i < host.size; i++) {
+            if (!isalnum(host.data[i]) && strchr("-._", host.data[i]) == NULL)
+                return "the host name has an invalid character";
+        }
+    }
+    struct reader r = reader_of(text);
+    if (read_if(&r, ":") && reader_left(&r) > 0)
+        address->port = (uint16_t)read_digits(&r, 10, UINT16_MAX);
+    if (!reader_done(&r) || address->port == 0)
+        return "it needs a port from 1 to 65535";
+    if (host.size == 0 || consul_same_name(host, bytes_text("localhost")))
+        host = bytes_text("localhost");
+    return bytes_to_string(host, address->host, sizeof address->host) ? NULL
+                                                                      : "the host name is too long";
+}
+
+const char *consul_target_parse(const struct consul_definition *definition,
+                                struct consul_target *ret_target)
+{
+    struct bytes rest = definition->target;
+    *ret_target = (struct consul_target){.authority = rest};
+    for (size_t i = 0; i < rest.size; i++) {
+        if (rest.data[i] <= ' ' || rest.data[i] == 0x7f)
+            return "it has a space or a control character";
+    }
+    if (definition->type == CONSUL_CHECK_HTTP) {
+        struct bytes scheme = bytes_cut(&rest, ':');
+        bool tls = consul_same_name(scheme, bytes_text("https"));
+        if (!(tls || consul_same_name(scheme, bytes_text("http"))) ||
+            !bytes_is(bytes_take(&rest, 2), "//"))
+            return "it must begin with http:// or https://";
+        struct bytes authority = bytes_take(&rest, span_until(rest, "/?#"));
+        const uint8_t *at =
+            authority.size > 0 ? memrchr(authority.data, '@', authority.size) : NULL;
+        if (at != NULL) {
+            ret_target->credentials = bytes_take(&authority, (size_t)(at - authority.data));
+            authority = bytes_from(authority, 1);
+        }
+        ret_target->authority = authority;
+        ret_target->path = bytes_cut(&rest, '#');
+        ret_target->address = (struct net_address){.tls = tls, .port = tls ? 443 : 80};
+    }
+    return parse_authority(ret_target->authority, &ret_target->address);
+}

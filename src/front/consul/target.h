@@ -1,0 +1,60 @@
+/* The targets of HTTP and TCP checks, and the guard that decides where a member may connect.
+ *
+ * Checks let a client make members open connections. A member therefore connects only to the
+ * address that registered the check, to networks that the operator has listed, and to its own
+ * loopback addresses if the check was registered from its machine. The guard judges the resolved
+ * address, so a host name cannot bypass it. */
+#ifndef SYNOD_FRONT_CONSUL_TARGET_H
+#define SYNOD_FRONT_CONSUL_TARGET_H
+
+#include "net/net.h"
+#include "service/consul/local/consul.h"
+
+#define CONSUL_NETWORKS_MAX 64u
+
+/* An IPv4 address is stored as ::ffff:a.b.c.d. */
+struct consul_ip {
+    uint8_t bytes[16];
+};
+
+bool consul_ip_parse(struct bytes text, struct consul_ip *ret_ip);
+/* False if it is neither IPv4 nor IPv6. */
+bool consul_ip_of(const struct sockaddr *address, struct consul_ip *ret_ip);
+bool consul_ip_is_v4(const struct consul_ip *ip);
+bool consul_ip_is_unspecified(const struct consul_ip *ip);
+/* Includes the unspecified addresses, because a connection to them reaches the same machine. */
+bool consul_ip_is_loopback(const struct consul_ip *ip);
+
+struct consul_guard {
+    struct consul_network {
+        struct consul_ip ip;
+        unsigned bits; /* of its 128 */
+    } networks[CONSUL_NETWORKS_MAX];
+    size_t networks_count;
+    const char *member_address;
+};
+
+/* Adds a network in CIDR notation, or one address. False: it is malformed, or there are too many.
+ */
+bool consul_guard_add(struct consul_guard *guard, const char *network);
+bool consul_guard_lists(const struct consul_guard *guard, const struct consul_ip *ip);
+/* May this member connect to the address for the check? */
+bool consul_guard_allows(const struct consul_guard *guard,
+                         const struct consul_definition *definition, const struct consul_ip *ip);
+/* Appends why a connection to `host` is not allowed, and the remedy. */
+void consul_guard_explain(const struct consul_definition *definition, const char *host,
+                          struct text *text);
+
+/* Borrows from the definition. */
+struct consul_target {
+    struct net_address address; /* host, port and TLS */
+    struct bytes authority;     /* HOST[:PORT] as it was written, for the Host header */
+    struct bytes credentials;   /* USER:PASSWORD, still percent-encoded; or empty */
+    struct bytes path;          /* with the query; may be empty, or begin with the question mark */
+};
+
+/* Parses the target of an HTTP or TCP check. Returns NULL, or what is wrong with it. */
+const char *consul_target_parse(const struct consul_definition *definition,
+                                struct consul_target *ret_target);
+
+#endif
