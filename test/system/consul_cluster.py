@@ -246,12 +246,13 @@ class Balancer:
 
     @staticmethod
     def copy(source, target):
+        """Keeps reading when the target has closed, so that a reply sent before the end of its request still arrives."""
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
-                target.sendall(data)
-        for end in (source, target):
-            with contextlib.suppress(OSError):
-                end.shutdown(socket.SHUT_RDWR)
+                with contextlib.suppress(OSError):
+                    target.sendall(data)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_WR)
 
     def move_to(self, member):
         """Closes all connections, so that the clients reconnect to this member. None cuts them off from all members."""
