@@ -120,7 +120,7 @@ static inline struct arena *query_arena(const struct query *query)
     return &query->call->front->arena;
 }
 
-/* The decoded value of the first parameter of that name. */
+/* The decoded value of the first parameter of that name; empty if there is none. */
 bool query_value(const struct query *query, const char *name, struct bytes *ret_value);
 bool query_has(const struct query *query, const char *name);
 /* Go's notations of a boolean, and of a duration. */

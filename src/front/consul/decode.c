@@ -17,7 +17,7 @@ void decoder_release(struct decoder *d)
     json_decref(d->root);
 }
 
-static void decode_fail(struct decoder *d, const char *name, const char *problem)
+void decode_fail(struct decoder *d, const char *name, const char *problem)
 {
     if (d->error[0] == '\0')
         snprintf(d->error, sizeof d->error, "%s %s", name, problem);

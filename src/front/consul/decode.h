@@ -22,6 +22,8 @@ struct decoder decoder_of(struct query *query, struct bytes body);
 void decoder_release(struct decoder *d);
 /* Parses the body, whose top level must be of this type. Returns NULL for null or an error. */
 json_t *decode_root(struct decoder *d, json_type type);
+/* Records an error about a field, unless there is one already. */
+void decode_fail(struct decoder *d, const char *name, const char *problem);
 /* False: there was an error, and the call has failed with `prefix` before its text. */
 bool decode_ok(struct decoder *d, const char *prefix);
 /* The same with Consul's usual prefix. */

@@ -24,7 +24,7 @@ static const struct failure stalled = {ERROR_400, "The rest of the request did n
 static const struct failure unread = {GRPC_UNAVAILABLE, "The client did not read its response."};
 static const struct failure no_space = {
     ERROR_500, "The quota or the disk is full. Free some space or raise --quota-backend-bytes, and "
-               "then run `etcdctl alarm disarm`."};
+               "then run `synod alarm disarm`."};
 static const struct failure diverged = {
     GRPC_DATA_LOSS, "This member's data differs from that of the others. Try another member, and "
                     "run `synod status`."};

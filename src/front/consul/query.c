@@ -9,8 +9,10 @@
 bool query_value(const struct query *query, const char *name, struct bytes *ret_value)
 {
     struct bytes rest = query->parameters;
-    *ret_value = BYTES_EMPTY;
-    return rest.size > 0 && http_query_value(query_arena(query), &rest, name, ret_value);
+    bool found = rest.size > 0 && http_query_value(query_arena(query), &rest, name, ret_value);
+    if (!found)
+        *ret_value = BYTES_EMPTY;
+    return found;
 }
 
 bool query_has(const struct query *query, const char *name)
@@ -158,7 +160,7 @@ void respond_success(struct query *query, const struct consul_result *result)
     respond_with(query, 200, NULL, bytes_text(result->failures_count == 0 ? "true" : "false"));
 }
 
-/* `index` is 0 for a read that has none. */
+/* `index` is 0 for a read that has none. A transaction still gets the other two headers. */
 static void render(struct query *query, uint64_t index)
 {
     char index_text[24];
@@ -177,7 +179,10 @@ static void render(struct query *query, uint64_t index)
     if (out.failed)
         fail_response_size(query, &out);
     else if (!query->call->finished)
-        respond_with(query, status, query->endpoint->local ? NULL : headers + (index == 0),
+        respond_with(query, status,
+                     index != 0                      ? headers
+                     : query->endpoint->reads_by_put ? headers + 1
+                                                     : NULL,
                      buffer_bytes(&out));
     buffer_release(&out);
 }

@@ -54,17 +54,31 @@ static uint64_t decode_lock_delay(struct decoder *d, json_t *root)
     return ns < LOCK_DELAY_SECONDS_BELOW ? (uint64_t)ns * SECOND : (uint64_t)ns;
 }
 
+static bool list_has(struct bytes list, struct bytes wanted)
+{
+    for (struct bytes item; consul_list_next(&list, &item);) {
+        if (bytes_equal(item, wanted))
+            return true;
+    }
+    return false;
+}
+
 /* Naming either list, even an empty one, replaces the default. */
 static struct bytes decode_node_checks(struct decoder *d, json_t *root)
 {
     struct bytes lists[] = {decode_list(d, root, "NodeChecks"), decode_list(d, root, "Checks")};
     struct packed checks = {0};
+    size_t count = 0;
     if (decode_find(root, "NodeChecks") == NULL && decode_find(root, "Checks") == NULL)
         packed_add(d, &checks, bytes_text(CONSUL_NODE_CHECK));
     for (size_t i = 0; i < COUNT_OF(lists); i++) {
-        for (struct bytes id; consul_list_next(&lists[i], &id);)
-            packed_add(d, &checks, id);
+        for (struct bytes id; consul_list_next(&lists[i], &id) && ++count <= CONSUL_CHECKS_MAX;) {
+            if (!list_has(checks.bytes, id))
+                packed_add(d, &checks, id);
+        }
     }
+    if (count > CONSUL_CHECKS_MAX)
+        decode_fail(d, "NodeChecks", "may name 256 checks");
     return checks.bytes;
 }
 

@@ -27,11 +27,9 @@ static struct server *list_servers(struct query *query, uint32_t *ret_count)
     for (uint32_t i = 0; i < *ret_count; i++) {
         struct server *server = &servers[i];
         struct text address = text_of(server->address, sizeof server->address);
-        uint8_t uuid[CONSUL_UUID_SIZE] = {0};
         uint64_t id = members[i].id;
         server->member = &members[i];
-        store_be64(uuid + 8, id);
-        (void)consul_uuid_format(uuid, server->id);
+        (void)consul_member_uuid(id, server->id);
         if (members[i].peer_urls_count > 0 &&
             net_address_parse(arena_string(&front->arena, members[i].peer_urls[0]),
                               &server->peer) == NULL)

@@ -66,6 +66,13 @@ struct bytes consul_uuid_format(const uint8_t *uuid, char storage[CONSUL_UUID_TE
     return bytes_of(storage, CONSUL_UUID_TEXT);
 }
 
+struct bytes consul_member_uuid(uint64_t member, char storage[CONSUL_UUID_TEXT])
+{
+    uint8_t uuid[CONSUL_UUID_SIZE] = {0};
+    store_be64(uuid, member);
+    return consul_uuid_format(uuid, storage);
+}
+
 /* --- Encoding --------------------------------------------------------------------------------- */
 
 void code_consul_entry(struct codec *c, struct consul_entry *entry)

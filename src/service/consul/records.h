@@ -32,6 +32,8 @@ bool consul_list_has(struct bytes list, struct bytes name);
 bool consul_uuid_parse(struct bytes text, uint8_t ret_uuid[CONSUL_UUID_SIZE]);
 /* Returns the text, which is in `storage` and has no terminator. */
 struct bytes consul_uuid_format(const uint8_t *uuid, char storage[CONSUL_UUID_TEXT]);
+/* The same for the node ID of a member, which begins with its member ID. */
+struct bytes consul_member_uuid(uint64_t member, char storage[CONSUL_UUID_TEXT]);
 
 /* Indexes are 0 in commands. */
 struct consul_entry {

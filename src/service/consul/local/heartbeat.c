@@ -23,12 +23,10 @@ void consul_announce(struct replica *replica, struct bytes name, struct bytes ad
     ensure(part->heartbeat == NULL);
     replica_status(replica, &status);
     struct heartbeat *h = mem_zero(part->mem, sizeof *h);
-    uint8_t uuid[CONSUL_UUID_SIZE] = {0};
-    store_be64(uuid + 8, status.member);
     h->replica = replica;
     h->node = (struct consul_node){
         .name = bytes_copy(h->name, bytes_take(&name, sizeof h->name)),
-        .id = consul_uuid_format(uuid, h->id),
+        .id = consul_member_uuid(status.member, h->id),
         .address = bytes_copy(h->address, bytes_take(&address, sizeof h->address)),
         .member = status.member};
     h->instance = (struct consul_instance){.id = bytes_text(CONSUL_MEMBER_SERVICE),
