@@ -44,7 +44,6 @@ static void register_service(struct query *query, struct decoder *d)
             check->name = joined(query, "Service '", instance.name, "' check");
         if (!decode_check(d, list.objects[i], command.node, check))
             return;
-        check->keeps_status = true;
     }
     command.checks = list.checks;
     command.checks_count = list.count;

@@ -254,7 +254,7 @@ bool decode_check(struct decoder *d, json_t *object, const struct consul_node *c
     definition->origin = probed ? caller->address : BYTES_EMPTY;
     check->notes = decode_string(d, object, "Notes");
     check->status = CONSUL_CRITICAL;
-    check->keeps_status = status.size == 0;
+    check->keeps_status = true;
     if (!decode_done(d) || !type_supported(d, object))
         return false;
     if (interval_ms > 0 && ttl_ms > 0)

@@ -211,8 +211,10 @@ static int on_frame_sent(nghttp2_session *nghttp2, const nghttp2_frame *frame, v
         return 0;
     rpc->call.stream.delivered = rpc->call.stream.code == GRPC_OK;
     /* An answer that is complete before the request is: tell the client to stop sending. Java's
-     * HTTP client takes that for an error, so the rest of a JSON request is discarded instead. */
-    if (!rpc->half_closed && rpc->json == NULL)
+     * HTTP client and curl take that for an error, so the rest of a JSON request is discarded
+     * instead, as is a body that a route has explained to be too large. */
+    const struct http_route *route = rpc->routed ? rpc->call.stream.context : NULL;
+    if (!rpc->half_closed && rpc->json == NULL && (route == NULL || route->too_large == NULL))
         (void)nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
                                         NGHTTP2_NO_ERROR);
     return 0;
