@@ -139,6 +139,7 @@ if(SYNOD_KERBEROS AND GSSAPI_FOUND) # only the headers: the library is loaded at
     target_compile_options(synod_front_zookeeper PRIVATE ${GSSAPI_CFLAGS})
 endif()
 synod_module(front_consul src/front/consul synod_front_grpc)
+target_link_libraries(synod_front_consul PUBLIC resolv)
 synod_module(member src/member synod_front_consul synod_front_zookeeper synod_front_redis synod_front_synod synod_world)
 synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/
 target_include_directories(synod_client PUBLIC include)

@@ -16,6 +16,7 @@ const struct listener_type listener_types[LISTEN_KINDS] = {
     [LISTEN_ZOOKEEPER] = {"listen-zookeeper-urls", ZOOKEEPER_SCHEME, true, 2181},
     [LISTEN_ZOOKEEPER_ADMIN] = {"listen-zookeeper-admin-urls", "http", false, 8080},
     [LISTEN_CONSUL] = {"listen-consul-urls", "http", true, 8500},
+    [LISTEN_CONSUL_DNS] = {"listen-consul-dns", "dns", true, 8600},
     [LISTEN_CLIENT_HTTP] = {"listen-client-http-urls", "http", true, 0},
     [LISTEN_METRICS] = {"listen-metrics-urls", "http", false, 0},
     [LISTEN_PEER] = {"listen-peer-urls", "http", true, 0},
@@ -68,6 +69,20 @@ static bool check_advertised(struct local_member *m)
                      LISTEN_MAX);
 }
 
+static bool prepare_consul(struct local_member *m)
+{
+    struct consul_config *config = &m->config.consul;
+    config->dns_only = m->config.listen[LISTEN_CONSUL].count == 0;
+    if (config->dns_only && config->dns_addresses_count == 0)
+        return true;
+    m->consul = consul_front_new(mem_system(), config, &m->error);
+    if (m->consul == NULL)
+        return false;
+    m->config.listen[LISTEN_CONSUL_DNS] = (struct string_list){
+        consul_dns_urls(consul_front_dns(m->consul)), config->dns_addresses_count};
+    return true;
+}
+
 bool fronts_prepare(struct local_member *m, struct real_world_config *world)
 {
     const struct string_list *listen = m->config.listen;
@@ -75,15 +90,12 @@ bool fronts_prepare(struct local_member *m, struct real_world_config *world)
     if (listen[LISTEN_ZOOKEEPER].count > 0)
         m->zookeeper = zookeeper_front_new(mem_system(), &m->config.zookeeper);
     ensure(m->zookeeper != NULL || listen[LISTEN_ZOOKEEPER_ADMIN].count == 0);
-    if (listen[LISTEN_CONSUL].count > 0) {
-        m->consul = consul_front_new(mem_system(), &m->config.consul, &m->error);
-        if (m->consul == NULL)
-            return false;
-    }
-    if (!add_listeners(m, LISTEN_CLIENT, NULL) || !add_listeners(m, LISTEN_REDIS, m->redis) ||
+    if (!prepare_consul(m) || !add_listeners(m, LISTEN_CLIENT, NULL) ||
+        !add_listeners(m, LISTEN_REDIS, m->redis) ||
         !add_listeners(m, LISTEN_ZOOKEEPER, m->zookeeper) ||
         !add_listeners(m, LISTEN_ZOOKEEPER_ADMIN, zookeeper_front_admin(m->zookeeper)) ||
         !add_listeners(m, LISTEN_CONSUL, consul_front_http(m->consul)) ||
+        !add_listeners(m, LISTEN_CONSUL_DNS, consul_dns_protocol(consul_front_dns(m->consul))) ||
         !add_listeners(m, LISTEN_CLIENT_HTTP, NULL) || !add_listeners(m, LISTEN_METRICS, NULL) ||
         !check_advertised(m))
         return false;

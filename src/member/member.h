@@ -37,6 +37,7 @@ enum listener_kind {
     LISTEN_ZOOKEEPER,
     LISTEN_ZOOKEEPER_ADMIN, /* needs a LISTEN_ZOOKEEPER */
     LISTEN_CONSUL,
+    LISTEN_CONSUL_DNS, /* the member derives these URLs from consul.dns_addresses */
     LISTEN_CLIENT_HTTP,
     LISTEN_METRICS,
     LISTEN_PEER,
@@ -132,7 +133,7 @@ struct member_config {
     } jwt;
     /* Used only with a LISTEN_ZOOKEEPER. Then member_open takes over `sasl`, even if it fails. */
     struct zookeeper_config zookeeper;
-    struct consul_config consul; /* used only with a LISTEN_CONSUL */
+    struct consul_config consul; /* used only with a LISTEN_CONSUL, or addresses for DNS */
 
     /* All callbacks but on_fatal may be NULL. The first two are called within member_open. */
     void *owner;

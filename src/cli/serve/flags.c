@@ -230,6 +230,9 @@ const struct option serve_flags[] = {
     {"listen-consul-urls", OPTION_LIST, .group = "Consul clients", .hint = "URL,...",
      .help = "URLs for Consul's HTTP API, such as http://127.0.0.1:8500 (https:// for TLS). Rules "
              "out a rollback to a release without this API"},
+    {"listen-consul-dns", OPTION_LIST, .hint = "HOST:PORT,...",
+     .help = "addresses for DNS queries about services and nodes, over UDP and TCP, such as "
+             "127.0.0.1:8600"},
     {"advertise-consul-address", OPTION_STRING, .hint = "HOST",
      .help = "this machine's address in the catalog, also for clients that connect through the "
              "loopback interface (default: the host of --listen-consul-urls, or of the peer URL)"},

@@ -168,6 +168,7 @@ static void read_consul(struct serve *s)
 {
     const struct options *o = s->options;
     struct string_list networks = list_of(o, "consul-check-networks");
+    struct string_list dns = list_of(o, "listen-consul-dns");
     s->config.listen[LISTEN_CONSUL] = list_of(o, "listen-consul-urls");
     s->config.consul = (struct consul_config){
         .datacenter = options_string(o, "consul-datacenter"),
@@ -177,6 +178,8 @@ static void read_consul(struct serve *s)
         .election_ns = (uint64_t)options_number(o, "election-timeout") * MILLISECOND,
         .session_ttl_min_ns = (uint64_t)options_duration_ns(o, "consul-session-ttl-min"),
         .value_bytes_max = (uint64_t)options_number(o, "consul-max-value-bytes"),
+        .dns_addresses = dns.of,
+        .dns_addresses_count = dns.count,
         .check_networks = networks.of,
         .check_networks_count = networks.count};
 }

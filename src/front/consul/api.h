@@ -31,6 +31,7 @@ struct consul_front {
     struct http_route routes[3];
     struct mem *mem;
     struct consul_config config;
+    struct consul_dns *dns;      /* NULL without --listen-consul-dns */
     struct front *front;         /* NULL until consul_front_open */
     struct consul_guard guard;   /* its `member_address` is `address` */
     char address[NET_HOST_MAX];  /* of this member's machine: an IP address if one is known */

@@ -15,6 +15,9 @@ struct consul_config {
     /* In CIDR notation. Checks may connect to these, besides the address that registered them. */
     const char *const *check_networks;
     size_t check_networks_count;
+    const char *const *dns_addresses; /* HOST:PORT */
+    size_t dns_addresses_count;
+    bool dns_only; /* there is no HTTP listener, so the member does not register itself */
 };
 
 #endif

@@ -44,6 +44,14 @@ static bool settings_valid(struct consul_front *api, struct text *error)
     return true;
 }
 
+static bool prepare_dns(struct consul_front *api, struct text *error)
+{
+    if (api->config.dns_addresses_count == 0)
+        return true;
+    api->dns = consul_dns_new(api->mem, &api->config, error);
+    return api->dns != NULL;
+}
+
 struct consul_front *consul_front_new(struct mem *mem, const struct consul_config *config,
                                       struct text *error)
 {
@@ -51,7 +59,7 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
     api->mem = mem;
     api->config = *config;
     api->guard.member_address = api->address;
-    if (!settings_valid(api, error)) {
+    if (!settings_valid(api, error) || !prepare_dns(api, error)) {
         consul_front_free(api);
         return NULL;
     }
@@ -78,6 +86,11 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
 struct front_protocol *consul_front_http(struct consul_front *api)
 {
     return api != NULL ? &api->router.protocol : NULL;
+}
+
+struct consul_dns *consul_front_dns(struct consul_front *api)
+{
+    return api != NULL ? api->dns : NULL;
 }
 
 /* Returns this member's record, allocated in the arena. */
@@ -137,17 +150,17 @@ static void choose_address(struct consul_front *api)
 
 bool consul_front_open(struct consul_front *api, struct front *front, struct text *error)
 {
-    (void)error;
     if (api == NULL)
         return true;
     api->front = front;
     choose_address(api);
-    return true;
+    return consul_dns_open(api->dns, front, error);
 }
 
 void consul_front_start(struct consul_front *api)
 {
-    if (api == NULL)
+    consul_dns_start(consul_front_dns(api));
+    if (api == NULL || api->config.dns_only)
         return;
     struct arena arena;
     char id[24];
@@ -162,11 +175,12 @@ void consul_front_start(struct consul_front *api)
 
 void consul_front_stop(struct consul_front *api)
 {
-    (void)api;
+    consul_dns_stop(consul_front_dns(api));
 }
 
 void consul_front_free(struct consul_front *api)
 {
+    consul_dns_free(consul_front_dns(api));
     if (api != NULL)
         mem_free(api->mem, api, sizeof *api);
 }

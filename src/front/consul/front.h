@@ -5,6 +5,7 @@
 #define SYNOD_FRONT_CONSUL_FRONT_H
 
 #include "front/consul/config.h"
+#include "front/consul/dns/dns.h"
 #include "front/server/server.h"
 
 struct consul_front;
@@ -14,6 +15,8 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
                                       struct text *error);
 /* For front_config.listen_protocols. */
 struct front_protocol *consul_front_http(struct consul_front *api);
+/* NULL if the configuration has no address for DNS. */
+struct consul_dns *consul_front_dns(struct consul_front *api);
 /* Right after front_open. May block to resolve the member's own host name. */
 bool consul_front_open(struct consul_front *api, struct front *front, struct text *error);
 /* The member has joined its cluster. It now registers itself, and runs health checks. */

@@ -1,0 +1,423 @@
+/* The records of services, nodes, addresses and the zone itself. */
+#include "front/consul/dns/resolver.h"
+
+#define NAME_SERVERS_MAX 3u
+#define TXT_STRING_MAX 255u
+
+/* A name that a record points to. Its addresses go into the additional section. */
+struct target {
+    struct dns_name name;
+    bool has_ip;
+    struct consul_ip ip;
+};
+
+/* The work on one query. */
+struct lookup {
+    const struct dns_resolver *resolver;
+    struct arena *arena;
+    struct dns_response response;
+    ns_sect section; /* that is being filled */
+    bool full;       /* a record did not fit */
+    uint32_t instances_max;
+    uint32_t lookups;
+    bool aliased; /* the last lookup has added a CNAME record that points to `alias` */
+    struct dns_name alias;
+    struct target *targets;
+    size_t targets_count;
+};
+
+static bool may_read(const struct lookup *l, enum consul_resource resource, struct bytes name)
+{
+    return consul_authorize(&l->resolver->authority, &l->resolver->who, resource, name,
+                            PERMISSION_READ) == REFUSAL_NONE;
+}
+
+static bool same_name(const struct dns_name *a, const struct dns_name *b)
+{
+    return consul_same_name(dns_name_bytes(a), dns_name_bytes(b));
+}
+
+static bool selects(uint16_t asked, ns_type type)
+{
+    return asked == type || asked == ns_t_any;
+}
+
+/* --- Records ---------------------------------------------------------------------------------- */
+
+static void add(struct lookup *l, const struct dns_name *owner, ns_type type, struct bytes data)
+{
+    l->full = l->full || !dns_response_add(&l->response, l->section, owner, type, data);
+}
+
+static void add_ip(struct lookup *l, const struct dns_name *owner, uint16_t asked,
+                   const struct consul_ip *ip)
+{
+    ns_type type = consul_ip_is_v4(ip) ? ns_t_a : ns_t_aaaa;
+    if (selects(asked, type))
+        add(l, owner, type, dns_ip_bytes(ip));
+}
+
+static void add_alias(struct lookup *l, const struct dns_name *owner, const struct dns_name *alias)
+{
+    add(l, owner, ns_t_cname, dns_name_bytes(alias));
+    l->aliased = true;
+    l->alias = *alias;
+}
+
+static void remember_target(struct lookup *l, const struct target *target)
+{
+    l->targets = arena_more(l->arena, l->targets, l->targets_count, sizeof *l->targets);
+    l->targets[l->targets_count++] = *target;
+}
+
+/* The serial number is the index of the latest change. The last field forbids negative caching. */
+static void add_soa(struct lookup *l)
+{
+    const struct dns_name *apex = &l->resolver->zone->apex;
+    const uint32_t numbers[] = {(uint32_t)consul_indexes(l->resolver->machine)->latest, 3600, 600,
+                                86400, 0};
+    uint8_t storage[NS_PACKETSZ];
+    struct writer w = writer_of(storage, sizeof storage);
+    write_sized(&w, bytes_text("ns"));
+    write_bytes(&w, dns_name_bytes(apex));
+    write_sized(&w, bytes_text("hostmaster"));
+    write_bytes(&w, dns_name_bytes(apex));
+    for (size_t i = 0; i < COUNT_OF(numbers); i++)
+        dns_write_u32(&w, numbers[i]);
+    add(l, apex, ns_t_soa, writer_bytes(&w));
+}
+
+/* RFC 1464: KEY=VALUE, with backquotes doubled. A key that begins with "rfc1035-" gives its value
+ * alone. */
+static void add_txt(struct lookup *l, const struct dns_name *owner, struct bytes key,
+                    struct bytes value)
+{
+    size_t capacity = key.size + 1 + 2 * value.size;
+    struct writer text = writer_of(arena_alloc(l->arena, capacity), capacity);
+    bool verbatim = bytes_begin(key, bytes_text("rfc1035-"));
+    if (!verbatim) {
+        write_bytes(&text, key);
+        write_u8(&text, '=');
+    }
+    for (size_t i = 0; i < value.size; i++) {
+        if (!verbatim && value.data[i] == '`')
+            write_u8(&text, '`');
+        write_u8(&text, value.data[i]);
+    }
+    struct bytes rest = writer_bytes(&text);
+    capacity = rest.size + rest.size / TXT_STRING_MAX + 1;
+    struct writer data = writer_of(arena_alloc(l->arena, capacity), capacity);
+    do {
+        struct bytes string = bytes_take(&rest, TXT_STRING_MAX);
+        write_u8(&data, (uint8_t)string.size);
+        write_bytes(&data, string);
+    } while (rest.size > 0);
+    add(l, owner, ns_t_txt, writer_bytes(&data));
+}
+
+/* --- Services --------------------------------------------------------------------------------- */
+
+/* The instances of a service in random order. Health is examined only for those that are drawn. */
+struct draw {
+    struct consul_instance *instances;
+    size_t count;
+};
+
+struct drawn {
+    struct consul_instance instance;
+    struct consul_node node;
+    uint32_t weight;
+};
+
+static struct draw draw_begin(struct lookup *l, struct bytes service, struct bytes tag)
+{
+    struct draw draw = {0};
+    if (!may_read(l, CONSUL_RESOURCE_SERVICE, service))
+        return draw;
+    struct consul_cursor cursor = consul_instances(l->resolver->machine, service);
+    for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
+        if (tag.size > 0 && !consul_list_has(instance.tags, tag))
+            continue;
+        draw.instances = arena_more(l->arena, draw.instances, draw.count, sizeof instance);
+        draw.instances[draw.count++] = instance;
+    }
+    return draw;
+}
+
+static bool draw_next(struct lookup *l, struct draw *draw, struct drawn *ret)
+{
+    const struct machine *machine = l->resolver->machine;
+    while (draw->count > 0) {
+        size_t index = (size_t)prng_below(l->resolver->prng, draw->count);
+        ret->instance = draw->instances[index];
+        draw->instances[index] = draw->instances[--draw->count];
+        enum consul_health health = consul_instance_health(machine, &ret->instance);
+        ret->weight =
+            health == CONSUL_PASSING ? ret->instance.weight_passing : ret->instance.weight_warning;
+        if (health != CONSUL_CRITICAL && may_read(l, CONSUL_RESOURCE_NODE, ret->instance.node) &&
+            consul_node(machine, ret->instance.node, &ret->node))
+            return true;
+    }
+    return false;
+}
+
+/* Sets `ip`, or else `name`. False: the address is neither an IP address nor a valid name. */
+static bool parse_address(struct bytes address, struct target *ret)
+{
+    ret->has_ip = consul_ip_parse(address, &ret->ip);
+    return ret->has_ip || dns_name_parse(address, &ret->name);
+}
+
+/* An instance whose address is the name in question has its node's address, as in Consul. */
+static bool locate(const struct drawn *drawn, const struct dns_name *owner, struct target *ret,
+                   bool *ret_own)
+{
+    *ret_own = drawn->instance.address.size > 0;
+    if (*ret_own && !parse_address(drawn->instance.address, ret))
+        return false;
+    *ret_own = *ret_own && (ret->has_ip || !same_name(&ret->name, owner));
+    return *ret_own || parse_address(drawn->node.address, ret);
+}
+
+/* Names a target that has an IP address. A node whose name DNS cannot express is named like an
+ * instance with an address of its own. */
+static void name_target(const struct lookup *l, const struct drawn *drawn, bool own,
+                        struct target *target)
+{
+    const struct dns_zone *zone = l->resolver->zone;
+    if (target->has_ip && (own || !dns_zone_name(zone, drawn->node.name, "node", &target->name)))
+        dns_zone_address_name(zone, &target->ip, &target->name);
+}
+
+static void add_srv(struct lookup *l, const struct dns_name *owner, const struct drawn *drawn,
+                    const struct target *target)
+{
+    uint8_t storage[3 * NS_INT16SZ + NS_MAXCDNAME];
+    struct writer w = writer_of(storage, sizeof storage);
+    dns_write_u16(&w, 1);
+    dns_write_u16(&w, (uint16_t)min_u64(drawn->weight, UINT16_MAX));
+    dns_write_u16(&w, (uint16_t)drawn->instance.port);
+    write_bytes(&w, dns_name_bytes(&target->name));
+    add(l, owner, ns_t_srv, writer_bytes(&w));
+    if (!l->full)
+        remember_target(l, target);
+}
+
+/* A CNAME record excludes all others, so an address that is a name is used only if no instance has
+ * an IP address of the requested type. */
+static bool look_up_service(struct lookup *l, const struct dns_name *owner, uint16_t type,
+                            const struct dns_subject *subject)
+{
+    struct draw draw = draw_begin(l, subject->name, subject->tag);
+    const uint16_t *count = &l->response.counts[l->section];
+    uint32_t before = *count;
+    bool addresses = selects(type, ns_t_a) || type == ns_t_aaaa || type == ns_t_cname;
+    bool exists = false;
+    struct target named = {.has_ip = true};
+    struct drawn drawn;
+    while (!l->full && *count - before < l->instances_max && draw_next(l, &draw, &drawn)) {
+        struct target target;
+        bool own;
+        exists = true;
+        if (!addresses && type != ns_t_srv)
+            break;
+        if (!locate(&drawn, owner, &target, &own))
+            continue;
+        if (type == ns_t_srv) {
+            name_target(l, &drawn, own, &target);
+            if (drawn.instance.port <= UINT16_MAX)
+                add_srv(l, owner, &drawn, &target);
+        } else if (target.has_ip) {
+            add_ip(l, owner, type, &target.ip);
+        } else {
+            named = target;
+        }
+    }
+    if (*count == before && !named.has_ip)
+        add_alias(l, owner, &named.name);
+    return exists;
+}
+
+/* --- Other names ------------------------------------------------------------------------------ */
+
+static bool look_up_node(struct lookup *l, const struct dns_name *owner, uint16_t type,
+                         struct bytes name)
+{
+    struct consul_node node;
+    struct target target;
+    if (!consul_node(l->resolver->machine, name, &node) || !may_read(l, CONSUL_RESOURCE_NODE, name))
+        return false;
+    bool valid = parse_address(node.address, &target);
+    if (valid && target.has_ip) {
+        add_ip(l, owner, type, &target.ip);
+    } else if (valid && type != ns_t_txt) {
+        add_alias(l, owner, &target.name);
+        return true;
+    }
+    struct bytes key;
+    struct bytes value;
+    while (l->section == ns_s_an && selects(type, ns_t_txt) && !l->full &&
+           consul_list_next(&node.meta, &key) && consul_list_next(&node.meta, &value))
+        add_txt(l, owner, key, value);
+    return true;
+}
+
+/* The name servers are the members that serve Consul's API. */
+static void add_name_servers(struct lookup *l)
+{
+    const struct dns_name *apex = &l->resolver->zone->apex;
+    struct draw draw = draw_begin(l, bytes_text(CONSUL_MEMBER_SERVICE), BYTES_EMPTY);
+    struct drawn drawn;
+    while (l->targets_count < NAME_SERVERS_MAX && draw_next(l, &draw, &drawn)) {
+        struct target target;
+        if (drawn.node.member == 0 || !parse_address(drawn.node.address, &target))
+            continue;
+        name_target(l, &drawn, false, &target);
+        add(l, apex, ns_t_ns, dns_name_bytes(&target.name));
+        remember_target(l, &target);
+    }
+}
+
+static void look_up_apex(struct lookup *l, uint16_t type)
+{
+    if (l->section != ns_s_an)
+        return;
+    if (selects(type, ns_t_soa))
+        add_soa(l);
+    if (selects(type, ns_t_ns))
+        add_name_servers(l);
+}
+
+static bool is_address(struct bytes text, const struct consul_ip *ip)
+{
+    struct consul_ip parsed;
+    return consul_ip_parse(text, &parsed) && bytes_equal(dns_ip_bytes(&parsed), dns_ip_bytes(ip));
+}
+
+/* Finds a node with the address, or else a service. */
+static bool name_of_address(const struct lookup *l, const struct consul_ip *ip,
+                            struct dns_name *ret_name)
+{
+    const struct dns_zone *zone = l->resolver->zone;
+    struct consul_cursor cursor = consul_nodes(l->resolver->machine);
+    for (struct consul_node node; consul_nodes_next(&cursor, &node);) {
+        if (is_address(node.address, ip) && may_read(l, CONSUL_RESOURCE_NODE, node.name) &&
+            dns_zone_name(zone, node.name, "node", ret_name))
+            return true;
+    }
+    cursor = consul_instances(l->resolver->machine, BYTES_EMPTY);
+    for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
+        if (is_address(instance.address, ip) &&
+            may_read(l, CONSUL_RESOURCE_SERVICE, instance.name) &&
+            may_read(l, CONSUL_RESOURCE_NODE, instance.node) &&
+            dns_zone_name(zone, instance.name, "service", ret_name))
+            return true;
+    }
+    return false;
+}
+
+/* Adds the records of a name in the zone. False: the name does not exist. */
+static bool look_up(struct lookup *l, const struct dns_name *owner, uint16_t type,
+                    const struct dns_subject *subject)
+{
+    l->lookups++;
+    l->aliased = false;
+    switch (subject->kind) {
+    case DNS_SERVICE:
+        return look_up_service(l, owner, type, subject);
+    case DNS_NODE:
+        return look_up_node(l, owner, type, subject->name);
+    case DNS_ADDRESS:
+        add_ip(l, owner, type, &subject->ip);
+        return true;
+    case DNS_APEX:
+        look_up_apex(l, type);
+        return true;
+    default:
+        return subject->kind == DNS_BRANCH;
+    }
+}
+
+/* --- The response ----------------------------------------------------------------------------- */
+
+static bool in_zone(const struct dns_subject *subject)
+{
+    return subject->kind != DNS_FOREIGN && subject->kind != DNS_REVERSE;
+}
+
+/* Follows aliases within the zone. The client's resolver follows all others. */
+static ns_rcode answer_in_zone(struct lookup *l, const struct dns_query *query,
+                               struct dns_subject subject)
+{
+    struct dns_name owner = query->name;
+    for (;;) {
+        uint16_t before = l->response.counts[ns_s_an];
+        bool exists = look_up(l, &owner, query->type, &subject);
+        if (!l->aliased && !l->full && l->response.counts[ns_s_an] == before) {
+            l->section = ns_s_ns;
+            add_soa(l);
+        }
+        if (!l->aliased || l->full || query->type == ns_t_cname)
+            return exists ? ns_r_noerror : ns_r_nxdomain;
+        owner = l->alias;
+        subject = dns_subject_of(l->resolver->zone, &owner, l->arena);
+        if (!in_zone(&subject))
+            return ns_r_noerror;
+        if (l->lookups == DNS_LOOKUPS_MAX)
+            return ns_r_servfail;
+    }
+}
+
+/* Other names get SERVFAIL, as from a Consul without recursors, so a client tries its next server.
+ */
+static ns_rcode answer(struct lookup *l, const struct dns_query *query)
+{
+    struct dns_subject subject = dns_subject_of(l->resolver->zone, &query->name, l->arena);
+    struct dns_name name;
+    if (in_zone(&subject))
+        return answer_in_zone(l, query, subject);
+    if (subject.kind != DNS_REVERSE || !name_of_address(l, &subject.ip, &name))
+        return ns_r_servfail;
+    if (selects(query->type, ns_t_ptr))
+        add(l, &query->name, ns_t_ptr, dns_name_bytes(&name));
+    return ns_r_noerror;
+}
+
+/* These are optional: a client can ask for those that do not fit. */
+static void add_target_addresses(struct lookup *l)
+{
+    l->section = ns_s_ar;
+    l->full = false;
+    for (size_t i = 0; i < l->targets_count && !l->full; i++) {
+        const struct target *target = &l->targets[i];
+        if (target->has_ip) {
+            add_ip(l, &target->name, ns_t_any, &target->ip);
+        } else if (l->lookups < DNS_LOOKUPS_MAX) {
+            struct dns_subject subject = dns_subject_of(l->resolver->zone, &target->name, l->arena);
+            if (in_zone(&subject))
+                (void)look_up(l, &target->name, ns_t_any, &subject);
+        }
+    }
+}
+
+struct bytes dns_resolve(const struct dns_resolver *resolver, const struct dns_query *query,
+                         bool over_tcp, uint8_t storage[DNS_RESPONSE_MAX], ns_rcode *ret_rcode)
+{
+    bool plain = !over_tcp && query->edns_size == 0;
+    size_t limit = over_tcp ? DNS_RESPONSE_MAX : plain ? NS_PACKETSZ : query->edns_size;
+    struct lookup l = {.resolver = resolver,
+                       .arena = resolver->authority.arena,
+                       .section = ns_s_an,
+                       .instances_max = plain ? DNS_PLAIN_INSTANCES_MAX : UINT32_MAX};
+    dns_response_begin(&l.response, query, l.arena->mem, prng_next(resolver->prng), storage, limit);
+    ns_rcode rcode = query->problem != ns_r_noerror ? query->problem : resolver->refusal;
+    if (rcode == ns_r_noerror) {
+        rcode = answer(&l, query);
+        l.response.authoritative = rcode != ns_r_servfail;
+        /* No transport is larger than TCP, and some resolvers reject the TC bit there. */
+        l.response.truncated = l.full && !over_tcp;
+        add_target_addresses(&l);
+    }
+    *ret_rcode = rcode;
+    return dns_response_end(&l.response, rcode);
+}
