@@ -65,6 +65,38 @@ bool read_text(const char *path, const char *command, uint8_t **ret_data, size_t
     return true;
 }
 
+bool token_valid(struct bytes token)
+{
+    for (size_t i = 0; i < token.size; i++) {
+        if (token.data[i] <= ' ' || token.data[i] > '~')
+            return false;
+    }
+    return token.size > 0 && token.size <= TOKEN_MAX;
+}
+
+bool token_file_read(const char *path, const char *command, char ret_token[TOKEN_MAX + 1])
+{
+    const char *name = strcmp(path, "-") == 0 ? "standard input" : path;
+    uint8_t *data;
+    size_t size;
+    if (!read_text(path, command, &data, &size))
+        return false;
+    while (size > 0 && (data[size - 1] == '\n' || data[size - 1] == '\r'))
+        size--;
+    struct bytes token = bytes_of(data, size);
+    bool valid = token_valid(token) && bytes_to_string(token, ret_token, TOKEN_MAX + 1);
+    if (size == 0)
+        print_safely(stderr, "synod %s: %s is empty: it must contain the token's secret\n", command,
+                     name);
+    else if (!valid)
+        print_safely(stderr,
+                     "synod %s: %s must contain only the token's secret: one line of at most %u "
+                     "ASCII characters, without spaces\n",
+                     command, name, TOKEN_MAX);
+    free(data);
+    return valid;
+}
+
 bool lease_parse(const char *text, int64_t *ret_id)
 {
     char *end = NULL;

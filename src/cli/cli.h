@@ -30,6 +30,14 @@ bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t 
 /* The same for a text file: without its byte order mark. UTF-16 is an error. */
 bool read_text(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);
 
+#define TOKEN_MAX 1024u
+
+/* Can it be sent in an HTTP header as it is? That takes 1 to TOKEN_MAX visible ASCII characters. */
+bool token_valid(struct bytes token);
+/* A file that holds one such token, and may end in a line break. False after a message, which never
+ * quotes the file. */
+bool token_file_read(const char *path, const char *command, char ret_token[TOKEN_MAX + 1]);
+
 /* A lease's id: hexadecimal, with or without 0x. */
 bool lease_parse(const char *text, int64_t *ret_id);
 

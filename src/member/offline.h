@@ -21,6 +21,10 @@ struct restored {
     uint64_t leases;
     uint32_t users;
     uint64_t znodes;
+    uint64_t consul_keys;
+    uint64_t consul_instances; /* of services */
+    uint64_t consul_sessions;
+    uint64_t consul_tokens;
 };
 
 /* Creates a member in a missing or empty directory, and sets the identity's generation. Members

@@ -191,6 +191,15 @@ static enum exit_code show_status(const char *path, const struct database *datab
     return EXIT_CODE_OK;
 }
 
+static void print_consul_data(const struct restored *r)
+{
+    if (r->consul_keys + r->consul_instances + r->consul_sessions + r->consul_tokens > 0)
+        printf("Consul data: %" PRIu64 " key%s, %" PRIu64 " service instance%s, %" PRIu64
+               " session%s, %" PRIu64 " token%s\n",
+               COUNTED(r->consul_keys), COUNTED(r->consul_instances), COUNTED(r->consul_sessions),
+               COUNTED(r->consul_tokens));
+}
+
 static enum exit_code restore(const struct database *database, const struct options *options)
 {
     char why[1024];
@@ -225,6 +234,7 @@ static enum exit_code restore(const struct database *database, const struct opti
     if (restored.znodes > 0)
         printf(" and %" PRIu64 " znode%s", COUNTED(restored.znodes));
     print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
+    print_consul_data(&restored);
     print_safely(stdout, "Start the member with:\nsynod serve --name %s --data-dir %s ...\n",
                  options_string(options, "name"), directory);
     return EXIT_CODE_OK;
@@ -264,6 +274,7 @@ static enum exit_code with_file(const struct options *options)
     if (found.znodes > 0)
         printf(", %" PRIu64 " znode%s", COUNTED(found.znodes));
     putchar('\n');
+    print_consul_data(&found);
     return EXIT_CODE_OK;
 }
 

@@ -1,6 +1,7 @@
 /* synod user, synod role, synod auth: who may use the cluster, which keys they may read and write,
  * and whether it asks. */
 #include "cli/cli.h"
+#include "cli/cluster/user_token.h"
 #include "cli/keys/keys.h"
 #include "terminal/terminal.h"
 
@@ -85,21 +86,30 @@ static const struct option flags[] = {
 
 static const struct options_spec user_spec = {
     .command = "user",
-    .summary = "manage users and their roles",
+    .summary = "manage users, their roles and their Consul tokens",
     .arguments = "list | get NAME | add NAME[:PASSWORD] | passwd NAME[:PASSWORD] | delete NAME |\n"
-                 "        grant NAME ROLE | revoke NAME ROLE",
+                 "        grant NAME ROLE | revoke NAME ROLE |\n"
+                 "        token add NAME | token list [NAME] | token delete ID",
     .description =
         "A user has the permissions of all granted roles (synod help role). The root role\n"
         "grants full access. Permissions are enforced only after `synod auth enable`.\n"
         "If PASSWORD is omitted, it is read from the terminal or from the first line of\n"
-        "standard input.\n" SESSION_EXIT_HELP,
+        "standard input.\n"
+        "\n"
+        "A client of Consul's API authenticates as a user with one of the user's tokens. token "
+        "add\n"
+        "prints the new secret once; the cluster stores only its hash. The first token raises the\n"
+        "cluster version to 5, which rules out a rollback to 0.3. Deleting a user deletes its\n"
+        "tokens, and changing its password does not.\n" SESSION_EXIT_HELP,
     .examples = "  synod user add root\n"
                 "  synod user grant root root\n"
                 "  synod user add backup < /run/secrets/backup\n"
-                "  synod user grant backup reader\n",
+                "  synod user grant backup reader\n"
+                "  synod user token add web --description 'web servers'\n"
+                "  synod user token add web --secret-file /etc/consul/web.token\n",
     .arguments_min = 1,
     .arguments_max = 3,
-    .tables = {flags, session_flags},
+    .tables = {flags, user_token_flags, session_flags},
 };
 
 static const struct rpc_method rpc_user_add = USERS_METHOD("UserAdd", "synod user list");
@@ -161,6 +171,12 @@ static enum exit_code user(struct session *session, const struct options *option
     const char *verb = options->arguments[0];
     int count = options->arguments_count;
     const Etcdserverpb__AuthUserGrantRoleRequest names = request_of(options);
+    bool tokens = strcmp(verb, "token") == 0;
+    const char *token_flag = user_token_flag_given(options);
+    if (token_flag != NULL && !(tokens && strcmp(names.user, "add") == 0))
+        return usage_error(options, "--%s applies only to token add", token_flag);
+    if (tokens)
+        return user_token(session, options);
     if (count == 1 && strcmp(verb, "list") == 0)
         return users_list(session, "/etcdserverpb.Auth/UserList", &names.base, "users");
     if (count == 2 && strcmp(verb, "get") == 0)

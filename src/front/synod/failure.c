@@ -1,5 +1,6 @@
-/* The error texts of streams and imports. All others are those of front/etcd. */
+/* The error texts of streams, tokens and imports. All others are those of front/etcd. */
 #include "front/synod/internal.h"
+#include "service/consul/command.h"
 #include "service/kv/command.h"
 #include "service/stream/command.h"
 #include "service/znode/command.h"
@@ -39,6 +40,16 @@ static const struct failure refusals[] = {
     [REFUSAL_COPY_MISPLACED] = {GRPC_FAILED_PRECONDITION,
                                 "synod: the cluster is at a different revision than expected: stop "
                                 "all other writers during an import"},
+    [REFUSAL_CONSUL_INVALID] =
+        {GRPC_INVALID_ARGUMENT,
+         "synod: a Consul key must have 1 to 8192 bytes, a value at most 16 MiB, and an index at "
+         "most 2^52; a token needs a user, a 16-byte ID and a 32-byte hash, and its description "
+         "may have 512 bytes"},
+    [REFUSAL_CONSUL_EXISTS] = {GRPC_ALREADY_EXISTS,
+                               "synod: another token has this secret or ID: choose another secret, "
+                               "or delete that token first"},
+    [REFUSAL_CONSUL_NO_TOKEN] = {GRPC_NOT_FOUND,
+                                 "synod: no token has this ID: see `synod user token list`"},
 };
 
 static struct failure of_refusal(enum refusal refusal)

@@ -7,6 +7,7 @@
 
 #include "journal/journal.h"
 #include "member/offline/target.h"
+#include "service/consul/read.h"
 #include "service/kv/command.h"
 #include "service/znode/read.h"
 
@@ -41,9 +42,16 @@ static struct machine *machine_of(const struct database *database,
         leases_adopt_checkpoints(machine);
         machine_apply(machine, FIRST_SLOT, BYTES_EMPTY);
         const struct store *store = machine_store(machine);
-        *ret_found =
-            (struct restored){store_revision(store), store_keys(store), store_leases(store),
-                              machine_users(machine)->users_count, znode_totals(machine).nodes};
+        struct consul_totals consul = consul_totals(machine);
+        *ret_found = (struct restored){.revision = store_revision(store),
+                                       .keys = store_keys(store),
+                                       .leases = store_leases(store),
+                                       .users = machine_users(machine)->users_count,
+                                       .znodes = znode_totals(machine).nodes,
+                                       .consul_keys = consul.keys,
+                                       .consul_instances = consul.instances,
+                                       .consul_sessions = consul.sessions,
+                                       .consul_tokens = consul.tokens};
         return machine;
     }
     machine_free(machine);

@@ -73,7 +73,7 @@ enum refusal consul_authorize_command(const struct authority *authority,
 
 /* --- Tokens ----------------------------------------------------------------------------------- */
 
-static bool token_with_id(const struct machine *machine, struct bytes id,
+bool consul_token_with_id(const struct machine *machine, struct bytes id,
                           struct consul_token *ret_token)
 {
     struct consul_cursor cursor = consul_tokens(machine);
@@ -91,7 +91,8 @@ enum refusal token_apply_add(struct mutation *m, const struct command *command)
     struct row_key key;
     if (users_find(&m->machine->users, token.user) == NULL)
         return REFUSAL_USER_NOT_FOUND;
-    if (consul_token(m->machine, token.hash, &other) || token_with_id(m->machine, token.id, &other))
+    if (consul_token(m->machine, token.hash, &other) ||
+        consul_token_with_id(m->machine, token.id, &other))
         return REFUSAL_CONSUL_EXISTS;
     if (rows_of_type(m->machine, ROW_TOKEN) >= TOKENS_MAX)
         return REFUSAL_NO_SPACE;
@@ -106,7 +107,7 @@ enum refusal token_apply_delete(struct mutation *m, const struct command *comman
 {
     struct consul_token token;
     struct row_key key;
-    if (!token_with_id(m->machine, CONSUL_COMMAND(command)->id, &token))
+    if (!consul_token_with_id(m->machine, CONSUL_COMMAND(command)->id, &token))
         return REFUSAL_CONSUL_NO_TOKEN;
     mutation_delete(m, key_of(&key, ROW_TOKEN, token.hash));
     return REFUSAL_NONE;

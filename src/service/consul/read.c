@@ -95,6 +95,19 @@ struct consul_cursor consul_entries(const struct machine *machine, struct bytes 
     return rows_with_prefix(machine, key_of(&key, ROW_ENTRY, prefix));
 }
 
+struct consul_cursor consul_entries_after(const struct machine *machine, struct bytes prefix,
+                                          struct bytes after)
+{
+    struct row_key key;
+    struct consul_cursor cursor = consul_entries(machine, prefix);
+    if (!cursor.more || bytes_compare(after, prefix) < 0)
+        return cursor;
+    (void)key_begin(&key, ROW_ENTRY);
+    cursor.more = keyspace_seek(consul_rows(machine), key_id(&key, after), &cursor.row) &&
+                  bytes_begin(cursor.row.key, cursor.prefix);
+    return cursor;
+}
+
 bool consul_entries_next(struct consul_cursor *cursor, struct consul_entry *ret_entry)
 {
     struct row row;

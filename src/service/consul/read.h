@@ -53,6 +53,9 @@ struct consul_cursor {
 bool consul_entry(const struct machine *machine, struct bytes key, struct consul_entry *ret_entry);
 /* In the order of their keys. */
 struct consul_cursor consul_entries(const struct machine *machine, struct bytes prefix);
+/* Only those whose keys are greater than `after`. */
+struct consul_cursor consul_entries_after(const struct machine *machine, struct bytes prefix,
+                                          struct bytes after);
 bool consul_entries_next(struct consul_cursor *cursor, struct consul_entry *ret_entry);
 /* Runs operations that only read, as COMMAND_CONSUL_KV would. The result is in the arena. */
 enum refusal consul_read_ops(const struct machine *machine, const struct consul_command *command,
@@ -101,6 +104,9 @@ struct consul_probers consul_probers(const struct machine *machine,
 bool consul_at_origin(const struct consul_definition *definition, struct bytes member_address);
 
 bool consul_token(const struct machine *machine, struct bytes hash, struct consul_token *ret_token);
+/* Takes linear time. */
+bool consul_token_with_id(const struct machine *machine, struct bytes id,
+                          struct consul_token *ret_token);
 struct consul_cursor consul_tokens(const struct machine *machine);
 bool consul_tokens_next(struct consul_cursor *cursor, struct consul_token *ret_token);
 

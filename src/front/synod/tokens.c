@@ -1,0 +1,115 @@
+/* synod.v1.Tokens: the tokens with which Consul's clients authenticate. A secret never reaches this
+ * service, and its hash never leaves it. */
+#include "front/synod/internal.h"
+#include "service/consul/read.h"
+
+#define PAGE_BYTES ((size_t)2 * 1024 * 1024)
+#define TOKEN_OVERHEAD 32u /* of its ID and framing in a response */
+
+static void describe(Synod__V1__ConsulToken *message, const struct consul_token *token)
+{
+    synod__v1__consul_token__init(message);
+    message->id = message_data(token->id);
+    message->user = message_data(token->user);
+    message->description = message_data(token->description);
+}
+
+static void on_added(struct call *call, const struct result *result)
+{
+    (void)result;
+    Synod__V1__AddTokenResponse response = SYNOD__V1__ADD_TOKEN_RESPONSE__INIT;
+    call_reply(call, &response.base);
+}
+
+static void call_add(struct call *call, const void *message)
+{
+    const Synod__V1__AddTokenRequest *request = message;
+    if (!call_demands(call, request->token != NULL, "synod: the request has no token"))
+        return;
+    const struct consul_token token = {.hash = message_bytes(request->hash),
+                                       .id = message_bytes(request->token->id),
+                                       .user = message_bytes(request->token->user),
+                                       .description = message_bytes(request->token->description)};
+    struct consul_token existing;
+    if (consul_token(front_machine(call->front), token.hash, &existing) &&
+        bytes_equal(existing.user, token.user)) {
+        Synod__V1__AddTokenResponse response = SYNOD__V1__ADD_TOKEN_RESPONSE__INIT;
+        Synod__V1__ConsulToken found;
+        describe(&found, &existing);
+        response.existing = &found;
+        call_reply(call, &response.base);
+        return;
+    }
+    const struct command command = {.kind = COMMAND_CONSUL_TOKEN_ADD,
+                                    .payload = CONSUL_PAYLOAD(.token = &token)};
+    call_submit(call, &command, on_added);
+}
+
+static int compare_ids(const void *a, const void *b, const void *context)
+{
+    (void)context;
+    return bytes_compare(((const struct consul_token *)a)->id,
+                         ((const struct consul_token *)b)->id);
+}
+
+/* Tokens are stored in the order of their hashes, which a response must not reveal. */
+static void call_list(struct call *call, const void *message)
+{
+    const Synod__V1__ListTokensRequest *request = message;
+    Synod__V1__ListTokensResponse response = SYNOD__V1__LIST_TOKENS_RESPONSE__INIT;
+    struct arena *arena = &call->front->arena;
+    struct bytes user = message_bytes(request->user);
+    struct consul_cursor cursor = consul_tokens(front_machine(call->front));
+    struct consul_token *tokens = NULL;
+    size_t count = 0;
+    if (user.size > 0 && users_find(front_users(call->front), user) == NULL) {
+        call_refuse(call, REFUSAL_USER_NOT_FOUND);
+        return;
+    }
+    for (struct consul_token token; consul_tokens_next(&cursor, &token);) {
+        if ((user.size > 0 && !bytes_equal(token.user, user)) ||
+            bytes_compare(token.id, message_bytes(request->after)) <= 0)
+            continue;
+        tokens = arena_more(arena, tokens, count, sizeof *tokens);
+        tokens[count++] = token;
+    }
+    if (count > 1)
+        sort_stable(tokens, arena_alloc(arena, count * sizeof *tokens), count, sizeof *tokens,
+                    compare_ids, NULL);
+    size_t taken = 0;
+    for (size_t size = 0; taken < count && size < PAGE_BYTES; taken++)
+        size += TOKEN_OVERHEAD + tokens[taken].user.size + tokens[taken].description.size;
+    response.tokens = message_list(arena, &synod__v1__consul_token__descriptor, taken);
+    response.n_tokens = taken;
+    response.more = taken < count;
+    for (size_t i = 0; i < taken; i++)
+        describe(response.tokens[i], &tokens[i]);
+    call_reply(call, &response.base);
+}
+
+static void on_deleted(struct call *call, const struct result *result)
+{
+    (void)result;
+    Synod__V1__DeleteTokenResponse response = SYNOD__V1__DELETE_TOKEN_RESPONSE__INIT;
+    call_reply(call, &response.base);
+}
+
+static void call_delete(struct call *call, const void *message)
+{
+    const Synod__V1__DeleteTokenRequest *request = message;
+    const struct command command = {.kind = COMMAND_CONSUL_TOKEN_DELETE,
+                                    .payload = CONSUL_PAYLOAD(.id = message_bytes(request->id))};
+    struct consul_token token;
+    /* An unknown ID may be a secret that was given by mistake, so it must not reach any log. */
+    if (consul_token_with_id(front_machine(call->front), message_bytes(request->id), &token))
+        call_submit(call, &command, on_deleted);
+    else
+        call_refuse(call, REFUSAL_CONSUL_NO_TOKEN);
+}
+
+const struct method token_methods[] = {
+    {"AddToken", NULL, ACCESS_ROOT, .fresh = true, .request = call_add},
+    {"ListTokens", NULL, ACCESS_ROOT, .fresh = true, .request = call_list},
+    {"DeleteToken", NULL, ACCESS_ROOT, .fresh = true, .request = call_delete},
+    {0},
+};
