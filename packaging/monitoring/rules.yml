@@ -143,3 +143,10 @@ groups:
         annotations:
           summary: "Queue {{ $labels.stream }} has dead letters."
           runbook: doc/operations/runbook.md#a-queue-or-a-lock-is-stuck
+      - alert: SynodConsulLocksWithoutExpiry
+        expr: max by (job) (synod_consul_locks_without_expiry) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Sessions without a TTL or a health check hold {{ $value }} Consul locks."
+          runbook: doc/operations/runbook.md#a-queue-or-a-lock-is-stuck

@@ -4,6 +4,8 @@
 
 #include "monitor/compare.h"
 #include "monitor/verdict.h"
+#include "service/consul/census.h"
+#include "service/consul/local/consul.h"
 
 #include <errno.h>
 #include <jansson.h>
@@ -44,6 +46,8 @@ struct monitor {
     uint64_t syncs[SYNCS_S][HISTOGRAM_BUCKETS]; /* the replica's counters at each, */
     uint64_t commits[HISTOGRAM_BUCKETS];        /* and at the last */
     uint64_t commands;
+
+    struct consul_census consul;
 
     struct view view;
     struct cluster_verdict verdict;
@@ -257,6 +261,11 @@ struct monitor_health monitor_health(struct monitor *m)
                                    (uint32_t)__builtin_popcountll(m->verdict.differing)};
 }
 
+uint64_t monitor_locks_without_expiry(const struct monitor *m)
+{
+    return m->consul.counts.locks_without_expiry;
+}
+
 uint64_t monitor_peer_lag(const struct monitor *m, const struct replica_peer *peer, uint64_t chosen)
 {
     struct view_member member = {0};
@@ -394,6 +403,49 @@ static json_t *history_of(const struct monitor *m)
     return history;
 }
 
+/* These are about what clients do, so they do not change the cluster's health status. */
+static json_t *consul_findings(uint64_t locks)
+{
+    if (locks == 0)
+        return json_array();
+    return json_pack(
+        "[{ss so ss}]", "kind", "locks without expiry", "text",
+        json_sprintf("%" PRIu64 " Consul %s without a TTL or a health check: if the client dies, "
+                     "the lock is never released",
+                     locks,
+                     locks == 1 ? "lock is held by a session" : "locks are held by sessions"),
+        "advice",
+        "Create sessions with a TTL, and renew them. The dashboard lists these sessions first. To "
+        "release the locks of a dead client, send `PUT /v1/session/destroy/ID` to the Consul "
+        "port.");
+}
+
+static json_t *consul_of(const struct monitor *m)
+{
+    struct consul_totals totals = consul_totals(replica_machine(m->config.replica));
+    const struct consul_counts *counts = &m->consul.counts;
+    const struct {
+        const char *name;
+        uint64_t value;
+    } figures[] = {
+        {"keys", totals.keys},
+        {"sessions", totals.sessions},
+        {"locks", totals.locks},
+        {"locks_without_expiry", counts->locks_without_expiry},
+        {"nodes", totals.nodes},
+        {"services", totals.services},
+        {"passing", counts->instances[CONSUL_PASSING]},
+        {"warning", counts->instances[CONSUL_WARNING]},
+        {"critical", counts->instances[CONSUL_CRITICAL]},
+        {"blocking_queries", consul_wait_counts(m->config.replica).waiting},
+    };
+    json_t *object = json_object();
+    for (size_t i = 0; i < COUNT_OF(figures); i++)
+        json_object_set_new(object, figures[i].name, number(figures[i].value));
+    json_object_set_new(object, "findings", consul_findings(counts->locks_without_expiry));
+    return object;
+}
+
 static int append(const char *data, size_t size, void *out)
 {
     buffer_append(out, bytes_of(data, size));
@@ -421,6 +473,8 @@ void monitor_document(struct monitor *m, const struct monitor_question *question
     json_object_set_new(document, "quorums", string(agreement.quorums));
     json_object_set_new(document, "alarms", number(alarms));
     json_object_set_new(document, "members", members);
+    if (consul_indexes(replica_machine(m->config.replica))->latest != 0)
+        json_object_set_new(document, "consul", consul_of(m));
     if (question->history)
         json_object_set_new(document, "history", history_of(m));
     (void)json_dump_callback(document, append, out, JSON_COMPACT | JSON_ENSURE_ASCII);
@@ -485,6 +539,8 @@ static void on_tick(uv_timer_t *timer)
     uint64_t elapsed_ms = ms_since(m, last != NULL ? last->at_ns : m->opened_ns);
     observe(m);
     log_difference(m);
+    if (elapsed_ms >= 1000 || m->consul.position > 0) /* at most one pass per second */
+        consul_census_step(&m->consul, replica_machine(m->config.replica));
     if (elapsed_ms >= 1000) {
         measure(m, elapsed_ms);
         take_sample(m);

@@ -44,6 +44,8 @@ struct monitor_health {
 };
 
 struct monitor_health monitor_health(struct monitor *monitor);
+/* Consul locks whose session has no TTL, and no check that can fail. It may be seconds old. */
+uint64_t monitor_locks_without_expiry(const struct monitor *monitor);
 /* How many slots a peer is behind, by its reports. A follower's engine does not track other
  * followers. A silent peer is compared with `chosen`, so its lag grows. */
 uint64_t monitor_peer_lag(const struct monitor *monitor, const struct replica_peer *peer,

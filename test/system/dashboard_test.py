@@ -47,6 +47,7 @@ def over_http(check, m):
         check.equal(f"a page of '{origin}' at {host}", ask(port, "/v3/kv/range", '{"key":"YQ=="}', Host=host, Origin=origin)[0], wanted)
     for query in ("zone=-", "zone=99999999999999999&era=1&running=-1", "history&&=&era"):
         check.equal(f"the status with ?{query}", len(json.loads(ask(m.metrics_port, f"/status.json?{query}")[2])["members"]), 3)
+    check("the status omits Consul while it is unused", "consul" not in json.loads(ask(m.metrics_port, "/status.json")[2]))
     cluster.wait_until("the verdict is in the metrics", lambda: b"\nsynod_failures_tolerated 1\n" in ask(m.metrics_port, "/metrics")[2], pause=0.2)
 
 
@@ -98,6 +99,7 @@ class Visit:
         self.sees("keys and values are shown as text", "#rows", rf"{MARKUP}\s+{MARKUP}.*first.*bytes\\xff.*1 MiB")
         self.sees("writes make a curve", "#writes", r"max \d")
         self.sees("so does their latency", "#latency", r"max [\d.]+ m?s")
+        self.check("Consul is not mentioned while it is unused", "Consul" not in self.browser.text())
         self.widths("healthy")
         self.browser.press("/")
         self.browser.type("app/")

@@ -141,7 +141,8 @@ def test(run):
     members = run.cluster(proxied=True, extra=[f"--quota-backend-bytes={QUOTA}"])
     prometheus = Prometheus(run, members)
     first, second, third = members.members
-    first.start("--auto-tls", f"--listen-metrics-urls=https://127.0.0.1:{run.take_ports(1)[0]}")
+    metrics_port, consul_port = run.take_ports(2)
+    first.start("--auto-tls", f"--listen-metrics-urls=https://127.0.0.1:{metrics_port}", f"--listen-consul-urls=http://127.0.0.1:{consul_port}")
     second.start()
     third.start()
     members.wait_ready().make_leader(first)

@@ -193,6 +193,45 @@ static void print_unanswered(const struct survey *survey, const json_t *members,
     }
 }
 
+static void print_findings(const json_t *findings, FILE *out)
+{
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        const char *advice = survey_text(json_array_get(findings, i), "advice");
+        print_wrapped(out, "! ", survey_text(json_array_get(findings, i), "text"));
+        /* Consecutive findings with the same advice share one copy of it. */
+        if (strcmp(advice, survey_text(json_array_get(findings, i + 1), "advice")) == 0)
+            continue;
+        print_wrapped(out, "  ", advice);
+        fputc('\n', out);
+    }
+}
+
+static long long consul_figure(const json_t *document, const char *name)
+{
+    return json_integer_value(json_object_get(json_object_get(document, "consul"), name));
+}
+
+static void print_consul(const struct survey *survey, FILE *out)
+{
+    const json_t *best = survey->best;
+    long long waiting = 0;
+    if (json_object_get(best, "consul") == NULL)
+        return;
+    for (void *at = json_object_iter(survey->answers); at != NULL;
+         at = json_object_iter_next(survey->answers, at))
+        waiting += consul_figure(json_object_iter_value(at), "blocking_queries");
+    fprintf(out, "Consul: keys %lld, sessions %lld, locks %lld, blocking queries %lld\n",
+            consul_figure(best, "keys"), consul_figure(best, "sessions"),
+            consul_figure(best, "locks"), waiting);
+    fprintf(out,
+            "        nodes %lld, services %lld; instances: %lld passing, %lld warning, "
+            "%lld critical\n\n",
+            consul_figure(best, "nodes"), consul_figure(best, "services"),
+            consul_figure(best, "passing"), consul_figure(best, "warning"),
+            consul_figure(best, "critical"));
+    print_findings(json_object_get(json_object_get(best, "consul"), "findings"), out);
+}
+
 static const char *headline(const struct survey *survey)
 {
     return survey->best != NULL ? survey_verdict(survey, "text")
@@ -208,16 +247,9 @@ void survey_print(struct survey *survey, FILE *out)
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
     if (members != NULL)
         print_members(members, survey->answers, out);
+    print_consul(survey, out);
     print_unanswered(survey, members, out);
-    for (size_t i = 0; i < json_array_size(findings); i++) {
-        const char *advice = survey_text(json_array_get(findings, i), "advice");
-        print_wrapped(out, "! ", survey_text(json_array_get(findings, i), "text"));
-        /* Consecutive findings with the same advice share one copy of it. */
-        if (strcmp(advice, survey_text(json_array_get(findings, i + 1), "advice")) == 0)
-            continue;
-        print_wrapped(out, "  ", advice);
-        fputc('\n', out);
-    }
+    print_findings(findings, out);
     if (coloured)
         fputs(strcmp(health, "healthy") == 0    ? "\033[1;32m"
               : strcmp(health, "degraded") == 0 ? "\033[1;33m"

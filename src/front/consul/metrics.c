@@ -3,6 +3,7 @@
 
 #include "front/consul/api.h"
 #include "front/consul/encode.h"
+#include "monitor/monitor.h"
 
 static void write_requests(const struct consul_front *api, struct buffer *out)
 {
@@ -45,6 +46,10 @@ void consul_metrics_write(struct front_protocol *protocol, struct front *front, 
                  consul_indexes(machine)->latest);
     metric_gauge(out, "synod_consul_keys", "Consul keys.", totals.keys);
     metric_gauge(out, "synod_consul_locks", "Consul keys that a session holds.", totals.locks);
+    if (front->config.monitor != NULL)
+        metric_gauge(out, "synod_consul_locks_without_expiry",
+                     "Consul locks whose session has no TTL and no check that can fail.",
+                     monitor_locks_without_expiry(front->config.monitor));
     metric_gauge(out, "synod_consul_sessions", "Consul sessions.", totals.sessions);
     metric_gauge(out, "synod_consul_nodes", "Nodes in the catalog.", totals.nodes);
     metric_gauge(out, "synod_consul_services", "Services in the catalog.", totals.services);

@@ -23,6 +23,7 @@ static const struct grpc_service offered[] = {
     {&synod__v1__tokens__descriptor, token_methods, NULL},
     {&synod__v1__consul_import__descriptor, consul_import_methods, NULL},
     {&synod__cluster__descriptor, agreement_methods, NULL},
+    {&synod__v1__consul_browser__descriptor, consul_browser_methods, NULL},
     {&grpc__health__v1__health__descriptor, health_methods, NULL},
     {0},
 };

@@ -1,0 +1,34 @@
+/* Summaries of the Consul service's state, for the dashboard, `synod status` and the metrics. */
+#ifndef SYNOD_SERVICE_CONSUL_CENSUS_H
+#define SYNOD_SERVICE_CONSUL_CENSUS_H
+
+#include "service/consul/read.h"
+
+struct consul_counts {
+    uint64_t instances[CONSUL_CRITICAL + 1]; /* by health */
+    uint64_t locks_without_expiry;
+};
+
+/* Counts in short steps, so that a large catalog never delays requests. It begins zeroed. A pass
+ * that overlaps changes may be slightly off, and is followed by another. */
+struct consul_census {
+    struct consul_counts counts; /* of the last complete pass */
+    struct consul_counts partial;
+    uint64_t index;    /* the latest change when the last pass began */
+    uint64_t position; /* among all sessions, followed by all instances; 0: between passes */
+};
+
+/* Visits at most 500 records. Does nothing if the counts are current. */
+void consul_census_step(struct consul_census *census, const struct machine *machine);
+
+/* Does it have a TTL, or a check that can fail by itself? */
+bool consul_session_expires(const struct machine *machine, const struct consul_session *session);
+/* Returns how many keys it holds, and the first of them. Takes logarithmic time. */
+uint64_t consul_session_locks(const struct machine *machine, struct bytes uuid,
+                              struct bytes *ret_first);
+/* Those whose service's name, or whose own name, begins with the prefix in any case. */
+struct consul_cursor consul_instances_with_prefix(const struct machine *machine,
+                                                  struct bytes prefix);
+struct consul_cursor consul_nodes_with_prefix(const struct machine *machine, struct bytes prefix);
+
+#endif
