@@ -103,8 +103,8 @@ def man_pages(commands, version):
     yield "synod", page("synod", version, "replicated store for configuration and coordination", {
         "SYNOPSIS": ".B synod\nCOMMAND [flags]\n",
         "DESCRIPTION": paragraphs(
-            "Synod replicates one ordered log across its members, and serves the etcd v3 API, the ZooKeeper protocol and "
-            "Redis streams from it. This program is both the server and the client. The simulation and verification commands run "
+            "Synod replicates one ordered log across its members, and serves the etcd v3 API, the ZooKeeper protocol, "
+            "Consul's API and Redis streams from it. This program is both the server and the client. The simulation and verification commands run "
             "synod-lab.\n\nTo see a cluster run, fail and recover on this machine:\n  synod demo"),
         "COMMANDS": "".join(item(reference(name), command["summary"]) for name, command in tops(commands).items()),
         "FILES": item("/etc/default/synod", "the settings of synod.service") +

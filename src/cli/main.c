@@ -66,7 +66,7 @@ static int run_lab(int argc, char **argv)
 static void print_commands(FILE *out)
 {
     fprintf(out, "Synod is a replicated store for configuration and coordination. It speaks\n"
-                 "the etcd v3 API, the ZooKeeper protocol and Redis streams.\n\n"
+                 "the etcd v3 API, the ZooKeeper protocol, Consul's API and Redis streams.\n\n"
                  "Usage:\n"
                  "  synod COMMAND [flags]\n\n"
                  "Commands:\n");

@@ -10,7 +10,9 @@
 """
 import json
 import re
+import shutil
 import signal
+import socket
 import subprocess
 import sys
 
@@ -34,7 +36,7 @@ def ports_in_a_row(run, count):
 
 
 def demonstration(run, check):
-    demo = run.spawn([run.binary, "demo", "--port", ports_in_a_row(run, 9)], text=True,
+    demo = run.spawn([run.binary, "demo", "--port", ports_in_a_row(run, 15)], text=True,
                      stdout=subprocess.PIPE)
     lines = []
     for line in demo.stdout:
@@ -44,6 +46,13 @@ def demonstration(run, check):
     heading = next((i for i, line in enumerate(lines) if "another terminal" in line), len(lines))
     commands = [line.strip() for line in lines[heading:] if line.startswith("  ")]
     if check("the demonstration prints commands", len(commands) > 3, "".join(lines[-20:])):
+        check("one of them lists Consul's services", any(
+            command.startswith("curl") and '"consul"' in shell(run, command)[1] for command in commands))
+        if shutil.which("dig"):
+            dig = next(line for line in lines if line.startswith("Consul's DNS")).split(": ")[1]
+            check("Consul's DNS answers as printed", ".node.dc1.consul" in shell(run, dig)[1])
+        else:
+            cluster.skip_part("Consul's DNS: dig is not installed (package bind9-dnsutils)")
         for command in commands[1:]:
             watches = " watch " in command
             status, output = shell(run, f"{commands[0]}\n{command}", 3 if watches else 60)
@@ -51,6 +60,10 @@ def demonstration(run, check):
                   status == (124 if watches else 0), f"{status}: {output}")
     demo.send_signal(signal.SIGINT)
     check.equal("it ends by Ctrl-C", demo.wait(60), 0)
+    port = ports_in_a_row(run, 15)
+    with socket.create_server(("127.0.0.1", int(port) + 9)):
+        status, output = shell(run, f"{run.binary} demo --once --json --port {port}", 180)
+    check("it runs without Consul's API if that port is in use", status == 0 and "consul_port" not in output, output)
 
 
 # (what comes behind `synod member`, exit status, a part of what it says); m3 is down from a `-` on

@@ -122,6 +122,33 @@ static int local_listen(struct demo *demo, unsigned port)
     return fd;
 }
 
+static bool port_is_free(unsigned port, int type)
+{
+    struct sockaddr_in at;
+    int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
+    uv_ip4_addr("127.0.0.1", (int)port, &at);
+    if (type == SOCK_STREAM)
+        setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+    bool bound = port <= UINT16_MAX && bind(fd, (const struct sockaddr *)&at, sizeof at) == 0;
+    close(fd);
+    return bound;
+}
+
+unsigned demo_add_consul(struct demo *demo, unsigned http_port, unsigned dns_port)
+{
+    for (unsigned i = 0; i < demo->count; i++) {
+        if (!port_is_free(http_port + i, SOCK_STREAM))
+            return http_port + i;
+        if (!port_is_free(dns_port + i, SOCK_STREAM) || !port_is_free(dns_port + i, SOCK_DGRAM))
+            return dns_port + i;
+    }
+    for (unsigned i = 0; i < demo->count; i++) {
+        demo->members[i].consul_port = http_port + i;
+        demo->members[i].dns_port = dns_port + i;
+    }
+    return 0;
+}
+
 /* --- Processes -------------------------------------------------------------------------------- */
 
 /* True in the child, which the kernel kills when this process dies. It has a session of its own:
@@ -170,6 +197,10 @@ static _Noreturn void become_member(struct demo *demo, const struct demo_member 
     for (size_t i = 0; i < demo->count; i++)
         text_print(&words, "%c%s=http://127.0.0.1:%u", i == 0 ? '=' : ',', demo->members[i].name,
                    demo->members[i].port + 1);
+    if (member->consul_port != 0)
+        text_print(&words,
+                   " --listen-consul-urls=http://127.0.0.1:%u --listen-consul-dns=127.0.0.1:%u",
+                   member->consul_port, member->dns_port);
     text_add(&words, demo->flags);
     for (char *rest = line; rest != NULL;)
         arguments[count++] = strsep(&rest, " ");

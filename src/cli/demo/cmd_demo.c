@@ -9,13 +9,18 @@
 #define VALUE "hello"
 #define QUEUE "demo/jobs"
 #define JOBS 10
+#define DEFAULT_PORT 2379u
+#define CONSUL_PORT 8500u
+#define CONSUL_DNS_PORT 8600u
 
 static const struct option flags[] = {
     {"members", OPTION_NUMBER, .group = "Cluster", .preset = "3", .minimum = 3,
      .maximum = DEMO_MEMBERS_MAX, .help = "number of members"},
     {"port", OPTION_NUMBER, .preset = "2379", .minimum = 1, .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
      .help =
-         "first port to use; each member needs 3, and member i serves clients on port + 2(i-1)"},
+         "first port to use; each member needs 3, and member i serves clients on port + 2(i-1). "
+         "Consul's HTTP API starts at 8500 and its DNS at 8600; with another first port, they take "
+         "2 more ports per member"},
     {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .hint = "NAME", .choice = engine_choice,
      .help = "consensus algorithm"},
     {"data-dir", OPTION_STRING, .hint = "DIR",
@@ -74,7 +79,15 @@ static void show_members(struct demo *demo)
     table_release(&table);
 }
 
-static void show_connect(const struct demo *demo)
+/* Many machines already run Consul, so the demo goes on without its ports. Returns a busy one. */
+static unsigned add_consul(struct demo *demo, unsigned port)
+{
+    unsigned count = (unsigned)demo->count;
+    return port == DEFAULT_PORT ? demo_add_consul(demo, CONSUL_PORT, CONSUL_DNS_PORT)
+                                : demo_add_consul(demo, port + 3 * count, port + 4 * count);
+}
+
+static void show_connect(const struct demo *demo, unsigned busy_port)
 {
     char endpoints[DEMO_MEMBERS_MAX * 24];
     struct text list = text_of(endpoints, sizeof endpoints);
@@ -87,10 +100,18 @@ static void show_connect(const struct demo *demo)
     demo_say(demo, "  %s status", synod);
     demo_say(demo, "  %s put greeting hello", synod);
     demo_say(demo, "  redis-cli -p %u XADD jobs '*' data hello", demo->members[0].port);
+    if (busy_port == 0)
+        demo_say(demo, "  curl 127.0.0.1:%u/v1/catalog/services", demo->members[0].consul_port);
     demo_say(demo, "  kill -9 %d", (int)demo->members[0].pid);
     demo_say(demo, "  %s get greeting", synod);
     demo_say(demo, "  %s watch greeting --rev 1\n", synod);
     demo_say(demo, "etcdctl and other etcd clients work with the same endpoints.");
+    if (busy_port == 0)
+        demo_say(demo, "Consul's DNS: dig @127.0.0.1 -p %u consul.service.consul SRV",
+                 demo->members[0].dns_port);
+    else
+        demo_say(demo, "Consul's API is off, because port %u is in use. Choose others with --port.",
+                 busy_port);
     demo_say(demo, "Dashboard: http://127.0.0.1:%u/", demo->members[0].port);
     demo_say(demo, "Logs and data: %s%s", demo->directory,
              demo->directory_is_ours ? " (removed at the end)" : "");
@@ -116,6 +137,10 @@ static void show_json(const struct demo *demo)
         json_text(&json, "name", member->name);
         json_id(&json, "id", member->id);
         json_text(&json, "endpoint", member->endpoint.text);
+        if (member->consul_port != 0) {
+            json_u64(&json, "consul_port", member->consul_port);
+            json_u64(&json, "consul_dns_port", member->dns_port);
+        }
         json_i64(&json, "pid", member->pid);
         json_bool(&json, "leader", member == demo->leader);
         json_u64(&json, "term", member->term);
@@ -203,13 +228,14 @@ static enum exit_code run(struct options *options)
     struct demo demo = {.count = (size_t)options_number(options, "members"),
                         .engine = options_string(options, "engine"),
                         .quiet = options_bool(options, "quiet") || json};
-    bool held = demo_open(&demo, (unsigned)options_number(options, "port"),
-                          options_string(options, "data-dir"), !once) &&
-                demonstrate(&demo);
+    unsigned port = (unsigned)options_number(options, "port");
+    unsigned busy_port = add_consul(&demo, port);
+    bool held =
+        demo_open(&demo, port, options_string(options, "data-dir"), !once) && demonstrate(&demo);
     if (json && !once)
         show_json(&demo);
     if (held && !once) {
-        show_connect(&demo);
+        show_connect(&demo, busy_port);
         demo_play(&demo);
     }
     held = demo_close(&demo);

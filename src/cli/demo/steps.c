@@ -244,8 +244,7 @@ bool step_kill(struct demo *demo)
     }
     if (!wait_for_leader(demo))
         return false;
-    demo_done(demo,
-              "writes resumed after %.0f ms; %s is the new leader, in term %" PRIu64 "" PRIu64,
+    demo_done(demo, "writes resumed after %.0f ms; %s is the new leader, in term %" PRIu64,
               demo->outage_ms, demo->leader->name, demo->leader->term);
     return true;
 }
