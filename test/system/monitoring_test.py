@@ -141,8 +141,9 @@ def test(run):
     members = run.cluster(proxied=True, extra=[f"--quota-backend-bytes={QUOTA}"])
     prometheus = Prometheus(run, members)
     first, second, third = members.members
-    metrics_port, consul_port = run.take_ports(2)
-    first.start("--auto-tls", f"--listen-metrics-urls=https://127.0.0.1:{metrics_port}", f"--listen-consul-urls=http://127.0.0.1:{consul_port}")
+    metrics_port, consul_port, dns_port = run.take_ports(3)
+    first.start("--auto-tls", f"--listen-metrics-urls=https://127.0.0.1:{metrics_port}",
+                f"--listen-consul-urls=http://127.0.0.1:{consul_port}", f"--listen-consul-dns=127.0.0.1:{dns_port}")
     second.start()
     third.start()
     members.wait_ready().make_leader(first)
