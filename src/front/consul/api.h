@@ -3,6 +3,7 @@
 #define SYNOD_FRONT_CONSUL_API_H
 
 #include "front/consul/front.h"
+#include "front/consul/probe/prober.h"
 #include "front/consul/target.h"
 #include "front/http/router.h"
 #include "service/consul/local/consul.h"
@@ -38,6 +39,8 @@ struct consul_front {
     uint16_t port;               /* of its first HTTP listener; 0: none */
     char too_large[192];         /* the response to a body that is not read at all */
     uint64_t requests[AREAS][2]; /* reads and writes */
+
+    struct consul_prober *prober; /* NULL until consul_front_start */
 };
 
 /* The node that a client stands for. */

@@ -171,16 +171,22 @@ void consul_front_start(struct consul_front *api)
                     consul_name_valid(self.name, CONSUL_NAME_MAX) ? self.name : bytes_text(id),
                     bytes_text(api->address), api->port);
     arena_release(&arena);
+    api->prober = consul_prober_start(api->front, &api->guard);
 }
 
 void consul_front_stop(struct consul_front *api)
 {
+    if (api == NULL)
+        return;
     consul_dns_stop(consul_front_dns(api));
+    consul_prober_stop(api->prober);
 }
 
 void consul_front_free(struct consul_front *api)
 {
+    if (api == NULL)
+        return;
     consul_dns_free(consul_front_dns(api));
-    if (api != NULL)
-        mem_free(api->mem, api, sizeof *api);
+    consul_prober_free(api->prober);
+    mem_free(api->mem, api, sizeof *api);
 }

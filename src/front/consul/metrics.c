@@ -56,4 +56,5 @@ void consul_metrics_write(struct front_protocol *protocol, struct front *front, 
     metric_gauge(out, "synod_consul_service_instances", "Service instances in the catalog.",
                  totals.instances);
     write_checks(machine, out);
+    consul_prober_metrics(api->prober, out);
 }

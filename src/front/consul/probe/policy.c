@@ -1,0 +1,45 @@
+/* The local half of the confirmation protocol. The replicated half is check_apply_probe. */
+#include "front/consul/probe/policy.h"
+
+enum probe_role probe_role(const struct consul_check *check, struct consul_probers probers,
+                           uint64_t self)
+{
+    if (probers.first == self)
+        return probers.second == 0 ? PROBE_ROLE_ONLY : PROBE_ROLE_FIRST;
+    bool in_doubt = check->status == CONSUL_CRITICAL || check->suspect != 0;
+    return probers.second == self && in_doubt ? PROBE_ROLE_SECOND : PROBE_ROLE_NONE;
+}
+
+bool probe_is_requested(const struct consul_check *check, uint64_t self)
+{
+    return check->suspect != 0 && check->suspect != self;
+}
+
+void probe_history_add(struct probe_history *history, enum consul_health status)
+{
+    bool failing = status == CONSUL_CRITICAL;
+    history->streak = failing == history->failing ? history->streak + 1 : 1;
+    history->failing = failing;
+}
+
+bool probe_worth_reporting(const struct consul_check *check, enum probe_role role,
+                           const struct probe_history *history, const struct consul_command *report,
+                           uint64_t now_ms)
+{
+    const struct consul_definition *definition = &check->definition;
+    bool critical = check->status == CONSUL_CRITICAL;
+    bool settled =
+        history->streak >= (history->failing ? definition->failures : definition->successes);
+    if (role == PROBE_ROLE_NONE)
+        return false;
+    if (history->failing && !critical)
+        return probe_is_requested(check, report->member) ||
+               (settled && (check->suspect == 0 || role == PROBE_ROLE_ONLY));
+    if (!history->failing && critical)
+        return settled;
+    if (report->status != check->status || check->suspect != 0)
+        return true;
+    /* Only the first prober updates the output, or the two would take turns. */
+    return role != PROBE_ROLE_SECOND && !bytes_equal(report->output, check->output) &&
+           (check->output.size == 0 || now_ms >= history->output_ms);
+}

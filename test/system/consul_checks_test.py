@@ -1,0 +1,388 @@
+#!/usr/bin/python3
+"""Consul's health checks: HTTP, HTTPS, TCP and TTL; confirmation by a second member; and the guard.
+
+Every target is a mock that this test starts. The guard and bad links are tested only with addresses in network
+namespaces that the test creates, which have no route to anywhere else. Without namespaces that part is skipped.
+"""
+import base64
+import concurrent.futures
+import http.client
+import http.server
+import json
+import os
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import threading
+import time
+
+import cluster
+import consul_cluster
+import etcd_api
+
+CALLER, OTHER, LISTED = "10.77.0.1", "10.77.0.2", "10.78.0.1"
+RAW = {"/chunked": b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+                   b"3\r\none\r\n4\r\n two\r\n0\r\n\r\n",
+       "/until-close": b"HTTP/1.0 200 OK\r\n\r\nto the end",
+       "/large": b"HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n" + b"x" * 100000,
+       "/binary": b"HTTP/1.1 200 OK\r\n\r\n\xff\x00\"",
+       "/not-http": b"+PONG\r\n",
+       "/nothing": b""}
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def respond(self):
+        mock = self.server
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        mock.requests.append((self.path, self.command, self.headers, body))
+        if self.path.startswith("/hang"):
+            self.rfile.read(1)
+        elif self.path in RAW:
+            self.wfile.write(RAW[self.path])
+        else:
+            statuses = mock.statuses.get(self.path, [200])
+            self.send_response(statuses.pop(0) if len(statuses) > 1 else statuses[0])
+            self.send_header("Location", mock.location)
+            self.send_header("Content-Length", "5")
+            self.end_headers()
+            self.wfile.write(b"hello")
+
+    do_GET = do_POST = respond
+
+    def log_message(self, *_):
+        pass
+
+
+class Mock(http.server.ThreadingHTTPServer):
+    """`statuses` maps a path to the statuses of its next responses. The last one repeats."""
+    request_queue_size = 256
+
+    def __init__(self, run, host="127.0.0.1", tls=None):
+        self.port, = run.take_ports(1)
+        super().__init__((host, self.port), Handler)
+        self.address = f"{host}:{self.port}"
+        self.url = f"{'https' if tls else 'http'}://{self.address}"
+        self.statuses, self.requests, self.connections, self.location = {}, [], 0, "/"
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def server_bind(self):
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.socket.bind(self.server_address)  # the base class would look up the host's name
+
+    def verify_request(self, *_):
+        self.connections += 1
+        return True
+
+    def handle_error(self, *_):
+        pass
+
+    def seen(self, path):
+        return [request for request in self.requests if request[0] == path]
+
+
+def register(client, name, **definition):
+    timing = {} if "TTL" in definition else {"Interval": "1s"}
+    return client.put("agent/service/register", {"Name": name, "Check": {"CheckID": name, **timing, **definition}})
+
+
+def must_register(client, name, **definition):
+    reply = register(client, name, **definition)
+    if reply.status != 200:
+        raise cluster.Failure(f"registering {name}: {reply.status} {reply.text}")
+
+
+def checks(client, prefix=""):
+    reply = client.get("health/state/any")
+    return {one["CheckID"]: one for one in (reply.json() if reply.status == 200 else []) if one["CheckID"].startswith(prefix)}
+
+
+def reaches(client, name, status, output=""):
+    """Waits until the check has this status, and an output that contains this text."""
+    last = {}
+
+    def reached():
+        last.update(checks(client).get(name, {}))
+        return last.get("Status") == status and output in last["Output"]
+    try:
+        cluster.wait_until(f"{name} is {status} with {output!r}", reached, 40, 0.1)
+    except cluster.Failure as failure:
+        raise cluster.Failure(f"{failure}; it is {last}") from None
+    return last
+
+
+def all_are(client, prefix, count, status):
+    cluster.wait_until(f"{count} checks {prefix}* are {status}",
+                       lambda: [one["Status"] for one in checks(client, prefix).values()] == [status] * count, 60, 0.1)
+
+
+def metric(member, name):
+    text = cluster.http_get(f"{member.client_url}/metrics", 20)[1]
+    return float(re.search(rf"(?m)^synod_consul_{re.escape(name)} (\S+)", text).group(1))
+
+
+def certificate(run):
+    """A TLS context for the name mock.test. Members that start later trust it."""
+    path, key = (os.path.join(run.folder, name) for name in ("mock.crt", "mock.key"))
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=mock",
+                    "-addext", "subjectAltName=DNS:mock.test", "-out", path, "-keyout", key], check=True, capture_output=True)
+    os.environ["SSL_CERT_FILE"] = path
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(path, key)
+    return context
+
+
+def outcomes(check, client, mock, secure, closed):
+    mock.statuses.update({"/busy": [429], "/broken": [500]})
+    cases = {
+        "ok": ({"HTTP": f"{mock.url}/ok"}, "passing", f"HTTP GET {mock.url}/ok: 200 OK Output: hello"),
+        "busy": ({"HTTP": f"{mock.url}/busy"}, "warning", "429 Too Many Requests Output: hello"),
+        "broken": ({"HTTP": f"{mock.url}/broken", "Status": "passing"}, "critical", "500 Internal Server Error"),
+        "chunked": ({"HTTP": f"{mock.url}/chunked"}, "passing", "200 OK Output: one two"),
+        "until-close": ({"HTTP": f"{mock.url}/until-close"}, "passing", "Output: to the end"),
+        "large": ({"HTTP": f"{mock.url}/large"}, "passing", "xxx"),
+        "binary": ({"HTTP": f"{mock.url}/binary"}, "passing", "Output: \ufffd\x00\""),
+        "not-http": ({"HTTP": f"{mock.url}/not-http"}, "critical", "not HTTP"),
+        "nothing": ({"HTTP": f"{mock.url}/nothing"}, "critical", "closed before"),
+        "hang": ({"HTTP": f"{mock.url}/hang", "Timeout": "300ms"}, "critical", "timed out after 300 ms"),
+        "post": ({"HTTP": f"http://me:s%40cret@localhost:{mock.port}/post", "Method": "POST", "Body": "ping",
+                  "Header": {"Host": ["virtual.test"], "X-Two": ["a", "b"]}}, "passing", "HTTP POST http://me:xxxxx@localhost"),
+        "tcp": ({"TCP": mock.address}, "passing", f"TCP connect {mock.address}: Success"),
+        "tcp-closed": ({"TCP": closed}, "critical", "connection refused"),
+        "tls-named": ({"HTTP": secure.url, "TLSServerName": "mock.test"}, "passing", "200 OK"),
+        "tls-wrong-name": ({"HTTP": secure.url}, "critical", "certificate verification failed"),
+        "tls-unverified": ({"HTTP": secure.url, "TLSSkipVerify": True}, "passing", "200 OK"),
+        "tls-to-plain": ({"HTTP": f"https://{mock.address}", "Timeout": "1s"}, "critical", "HTTP GET https://"),
+        "long-interval": ({"HTTP": f"{mock.url}/once", "Interval": "1h"}, "passing", "200 OK"),
+    }
+    for name, (definition, _, _) in cases.items():
+        must_register(client, name, **definition)
+    found = {name: reaches(client, name, status, output) for name, (_, status, output) in cases.items()}
+    check(f"{len(found)} kinds of target get their status and output", True)
+    check.equal("an output is cut", len(found["large"]["Output"]), 4096)
+    _, method, headers, body = mock.seen("/post")[0]
+    check.equal("the request follows the definition",
+                (method, body, headers.get_all("Host"), headers.get_all("X-Two"), headers["Authorization"], headers["User-Agent"]),
+                ("POST", b"ping", ["virtual.test"], ["a", "b"], "Basic " + base64.b64encode(b"me:s@cret").decode(),
+                 "Consul Health Check"))
+    check.equal("one member probes a passing check", len(mock.seen("/once")), 1)
+    mock.statuses["/once"] = [503]
+    must_register(client, "long-interval", HTTP=f"{mock.url}/once", Interval="2h")
+    reaches(client, "long-interval", "critical", "503")
+    check.equal("a new definition is probed, and its failure confirmed, at once", len(mock.seen("/once")), 3)
+    for name in cases:
+        client.put(f"agent/service/deregister/{name}")
+
+
+def transition(client, name, fail):
+    """Returns what a blocked query and a session tied to the check see after it has failed."""
+    reaches(client, name, "passing")
+    session = client.put("session/create", {"Checks": [name], "LockDelay": "0s"}).json()["ID"]
+    before = client.get(f"health/service/{name}?passing")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        blocked = pool.submit(client.get, f"health/service/{name}?passing&index={before.index}&wait=5m", timeout=60)
+        fail()
+        return len(before.json()), blocked.result().json(), client.get(f"session/info/{session}").json()
+
+
+def transitions(check, client, mock):
+    must_register(client, "web", HTTP=f"{mock.url}/web")
+    check.equal("a failed HTTP check wakes queries and ends sessions",
+                transition(client, "web", lambda: mock.statuses.update({"/web": [503]})), (1, [], []))
+    mock.statuses["/web"] = [200]
+    check("it recovers", reaches(client, "web", "passing", "200 OK"))
+
+
+def ttl(check, client):
+    must_register(client, "ttl", TTL="1h")
+    client.put("agent/check/pass/ttl")
+    check.equal("a failed TTL check wakes queries and ends sessions",
+                transition(client, "ttl", lambda: client.put("agent/check/fail/ttl")), (1, [], []))
+    must_register(client, "ttl", TTL="1s", Status="passing")
+    check("a TTL expires", reaches(client, "ttl", "critical", "TTL expired"))
+
+
+def thresholds(check, client, mock):
+    mock.statuses["/flaky"] = [500, 500, 200, 500, 200]
+    must_register(client, "flaky", HTTP=f"{mock.url}/flaky", Status="passing", FailuresBeforeCritical=3)
+    index = reaches(client, "flaky", "passing")["ModifyIndex"]
+    must_register(client, "rising", HTTP=f"{mock.url}/rising", SuccessBeforePassing=3)
+    reaches(client, "rising", "passing")
+    check("SuccessBeforePassing delays passing", len(mock.seen("/rising")) >= 3)
+    cluster.wait_until("five probes", lambda: len(mock.seen("/flaky")) >= 5)
+    check.equal("FailuresBeforeCritical counts consecutive failures", checks(client)["flaky"]["ModifyIndex"], index)
+
+
+def failover(check, made, mock):
+    count = 40
+    for i in range(count):
+        must_register(made.members[0].http, f"many-{i}", HTTP=f"{mock.url}/many")
+    all_are(made.members[0].http, "many-", count, "passing")
+    total = sum(one["Type"] in ("http", "tcp") for one in checks(made.members[0].http).values())
+    cluster.wait_until("each check has one first prober", lambda: sum(metric(m, "checks_assigned") for m in made.members) == total)
+    victim = max(made.members, key=lambda member: metric(member, "checks_assigned"))
+    victim.kill()
+    mock.statuses["/many"] = [429]
+    all_are(made.living()[0].http, "many-", count, "warning")
+    check.equal("a killed member's checks move", sum(metric(member, "checks_assigned") for member in made.living()), total)
+
+
+def shutdown(check, made, client, mock, prefix):
+    for i in range(20):
+        must_register(client, f"hang-{i}", HTTP=f"{prefix}/hang-{i}", Timeout="5m")
+    cluster.wait_until("probes are in flight", lambda: len({r[0] for r in mock.requests if r[0].startswith("/hang-")}) == 20)
+    members = made.living()
+    statuses = cluster.side_by_side([lambda member=member: member.stop(seconds=25) for member in members])
+    check("members stop with probes in flight", set(statuses) <= {0, -15}, f"{statuses}: {members[0].log_tail()}")
+
+
+def on_loopback(run, check, tls):
+    made = consul_cluster.Synod(run).start()
+    client, mock, secure = made.members[0].http, Mock(run), Mock(run, tls=tls)
+    closed = f"127.0.0.1:{run.take_ports(1)[0]}"
+    cluster.side_by_side([lambda: outcomes(check, client, mock, secure, closed), lambda: transitions(check, client, mock),
+                          lambda: ttl(check, client), lambda: thresholds(check, client, mock)])
+    failover(check, made, mock)
+    shutdown(check, made, made.living()[0].http, mock, mock.url)
+
+
+def shell(script):
+    subprocess.run(["sh", "-ec", script], check=True)
+
+
+class FarClient(consul_cluster.Client):
+    def __init__(self, host, port):
+        super().__init__(port)
+        self.host = host
+
+    def request(self, method, path, body=None, headers=None, timeout=30):
+        connection = http.client.HTTPConnection(self.host, self.port, timeout, (CALLER, 0))
+        try:
+            connection.request(method, f"/v1/{path}", body and json.dumps(body))
+            reply = connection.getresponse()
+            return consul_cluster.Reply(reply.status, reply.headers, reply.read())
+        except OSError as error:
+            return consul_cluster.Reply(0, http.client.HTTPMessage(), repr(error).encode())
+        finally:
+            connection.close()
+
+
+def build_network(run):
+    """This namespace is the caller's machine. Its name server never answers."""
+    files = {"hosts": f"{CALLER} own.test mixed.test\n{OTHER} other.test mixed.test\n127.0.0.1 loop.test\n",
+             "resolv.conf": f"nameserver {CALLER}\noptions timeout:30\n", "nsswitch.conf": "hosts: files dns\n"}
+    for name, text in files.items():
+        with open(os.path.join(run.folder, name), "w", encoding="ascii") as file:
+            file.write(text)
+        shell(f"mount --bind '{file.name}' /etc/{name}")
+    shell(f"""mount -t tmpfs none /run; ip link add hub up type bridge
+              for address in {CALLER} {OTHER} {LISTED}; do ip address add $address/24 dev hub; done""")
+    names = socket.socket(type=socket.SOCK_DGRAM)
+    names.bind((CALLER, 53))
+    return names
+
+
+def far_cluster(run):
+    made = consul_cluster.Synod(run, extra=["--consul-check-networks", "10.78.0.0/24"], name="far")
+    for number, member in enumerate(made.members, 11):
+        host, name = f"10.77.0.{number}", member.name
+        shell(f"""ip netns add {name}; ip link add v{number} up master hub type veth peer eth0 netns {name}
+                  ip -n {name} address add {host}/24 dev eth0; ip -n {name} link set eth0 up; ip -n {name} link set lo up
+                  ip -n {name} route add 10.78.0.0/24 dev eth0""")
+        member.endpoint, member.consul_address = f"{host}:{member.client_port}", f"{host}:{member.consul_port}"
+        member.client_url = f"http://{member.endpoint}"
+        member.peer_url = member.advertised = f"http://{host}:{member.peer_port}"
+        member.api, member.http = etcd_api.Api(member.endpoint), FarClient(host, member.consul_port)
+    for member in made.members:
+        made.server = ["ip", "netns", "exec", member.name, *run.server]
+        member.start()
+    return made.wait_ready()
+
+
+def guard(check, made, own, other, listed):
+    client = made.members[0].http
+    for what, definition, remedy in [("another address", {"HTTP": other.url}, "--consul-check-networks"),
+                                     ("another address by TCP", {"TCP": other.address}, "--consul-check-networks"),
+                                     ("its IPv6 form", {"TCP": f"[::ffff:{OTHER}]:{other.port}"}, "--consul-check-networks"),
+                                     ("loopback from afar", {"TCP": f"127.0.0.1:{own.port}"}, "TTL check"),
+                                     ("localhost from afar", {"HTTP": f"http://localhost:{own.port}"}, "TTL check")]:
+        reply = register(client, "refused", **definition)
+        check(f"{what} is refused at registration", reply.status == 400 and remedy in reply.text, reply.text)
+    own.statuses["/moved"], own.location = [302], other.url
+    number = int.from_bytes(socket.inet_aton(OTHER), "big")
+    cases = {"the caller's address": ({"HTTP": own.url}, "passing", "200 OK"),
+             "a name of the caller": ({"HTTP": f"http://own.test:{own.port}"}, "passing", "200 OK"),
+             "a listed network": ({"HTTP": listed.url}, "passing", "200 OK"),
+             "a name of another address": ({"HTTP": f"http://other.test:{other.port}"}, "critical", f"may not connect to {OTHER}"),
+             "another address as a number": ({"TCP": f"{number}:{other.port}"}, "critical", f"may not connect to {OTHER}"),
+             "a name of both": ({"TCP": f"mixed.test:{other.port}"}, "critical", "connection refused"),
+             "a name of loopback": ({"TCP": f"loop.test:{own.port}"}, "critical", "cannot connect to 127.0.0.1"),
+             "a redirect": ({"HTTP": f"{own.url}/moved"}, "critical", "redirects are not followed"),
+             "a lookup that hangs": ({"TCP": f"slow.test:{own.port}", "Timeout": "200ms"}, "critical", "resolving the host name")}
+    for i, (definition, _, _) in enumerate(cases.values()):
+        must_register(client, f"guard-{i}", **definition)
+    for i, (what, (_, status, output)) in enumerate(cases.items()):
+        check(f"{what} is {status}", reaches(client, f"guard-{i}", status, output))
+    for i in range(len(cases)):
+        client.put(f"agent/service/deregister/guard-{i}")
+
+
+def bad_links(check, made, listed):
+    count, client = 40, made.members[0].http
+    first, second, _ = made.members
+    for i in range(count):
+        must_register(client, f"link-{i}", TCP=listed.address)
+    all_are(client, "link-", count, "passing")
+    before = {name: one["ModifyIndex"] for name, one in checks(client, "link-").items()}
+    failures = 'probes_total{result="critical"}'
+    enough = metric(first, failures) + 3 * max(1, metric(first, "checks_assigned"))
+    shell(f"ip -n {first.name} route add unreachable {LISTED}")
+    cluster.wait_until("the member with the bad link has probed three times", lambda: metric(first, failures) >= enough, 60, 0.2)
+    check.equal("one member's bad link changes no check", {n: one["ModifyIndex"] for n, one in checks(client, "link-").items()}, before)
+    shell(f"ip -n {second.name} route add unreachable {LISTED}")
+    check("two bad links make their checks critical", cluster.wait_until(
+        "a critical check", lambda: any(one["Status"] == "critical" for one in checks(client, "link-").values()), 60, 0.1))
+    shell(f"ip -n {second.name} route delete unreachable {LISTED}")
+    all_are(client, "link-", count, "passing")
+    check("one good link makes them pass again", True)
+
+
+def in_network(run, check):
+    with build_network(run):
+        made = far_cluster(run)
+        own, other, listed = (Mock(run, host) for host in (CALLER, OTHER, LISTED))
+        guard(check, made, own, other, listed)
+        bad_links(check, made, listed)
+        must_register(made.members[0].http, "lookup", TCP=f"slow.test:{own.port}", Timeout="5m")
+        time.sleep(1)  # its first probe
+        shutdown(check, made, made.members[0].http, own, f"http://own.test:{own.port}")
+        check.equal("no member has connected to the other address", other.connections, 0)
+
+
+def namespaces_work():
+    script = "mount -t tmpfs none /run; ip netns add trial; ip link add hub type bridge; ip link add type veth"
+    return os.geteuid() == 0 and shutil.which("ip") and shutil.which("unshare") and subprocess.run(
+        ["unshare", "--net", "--mount", "sh", "-ec", script], capture_output=True, check=False).returncode == 0
+
+
+def test(run):
+    check = cluster.Checks()
+    isolated = "SYNOD_TEST_UNSHARED" in os.environ
+    if isolated:
+        shell("ip link set lo up")
+    on_loopback(run, check, certificate(run))
+    if isolated:
+        in_network(run, check)
+    else:
+        cluster.skip_part("the guard and bad links need network namespaces: run as root, with iproute2 installed")
+    check.finish()
+
+
+if __name__ == "__main__":
+    arguments = cluster.parser(__doc__).parse_args()
+    if namespaces_work():
+        cluster.in_namespaces("--net", "--mount")
+    cluster.main(test, arguments)
