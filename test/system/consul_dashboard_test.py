@@ -102,12 +102,14 @@ def page(visit):
     visit.browser.open(visit.made.members[0].client_url)
     visit.sees("the figures are shown", "#figures", r"^5\s+keys\s+4\s+sessions\s+4\s+locks\s+2\s+blocking.*2\s+critical")
     visit.sees("and the warning with its remedy", "#cautions", "2 Consul locks.*session/destroy")
-    for tab, pattern in (("keys", rf"<b>lock\s+{MARKUP}.*98 KiB"), ("sessions", rf"{MARKUP}\\x1b\[2J\\u\{{202e.*never\s+<b>lock and 1 more"),
+    for tab, pattern in (("keys", rf"<b>lock\s+{MARKUP}.*98 KiB"),
+                         ("sessions", rf"{MARKUP}\\x1b\[2J\\u\{{202e.*never\s+<b>lock and 1 more"),
                          ("services", r"consul\s+3\s+0\s+0\s+web\s+1\s+1\s+1"), ("nodes", rf"127.0.0.1\s+1\s+1\s+1\s+{MARKUP}")):
         visit.act(f"consul-{tab}")
         visit.sees(f"{tab} are listed as text", "#rows", pattern)
         visit.widths(f"consul-{tab}")
-    visit.check.equal("no name became markup, and the page threw nothing", (visit.browser.evaluate("window.hit"), visit.browser.errors), (None, []))
+    visit.check.equal("no name became markup, and the page threw nothing",
+                      (visit.browser.evaluate("window.hit"), visit.browser.errors), (None, []))
     visit.browser.close()
 
 
@@ -130,8 +132,8 @@ def permissions(check, m):
                        ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
         assert ask(m.client_port, f"/v3/auth/{path}", json.dumps(body))[0] == 200, path
     token = post(m, "/v3/auth/authenticate", name="app", password="a")["token"]
-    for kind, field, wanted in (("keys", "key", ["app/large", "app/leader"]), ("services", "name", ["web"]), ("nodes", "name", ["127.0.0.1"]),
-                                ("sessions", "first_lock", ["", "", "", "app/leader"])):
+    for kind, field, wanted in (("keys", "key", ["app/large", "app/leader"]), ("services", "name", ["web"]),
+                                ("nodes", "name", ["127.0.0.1"]), ("sessions", "first_lock", ["", "", "", "app/leader"])):
         check.equal(f"{kind} need a login", listing(m, kind), 400)
         check.equal(f"a user sees the {kind} that it may read", sorted(names(listing(m, kind, token=token)[kind], field)), wanted)
     check("a listing stops after 5,000 records", listing(m, "keys", token=token).get("cut_short"))
