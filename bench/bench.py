@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compares Synod with etcd, ZooKeeper, Redis and a bare HTTP/2 server on this machine.
+"""Compares Synod with etcd, ZooKeeper, Redis, Consul and a bare HTTP/2 server on this machine.
 
   script/bench                          every suite
   script/bench load watch               only these
@@ -20,12 +20,13 @@ import time
 
 import systems
 import cluster
+import consul_suite
 import foreign
 import services
 import suites
 from table import write_into
 
-SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES}
+SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES}
 
 
 def parse():

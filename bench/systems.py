@@ -20,7 +20,7 @@ class System:
     """Processes and what they use. A subclass starts them."""
 
     name = ""
-    processes = ()
+    processes: tuple[subprocess.Popen[bytes], ...] = ()
 
     def cpu(self):
         """Processor seconds that all members have used."""
