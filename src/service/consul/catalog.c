@@ -55,6 +55,9 @@ void node_touch(struct mutation *m, struct bytes name, struct bytes service_id)
         instance_touch(m, name, service_id);
         return;
     }
+    if (consul_same_name(m->touched, name)) /* a command can change hundreds of its checks */
+        return;
+    m->touched = mutation_keep(m, name);
     struct bytes ids = instance_ids(m, name);
     for (struct bytes id; consul_list_next(&ids, &id);)
         instance_touch(m, name, id);
@@ -117,7 +120,7 @@ void node_remove(struct mutation *m, struct bytes name)
     mutation_announce(m, &m->indexes->nodes, CONSUL_TOPIC_NODES, BYTES_EMPTY);
     mutation_announce(m, NULL, CONSUL_TOPIC_NODE, name);
     if (member != 0)
-        mutation_announce(m, NULL, CONSUL_TOPIC_PROBERS, BYTES_EMPTY);
+        members_lost(m);
 }
 
 void node_prune(struct mutation *m, struct bytes name)

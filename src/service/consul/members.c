@@ -67,7 +67,8 @@ void members_lost(struct mutation *m)
     } *orphans = NULL;
     size_t count = 0;
     for (struct consul_check check; consul_checks_next(&cursor, &check);) {
-        if (!check.definition.pinned || consul_probers(m->machine, &check).first != 0)
+        if (!check.definition.pinned || check.definition.type < CONSUL_CHECK_HTTP ||
+            consul_probers(m->machine, &check).first != 0)
             continue;
         orphans = arena_more(&m->machine->scratch, orphans, count, sizeof *orphans);
         orphans[count++] =
@@ -120,7 +121,9 @@ enum refusal member_apply_heartbeat(struct mutation *m, const struct command *co
     struct row_key key;
     if (configuration_member(&m->machine->era.configuration, node.member) == NULL)
         return REFUSAL_MEMBER_NOT_FOUND;
-    bool lost = false;
+    struct consul_node old;
+    bool lost = consul_node(m->machine, node.name, &old) && old.member != 0 &&
+                !bytes_equal(old.address, node.address); /* it has left its machine */
     while (remove_outdated(m, &node))
         lost = true;
     node.external = false;

@@ -13,11 +13,12 @@ struct undo;
 struct mutation {
     struct machine *machine;
     struct consul_indexes *indexes;
-    uint64_t index;    /* of its changes */
-    bool changed;      /* it has used that index */
-    uint32_t work;     /* rows written, roughly */
-    bool undoable;     /* set it before the first change; events then wait for mutation_end */
-    struct undo *undo; /* the old rows, newest first */
+    uint64_t index;       /* of its changes */
+    bool changed;         /* it has used that index */
+    uint32_t work;        /* rows written, roughly */
+    bool undoable;        /* set it before the first change; events then wait for mutation_end */
+    struct undo *undo;    /* the old rows, newest first */
+    struct bytes touched; /* the last node on which it has touched all instances */
     struct consul_cache before;
 };
 
@@ -100,7 +101,7 @@ enum refusal deregistration_apply(struct mutation *m, const struct command *comm
 
 /* members.c */
 enum refusal member_apply_heartbeat(struct mutation *m, const struct command *command);
-/* A member has stopped or was removed. */
+/* A member has stopped, moved or was removed. */
 void members_lost(struct mutation *m);
 
 /* access.c */

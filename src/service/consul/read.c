@@ -102,8 +102,9 @@ struct consul_cursor consul_entries_after(const struct machine *machine, struct 
     struct consul_cursor cursor = consul_entries(machine, prefix);
     if (!cursor.more || bytes_compare(after, prefix) < 0)
         return cursor;
-    (void)key_begin(&key, ROW_ENTRY);
-    cursor.more = keyspace_seek(consul_rows(machine), key_id(&key, after), &cursor.row) &&
+    (void)key_of(&key, ROW_ENTRY, after);
+    struct bytes successor = key_raw(&key, bytes_of("", 1));
+    cursor.more = keyspace_seek(consul_rows(machine), successor, &cursor.row) &&
                   bytes_begin(cursor.row.key, cursor.prefix);
     return cursor;
 }

@@ -173,7 +173,7 @@ static bool row_valid(struct machine *machine, const struct row *row)
     case ROW_ENTRY:
         code_consul_entry(&c, &entry);
         return size > 1 && size <= 1 + CONSUL_KEY_MAX && reader_done(&c.in) &&
-               entry.value.size <= CONSUL_VALUE_MAX;
+               entry.value.size <= CONSUL_VALUE_MAX && entry.modify_index != 0;
     case ROW_DUE:
     case ROW_SERVICE:
     case ROW_TOMBSTONE:

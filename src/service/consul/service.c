@@ -4,6 +4,8 @@
 /* After a restore or a forced recovery, the index skips all that clients may have seen. */
 #define INDEX_LEAP (UINT64_C(1) << 32)
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
+#define LINK_COST (KEYSPACE_ROW_OVERHEAD + 24u)
+#define ENTRY_COST (KEYSPACE_ROW_OVERHEAD + 56u + LINK_COST) /* its row, and that of its lock */
 
 /* --- Costs ------------------------------------------------------------------------------------ */
 
@@ -14,32 +16,46 @@ static uint64_t cost_keys(const struct command *command)
     uint64_t bytes = 0;
     for (const struct consul_op *op = c->ops; op < c->ops + c->ops_count; op++) {
         if (op->verb < CONSUL_UNLOCK || (op->verb == CONSUL_UNLOCK && op->value.size > 0))
-            bytes += 2 * (KEYSPACE_ROW_OVERHEAD + op->key.size) + op->value.size;
+            bytes += ENTRY_COST + 2 * op->key.size + op->value.size;
     }
     return bytes;
 }
 
-/* Names are repeated in the keys of several rows. */
+/* Each check of a session has a row that leads back to the session. */
+static uint64_t cost_links(struct bytes checks, struct bytes node)
+{
+    uint64_t bytes = 0;
+    for (struct bytes id; consul_list_next(&checks, &id);)
+        bytes += LINK_COST + node.size + 2 * id.size;
+    return bytes;
+}
+
+static uint64_t cost_check(const struct consul_check *check)
+{
+    const struct consul_definition *d = &check->definition;
+    return 8 * check->id.size + 2 * check->service_id.size + check->name.size + check->notes.size +
+           CONSUL_OUTPUT_MAX + d->target.size + d->method.size + d->headers.size + d->body.size +
+           d->server_name.size + d->origin.size;
+}
+
+/* Names are repeated in the keys of several rows. A new node also gets a `serfHealth`. */
 static uint64_t cost_records(const struct command *command)
 {
     const struct consul_command *c = CONSUL_COMMAND(command);
+    const struct consul_node *n = c->node;
     const struct consul_session *s = c->session;
     const struct consul_instance *i = c->instance;
-    uint64_t fixed = RECORD_COST + (c->node != NULL ? 8 * c->node->name.size : 0);
-    uint64_t bytes = fixed;
-    if (c->node != NULL)
-        bytes += c->node->meta.size + c->node->tagged_addresses.size;
+    uint64_t fixed = RECORD_COST + 8 * n->name.size;
+    uint64_t bytes = fixed + n->id.size + n->address.size + n->meta.size + n->tagged_addresses.size;
     if (s != NULL)
-        bytes += fixed + s->name.size + 8 * (s->node_checks.size + s->service_checks.size);
+        bytes += fixed + s->name.size + s->ttl.size +
+                 (command->who != NULL ? command->who->name.size : 0) +
+                 cost_links(s->node_checks, n->name) + cost_links(s->service_checks, n->name);
     if (i != NULL)
-        bytes += fixed + 4 * (i->id.size + i->name.size) + i->tags.size + i->meta.size +
-                 i->tagged_addresses.size;
-    for (uint32_t k = 0; k < c->checks_count; k++) {
-        const struct consul_check *check = &c->checks[k];
-        const struct consul_definition *d = &check->definition;
-        bytes += fixed + 8 * check->id.size + check->name.size + check->notes.size +
-                 CONSUL_OUTPUT_MAX + d->target.size + d->headers.size + d->body.size;
-    }
+        bytes += fixed + 4 * (i->id.size + i->name.size) + i->address.size + i->tags.size +
+                 i->meta.size + i->tagged_addresses.size;
+    for (uint32_t k = 0; k < c->checks_count; k++)
+        bytes += fixed + cost_check(&c->checks[k]);
     return bytes;
 }
 

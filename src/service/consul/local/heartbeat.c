@@ -68,4 +68,5 @@ void heartbeat_free(struct consul_part *part)
         return;
     replica_cancel(&part->heartbeat->request);
     mem_free(part->mem, part->heartbeat, sizeof *part->heartbeat);
+    part->heartbeat = NULL;
 }

@@ -40,6 +40,7 @@ void waiters_stop(struct consul_part *part);
 /* heartbeat.c */
 void heartbeat_tick(struct heartbeat *heartbeat, uint64_t now);
 uint64_t heartbeat_deadline(const struct heartbeat *heartbeat);
+/* Ends the heartbeats, if there are any. */
 void heartbeat_free(struct consul_part *part);
 
 #endif

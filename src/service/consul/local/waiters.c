@@ -22,11 +22,15 @@ struct waiter {
     uint64_t index;
 };
 
+static bool ignores_case(enum consul_topic topic)
+{
+    return topic == CONSUL_TOPIC_SERVICE || topic == CONSUL_TOPIC_NODE;
+}
+
 static struct bytes subject_key(struct row_key *key, enum consul_topic topic, struct bytes name)
 {
-    bool any_case = topic == CONSUL_TOPIC_SERVICE || topic == CONSUL_TOPIC_NODE;
-    return any_case ? key_of_name(key, (enum row_type)topic, name)
-                    : key_of(key, (enum row_type)topic, name);
+    return ignores_case(topic) ? key_of_name(key, (enum row_type)topic, name)
+                               : key_of(key, (enum row_type)topic, name);
 }
 
 static struct subject *subject_in(struct bytes value)
@@ -75,6 +79,8 @@ void consul_wait(struct replica *replica, struct request *request, const struct 
     struct consul_part *part = consul_part_of(replica);
     struct row_key storage;
     struct bytes key = subject_key(&storage, wait->topic, wait->name);
+    if (wait->prefix && ignores_case(wait->topic))
+        key.size--; /* without the terminator of the name */
     if (!request_admit(replica, request, REQUEST_OTHER))
         return;
     if (part->bytes + sizeof(struct waiter) + SUBJECT_OVERHEAD + 2 * key.size > part->bytes_max) {
