@@ -224,6 +224,8 @@ static void add(struct totals *t, const struct sim_result *r)
     t->workload.stream_deliveries += r->workload.stream_deliveries;
     t->workload.znode_answers += r->workload.znode_answers;
     t->workload.znode_events += r->workload.znode_events;
+    t->workload.consul_answers += r->workload.consul_answers;
+    t->workload.consul_queries += r->workload.consul_queries;
     t->workload.events += r->workload.events;
     t->workload.leases += r->workload.leases;
     t->workload.grants += r->workload.grants;
@@ -280,6 +282,8 @@ static void print_summary(const struct campaign *c)
            t->workload.stream_answers, t->workload.stream_deliveries);
     printf("znodes      %" PRIu64 " answers and %" PRIu64 " events checked\n",
            t->workload.znode_answers, t->workload.znode_events);
+    printf("consul      %" PRIu64 " answers and %" PRIu64 " blocking queries checked\n",
+           t->workload.consul_answers, t->workload.consul_queries);
     printf("clients     %" PRIu64 " operations checked, %" PRIu64 " of unknown outcome, %" PRIu64
            " refused; %" PRIu64 " watch events, %" PRIu64 " leases\n",
            t->workload.operations, t->workload.unknown, t->workload.refused, t->workload.events,

@@ -296,7 +296,7 @@ static const char *const oracles[] = {
     "model",     "monotone", "panic",      "prefix", "proposal",   "stale",        "vacuous",
     "watch",     "job",      "held",       "again",  "order",      "once",         "moment",
     "holder",    "turn",     "leader",     "phase",  "tree",       "line",         "zxid",
-    "event",     "session",  "divergence", NULL,
+    "event",     "session",  "divergence", "consul", "exclusion",  "blocking",     NULL,
 };
 
 const char *sim_oracle(size_t i)

@@ -112,6 +112,7 @@ static const struct field fields[] = {
     NUMBER(clients, 0, 1000),
     NUMBER(stream_clients, 0, 12),
     NUMBER(znode_clients, 0, 12),
+    NUMBER(consul_clients, 0, 12),
     NUMBER(keys, 1, 100000),
     NUMBER(value_bytes, 0, 1 << 20),
     WIDE(think_ns, 0, 1000 * SECONDS),
@@ -436,6 +437,16 @@ static void draw_znodes(struct sim_options *o)
     o->think_ns *= 2;
 }
 
+static void draw_consul(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 51);
+    if (!draw_percent(&prng, 20))
+        return;
+    o->consul_clients = (uint32_t)draw_between(&prng, 3, 6);
+    o->operations /= 2;
+    o->think_ns *= 2;
+}
+
 /* The bandwidth is relative to the workload: from twenty times what it needs to about as much. */
 static void draw_slow_links(struct sim_options *o)
 {
@@ -486,6 +497,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_streams(options);
     draw_divergence(options);
     draw_znodes(options);
+    draw_consul(options);
     draw_slow_links(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;

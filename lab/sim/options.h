@@ -92,6 +92,7 @@ struct sim_options {
     uint32_t clients;
     uint32_t stream_clients; /* besides; if any, at least three */
     uint32_t znode_clients;  /* besides, of ZooKeeper's tree */
+    uint32_t consul_clients; /* besides, of the Consul service */
     uint32_t keys;
     uint32_t value_bytes;  /* at most */
     uint64_t think_ns;     /* mean pause of a client */

@@ -2,6 +2,7 @@
  * truth, slot by slot: agreement, prefix, digest, model.
  *
  * Invariant: the first member that delivers a slot defines it; nobody changes it later. */
+#include "sim/consul/oracle.h"
 #include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 
@@ -124,6 +125,7 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     if (truth_at_slot(watch->oracle->truth, slot)->log == watch->log) {
         judge_phase(watch->oracle, slot, machine_store(unlocked(machine)));
         tree_oracle_state(watch->oracle, machine, false);
+        consul_oracle_state(watch->oracle, machine, false);
     }
     check_digest(watch, slot, machine_digest(machine));
     check_model(watch, slot, machine_store(unlocked(machine)));
@@ -143,6 +145,7 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
         return;
     watch->log = truth_at_slot(o->truth, slot)->log;
     tree_oracle_state(o, machine, true);
+    consul_oracle_state(o, machine, true);
     check_digest(watch, slot, machine_digest(machine));
     check_model(watch, slot, machine_store(unlocked(machine)));
     state_compare(o, watch->place, unlocked(machine));

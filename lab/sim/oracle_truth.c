@@ -2,6 +2,7 @@
 #include "sim/oracle_truth.h"
 
 #include "machine/service.h"
+#include "sim/consul/model.h"
 #include "sim/lock/lock.h"
 #include "sim/oracle_internal.h"
 #include "sim/stream/model.h"
@@ -267,13 +268,15 @@ static void apply_lessor(struct truth *t, const struct command *command)
     t->lessor_ns = t->now;
 }
 
-static void apply_era(struct truth *t, const struct era *next)
+static void apply_era(struct truth *t, const struct command *command)
 {
+    const struct era *next = command->era.next;
     if (next->number != t->era + 1 || t->era_slot == t->slot + 1)
         return;
     t->era++;
     t->era_slot = t->slot + 1;
     t->level = next->level > t->level ? next->level : t->level;
+    consul_model_apply(t, command);
 }
 
 /* Who has run out of space. */
@@ -326,6 +329,7 @@ static void apply_tick(struct truth *t, const struct command *command)
         c->now = c->base + stamp->ms;
     stream_model_apply(t, command);
     tree_model_apply(t, command);
+    consul_model_apply(t, command);
 }
 
 static void model_cluster(struct truth *t, const struct command *command)
@@ -333,7 +337,7 @@ static void model_cluster(struct truth *t, const struct command *command)
     if (command->kind == COMMAND_LESSOR)
         apply_lessor(t, command);
     else if (command->kind == COMMAND_ERA)
-        apply_era(t, command->era.next);
+        apply_era(t, command);
     else if (command->kind == COMMAND_TICK)
         apply_tick(t, command);
     else if (command->kind == COMMAND_ALARM)
@@ -349,6 +353,7 @@ static void (*const models[SERVICES_MAX])(struct truth *t, const struct command 
     [SERVICE_OF(COMMAND_ZNODE_SEAT)] = tree_model_apply,
     [SERVICE_OF(COMMAND_LESSOR)] = model_cluster,
     [SERVICE_OF(COMMAND_LOCK)] = model_lock,
+    [SERVICE_OF(COMMAND_CONSUL_KV)] = consul_model_apply,
 };
 
 static void apply_command(struct truth *t, const struct command *command)

@@ -108,6 +108,7 @@ struct truth {
     struct clock clock;
     struct stream_model *streams; /* NULL: this run has none */
     struct tree_model *tree;      /* likewise */
+    struct consul_model *consul;  /* likewise */
 
     void *owner;
     void (*on_lease_ended)(void *owner, const struct truth_lease *lease); /* NULL: nobody asks */

@@ -17,6 +17,7 @@
  *     oracle*.c    what must hold at every moment
  *     stream/      clients, model and oracles of time and streams
  *     znode/       the same of ZooKeeper's tree
+ *     consul/      the same of the Consul service
  *     run.c        one seed from beginning to end
  *     shrink.c     smaller options that fail alike
  *

@@ -13,8 +13,8 @@
 #define CALM_THINK_NS (30 * WORKLOAD_MS)
 #define CALM_TIMEOUT_NS (1 * WORKLOAD_S)
 
-const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX] = {&stream_part, &lock_part,
-                                                                        &znode_part};
+const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX] = {
+    &stream_part, &lock_part, &znode_part, &consul_workload};
 
 static void client_wake(void *owner, uint64_t argument);
 

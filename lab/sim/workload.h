@@ -37,6 +37,8 @@ struct workload_counts {
     uint64_t stream_deliveries;
     uint64_t znode_answers;
     uint64_t znode_events;
+    uint64_t consul_answers;
+    uint64_t consul_queries;
 };
 
 /* `oracle` keeps the truth that answers are compared with; it outlives the workload. */

@@ -126,8 +126,9 @@ struct workload_part {
 
 extern const struct workload_part stream_part;
 extern const struct workload_part znode_part;
+extern const struct workload_part consul_workload;
 
-#define WORKLOAD_PARTS_MAX 3u
+#define WORKLOAD_PARTS_MAX 4u
 extern const struct workload_part *const workload_parts[WORKLOAD_PARTS_MAX];
 
 struct workload {
