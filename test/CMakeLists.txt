@@ -7,7 +7,7 @@ foreach(module ${modules})
     if(module STREQUAL check OR module STREQUAL net OR module STREQUAL monitor) # nothing that they take may stay
         list(APPEND support ${CMAKE_CURRENT_SOURCE_DIR}/unit/base/support_mem.c)
     endif()
-    if(module STREQUAL sim) # the truth is compared with the machine, by its tests' commands
+    if(module STREQUAL sim OR module STREQUAL front_consul) # these tests feed commands to a machine
         list(APPEND support ${CMAKE_CURRENT_SOURCE_DIR}/unit/service/support_machine.c)
     endif()
     if(NOT TARGET synod_${module})
