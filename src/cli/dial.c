@@ -48,6 +48,12 @@ static void on_closed(struct net_stream *stream)
 void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
                struct net_tls *tls)
 {
+    dial_open_as(dial, host, address, NULL, tls);
+}
+
+void dial_open_as(struct dial *dial, struct cli_host *host, const struct net_address *address,
+                  const char *server_name, struct net_tls *tls)
+{
     static const struct net_events events = {on_room,     on_read, on_writable,
                                              on_writable, on_lost, on_closed};
     struct sockaddr_storage found[NET_ADDRESSES_MAX];
@@ -55,8 +61,11 @@ void dial_open(struct dial *dial, struct cli_host *host, const struct net_addres
     int error = net_address_resolve(address, found, &count);
     *dial = (struct dial){.open = error == 0};
     buffer_init(&dial->input, cli_mem(), INT32_MAX);
+    struct net_address named = *address;
+    if (server_name != NULL)
+        snprintf(named.host, sizeof named.host, "%s", server_name);
     if (error == 0)
-        error = net_stream_connect(&dial->stream, &host->net, address, found, tls, &events);
+        error = net_stream_connect(&dial->stream, &host->net, &named, found, tls, &events);
     if (error != 0)
         dial_give_up(dial, uv_strerror(error));
 }

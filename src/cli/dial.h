@@ -17,6 +17,9 @@ struct dial {
 /* Waits for the name service only. To be closed, also if it has failed. */
 void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
                struct net_tls *tls);
+/* The same, but the server's certificate must be for `server_name`, unless that is NULL. */
+void dial_open_as(struct dial *dial, struct cli_host *host, const struct net_address *address,
+                  const char *server_name, struct net_tls *tls);
 /* Empties `output` if the connection can take it now; otherwise try again after a turn. */
 void dial_send(struct dial *dial, struct buffer *output);
 void dial_give_up(struct dial *dial, const char *why);

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 static const struct option flags[] = {
-    {"once", OPTION_BOOL, .group = "From a running etcd or ZooKeeper",
+    {"once", OPTION_BOOL, .group = "From a running etcd, ZooKeeper or Consul",
      .help = "copy once, without following later changes"},
     {"source-cacert", OPTION_STRING, .hint = "FILE", .help = "like --cacert, for the source"},
     {"source-cert", OPTION_STRING, .hint = "FILE", .help = "like --cert, for the source"},
@@ -15,9 +15,19 @@ static const struct option flags[] = {
      .help = "like --user, for the source; the user must be able to read all keys"},
     {"source-password", OPTION_STRING, .env = "SYNOD_SOURCE_PASSWORD", .hint = "TEXT",
      .help = "like --password, for the source"},
-    {"replace", OPTION_BOOL, .group = "From ZooKeeper",
-     .help = "delete this cluster's znodes at PATH first"},
-    {"digest", OPTION_LIST, .env = "SYNOD_DIGEST", .hint = "USER:PASSWORD",
+    {"replace", OPTION_BOOL, .group = "From ZooKeeper or Consul",
+     .help = "delete this cluster's znodes at PATH first, or make its Consul keys under --prefix "
+             "equal to the source's"},
+    {"prefix", OPTION_STRING, .group = "From Consul", .hint = "PREFIX",
+     .help = "copy only the keys that begin with PREFIX"},
+    {"datacenter", OPTION_STRING, .hint = "NAME",
+     .help = "the datacenter to read (default: that of the agent at URL)"},
+    {"source-token-file", OPTION_STRING, .hint = "FILE",
+     .help = "file with an ACL token that can list and read the keys; - is standard input"},
+    {"source-server-name", OPTION_STRING, .hint = "NAME",
+     .help = "TLS: the name in the source's certificate, such as server.dc1.consul"},
+    {"digest", OPTION_LIST, .group = "From ZooKeeper", .env = "SYNOD_DIGEST",
+     .hint = "USER:PASSWORD",
      .help = "digest credentials for a running ZooKeeper; copying a znode needs READ and ADMIN "
              "permission"},
     {"log-dir", OPTION_STRING, .group = "From ZooKeeper's files", .hint = "DIR",
@@ -29,8 +39,8 @@ static const struct option flags[] = {
 
 static const struct options_spec spec = {
     .command = "import",
-    .summary = "migrate data from etcd or ZooKeeper into this cluster",
-    .arguments = "ENDPOINTS | zookeeper SOURCE [PATH]",
+    .summary = "migrate data from etcd, ZooKeeper or Consul into this cluster",
+    .arguments = "ENDPOINTS | zookeeper SOURCE [PATH] | consul [URL]",
     .description =
         "From etcd: copies all keys with their revisions, versions and leases, then follows "
         "changes.\n"
@@ -46,17 +56,33 @@ static const struct options_spec spec = {
         "dataDir of a stopped ZooKeeper, it also copies what the protocol does not expose: "
         "containers,\n"
         "TTLs, and sessions with their ephemeral nodes.\n"
-        "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH, 4 cannot connect, 5 timed out.\n",
+        "\n"
+        "From Consul: copies keys with their values and flags, compares them, and exits. It does "
+        "not\n"
+        "copy sessions, locks, services or ACLs. If the source changes meanwhile, the command "
+        "reads it\n"
+        "again, up to 5 times in all. It raises the cluster version to 5, which rules out a "
+        "rollback\n"
+        "to 0.3. Where a flag or URL is omitted, it uses CONSUL_HTTP_ADDR, "
+        "CONSUL_HTTP_TOKEN_FILE,\n"
+        "CONSUL_HTTP_TOKEN, CONSUL_HTTP_SSL, CONSUL_HTTP_SSL_VERIFY, CONSUL_CACERT, "
+        "CONSUL_CLIENT_CERT,\n"
+        "CONSUL_CLIENT_KEY and CONSUL_TLS_SERVER_NAME.\n"
+        "\n"
+        "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH or no Consul keys, 4 cannot "
+        "connect,\n"
+        "5 timed out.\n",
     .examples = "  synod import 10.0.0.7:2379,10.0.0.8:2379 --endpoints 10.0.0.1:2379\n"
                 "  synod import zookeeper 10.0.0.7:2181 /kafka\n"
-                "  synod import zookeeper /var/lib/zookeeper --log-dir /var/lib/zookeeper-log\n",
+                "  synod import zookeeper /var/lib/zookeeper --log-dir /var/lib/zookeeper-log\n"
+                "  synod import consul http://10.0.0.7:8500 --prefix vault/\n",
     .arguments_min = 1,
     .arguments_max = 3,
     .tables = {flags, session_flags},
 };
 
 /* A flag that means nothing for this kind of source, or NULL. Variables may be meant for others. */
-static const char *misplaced_flag(const struct options *options, bool etcd, bool files)
+static const char *misplaced_flag(const struct options *options, bool etcd, bool consul, bool files)
 {
     const struct {
         const char *name;
@@ -67,7 +93,11 @@ static const char *misplaced_flag(const struct options *options, bool etcd, bool
                 {"source-key", !files},
                 {"source-user", etcd},
                 {"source-password", etcd},
-                {"digest", !etcd && !files},
+                {"prefix", consul},
+                {"datacenter", consul},
+                {"source-token-file", consul},
+                {"source-server-name", consul},
+                {"digest", !etcd && !consul && !files},
                 {"log-dir", files},
                 {"grace", files}};
     for (size_t i = 0; i < COUNT_OF(uses); i++) {
@@ -80,25 +110,30 @@ static const char *misplaced_flag(const struct options *options, bool etcd, bool
 static enum exit_code run(struct session *session, const struct options *options)
 {
     const char *source = options->arguments[options->arguments_count > 1];
+    bool consul = strcmp(options->arguments[0], "consul") == 0 && options->arguments_count < 3;
     struct import import = {
         .session = session,
         .options = options,
         .path = bytes_text(options->arguments_count > 2 ? options->arguments[2] : "/"),
-        .etcd = strcmp(options->arguments[0], "zookeeper") != 0,
+        .etcd = strcmp(options->arguments[0], "zookeeper") != 0 && !consul,
+        .consul = consul,
         .state = "copying",
         .reported_ns = uv_hrtime()};
-    if (import.etcd != (options->arguments_count == 1))
-        return usage_error(options,
-                           "expected etcd's comma-separated endpoints, or \"zookeeper SOURCE\"");
+    if (!consul && import.etcd != (options->arguments_count == 1))
+        return usage_error(options, "expected etcd's comma-separated endpoints, or \"zookeeper "
+                                    "SOURCE\", or \"consul URL\"");
     if (import.etcd && options_given(options, "replace"))
-        return usage_error(options, "--replace applies only to ZooKeeper: revisions cannot "
-                                    "decrease, so import into a new cluster");
-    bool files = !import.etcd && (strchr(source, ':') == NULL || access(source, F_OK) == 0);
-    const char *misplaced = misplaced_flag(options, import.etcd, files);
+        return usage_error(options,
+                           "--replace applies only to ZooKeeper and Consul: revisions cannot "
+                           "decrease, so import into a new cluster");
+    bool files =
+        !import.etcd && !consul && (strchr(source, ':') == NULL || access(source, F_OK) == 0);
+    const char *misplaced = misplaced_flag(options, import.etcd, consul, files);
     if (misplaced != NULL)
         return usage_error(
             options, "--%s does not apply to %s: remove the flag, or use another source", misplaced,
             import.etcd ? "etcd"
+            : consul    ? "Consul"
             : files     ? "ZooKeeper's files"
                         : "a running ZooKeeper");
     if (!znode_path_valid(import.path))
@@ -109,6 +144,8 @@ static enum exit_code run(struct session *session, const struct options *options
     arena_init(&import.arena, cli_mem());
     if (import.etcd)
         import_etcd(&import);
+    else if (consul)
+        import_consul(&import, options->arguments[1]);
     else if (files)
         import_files(&import, source);
     else

@@ -34,18 +34,23 @@ void import_report(struct import *import, const char *state, const char *more)
     if (import->session->json) {
         struct json json = json_begin();
         json_text(&json, "state", state);
-        if (import->etcd)
+        if (import->etcd || import->consul)
             json_u64(&json, "read", import->read);
         json_u64(&json, "written", import->written);
         json_u64(&json, "deleted", import->deleted);
-        json_u64(&json, import->etcd ? "leases" : "sessions", import->sessions_written);
-        json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
+        if (import->consul) {
+            json_u64(&json, "locked", import->locked);
+            json_u64(&json, "source_index", import->zxid);
+        } else {
+            json_u64(&json, import->etcd ? "leases" : "sessions", import->sessions_written);
+            json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
+        }
         json_end(&json);
-    } else if (import->etcd) {
-        printf("%-9s  %" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64
-               " deleted; at revision %" PRIu64 "\n%s",
+    } else if (import->etcd || import->consul) {
+        printf("%-9s  %" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64 " deleted; %s %" PRIu64
+               "\n%s",
                state, import->read, import->read == 1 ? "" : "s", import->written, import->deleted,
-               import->zxid, more);
+               import->etcd ? "at revision" : "source at index", import->zxid, more);
     } else {
         printf("%-9s  %" PRIu64 " node%s written, %" PRIu64 " deleted, %" PRIu64
                " session%s; source at zxid 0x%" PRIx64 "\n%s",

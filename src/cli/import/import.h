@@ -1,5 +1,6 @@
 /* synod import: keys come from an etcd (etcd.c); a tree is read from a running ZooKeeper (live.c)
- * or from its files (files.c), and written to the cluster (graft.c). */
+ * or from its files (files.c), and written to the cluster (graft.c). Consul's keys are copied
+ * by consul/copy.c. */
 #ifndef SYNOD_CLI_IMPORT_IMPORT_H
 #define SYNOD_CLI_IMPORT_IMPORT_H
 
@@ -15,13 +16,15 @@ struct import {
     struct session *session;
     const struct options *options;
     enum exit_code code; /* of the first failure; nothing is written after it */
-    bool etcd; /* is the source: `zxid` is the revision that is copied, sessions are leases */
+    bool etcd;   /* is the source: `zxid` is the revision that is copied, sessions are leases */
+    bool consul; /* is the source: `zxid` is its index */
     struct bytes path;
     struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
     uint64_t zxid;    /* the source's, as far as it is known */
     uint64_t read;    /* keys, in the last pass over all */
     uint64_t written;
     uint64_t deleted;
+    uint64_t locked; /* of the keys that were read */
     uint64_t sessions_written;
     const char *state;    /* that was reported last, */
     uint64_t reported_ns; /* and when */
@@ -52,6 +55,8 @@ void import_session(struct import *import, const struct znode_session *session);
 void import_flush(struct import *import);
 
 void import_etcd(struct import *import);
+/* Without a URL, it uses CONSUL_HTTP_ADDR. */
+void import_consul(struct import *import, const char *url);
 void import_live(struct import *import, const char *address);
 void import_files(struct import *import, const char *directory);
 

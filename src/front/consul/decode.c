@@ -1,11 +1,12 @@
 /* Typed access to JSON bodies, over Jansson. */
 #include "front/consul/decode.h"
 
+#include "base/long_integer.h"
+
 #include <ctype.h>
 #include <stdlib.h>
 
 #define PARSE_FLAGS (JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL)
-#define LONG_DIGITS 19u /* the fewest that can exceed INT64_MAX */
 
 struct decoder decoder_of(struct query *query, struct bytes body)
 {
@@ -21,30 +22,6 @@ void decode_fail(struct decoder *d, const char *name, const char *problem)
 {
     if (d->error[0] == '\0')
         snprintf(d->error, sizeof d->error, "%s %s", name, problem);
-}
-
-/* Jansson's integers are signed, but Flags and indexes are not. This turns each long unsigned
- * integer into a string that begins with a zero byte, which decode_number reads. */
-static struct bytes quote_long_integers(struct arena *arena, struct bytes json)
-{
-    struct writer w = writer_of(arena_alloc(arena, 2 * json.size), 2 * json.size);
-    bool quoted = false;
-    while (json.size > 0) {
-        size_t size = 0;
-        size_t digits = 0;
-        while (!quoted && size < json.size && json.data[size] != 0 &&
-               strchr("0123456789+-.eE", json.data[size]) != NULL)
-            digits += isdigit(json.data[size++]) != 0;
-        bool is_long = digits == size && size >= LONG_DIGITS;
-        if (size == 0) {
-            size = quoted && json.data[0] == '\\' ? 2 : 1;
-            quoted ^= json.data[0] == '"';
-        }
-        write_bytes(&w, bytes_text(is_long ? "\"\\u0000" : ""));
-        write_bytes(&w, bytes_take(&json, size));
-        write_bytes(&w, bytes_text(is_long ? "\"" : ""));
-    }
-    return writer_bytes(&w);
 }
 
 json_t *decode_root(struct decoder *d, json_type type)
@@ -164,10 +141,8 @@ uint64_t decode_number(struct decoder *d, json_t *object, const char *name, uint
     if (json_is_integer(value) && json_integer_value(value) >= 0 &&
         (uint64_t)json_integer_value(value) <= max)
         return (uint64_t)json_integer_value(value);
-    struct reader r = reader_of(json_bytes(value));
-    bool marked = read_u8(&r) == 0;
-    uint64_t number = read_digits(&r, 10, max);
-    if (marked && reader_done(&r))
+    uint64_t number;
+    if (unquote_long_integer(json_bytes(value), &number) && number <= max)
         return number;
     char problem[64];
     snprintf(problem, sizeof problem, "must be an integer from 0 to %" PRIu64, max);

@@ -207,6 +207,20 @@ static bool parse_field(struct bytes line, struct http_request *request,
     return true;
 }
 
+/* The lines after the first, up to and including the empty one. */
+static bool parse_fields(struct bytes fields, struct http_request *request,
+                         struct field_counts *counts)
+{
+    struct bytes line;
+    request->fields = fields;
+    while (take_line(&fields, &line) && line.size > 0) {
+        if (!parse_field(line, request, counts))
+            return false;
+    }
+    request->has_body = request->chunked || request->body_size > 0;
+    return line.size == 0 && fields.size == 0; /* otherwise a line ends in a bare LF */
+}
+
 static enum http_parsed parse_head(struct bytes head, struct http_request *request)
 {
     struct bytes line;
@@ -216,28 +230,73 @@ static enum http_parsed parse_head(struct bytes head, struct http_request *reque
     enum http_parsed parsed = parse_request_line(line, request);
     if (parsed != HTTP_PARSED_REQUEST)
         return parsed;
-    request->fields = head;
-    while (take_line(&head, &line) && line.size > 0) {
-        if (!parse_field(line, request, &counts))
-            return HTTP_PARSED_BAD;
-    }
-    if (line.size > 0 || head.size > 0)
-        return HTTP_PARSED_BAD; /* a line that ends in a bare LF */
-    request->has_body = request->chunked || request->body_size > 0;
+    if (!parse_fields(head, request, &counts))
+        return HTTP_PARSED_BAD;
     request->websocket &= counts.upgrade && !request->has_body && bytes_is(request->method, "GET");
     return counts.hosts == 1 || (counts.hosts == 0 && request->http_1_0) ? HTTP_PARSED_REQUEST
                                                                          : HTTP_PARSED_BAD;
 }
 
-enum http_parsed http_parse(struct bytes input, struct http_request *ret_request, size_t *ret_used)
+static enum http_parsed find_head(struct bytes input, size_t *ret_size)
 {
     size_t searched = input.size < HTTP_HEAD_MAX ? input.size : HTTP_HEAD_MAX;
     const uint8_t *end = searched > 0 ? memmem(input.data, searched, "\r\n\r\n", 4) : NULL;
     if (end == NULL)
         return input.size >= HTTP_HEAD_MAX ? HTTP_PARSED_TOO_LARGE : HTTP_PARSED_MORE;
+    *ret_size = (size_t)(end - input.data) + 4;
+    return HTTP_PARSED_REQUEST;
+}
+
+enum http_parsed http_parse(struct bytes input, struct http_request *ret_request, size_t *ret_used)
+{
+    enum http_parsed parsed = find_head(input, ret_used);
+    if (parsed != HTTP_PARSED_REQUEST)
+        return parsed;
     *ret_request = (struct http_request){.has_body = false};
-    *ret_used = (size_t)(end - input.data) + 4;
     return parse_head(bytes_of(input.data, *ret_used), ret_request);
+}
+
+enum http_parsed http_parse_response(struct bytes input, struct http_response_head *ret_response,
+                                     size_t *ret_used)
+{
+    struct bytes protocol = bytes_text("HTTP/1.");
+    if (!bytes_begin(input, protocol) && !bytes_begin(protocol, input))
+        return HTTP_PARSED_BAD; /* another protocol may never send an empty line */
+    enum http_parsed parsed = find_head(input, ret_used);
+    if (parsed != HTTP_PARSED_REQUEST)
+        return parsed;
+    struct bytes head = bytes_of(input.data, *ret_used);
+    struct bytes line;
+    struct field_counts counts = {0};
+    uint64_t status;
+    if (!take_line(&head, &line))
+        return HTTP_PARSED_BAD;
+    struct bytes version = bytes_cut(&line, ' ');
+    struct http_request framing = {.keep_alive = bytes_is(version, "HTTP/1.1"),
+                                   .http_1_0 = bytes_is(version, "HTTP/1.0")};
+    if (!framing.keep_alive && !framing.http_1_0)
+        return HTTP_PARSED_VERSION;
+    if (!parse_size(bytes_cut(&line, ' '), 10, &status) || status < 200 || status > 599 ||
+        !parse_fields(head, &framing, &counts))
+        return HTTP_PARSED_BAD;
+    bool until_close = counts.lengths == 0 && status != 204 && status != 304;
+    framing.keep_alive &= !until_close;
+    *ret_response = (struct http_response_head){(unsigned)status, until_close, framing};
+    return HTTP_PARSED_REQUEST;
+}
+
+bool http_response_field(const struct http_response_head *response, const char *name,
+                         struct bytes *ret_value)
+{
+    struct bytes fields = response->framing.fields;
+    struct bytes line;
+    while (take_line(&fields, &line) && line.size > 0) {
+        if (equal_ignoring_case(bytes_cut(&line, ':'), name)) {
+            *ret_value = trim(line);
+            return true;
+        }
+    }
+    return false;
 }
 
 /* One chunk, or the last, which is empty and may have fields behind it: those do not count. */

@@ -1,0 +1,389 @@
+/* Copies the keys of a running Consul. Consul has no snapshot reads, so the copy goes in rounds. A
+ * round reads every key and writes those that differ. The copy is consistent if the source's index
+ * is the same before and after a round. Finally, the cluster's keys are read back and compared.
+ *
+ * As in graft.c, a write whose outcome is unknown ends the import. */
+#include "cli/import/consul/source.h"
+#include "cli/keys/keys.h"
+
+#include <openssl/sha.h>
+#include <synod_consul.pb-c.h>
+
+#define ROUNDS_MAX 5u
+#define BATCH_BYTES_MAX ((size_t)256 * 1024) /* a larger value is written alone */
+/* The index of a prefix is lower than those of the source's other keys and of its catalog, and the
+ * source may go on while its clients move. */
+#define INDEX_LEAP (UINT64_C(1) << 32)
+
+#define FIND_OUT "import again with --replace"
+static const struct rpc_method rpc_raise_index = {
+    "/synod.v1.ConsulImport/RaiseIndex", &synod__v1__raise_index_response__descriptor, FIND_OUT};
+static const struct rpc_method rpc_write_keys = {
+    "/synod.v1.ConsulImport/WriteKeys", &synod__v1__write_keys_response__descriptor, FIND_OUT};
+static const struct rpc_method rpc_read_keys = {"/synod.v1.ConsulImport/ReadKeys",
+                                                &synod__v1__read_keys_response__descriptor, NULL};
+
+/* What the cluster holds for a key. */
+struct stored {
+    uint8_t digest[SHA256_DIGEST_LENGTH]; /* of the value */
+    uint64_t flags;
+    uint64_t modify_index; /* UINT64_MAX: this import wrote it */
+};
+
+struct copy {
+    struct import *import;
+    struct source source;
+    struct keyspace *names;  /* the source's keys, as last listed */
+    struct keyspace *stored; /* the cluster's keys, each with a struct stored */
+    struct arena entries;    /* of the current read */
+    struct bytes missed;     /* a listed key that this round could not read; in `names` */
+    uint64_t compared;
+    bool changed; /* a write was sent to the cluster */
+
+    Synod__V1__ConsulKey *batch[CONSUL_OPS_MAX]; /* in the import's arena */
+    size_t batch_count;
+    size_t batch_bytes;
+};
+
+static bool going(const struct copy *c)
+{
+    return c->import->code == EXIT_CODE_OK;
+}
+
+static struct stored stored_of(struct bytes value, uint64_t flags, uint64_t modify_index)
+{
+    struct stored stored = {.flags = flags, .modify_index = modify_index};
+    (void)SHA256(value.size > 0 ? value.data : (const uint8_t *)"", value.size, stored.digest);
+    return stored;
+}
+
+/* Does the cluster hold this content? `ret_index` is then its index. */
+static bool holds(const struct copy *c, struct bytes key, const struct stored *wanted,
+                  uint64_t *ret_index)
+{
+    struct bytes row;
+    struct stored stored;
+    if (!keyspace_get(c->stored, key, &row))
+        return false;
+    memcpy(&stored, row.data, sizeof stored);
+    *ret_index = stored.modify_index;
+    return stored.flags == wanted->flags &&
+           memcmp(stored.digest, wanted->digest, sizeof stored.digest) == 0;
+}
+
+/* --- The cluster ------------------------------------------------------------------------------ */
+
+static void call(struct copy *c, const struct rpc_method *method, const ProtobufCMessage *request)
+{
+    struct session *session = c->import->session;
+    if (!going(c))
+        return;
+    c->import->code = session_try(session, method, request);
+    if (going(c))
+        return;
+    const struct grpc_status *status = &session->rpc.status;
+    if (c->changed) /* "Nothing was written" would be wrong */
+        session_print_error(session, status);
+    else
+        session_explain(session, method, c->import->code);
+    if (status->code == GRPC_UNIMPLEMENTED)
+        fputs("--endpoints must name a Synod cluster that supports Consul's API.\n", stderr);
+    else if (strstr(status->message, "space exceeded") != NULL)
+        fputs(
+            "The cluster's quota is used up. Raise --quota-backend-bytes on every member, then run "
+            "`synod alarm disarm`.\n",
+            stderr);
+    else if (strstr(status->message, "large") != NULL && c->batch_count > 0)
+        print_safely(stderr,
+                     "The request that ends with the key %.*s has %zu bytes. Raise "
+                     "--max-request-bytes on every member.\n",
+                     QUOTED(bytes_pb(c->batch[c->batch_count - 1]->key)), c->batch_bytes);
+}
+
+static void flush(struct copy *c)
+{
+    Synod__V1__WriteKeysRequest request = SYNOD__V1__WRITE_KEYS_REQUEST__INIT;
+    request.keys = c->batch;
+    request.n_keys = c->batch_count;
+    if (going(c) && c->batch_count > 0) {
+        call(c, &rpc_write_keys, &request.base);
+        c->changed |= going(c);
+    }
+    c->batch_count = c->batch_bytes = 0;
+    arena_reset(&c->import->arena);
+}
+
+/* The next `count` changes will be in one atomic request. */
+static void reserve(struct copy *c, size_t count, size_t bytes)
+{
+    if (c->batch_count + count > CONSUL_OPS_MAX || c->batch_bytes + bytes > BATCH_BYTES_MAX)
+        flush(c);
+    c->batch_bytes += bytes;
+}
+
+static void append(struct copy *c, const struct consul_entry *entry, bool gone)
+{
+    struct arena *arena = &c->import->arena;
+    Synod__V1__ConsulKey *change = arena_alloc(arena, sizeof *change);
+    synod__v1__consul_key__init(change);
+    change->key = copying_keep(arena, entry->key);
+    change->value = copying_keep(arena, gone ? BYTES_EMPTY : entry->value);
+    change->flags = entry->flags;
+    change->gone = gone;
+    c->batch[c->batch_count++] = change;
+}
+
+static void raise_index(struct copy *c)
+{
+    Synod__V1__RaiseIndexRequest request = SYNOD__V1__RAISE_INDEX_REQUEST__INIT;
+    if (c->import->zxid > CONSUL_INDEX_MAX - INDEX_LEAP)
+        import_fail(c->import, EXIT_CODE_FAILED,
+                    "the source's index %" PRIu64 " is too high: Synod's indexes end at 2^52",
+                    c->import->zxid);
+    request.index = c->import->zxid + INDEX_LEAP;
+    call(c, &rpc_raise_index, &request.base);
+}
+
+/* Visits the cluster's keys under the prefix. */
+static void scan(struct copy *c,
+                 void (*visit)(struct copy *c, struct bytes key, struct stored found))
+{
+    Synod__V1__ReadKeysRequest request = SYNOD__V1__READ_KEYS_REQUEST__INIT;
+    uint8_t last[CONSUL_KEY_MAX];
+    request.prefix = pb_bytes(c->source.prefix);
+    for (bool more = true; more;) {
+        call(c, &rpc_read_keys, &request.base);
+        if (!going(c))
+            return;
+        const Synod__V1__ReadKeysResponse *page = session_response(c->import->session);
+        for (size_t i = 0; going(c) && i < page->n_keys; i++) {
+            const Synod__V1__ConsulKey *key = page->keys[i];
+            visit(c, bytes_pb(key->key),
+                  stored_of(bytes_pb(key->value), key->flags, key->modify_index));
+        }
+        more = page->more && page->n_keys > 0;
+        if (more) {
+            struct bytes key = bytes_pb(page->keys[page->n_keys - 1]->key);
+            request.after = pb_bytes(bytes_copy(last, bytes_take(&key, sizeof last)));
+        }
+    }
+}
+
+static void note_existing(struct copy *c, struct bytes key, struct stored found)
+{
+    if (!options_bool(c->import->options, "replace"))
+        import_fail(c->import, EXIT_CODE_FAILED,
+                    "this cluster already has Consul keys%s, such as %.*s: add --replace to make "
+                    "them equal to the source's, which deletes those that the source lacks",
+                    c->source.prefix.size > 0 ? " under the prefix" : "", QUOTED(key));
+    keyspace_put(c->stored, key, bytes_of(&found, sizeof found));
+}
+
+#define OTHER_WRITERS ": stop this cluster's Consul clients during an import"
+
+static void compare(struct copy *c, struct bytes key, struct stored found)
+{
+    uint64_t index;
+    c->compared++;
+    if (!holds(c, key, &found, &index))
+        import_fail(c->import, EXIT_CODE_FAILED,
+                    "verification failed: the key %.*s differs from the source" OTHER_WRITERS,
+                    QUOTED(key));
+}
+
+static void verify(struct copy *c)
+{
+    import_report(c->import, "comparing", "");
+    scan(c, compare);
+    if (c->compared != keyspace_rows(c->names))
+        import_fail(c->import, EXIT_CODE_FAILED,
+                    "verification failed: this cluster has %" PRIu64 " of the source's %" PRIu64
+                    " keys" OTHER_WRITERS,
+                    c->compared, keyspace_rows(c->names));
+}
+
+/* --- Rounds ----------------------------------------------------------------------------------- */
+
+/* Deletions come first, because they free space. */
+static void delete_unlisted(struct copy *c)
+{
+    struct row row;
+    struct bytes value;
+    for (uint64_t rank = 0; going(c) && keyspace_at(c->stored, rank, &row);) {
+        if (keyspace_get(c->names, row.key, &value)) {
+            rank++;
+            continue;
+        }
+        reserve(c, 1, row.key.size);
+        append(c, &(struct consul_entry){.key = row.key}, true);
+        (void)keyspace_delete(c->stored, bytes_pb(c->batch[c->batch_count - 1]->key));
+        c->import->deleted++;
+    }
+    flush(c);
+}
+
+static void copy_entry(struct copy *c, const struct consul_entry *entry)
+{
+    if (entry->modify_index == 0) {
+        c->missed = entry->key;
+        return;
+    }
+    struct stored wanted = stored_of(entry->value, entry->flags, UINT64_MAX);
+    uint64_t index = 0;
+    bool same = holds(c, entry->key, &wanted, &index);
+    c->import->read++;
+    c->import->locked += entry->session.size > 0;
+    if (same && index >= entry->modify_index)
+        return;
+    reserve(c, 2, 2 * entry->key.size + entry->value.size);
+    if (same) /* a write of the same value would keep the index, which is too low */
+        append(c, entry, true);
+    append(c, entry, false);
+    keyspace_put(c->stored, entry->key, bytes_of(&wanted, sizeof wanted));
+    c->import->written++;
+}
+
+static void copy_listed(struct copy *c)
+{
+    struct bytes keys[SOURCE_BATCH_MAX];
+    struct consul_entry entries[SOURCE_BATCH_MAX];
+    struct row row;
+    c->import->read = c->import->locked = 0;
+    c->missed = BYTES_EMPTY;
+    for (uint64_t rank = 0; going(c) && keyspace_at(c->names, rank, &row);) {
+        size_t count = 0;
+        do
+            keys[count++] = row.key;
+        while (count < SOURCE_BATCH_MAX && keyspace_next(&row));
+        count = source_read(&c->source, keys, count, &c->entries, entries);
+        for (size_t i = 0; i < count; i++)
+            copy_entry(c, &entries[i]);
+        rank += count;
+        arena_reset(&c->entries);
+        import_progress(c->import);
+    }
+    flush(c);
+}
+
+/* Returns whether the source stayed unchanged. It leaves the names for the next round. */
+static bool run_round(struct copy *c)
+{
+    struct import *import = c->import;
+    struct keyspace *names = keyspace_new(cli_mem());
+    raise_index(c);
+    delete_unlisted(c);
+    copy_listed(c);
+    uint64_t index = source_list(&c->source, names);
+    bool still = index == import->zxid && keyspace_rows(names) == keyspace_rows(c->names);
+    if (index > import->zxid + INDEX_LEAP) /* raise_index has reached it */
+        import_fail(import, EXIT_CODE_FAILED,
+                    "%s is a member of this cluster: set --endpoints to the new cluster",
+                    c->source.name);
+    if (still && c->missed.size > 0)
+        import_fail(
+            import, EXIT_CODE_FAILED,
+            "the source lists the key %.*s, but does not return its value: use a token that "
+            "can read it",
+            QUOTED(c->missed));
+    keyspace_free(c->names);
+    c->names = names;
+    import->zxid = index;
+    return still;
+}
+
+/* --- Before and after ------------------------------------------------------------------------- */
+
+static bool contains(struct bytes key, const char *text)
+{
+    return memmem(key.data, key.size, text, strlen(text)) != NULL;
+}
+
+/* Consul's router redirects such a path to a cleaned one. */
+static bool has_no_url(struct bytes key)
+{
+    for (struct bytes rest = key; rest.size > 0;) {
+        struct bytes segment = bytes_cut(&rest, '/');
+        if (segment.size == 0 || bytes_is(segment, ".") || bytes_is(segment, ".."))
+            return true;
+    }
+    return false;
+}
+
+/* JSON shows invalid UTF-8 as U+FFFD. Such a name is real only if a key can be read by it. */
+static void check_names(struct copy *c)
+{
+    struct row row;
+    struct bytes example = BYTES_EMPTY;
+    uint64_t without_url = 0;
+    for (bool more = keyspace_at(c->names, 0, &row); more && going(c); more = keyspace_next(&row)) {
+        struct consul_entry entry;
+        if (has_no_url(row.key) && without_url++ == 0)
+            example = row.key;
+        if (contains(row.key, "\xef\xbf\xbd") &&
+            source_read(&c->source, &row.key, 1, &c->entries, &entry) == 1 &&
+            entry.modify_index == 0)
+            import_fail(c->import, EXIT_CODE_FAILED, SOURCE_NOT_UTF8, QUOTED(row.key));
+        arena_reset(&c->entries);
+    }
+    if (going(c) && without_url > 0)
+        print_safely(stderr,
+                     "synod import: warning: %" PRIu64
+                     " key%s, such as %.*s, can be reached only by "
+                     "prefix or in transactions, because a URL cannot contain //, /./ or /../\n",
+                     without_url, without_url == 1 ? "" : "s", QUOTED(example));
+}
+
+static void prepare(struct copy *c)
+{
+    struct source *source = &c->source;
+    c->import->zxid = source_list(source, c->names);
+    bool complete = !going(c) || source_shows_all(source);
+    if (keyspace_rows(c->names) == 0)
+        import_fail(c->import, EXIT_CODE_NOTHING, "%s has no keys%s%.*s%s", source->name,
+                    source->prefix.size > 0 ? " under " : "", QUOTED(source->prefix),
+                    complete ? "" : " that its ACLs show: check CONSUL_HTTP_TOKEN");
+    check_names(c);
+    scan(c, note_existing);
+    if (going(c) && !complete)
+        fprintf(stderr,
+                "synod import: warning: the source's ACLs %s keys, which are not copied: make sure "
+                "that the token can read all keys\n",
+                source->filtered ? "have hidden some" : "may hide some");
+}
+
+static void run(struct copy *c)
+{
+    struct import *import = c->import;
+    prepare(c);
+    for (uint32_t round = 1; going(c) && !run_round(c); round++) {
+        if (round == ROUNDS_MAX)
+            import_fail(import, EXIT_CODE_FAILED,
+                        "the source is still receiving writes after %u rounds, so the copy is "
+                        "inconsistent: stop its clients",
+                        ROUNDS_MAX);
+        import_report(import, "copying", "The source has changed. Reading it again.\n");
+    }
+    verify(c);
+    if (!going(c) && c->changed)
+        fputs("The import is incomplete. To finish it, run it again with --replace.\n", stderr);
+    if (going(c) && import->locked > 0)
+        fprintf(stderr,
+                "synod import: warning: %" PRIu64 " key%s locked at the source. Sessions and locks "
+                "are not copied: stop the holders before clients use this cluster\n",
+                import->locked, import->locked == 1 ? " is" : "s are");
+}
+
+void import_consul(struct import *import, const char *url)
+{
+    struct copy c = {.import = import};
+    if (!source_open(&c.source, import, url))
+        return;
+    c.names = keyspace_new(cli_mem());
+    c.stored = keyspace_new(cli_mem());
+    arena_init(&c.entries, cli_mem());
+    run(&c);
+    arena_release(&c.entries);
+    keyspace_free(c.stored);
+    keyspace_free(c.names);
+    source_release(&c.source);
+}
