@@ -200,6 +200,8 @@ def restored(run, check, admin, secrets):
     check.equal("a backup has no secret", [secret for secret in secrets if secret.encode() in content], [])
     text = admin("snapshot", "verify", backup)
     check("verify counts Consul's data", "Consul data: 4 keys, 3 service instances, 0 sessions, 4 tokens" in text, text)
+    text = admin("backup", run.folder)
+    check("backup counts Consul's keys", text.endswith(", 0 keys, 4 Consul keys\n"), text)
     made = consul_cluster.Synod(run, 1, ["--consul-default-user", "guest"], name="restored")
     member = made.members[0]
     admin("snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name, "--initial-cluster",
@@ -212,6 +214,22 @@ def restored(run, check, admin, secrets):
         check.equal(f"--consul-default-user applies to the token {secret}",
                     [guest.get("kv/?keys").json(), outcome(guest.put("kv/shared/a", "x"))], [["shared/a"], DENIED])
     check.equal("but not to an unknown token", outcome(Admin(run, member).client("wrong").get("kv/shared/a")), UNKNOWN)
+
+
+def recovered(run, check):
+    made = consul_cluster.Synod(run, 2, name="recovered").start()
+    member = made.leader()
+    admin = Admin(run, member)
+    admin("user", "add", "app", "--no-password")
+    token = admin.add_token("app")
+    member.http.put("kv/a", "kept").json()
+    index = member.http.get("kv/?keys").index
+    made.stop()
+    subprocess.run([run.binary, "recover", member.data, "--force"], capture_output=True, env=run.environment(), timeout=120, check=True)
+    member.start()
+    cluster.wait_until("the recovered member serves", lambda: member.http.get("kv/a?raw").text == "kept")
+    check.equal("tokens survive synod recover", [found["id"] for found in admin.tokens()], [token["id"]])
+    check("and the index leaps", member.http.get("kv/?keys").index > index + 2**31)
 
 
 def test(run):
@@ -236,6 +254,7 @@ def test(run):
     secrets += revocation(check, admin, root)
     restored(run, check, admin, secrets)
     audit(check, member, secrets)
+    recovered(run, check)
     check.finish()
 
 

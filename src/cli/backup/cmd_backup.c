@@ -94,8 +94,11 @@ static enum exit_code make(const struct options *options)
         return code;
     if (!restorable(path, &found))
         return EXIT_CODE_FAILED;
-    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s\n", path,
+    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s", path,
                  format_size(size).text, found.revision, COUNTED(found.keys));
+    if (found.consul_keys > 0)
+        printf(", %" PRIu64 " Consul key%s", COUNTED(found.consul_keys));
+    putchar('\n');
     fflush(stdout);
     forget(directory, options_number(options, "keep"));
     return EXIT_CODE_OK;
