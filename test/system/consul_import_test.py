@@ -251,7 +251,8 @@ def odd_sources(run, check, importer, mock):
         ("an index that is too high", 1, "too high", {"index": 2**60}),
     ]:
         importer.fails(name, status, words, mock.reset(**changes), "--replace")
-    importer.fails("a source that stalls", 4, "no answer within --timeout", mock.reset(before_list=lambda: time.sleep(20)), "--timeout", "300ms")
+    importer.fails("a source that stalls", 4, "no answer within --timeout",
+                   mock.reset(before_list=lambda: time.sleep(20)), "--timeout", "300ms")
     importer.fails("a closed port", 4, "connection refused", f"127.0.0.1:{run.take_ports(1)[0]}")
     importer.fails("the target itself", 1, "is a member of this cluster", importer.member.consul_address, "--replace")
     importer.fails("etcd's port", 1, "the port", importer.member.client_url)

@@ -24,8 +24,10 @@ static void on_added(struct call *call, const struct result *result)
 static void call_add(struct call *call, const void *message)
 {
     const Synod__V1__AddTokenRequest *request = message;
-    if (!call_demands(call, request->token != NULL, "synod: the request has no token"))
+    if (request->token == NULL) {
+        call_refuse(call, REFUSAL_CONSUL_INVALID);
         return;
+    }
     const struct consul_token token = {.hash = message_bytes(request->hash),
                                        .id = message_bytes(request->token->id),
                                        .user = message_bytes(request->token->user),
