@@ -96,13 +96,13 @@ def names(check, made):
                 ("-x 127.0.1.1", ["a.node.dc1.consul."]),
                 ("consul NS", [f"{m.name}.node.dc1.consul." for m in made.members])):
             check.equal(f"dig {transport} {question}", dig(member, transport, *question.split()).records, wanted)
-    check("the question's case is echoed", re.search(r"^A\.NoDe\.Consul\.\s+0\s+IN\s+A\s", dig(first, "A.NoDe.Consul").text, re.M))
+    check("the question's case is echoed", re.search(r"^A\.NoDe\.Consul\.\s+0\s+IN\s+A\s", dig(first, "A.NoDe.Consul").text, re.MULTILINE))
     check.equal("unknown names", [dig(first, name).status for name in ("no.service.consul", "web.service.dc2.consul", "example.test")],
                 ["NXDOMAIN", "SERVFAIL", "SERVFAIL"])
     put(first, "agent/check/fail/service:web")
     await_records(made.members, "web.service.consul", ["127.0.1.1"])
     check("queries are counted", re.search(r'^synod_consul_dns_queries_total\{rcode="NXDOMAIN"\} 1$',
-                                           cluster.http_get(f"{first.client_url}/metrics", 30)[1], re.M))
+                                           cluster.http_get(f"{first.client_url}/metrics", 30)[1], re.MULTILINE))
 
 
 def sizes(check, member):
@@ -141,7 +141,8 @@ def packets(run, check, member):
         tcp.sendall(b"".join(framed(query(number)) for number in range(1, 3000)))
         tcp.shutdown(socket.SHUT_WR)
         check("TCP: 3,000 pipelined queries are answered in order", read_all(tcp) == [(number, NOERROR, 1) for number in range(3000)])
-    for what, sent in (("an empty message", framed(b"")), ("a response", framed(query(1, flags=0x8000))), ("HTTP", b"GET / HTTP/1.1\r\n\r\n")):
+    for what, sent in (("an empty message", framed(b"")), ("a response", framed(query(1, flags=0x8000))),
+                       ("HTTP", b"GET / HTTP/1.1\r\n\r\n")):
         with connect(member, socket.SOCK_STREAM) as tcp:
             tcp.sendall(sent + framed(query(2)))
             check.equal(f"TCP: {what} closes the connection", read_all(tcp), [])
@@ -179,7 +180,8 @@ def authentication(run, check, member, idle):
     for command in ("user add root:secret", "user grant root root", "user add dns --no-password", "role add dns", "user grant dns dns",
                     "role grant dns read _consul/service/web", "role grant dns read _consul/node/open --prefix", "auth enable"):
         synod(*command.split())
-    check.equal("authentication without a default user: REFUSED", [dig(member, "web.service.lan.test").status for _ in range(2)], ["REFUSED"] * 2)
+    check.equal("authentication without a default user: REFUSED",
+                [dig(member, "web.service.lan.test").status for _ in range(2)], ["REFUSED"] * 2)
     check.equal("the remedy is logged once", member.log_tail(1000).count("set --consul-default-user"), 1)
     check("SIGTERM stops the member", member.stop() in (0, -signal.SIGTERM))
     member.flags = lambda: cluster.Member.flags(member)  # from here on without the HTTP listener
