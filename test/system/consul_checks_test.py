@@ -11,6 +11,7 @@ import http.server
 import json
 import os
 import re
+import resource
 import shutil
 import socket
 import ssl
@@ -216,11 +217,24 @@ def thresholds(check, client, mock):
     check.equal("FailuresBeforeCritical counts consecutive failures", checks(client)["flaky"]["ModifyIndex"], index)
 
 
-def failover(check, made, mock):
-    count = 40
-    for i in range(count):
-        must_register(made.members[0].http, f"many-{i}", HTTP=f"{mock.url}/many")
-    all_are(made.members[0].http, "many-", count, "passing")
+def indexes(client, prefix):
+    return {name: one["ModifyIndex"] for name, one in checks(client, prefix).items()}
+
+
+def no_descriptors(check, made):
+    client, limits = made.members[0].http, {}
+    before = indexes(client, "many-")
+    for member in made.members:
+        limits[member] = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (0, limits[member][1]))
+    time.sleep(2.5)  # they cannot be asked meanwhile
+    for member, limit in limits.items():
+        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limit)
+    check("a probe without a descriptor is inconclusive", sum(metric(m, 'probes_total{result="inconclusive"}') for m in made.members))
+    check.equal("and changes no check", indexes(client, "many-"), before)
+
+
+def failover(check, made, mock, count):
     total = sum(one["Type"] in ("http", "tcp") for one in checks(made.members[0].http).values())
     cluster.wait_until("each check has one first prober", lambda: sum(metric(m, "checks_assigned") for m in made.members) == total)
     victim = max(made.members, key=lambda member: metric(member, "checks_assigned"))
@@ -245,7 +259,12 @@ def on_loopback(run, check, tls):
     closed = f"127.0.0.1:{run.take_ports(1)[0]}"
     cluster.side_by_side([lambda: outcomes(check, client, mock, secure, closed), lambda: transitions(check, client, mock),
                           lambda: ttl(check, client), lambda: thresholds(check, client, mock)])
-    failover(check, made, mock)
+    count = 40
+    for i in range(count):
+        must_register(client, f"many-{i}", HTTP=f"{mock.url}/many")
+    all_are(client, "many-", count, "passing")
+    no_descriptors(check, made)
+    failover(check, made, mock, count)
     shutdown(check, made, made.living()[0].http, mock, mock.url)
 
 
@@ -336,12 +355,12 @@ def bad_links(check, made, listed):
     for i in range(count):
         must_register(client, f"link-{i}", TCP=listed.address)
     all_are(client, "link-", count, "passing")
-    before = {name: one["ModifyIndex"] for name, one in checks(client, "link-").items()}
+    before = indexes(client, "link-")
     failures = 'probes_total{result="critical"}'
     enough = metric(first, failures) + 3 * max(1, metric(first, "checks_assigned"))
     shell(f"ip -n {first.name} route add unreachable {LISTED}")
     cluster.wait_until("the member with the bad link has probed three times", lambda: metric(first, failures) >= enough, 60, 0.2)
-    check.equal("one member's bad link changes no check", {n: one["ModifyIndex"] for n, one in checks(client, "link-").items()}, before)
+    check.equal("one member's bad link changes no check", indexes(client, "link-"), before)
     shell(f"ip -n {second.name} route add unreachable {LISTED}")
     check("two bad links make their checks critical", cluster.wait_until(
         "a critical check", lambda: any(one["Status"] == "critical" for one in checks(client, "link-").values()), 60, 0.1))
