@@ -166,7 +166,7 @@ def restored(run, check, made):
 def transports(run, check):
     authority = Authority(run.folder, "ca")
     authority.issue("server")
-    identity = authority.issue("app-1")
+    identity = authority.issue("m1")
     made = consul_cluster.Synod(run, 1, name="tls", extra=[
         "--cert-file", authority.file("server"), "--key-file", authority.file("server", "key"), "--trusted-ca-file", authority.path,
         "--quota-backend-bytes", "4000000"])
@@ -188,8 +188,8 @@ def transports(run, check):
         check.equal(f"HTTP/{version}: a write", curl(option, "kv/a", "-XPUT", "-d", version), (f"{version} 200", "true"))
         check.equal(f"HTTP/{version}: a read that waits", curl(option, "kv/a?raw&index=999&wait=50ms"), (f"{version} 200", version))
         check.equal(f"HTTP/{version}: an error", curl(option, "kv/a?dc=x"), (f"{version} 500", "No path to datacenter"))
-        check.equal(f"HTTP/{version}: the certificate names the node",
-                    json.loads(curl(option, "agent/self")[1])["Config"]["NodeName"], "app-1")
+        check.equal(f"HTTP/{version}: the certificate names the node, which is never that of a member",
+                    json.loads(curl(option, "agent/self")[1])["Config"]["NodeName"], "m1-client")
         status, body = curl(option, "txn", "-XPUT", "--data-binary", f"@{large}")
         check(f"HTTP/{version}: an oversized body", status == f"{version} 413" and "is too large" in body, (status, body))
     reply = member.http.put("kv/large", bytes(30 << 20))
@@ -221,6 +221,21 @@ def unsupported(check, client):
         check(f"{method} {path} gets 501", reply.status == 501 and word in reply.text, reply)
 
 
+def bounds(check, member):
+    client = member.http
+    check.equal("a member's node cannot be overwritten", client.put("catalog/register", {"Node": "m1", "Address": "a"}).status, 500)
+    check.equal("filters are bounded", client.get("health/service/a?" + "tag=a&" * 33).status, 400)
+    check.equal("tags are bounded", client.put("agent/service/register", {"Name": "a", "Tags": [""] * 1025}).status, 400)
+    check.equal("names are bounded", client.put("agent/service/register", {"Name": "x" * 500000, "Checks": [{"TTL": "9s"}] * 255}).status, 400)
+    for i in range(70):
+        retried(lambda i=i: client.put(f"kv/big/{i}", bytes(500000)))
+    guard, delete, write = ({"KV": {"Verb": verb, "Key": key}} for verb, key in (("get", "absent"), ("delete-tree", "big/"), ("set", "big/x")))
+    check.equal("a failed transaction keeps a large tree", client.put("txn", [guard, delete]).status, 409)
+    check.equal("replacing it would need too much memory", client.put("txn", [delete, write]).status, 413)
+    check.equal("it is still whole", len(client.get("kv/big/?keys").json()), 70)
+    check.equal("a transaction can delete it", (client.put("txn", [write, delete]).status, client.get("kv/big/?keys").status), (200, 404))
+
+
 def bad_flags(run, check):
     for flag, value in (("--consul-check-networks", "10.0.0.0/33"), ("--consul-datacenter", "a b"), ("--consul-domain", ".."),
                         ("--advertise-consul-address", "a:8500"), ("--listen-consul-urls", "127.0.0.1:8500")):
@@ -238,6 +253,7 @@ def test(run):
     no_quorum(check, made)
     paused_member(check, made)
     nodes(check, made)
+    bounds(check, made.members[0])
     restored(run, check, made)
     quota(check, transports(run, check))
     bad_flags(run, check)

@@ -115,7 +115,7 @@ def keys(check, web, root):
     check.equal("?keys is filtered", web.get("kv/?keys").json(), ["shared/a", "web/a"])
     check.equal("folders are filtered", web.get("kv/?keys&separator=/").json(), ["shared/", "web/"])
     check.equal("?recurse is filtered", [entry["Key"] for entry in web.get("kv/?recurse").json()], ["shared/a", "web/a"])
-    check.equal("a hidden prefix", [web.get("kv/db/?recurse").status, web.get("kv/db/?keys").json()], [404, []])
+    check.equal("a hidden prefix", [web.get("kv/db/?recurse").status, web.get("kv/db/?keys").status], [404, 404])
     check.equal("recursive delete needs the whole prefix", [outcome(web.delete(f"kv/{p}?recurse")) for p in ("", "web")], [DENIED] * 2)
     check.equal("a permitted txn", txn(("set", "web/t/1"), ("get", "shared/a")).status, 200)
     check.equal("a txn names its denied operation", txn(("set", "web/t/2"), ("set", "db/a")).json()["Errors"],

@@ -81,6 +81,21 @@ static struct bytes address_as_name(struct arena *arena, struct bytes address)
     return bytes_text(name);
 }
 
+/* A client whose name is that of a member's node gets a suffix, and keeps it while it owns
+ * something. */
+static struct bytes distinct_name(const struct query *query, struct bytes name)
+{
+    struct consul_node node;
+    char *suffixed = arena_alloc(query_arena(query), CONSUL_NAME_MAX);
+    struct text text = text_of(suffixed, CONSUL_NAME_MAX);
+    text_bytes(&text, bytes_of(name.data, min_u64(name.size, CONSUL_NAME_MAX / 2)));
+    text_add(&text, "-client");
+    bool taken = consul_node(query_machine(query), name, &node)
+                     ? node.member != 0
+                     : consul_node(query_machine(query), bytes_text(suffixed), &node);
+    return taken ? bytes_text(suffixed) : name;
+}
+
 const struct consul_node *query_caller(const struct query *query, struct caller *storage)
 {
     struct bytes address = caller_address(query);
@@ -88,6 +103,7 @@ const struct consul_node *query_caller(const struct query *query, struct caller 
     uint8_t uuid[CONSUL_UUID_SIZE];
     if (!consul_name_valid(name, CONSUL_NAME_MAX))
         name = address_as_name(query_arena(query), address);
+    name = distinct_name(query, name);
     store_u64(uuid, hash_bytes(1, name));
     store_u64(uuid + 8, hash_bytes(2, name));
     size_t capacity = 2 * (address.size + 8);

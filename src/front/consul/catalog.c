@@ -20,8 +20,7 @@ static unsigned get_nodes(struct query *query, struct buffer *out)
     struct consul_cursor cursor = consul_nodes(query_machine(query));
     encode_raw(out, "[");
     for (struct consul_node node; !out->failed && consul_nodes_next(&cursor, &node);) {
-        if (query_sees(query, CONSUL_RESOURCE_NODE, node.name) &&
-            selects_node(query, node.name, &node))
+        if (selects_node(query, node.name, &node))
             encode_node(out, query, &node);
     }
     buffer_text(out, "]");
@@ -43,7 +42,7 @@ static void encode_service(struct query *query, struct bytes name, struct buffer
     size_t count = 0;
     bool any = false;
     for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
-        if (!selects_node(query, instance.node, &node))
+        if (!matches_node(query, instance.node, &node))
             continue;
         any = true;
         for (struct bytes tag; consul_list_next(&instance.tags, &tag);) {

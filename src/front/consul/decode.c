@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #define PARSE_FLAGS (JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL)
+#define ITEMS_MAX 1024u /* of a list or a map, which filters search for every record */
 
 struct decoder decoder_of(struct query *query, struct bytes body)
 {
@@ -207,6 +208,8 @@ struct bytes decode_list(struct decoder *d, json_t *object, const char *name)
 {
     json_t *array = decode_field(d, object, name, JSON_ARRAY);
     struct packed list = {0};
+    if (json_array_size(array) > ITEMS_MAX)
+        decode_fail(d, name, "may have 1024 items");
     for (size_t i = 0; i < json_array_size(array); i++)
         packed_add(d, &list, json_bytes(decode_as(d, json_array_get(array, i), JSON_STRING, name)));
     return list.bytes;
@@ -232,6 +235,8 @@ struct bytes decode_map(struct decoder *d, json_t *object, const char *name)
 {
     json_t *map = decode_field(d, object, name, JSON_OBJECT);
     struct packed list = {0};
+    if (json_object_size(map) > ITEMS_MAX)
+        decode_fail(d, name, "may have 1024 items");
     for (const char **key = decode_names(d, map); *key != NULL; key++) {
         packed_add(d, &list, bytes_text(*key));
         packed_add(d, &list,

@@ -122,6 +122,8 @@ bool decode_instance(struct decoder *d, json_t *object, const char *name_field,
                      : query_fail(d->query, ERROR_500, "Must provide service name with ID");
     if (consul_ip_parse(instance.address, &ip) && consul_ip_is_unspecified(&ip))
         return query_fail(d->query, agent ? ERROR_400 : ERROR_500, "Invalid service address");
+    if (!consul_instance_valid(&instance))
+        return call_passes(d->query->call, REFUSAL_CONSUL_INVALID);
     if (instance.weight_passing == 0)
         return query_fail(d->query, ERROR_400, "Invalid Weights: Passing must be greater than 0");
     return !mesh || query_fail(d->query, ERROR_501,

@@ -17,7 +17,8 @@ static const struct failure no_leader = {GRPC_UNAVAILABLE, "No cluster leader"};
 static const struct failure stopped = {GRPC_UNAVAILABLE,
                                        "The member is shutting down. Try another member."};
 static const struct failure timed_out = {
-    GRPC_UNAVAILABLE, "No cluster leader answered in time. A write may still take effect."};
+    GRPC_UNAVAILABLE,
+    "No cluster leader answered in time. If the request was a write, it may still take effect."};
 static const struct failure overloaded = {GRPC_RESOURCE_EXHAUSTED,
                                           "Too many requests are in progress. Try again later."};
 static const struct failure stalled = {ERROR_400, "The rest of the request did not arrive."};
@@ -72,8 +73,9 @@ static struct failure of_refusal(enum refusal refusal)
     case REFUSAL_TOO_LARGE:
         return too_large;
     case REFUSAL_READS_TOO_MUCH:
-        return (struct failure){ERROR_413, "The transaction would return more than 32 MiB. Read "
-                                           "fewer keys at once."};
+        return (struct failure){ERROR_413,
+                                "The transaction would return or replace more than 32 MiB. Read "
+                                "fewer keys at once, or delete the tree in a separate request."};
     case REFUSAL_OLD_MEMBERS:
         return (struct failure){ERROR_500, "Consul's API needs a newer Synod on every member. "
                                            "Upgrade the members that this member's log names."};
@@ -83,6 +85,9 @@ static struct failure of_refusal(enum refusal refusal)
         return (struct failure){ERROR_400, "A field is too long or has a zero byte. Keys may have "
                                            "8192 bytes, IDs 1024, names and addresses 512, and "
                                            "other fields 128 KiB."};
+    case REFUSAL_CONSUL_MEMBER_NODE:
+        return (struct failure){ERROR_500,
+                                "That node stands for a Synod member. Use another node name."};
     case REFUSAL_CONSUL_NO_NODE:
         return (struct failure){ERROR_500, "Missing node registration"};
     default:

@@ -42,7 +42,6 @@ static unsigned get_prefix(struct query *query, struct buffer *out)
 {
     struct consul_cursor cursor = consul_entries(query_machine(query), query->name);
     bool names = query_has(query, "keys");
-    bool exists = cursor.more;
     struct bytes separator;
     struct bytes last = BYTES_EMPTY;
     if (!query_value(query, "seperator", &separator)) /* Consul's first spelling */
@@ -59,7 +58,7 @@ static unsigned get_prefix(struct query *query, struct buffer *out)
         last = name;
     }
     buffer_text(out, "]");
-    if (last.size > 0 || (names && (exists || query->name.size == 0)))
+    if (last.size > 0 || (names && query->name.size == 0))
         return 200;
     buffer_clear(out);
     return 404;

@@ -289,6 +289,9 @@ void query_submit(struct query *query, enum command_kind kind, const struct cons
     struct call *call = query->call;
     struct command command = {.kind = kind};
     *CONSUL_COMMAND(&command) = *fields;
+    if (query->has_token && front_users(call->front)->enabled)
+        CONSUL_COMMAND(&command)->token_hash =
+            bytes_of(query->token_hash, sizeof query->token_hash);
     if (!call_may_submit(call, &command))
         return;
     query->applied = applied;

@@ -1,12 +1,24 @@
 /* Filters and indexes that reads of the catalog and of health share. */
 #include "front/consul/selection.h"
 
+#define FILTERS_MAX 32u
+
+static size_t count_of(const struct query *query, const char *name)
+{
+    size_t count = 0;
+    for (struct bytes rest = query->parameters, value; http_query_next(&rest, name, &value);)
+        count++;
+    return count;
+}
+
 bool selection_prepare(struct query *query)
 {
     struct bytes filter;
     enum consul_topic topic = query->wait.topic;
     if (topic != CONSUL_TOPIC_SERVICE && topic != CONSUL_TOPIC_NODE)
         query->wait.name = BYTES_EMPTY;
+    if (count_of(query, "tag") + count_of(query, "node-meta") > FILTERS_MAX)
+        return query_fail(query, ERROR_400, "A request may have 32 ?tag and ?node-meta parameters");
     return !query_value(query, "filter", &filter) || filter.size == 0 ||
            query_fail(query, ERROR_501,
                       "Synod does not implement ?filter expressions. Use ?tag, ?passing or "
@@ -31,7 +43,7 @@ static bool next_value(const struct query *query, struct bytes *rest, const char
     return http_query_value(slice, rest, name, ret_value);
 }
 
-bool selects_node(const struct query *query, struct bytes name, struct consul_node *ret_node)
+bool matches_node(const struct query *query, struct bytes name, struct consul_node *ret_node)
 {
     struct bytes rest = query->parameters;
     if (!consul_node(query_machine(query), name, ret_node))
@@ -42,6 +54,11 @@ bool selects_node(const struct query *query, struct bytes name, struct consul_no
             return false;
     }
     return true;
+}
+
+bool selects_node(const struct query *query, struct bytes name, struct consul_node *ret_node)
+{
+    return query_sees(query, CONSUL_RESOURCE_NODE, name) && matches_node(query, name, ret_node);
 }
 
 bool selects_instance(const struct query *query, const struct consul_instance *instance,

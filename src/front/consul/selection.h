@@ -7,8 +7,10 @@
 /* The `prepare` of every such read. It rejects ?filter, which would otherwise be ignored. */
 bool selection_prepare(struct query *query);
 /* Does the node exist, with every ?node-meta=NAME:VALUE? */
+bool matches_node(const struct query *query, struct bytes name, struct consul_node *ret_node);
+/* The same, if the user may read the node. */
 bool selects_node(const struct query *query, struct bytes name, struct consul_node *ret_node);
-/* Does the instance have every ?tag, and does its node match? */
+/* Does the instance have every ?tag, may the user read it, and is its node selected? */
 bool selects_instance(const struct query *query, const struct consul_instance *instance,
                       struct consul_node *ret_node);
 /* The `index` of an endpoint whose topic is one of the catalog. */

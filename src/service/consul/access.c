@@ -27,7 +27,7 @@ enum refusal consul_authorize_session(const struct authority *authority,
                                       const struct consul_session *session,
                                       enum permission_kind kind)
 {
-    if (session->owner.size == 0 || (who != NULL && bytes_equal(session->owner, who->name)))
+    if (session->owner.size > 0 && who != NULL && bytes_equal(session->owner, who->name))
         return authorize_user(authority, who);
     return consul_authorize(authority, who, CONSUL_RESOURCE_SESSION, session->node, kind);
 }
@@ -57,6 +57,32 @@ enum refusal consul_authorize_op(const struct authority *authority, const struct
                            op->verb >= CONSUL_GET ? PERMISSION_READ : PERMISSION_WRITE);
 }
 
+static bool writes_anything(const struct users *users, const struct user *user)
+{
+    for (uint32_t i = 0; i < user->roles_count; i++) {
+        const struct user_role *role = users_role(users, user->roles[i]);
+        for (uint32_t k = 0; role != NULL && k < role->permissions_count; k++) {
+            if (role->permissions[k].kind == PERMISSION_WRITE ||
+                role->permissions[k].kind == PERMISSION_BOTH)
+                return true;
+        }
+    }
+    return user_has_role(user, bytes_text(ROOT));
+}
+
+/* Sessions use the quota, so a user who only reads gets none. */
+static enum refusal authorize_creation(const struct authority *authority,
+                                       const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    if (!c->agent)
+        return consul_authorize(authority, command->who, CONSUL_RESOURCE_SESSION, c->node->name,
+                                PERMISSION_WRITE);
+    return writes_anything(authority->users, users_find(authority->users, command->who->name))
+               ? REFUSAL_NONE
+               : REFUSAL_DENIED;
+}
+
 /* The other permissions depend on stored records, so `apply` checks them. */
 enum refusal consul_authorize_command(const struct authority *authority,
                                       const struct command *command)
@@ -65,9 +91,8 @@ enum refusal consul_authorize_command(const struct authority *authority,
     enum refusal refusal = authorize_user(authority, command->who);
     for (uint32_t i = 0; i < c->ops_count && refusal == REFUSAL_NONE; i++)
         refusal = consul_authorize_op(authority, command->who, &c->ops[i]);
-    if (refusal == REFUSAL_NONE && command->kind == COMMAND_CONSUL_SESSION_CREATE && !c->agent)
-        refusal = consul_authorize(authority, command->who, CONSUL_RESOURCE_SESSION, c->node->name,
-                                   PERMISSION_WRITE);
+    if (refusal == REFUSAL_NONE && command->kind == COMMAND_CONSUL_SESSION_CREATE)
+        refusal = authorize_creation(authority, command);
     return refusal;
 }
 

@@ -91,7 +91,7 @@ void node_adopt(struct mutation *m, const struct consul_node *node)
     struct consul_check check;
     if (!consul_node(m->machine, node->name, &stored))
         stored = (struct consul_node){.name = node->name};
-    if (stored.member == 0 && !stored.external) {
+    if (!stored.external) {
         stored.id = node->id;
         stored.address = node->address;
         stored.tagged_addresses = node->tagged_addresses;

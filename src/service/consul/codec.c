@@ -110,6 +110,10 @@ void consul_code_command(struct codec *c, struct command *command)
         code_sized(c, &fields->id);
         break;
     }
+    if (code_more(c, fields->token_hash.size > 0)) {
+        code_rest(c, &fields->token_hash);
+        code_check(c, fields->token_hash.size == CONSUL_TOKEN_HASH_SIZE);
+    }
 }
 
 static bool op_valid(const struct consul_op *op)

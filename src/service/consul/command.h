@@ -44,10 +44,12 @@
                                                                   */
 #define REFUSAL_CONSUL_EXISTS SERVICE_REFUSAL(SERVICE_CONSUL, 9) /* a session ID or a token */
 #define REFUSAL_CONSUL_NO_TOKEN SERVICE_REFUSAL(SERVICE_CONSUL, 10)
+/* Only heartbeats register something on the node of a member. */
+#define REFUSAL_CONSUL_MEMBER_NODE SERVICE_REFUSAL(SERVICE_CONSUL, 11)
 
 #define CONSUL_OPS_MAX 128u
 #define CONSUL_CHECKS_MAX 256u /* in one registration */
-/* The keys and values that the operations of one transaction may return. */
+/* The keys and values that one transaction may return, or must keep to undo a delete-tree. */
 #define CONSUL_RESULTS_MAX ((uint64_t)32 * 1024 * 1024)
 #define CONSUL_LOCK_DELAY_MS_MAX 60000u
 /* A member's `serfHealth` turns critical this long after its last heartbeat. */
@@ -99,6 +101,9 @@ struct consul_command {
     struct bytes id; /* of a check; or the UUID of a session or token */
     struct bytes output;
     enum consul_health status;
+    /* For any command: the hash of the client's token, or empty. The member that has identified the
+     * user may lag, so the command is denied if the token no longer exists. */
+    struct bytes token_hash;
     uint64_t member;
     uint64_t index;
     /* The node is the caller's own. It is created if necessary, and gets a `serfHealth`. Otherwise

@@ -204,12 +204,40 @@ static enum consul_cause run_read(struct run *run, const struct consul_op *op,
     return CONSUL_CAUSE_NONE;
 }
 
+/* The undo log needs a copy of the tree, which counts like a result. */
+static void run_delete_tree(struct run *run, struct bytes prefix)
+{
+    struct consul_cursor cursor = consul_entries(run->machine, prefix);
+    for (struct consul_entry entry; run->mutation->undoable && run->bytes <= CONSUL_RESULTS_MAX &&
+                                    consul_entries_next(&cursor, &entry);)
+        run->bytes += RESULT_OVERHEAD + entry.key.size + entry.value.size;
+    if (run->bytes <= CONSUL_RESULTS_MAX)
+        tree_delete(run->mutation, prefix);
+}
+
+/* Deleting a tree cannot fail. If no later operation concerns its keys, it can wait until the
+ * transaction has succeeded, and then needs no undo log. */
+static bool is_deferred(const struct consul_command *command, uint32_t index)
+{
+    const struct consul_op *op = &command->ops[index];
+    if (op->verb != CONSUL_DELETE_TREE)
+        return false;
+    for (const struct consul_op *later = op + 1; later < command->ops + command->ops_count;
+         later++) {
+        if (later->verb != CONSUL_DELETE_TREE &&
+            (bytes_begin(later->key, op->key) ||
+             (later->verb == CONSUL_GET_TREE && bytes_begin(op->key, later->key))))
+            return false;
+    }
+    return true;
+}
+
 /* An operation that fails changes nothing. */
 static enum consul_cause run_op(struct run *run, const struct consul_op *op)
 {
     struct consul_entry entry;
     if (op->verb == CONSUL_DELETE_TREE) {
-        tree_delete(run->mutation, op->key);
+        run_delete_tree(run, op->key);
         return CONSUL_CAUSE_NONE;
     }
     if (op->verb == CONSUL_GET_TREE) {
@@ -241,7 +269,8 @@ static enum refusal run_ops(struct run *run, const struct consul_command *comman
     }
     uint32_t count = run->failed == 0 ? command->ops_count : 0;
     for (uint32_t i = 0; i < count; i++) {
-        enum consul_cause cause = run_op(run, &command->ops[i]);
+        enum consul_cause cause =
+            is_deferred(command, i) ? CONSUL_CAUSE_NONE : run_op(run, &command->ops[i]);
         if (cause != CONSUL_CAUSE_NONE)
             fail(run, i, &command->ops[i], cause);
     }
@@ -258,11 +287,20 @@ enum refusal keys_apply(struct mutation *m, const struct command *command)
                       .arena = &machine->scratch,
                       .result = CONSUL_RESULT(&machine->result),
                       .answers = machine->answers};
-    m->undoable = CONSUL_COMMAND(command)->ops_count > 1;
-    enum refusal refusal = run_ops(&run, CONSUL_COMMAND(command));
-    if (m->undoable && (refusal != REFUSAL_NONE || run.failed > 0))
-        mutation_undo(m);
-    return refusal;
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    m->undoable = c->ops_count > 1;
+    enum refusal refusal = run_ops(&run, c);
+    if (refusal != REFUSAL_NONE || run.failed > 0) {
+        if (m->undoable)
+            mutation_undo(m);
+        return refusal;
+    }
+    m->undoable = false;
+    for (uint32_t i = 0; i < c->ops_count; i++) {
+        if (is_deferred(c, i))
+            tree_delete(m, c->ops[i].key);
+    }
+    return REFUSAL_NONE;
 }
 
 enum refusal consul_read_ops(const struct machine *machine, const struct consul_command *command,

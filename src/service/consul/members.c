@@ -81,20 +81,32 @@ void members_lost(struct mutation *m)
     mutation_announce(m, NULL, CONSUL_TOPIC_PROBERS, BYTES_EMPTY);
 }
 
-/* Clients may have registered more on the member's node. Then it stays as an ordinary one. */
 static void member_remove(struct mutation *m, const struct row *row)
 {
     struct consul_node node;
     struct bytes name = mutation_keep(m, row->value);
     bool has_node = member_node(m->machine, row, &node);
     mutation_delete(m, mutation_keep(m, row->key));
-    if (has_node) {
-        node.member = 0;
-        node_put(m, node);
-        instance_remove(m, name, bytes_text(CONSUL_MEMBER_SERVICE));
-        check_put(m, check_of_node(name, 0));
-        node_prune(m, name);
-    }
+    if (has_node)
+        node_remove(m, name);
+}
+
+/* A member never shares a node with clients, whose sessions would end when it stops. If they had
+ * the name first, the member's node gets a suffix. */
+static struct bytes free_name(const struct mutation *m, const struct consul_node *announced)
+{
+    struct bytes name = announced->name;
+    struct consul_node other;
+    if (!consul_node(m->machine, name, &other) || other.member == announced->member ||
+        (other.member != 0 &&
+         configuration_member(&m->machine->era.configuration, other.member) == NULL))
+        return name;
+    char *suffixed = arena_alloc(&m->machine->scratch, CONSUL_NAME_MAX);
+    struct text text = text_of(suffixed, CONSUL_NAME_MAX);
+    text_bytes(&text, bytes_take(&name, CONSUL_NAME_MAX / 2));
+    text_add(&text, "-");
+    text_hex(&text, announced->member);
+    return bytes_text(suffixed);
 }
 
 /* Removes one member that has left the cluster, or the old node of a renamed one. */
@@ -121,6 +133,7 @@ enum refusal member_apply_heartbeat(struct mutation *m, const struct command *co
     struct row_key key;
     if (configuration_member(&m->machine->era.configuration, node.member) == NULL)
         return REFUSAL_MEMBER_NOT_FOUND;
+    node.name = free_name(m, &node);
     struct consul_node old;
     bool lost = consul_node(m->machine, node.name, &old) && old.member != 0 &&
                 !bytes_equal(old.address, node.address); /* it has left its machine */

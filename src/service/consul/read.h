@@ -122,7 +122,7 @@ enum consul_resource {
 enum refusal consul_authorize(const struct authority *authority, const struct principal *who,
                               enum consul_resource resource, struct bytes name,
                               enum permission_kind kind);
-/* Users may access their own sessions, and those that were created without authentication. */
+/* Users may access their own sessions without a permission. */
 enum refusal consul_authorize_session(const struct authority *authority,
                                       const struct principal *who,
                                       const struct consul_session *session,

@@ -7,9 +7,9 @@
 
 #define CONSUL_KEY_MAX 8192u
 #define CONSUL_VALUE_MAX ((size_t)16 * 1024 * 1024)
-#define CONSUL_NAME_MAX 512u      /* of a node, service, session or user; and of an address */
-#define CONSUL_ID_MAX 1024u       /* of a service instance */
-#define CONSUL_CHECK_ID_MAX 1152u /* leaves space for "service:" and similar prefixes */
+#define CONSUL_NAME_MAX 512u                 /* of a node or a service, and of an address */
+#define CONSUL_ID_MAX 1024u                  /* of a service instance */
+#define CONSUL_CHECK_ID_MAX 1152u            /* leaves space for "service:" and similar prefixes */
 #define CONSUL_TEXT_MAX ((size_t)128 * 1024) /* of each other text or list in a record */
 #define CONSUL_OUTPUT_MAX 4096u              /* of a check */
 #define CONSUL_DURATION_MS_MAX (UINT64_C(1) << 44)

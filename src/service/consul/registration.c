@@ -67,6 +67,9 @@ static bool writes_node(const struct machine *machine, const struct consul_comma
 static enum refusal may_register(const struct mutation *m, const struct command *command)
 {
     const struct consul_command *c = CONSUL_COMMAND(command);
+    struct consul_node node;
+    if (consul_node(m->machine, c->node->name, &node) && node.member != 0)
+        return REFUSAL_CONSUL_MEMBER_NODE;
     enum refusal refusal = REFUSAL_NONE;
     if (writes_node(m->machine, c))
         refusal = may_write(m, command, CONSUL_RESOURCE_NODE, c->node->name);
@@ -81,9 +84,7 @@ static enum refusal may_register(const struct mutation *m, const struct command 
 
 static void put_external_node(struct mutation *m, struct consul_node node)
 {
-    struct consul_node old;
-    (void)consul_node(m->machine, node.name, &old);
-    node.member = old.member;
+    node.member = 0;
     node.external = true;
     node_put(m, node);
 }

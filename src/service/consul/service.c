@@ -162,6 +162,10 @@ static enum refusal apply(struct machine *machine, const struct command *command
         [INDEX_OF(COMMAND_CONSUL_TOKEN_DELETE)] = token_apply_delete,
         [INDEX_OF(COMMAND_CONSUL_RAISE_INDEX)] = apply_raise_index,
     };
+    struct bytes token_hash = CONSUL_COMMAND(command)->token_hash;
+    struct consul_token token;
+    if (token_hash.size > 0 && !consul_token(machine, token_hash, &token))
+        return REFUSAL_DENIED;
     struct mutation m = mutation_begin(machine);
     enum refusal refusal = appliers[INDEX_OF(command->kind)](&m, command);
     mutation_end(&m);

@@ -56,8 +56,10 @@ enum refusal session_apply_create(struct mutation *m, const struct command *comm
     struct consul_node node;
     struct row_key key;
     struct bytes row = key_of(&key, ROW_SESSION, session.id);
-    if (!c->agent && !consul_node(m->machine, c->node->name, &node))
+    if (!consul_node(m->machine, c->node->name, &node) && !c->agent)
         return REFUSAL_CONSUL_NO_NODE;
+    if (c->agent && node.member != 0)
+        return REFUSAL_CONSUL_MEMBER_NODE;
     if (row_exists(m->machine, row))
         return REFUSAL_CONSUL_EXISTS;
     enum refusal refusal = checks_healthy(m, c, session.node_checks);
@@ -104,6 +106,9 @@ static enum refusal session_open(const struct mutation *m, const struct command 
     struct authority authority = mutation_authority(m);
     if (!consul_session(m->machine, CONSUL_COMMAND(command)->id, ret_session))
         return REFUSAL_CONSUL_NO_SESSION;
+    /* A session from before authentication was enabled has no owner, but must stay alive. */
+    if (ret_session->owner.size == 0 && command->kind == COMMAND_CONSUL_SESSION_RENEW)
+        return REFUSAL_NONE;
     return consul_authorize_session(&authority, command->who, ret_session, PERMISSION_WRITE);
 }
 
