@@ -154,6 +154,9 @@ def catalog(check, admin, web, db):
     check.equal("nodes are filtered", [node["Node"] for node in db.get("catalog/nodes").json()], ["rds"])
     check.equal("services are filtered", [list(one.get("catalog/services").json()) for one in (web, db)], [["web"], ["db"]])
     check.equal("health is filtered", [len(one.get("health/service/web").json()) for one in (web, db)], [1, 0])
+    db.put("agent/service/register", {"Name": "db"})
+    check.equal("an instance is hidden with its node", [entry["Node"] for entry in db.get("catalog/service/db").json()], ["rds"])
+    db.put("agent/service/deregister/db")
     check.equal("a readable node cannot be removed", outcome(web.put("catalog/deregister", {"Node": "rds"})), DENIED)
 
 
@@ -245,8 +248,14 @@ def test(run):
     web, db, root = (admin.client(secret) for secret in secrets[:3])
     for key in ("web/a", "db/a", "shared/a"):
         check.equal(f"without authentication any token writes {key}", admin.client("wrong").put(f"kv/{key}", key).status, 200)
+    early = root.put("session/create").json()["ID"]
     admin("auth", "enable")
     admin.user = "root:password"
+    check.equal("a session from before authentication can be renewed, but is protected",
+                [web.put(f"session/renew/{early}").status, web.get("session/list").json(), outcome(web.put(f"session/destroy/{early}"))],
+                [200, [], DENIED])
+    root.put(f"session/destroy/{early}")
+    check.equal("a user who only reads gets no session", outcome(admin.client(secrets[3]).put("session/create")), DENIED)
     authentication(check, admin, secrets[0])
     keys(check, web, root)
     sessions(check, admin, web, db)
