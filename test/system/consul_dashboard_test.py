@@ -132,6 +132,10 @@ def permissions(check, m):
                        ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
         assert ask(m.client_port, f"/v3/auth/{path}", json.dumps(body))[0] == 200, path
     token = post(m, "/v3/auth/authenticate", name="app", password="a")["token"]
+    check.equal("a user sees no sessions of others", listing(m, "sessions", token=token), {})
+    root = post(m, "/v3/auth/authenticate", name="root", password="r")["token"]
+    post(m, "/v3/auth/role/grant", root, name="app", perm={"key": encode("_consul/session/127.0.0.1")})
+    token = post(m, "/v3/auth/authenticate", name="app", password="a")["token"]
     for kind, field, wanted in (("keys", "key", ["app/large", "app/leader"]), ("services", "name", ["web"]),
                                 ("nodes", "name", ["127.0.0.1"]), ("sessions", "first_lock", ["", "", "", "app/leader"])):
         check.equal(f"{kind} need a login", listing(m, kind), 400)
