@@ -226,10 +226,12 @@ def bounds(check, member):
     check.equal("a member's node cannot be overwritten", client.put("catalog/register", {"Node": "m1", "Address": "a"}).status, 500)
     check.equal("filters are bounded", client.get("health/service/a?" + "tag=a&" * 33).status, 400)
     check.equal("tags are bounded", client.put("agent/service/register", {"Name": "a", "Tags": [""] * 1025}).status, 400)
-    check.equal("names are bounded", client.put("agent/service/register", {"Name": "x" * 500000, "Checks": [{"TTL": "9s"}] * 255}).status, 400)
+    huge = {"Name": "x" * 500000, "Checks": [{"TTL": "9s"}] * 255}
+    check.equal("names are bounded", client.put("agent/service/register", huge).status, 400)
     for i in range(70):
         retried(lambda i=i: client.put(f"kv/big/{i}", bytes(500000)))
-    guard, delete, write = ({"KV": {"Verb": verb, "Key": key}} for verb, key in (("get", "absent"), ("delete-tree", "big/"), ("set", "big/x")))
+    guard, delete, write = ({"KV": {"Verb": verb, "Key": key}}
+                            for verb, key in (("get", "absent"), ("delete-tree", "big/"), ("set", "big/x")))
     check.equal("a failed transaction keeps a large tree", client.put("txn", [guard, delete]).status, 409)
     check.equal("replacing it would need too much memory", client.put("txn", [delete, write]).status, 413)
     check.equal("it is still whole", len(client.get("kv/big/?keys").json()), 70)
