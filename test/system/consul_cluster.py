@@ -231,6 +231,10 @@ class Balancer:
 
     def forward(self, client):
         with client:
+            with contextlib.suppress(OSError):
+                while self.preferred is None:
+                    if not client.recv(65536) or self.preferred:
+                        return
             server = self.connect()
             if server is None:
                 return
@@ -255,7 +259,8 @@ class Balancer:
             target.shutdown(socket.SHUT_WR)
 
     def move_to(self, member):
-        """Closes all connections, so that the clients reconnect to this member. None cuts them off from all members."""
+        """Closes all connections, so that the clients reconnect to this member. With None, their requests get no reply, as
+        in a network partition."""
         self.preferred = member
         for client in list(self.connections):
             with contextlib.suppress(OSError):

@@ -31,7 +31,7 @@ except ImportError:
 check = cluster.Checks()
 
 TTL = 20  # Patroni's minimum. It requests a session TTL of half of this, and relies on the session to live twice as long.
-SETTINGS = {"ttl": TTL, "loop_wait": 2, "retry_timeout": 8, "synchronous_mode": True, "synchronous_mode_strict": True,
+SETTINGS = {"ttl": TTL, "loop_wait": 2, "retry_timeout": 9, "synchronous_mode": True, "synchronous_mode_strict": True,
             "postgresql": {"use_pg_rewind": True, "parameters": {"shared_buffers": "16MB", "unix_socket_directories": ""}}}
 # PostgreSQL refuses to run as root. Changing the user clears the parent-death signal, so it is set again.
 UNPRIVILEGED = [] if os.geteuid() else ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--pdeathsig=KILL"]
@@ -183,9 +183,14 @@ def primary_is_cut_off(made, database):
     """The old primary keeps running and reaches its replicas. Only the session's lifetime prevents two primaries."""
     old = database.primary()
     member = old.balancer.preferred
+    session = database.get("kv/service/demo/leader")[0]["Session"]
+    renewed = time.monotonic()  # the test renews the session itself, to know a time before its last renewal
+    check.equal("the primary's session is renewed", member.http.put(f"session/renew/{session}").status, 200)
     old.balancer.move_to(None)
     with consul_cluster.without(made, made.leader()):
         new = database.primary(old)
+        waited = time.monotonic() - renewed
+        check(f"the promotion waits for Patroni's ttl of {TTL} s: {waited:.1f} s", waited >= TTL)
         check(f"a primary that is cut off from all members is demoted before {new.name} is promoted",
               old.query("SELECT pg_is_in_recovery()") != [False])
         database.wait_writes()
