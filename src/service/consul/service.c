@@ -194,6 +194,7 @@ static uint32_t fire(struct machine *machine)
     struct mutation m = mutation_begin(machine);
     struct bytes timer = mutation_keep(&m, timers(machine).row.key);
     struct bytes subject = bytes_from(timer, ROW_NUMBERED);
+    ensure(subject.data != NULL); /* rows_load has checked its size */
     mutation_delete(&m, timer);
     mutation_timer(&m, subject, CLOCK_NEVER);
     if (subject.data[0] == ROW_SESSION)
