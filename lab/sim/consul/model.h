@@ -1,8 +1,8 @@
 /* The Consul service, written a second time over arrays (state.h). It derives the indexes of reads
  * by comparing their contents before and after each change, and remembers them for every slot.
  *
- * It knows what simulated clients ask: the names of state.h, no tokens, and too few keys for
- * tombstones to be dropped. */
+ * It knows what simulated clients ask: the names of state.h, no registrations under the name of a
+ * member, no tokens, and too few keys for tombstones to be dropped. */
 #ifndef SYNOD_SIM_CONSUL_MODEL_H
 #define SYNOD_SIM_CONSUL_MODEL_H
 

@@ -89,7 +89,7 @@ void model_adopt(struct consul_model *m, const struct consul_node *wanted)
 {
     uint32_t n = PLAIN_FIND(plain_nodes, wanted->name);
     const struct plain_node *node = &m->state.nodes[n];
-    if (node->own.member == 0 && !node->own.external)
+    if (!node->own.external)
         put_node(m, n, hash_bytes(0, wanted->address), 0, false);
     if (node->checks[PLAIN_SERF_HEALTH].create == 0)
         put_serf_health(m, n, 0);
@@ -207,18 +207,12 @@ static bool remove_former_members(struct consul_model *m)
 {
     bool any = false;
     for (uint32_t n = 0; n < PLAIN_NODES; n++) {
-        const struct plain_node *node = &m->state.nodes[n];
         if (m->announced[n] == 0 ||
             configuration_member(&m->configuration, m->announced[n]) != NULL)
             continue;
         m->announced[n] = 0;
         any = true;
-        if (node->own.member == 0)
-            continue;
-        put_node(m, n, node->own.address, 0, node->own.external);
-        remove_instance(m, n, PLAIN_CONSUL);
-        put_serf_health(m, n, 0);
-        model_prune(m, n);
+        remove_node(m, n);
     }
     return any;
 }
@@ -228,10 +222,8 @@ uint64_t model_heartbeat(struct consul_model *m, const struct consul_command *c)
     uint32_t n = PLAIN_FIND(plain_nodes, c->node->name);
     if (configuration_member(&m->configuration, c->node->member) == NULL)
         return REFUSAL_MEMBER_NOT_FOUND;
-    uint64_t address = hash_bytes(0, c->node->address);
-    bool lost = m->state.nodes[n].own.member != 0 && m->state.nodes[n].own.address != address;
-    lost |= remove_former_members(m);
-    put_node(m, n, address, c->node->member, false);
+    bool lost = remove_former_members(m);
+    put_node(m, n, hash_bytes(0, c->node->address), c->node->member, false);
     put_instance(m, n, c->instance);
     put_serf_health(m, n, CONSUL_MEMBER_TTL_MS);
     m->announced[n] = c->node->member;
@@ -264,7 +256,7 @@ uint64_t model_register(struct consul_model *m, const struct consul_command *c)
     if (c->agent)
         model_adopt(m, c->node);
     else if (!c->keeps_node || node->own.create == 0)
-        put_node(m, n, hash_bytes(0, c->node->address), node->own.member, true);
+        put_node(m, n, hash_bytes(0, c->node->address), 0, true);
     if (c->instance != NULL)
         put_instance(m, n, c->instance);
     if (c->instance != NULL && c->replaces_checks)

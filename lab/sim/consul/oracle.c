@@ -63,7 +63,7 @@ void consul_oracle_result(struct consul_model *m, uint64_t command, uint64_t sen
                           const struct result *result)
 {
     if (result->refusal != REFUSAL_NONE &&
-        (result->refusal < REFUSAL_CONSUL_INVALID || result->refusal > REFUSAL_CONSUL_NO_TOKEN))
+        (result->refusal < REFUSAL_CONSUL_INVALID || result->refusal > REFUSAL_CONSUL_MEMBER_NODE))
         return; /* for the quota or the cluster version; the state shows that it had no effect */
     uint64_t hash = result_hash(result);
     for (uint32_t i = m->outcomes_count; i > 0 && m->outcomes[i - 1].slot > sent_slot; i--) {

@@ -122,7 +122,11 @@ static struct command draw_registration(struct consul_request *r)
 {
     static const char *const tags[] = {"", "", "", "\4blue"};
     struct consul_command c = {.node = &r->node, .checks = r->checks};
-    c.agent = draw_node(r) >= PLAIN_FIRST_CALLER && chance(r, 97);
+    uint32_t n;
+    do
+        n = draw_node(r);
+    while (n >= PLAIN_FIRST_MEMBER && n < PLAIN_FIRST_CALLER);
+    c.agent = n >= PLAIN_FIRST_CALLER && chance(r, 97);
     c.keeps_node = chance(r, 50);
     c.replaces_checks = chance(r, 20);
     if (chance(r, 85)) {

@@ -23,7 +23,6 @@ extern const char *const plain_checks[PLAIN_CHECKS];
 
 #define PLAIN_FIRST_MEMBER 1u /* in plain_nodes, after the external node */
 #define PLAIN_FIRST_CALLER 8u
-#define PLAIN_CONSUL 0u      /* in plain_instances and plain_services */
 #define PLAIN_SERF_HEALTH 1u /* in plain_checks */
 #define PLAIN_NONE UINT32_MAX
 

@@ -108,7 +108,6 @@ void node_remove(struct mutation *m, struct bytes name)
     struct consul_check check;
     if (!consul_node(m->machine, name, &node))
         return;
-    uint64_t member = node.member;
     sessions_invalidate(m, name, BYTES_EMPTY);
     struct bytes ids = instance_ids(m, name);
     for (struct bytes id; consul_list_next(&ids, &id);)
@@ -119,8 +118,6 @@ void node_remove(struct mutation *m, struct bytes name)
     mutation_delete(m, key_of_name(&key, ROW_NODE, name));
     mutation_announce(m, &m->indexes->nodes, CONSUL_TOPIC_NODES, BYTES_EMPTY);
     mutation_announce(m, NULL, CONSUL_TOPIC_NODE, name);
-    if (member != 0)
-        members_lost(m);
 }
 
 void node_prune(struct mutation *m, struct bytes name)

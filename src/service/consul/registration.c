@@ -156,9 +156,13 @@ enum refusal deregistration_apply(struct mutation *m, const struct command *comm
         if (refusal == REFUSAL_NONE)
             instance_remove(m, node, c->service_id);
     } else {
+        struct consul_node record;
+        bool of_member = consul_node(m->machine, node, &record) && record.member != 0;
         refusal = may_write(m, command, CONSUL_RESOURCE_NODE, node);
         if (refusal == REFUSAL_NONE)
             node_remove(m, node);
+        if (refusal == REFUSAL_NONE && of_member)
+            members_lost(m);
     }
     if (refusal == REFUSAL_NONE)
         node_prune(m, node);

@@ -58,6 +58,8 @@ static void a_session_belongs_to_its_user(void **state)
 {
     (void)state;
     consul_user = &ann;
+    assert_int_equal(create_session(1, (struct consul_session){0}), REFUSAL_DENIED);
+    allow(&ann, "any key", "", PERMISSION_WRITE);
     assert_int_equal(create_session(1, (struct consul_session){.owner = bob.name}), REFUSAL_NONE);
     APPLY(SESSION_RENEW, .id = session_id(1));
     consul_user = &bob;
@@ -135,7 +137,10 @@ static void tokens_are_managed_by_root_and_end_with_their_user(void **state)
     assert_true(consul_token(MACHINE, bytes_of(hash, sizeof hash), &token));
     assert_text(token.user, "bob");
     assert_int_equal(SUBMIT(TOKEN_DELETE, .id = session_id(1)), REFUSAL_CONSUL_NO_TOKEN);
+    APPLY(RAISE_INDEX, .token_hash = bytes_of(hash, sizeof hash));
     APPLY(TOKEN_DELETE, .id = session_id(3));
+    assert_int_equal(SUBMIT(RAISE_INDEX, .token_hash = bytes_of(hash, sizeof hash)),
+                     REFUSAL_DENIED);
     assert_int_equal(consul_totals(MACHINE).tokens, 0);
 }
 

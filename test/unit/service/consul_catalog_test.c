@@ -267,10 +267,11 @@ static void removed_and_renamed_members_lose_their_nodes(void **state)
     struct era next = *machine_era(MACHINE);
     (void)state;
     announce_all();
+    register_probed("127.0.0.1:80", "10.0.0.1");
     heartbeat(1, "renamed", "10.0.0.1");
+    assert_int_equal(check_on("n", "tcp").status, CONSUL_PASSING);
     assert_false(has_node("m1"));
     assert_true(has_node("renamed"));
-    register_service("m3", "web", "web", NULL);
     next.number++;
     next.configuration.count = 1;
     next.configuration.quorums = quorum_majority(1);
@@ -280,8 +281,27 @@ static void removed_and_renamed_members_lose_their_nodes(void **state)
     heartbeat(1, "renamed", "10.0.0.1");
     assert_false(has_node("m2"));
     assert_int_equal(consul_totals(MACHINE).instances, 2);
-    APPLY(DEREGISTER, .node_name = T("m3"), .service_id = T("web"));
     assert_false(has_node("m3"));
+}
+
+static void a_member_never_shares_a_node_with_clients(void **state)
+{
+    struct consul_node node;
+    (void)state;
+    heartbeat(1, "n", "10.0.0.1");
+    assert_int_equal(register_service("n", "web", "web", NULL), REFUSAL_CONSUL_MEMBER_NODE);
+    assert_int_equal(create_session(1, (struct consul_session){0}), REFUSAL_CONSUL_MEMBER_NODE);
+    register_service("taken", "web", "web", NULL);
+    heartbeat(2, "taken", "10.0.0.2");
+    heartbeat(3, "n", "10.0.0.3");
+    uint64_t index = LATEST;
+    heartbeat(1, "n", "10.0.0.1");
+    heartbeat(2, "taken", "10.0.0.2");
+    heartbeat(3, "n", "10.0.0.3");
+    assert_int_equal(LATEST, index);
+    assert_int_equal(consul_totals(MACHINE).nodes, 4);
+    assert_true(consul_node(MACHINE, T("taken"), &node));
+    assert_int_equal(node.member, 0);
 }
 
 static void a_pinned_check_fails_when_its_machine_has_no_member(void **state)
@@ -319,6 +339,7 @@ int main(void)
         CONSUL_TEST(a_new_definition_drops_earlier_probes),
         CONSUL_TEST(a_silent_member_turns_critical_and_probes_nothing),
         CONSUL_TEST(removed_and_renamed_members_lose_their_nodes),
+        CONSUL_TEST(a_member_never_shares_a_node_with_clients),
         CONSUL_TEST(a_pinned_check_fails_when_its_machine_has_no_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
