@@ -95,6 +95,12 @@ def deleted_tree_index(d):
     return d.field == "x-consul-index" and d.ours in indexes
 
 
+def no_lost_wakeup(d):
+    """A transaction that writes and then deletes a tree wakes the queries on the deleted keys; Consul can miss them"""
+    later = [operation["Verb"] for operation in d.pair.last_write.operations[1:]]
+    return d.field == "woke" and d.ours and not d.consul["missing"] and "delete-tree" in later
+
+
 def token_is_not_echoed(d):
     """The text "Conflicting flags: " does not repeat the token parameter"""
     return d.field == "body" and d.theirs.startswith("Conflicting flags: ") and d.ours == d.theirs.replace("&token=anything", "")
@@ -141,7 +147,7 @@ def escapes_in_errors(d):
 
 ALLOWED = [lock_index_is_kept, stored_index_is_reported, more_operations, get_or_empty, missing_key_sleeps, deleted_tree_index,
            too_large_text, decoder_text, token_is_not_echoed, empty_key_first, error_order, headers_of_errors, http_texts,
-           escapes_in_errors, current_service_tags]
+           escapes_in_errors, no_lost_wakeup, current_service_tags]
 
 
 def compare_blocking(pair, generator, member):
