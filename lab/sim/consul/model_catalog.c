@@ -202,7 +202,7 @@ static void fail_orphans(struct consul_model *m)
     }
 }
 
-/* Returns whether any member has left. */
+/* Returns whether a node was removed. */
 static bool remove_former_members(struct consul_model *m)
 {
     bool any = false;
@@ -211,7 +211,7 @@ static bool remove_former_members(struct consul_model *m)
             configuration_member(&m->configuration, m->announced[n]) != NULL)
             continue;
         m->announced[n] = 0;
-        any = true;
+        any |= m->state.nodes[n].own.member != 0;
         remove_node(m, n);
     }
     return any;

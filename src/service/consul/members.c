@@ -138,7 +138,7 @@ enum refusal member_apply_heartbeat(struct mutation *m, const struct command *co
     bool lost = consul_node(m->machine, node.name, &old) && old.member != 0 &&
                 !bytes_equal(old.address, node.address); /* it has left its machine */
     while (remove_outdated(m, &node))
-        lost = true;
+        lost |= m->changed; /* not if its node was deregistered before */
     node.external = false;
     instance.node = node.name;
     node_put(m, node);
