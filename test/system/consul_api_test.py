@@ -251,6 +251,7 @@ def test(run):
     check = cluster.Checks()
     made = consul_cluster.Synod(run, ttl_min="1s", extra=["--snapshot-count", "50"]).start()
     unsupported(check, made.members[0].http)
+    check.equal("the etcd port does not look like an empty Consul", cluster.http_get(made.members[0].client_url + "/v1/kv/a")[0], 501)
     sessions(check, made)
     no_quorum(check, made)
     paused_member(check, made)

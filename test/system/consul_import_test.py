@@ -111,7 +111,7 @@ def from_consul(run, check, importer):
     url = f"http://{server.consul_address}/"
     copies(check, importer, server.http, url, CONSUL_HTTP_TOKEN=MASTER)
     importer.fails("an unknown token", 1, "403 (ACL not found)", url, CONSUL_HTTP_TOKEN="wrong")
-    importer.fails("no token", 3, "check CONSUL_HTTP_TOKEN", url)
+    importer.fails("no token", 3, "--source-token-file or CONSUL_HTTP_TOKEN", url)
     server.http.put("acl/policy", {"Name": "reader", "Rules": 'key_prefix "app/many/" { policy = "read" }'}).json()
     server.http.put("acl/token", {"SecretID": READER, "Policies": [{"Name": "reader"}]}).json()
     path = os.path.join(run.folder, "token")
@@ -120,6 +120,9 @@ def from_consul(run, check, importer):
     report, warnings = importer(CONSUL_HTTP_ADDR=server.consul_address, CONSUL_HTTP_TOKEN_FILE=path, CONSUL_HTTP_TOKEN="wrong")
     check("a limited token gets a warning", report["written"] == 200 and "ACLs may hide" in warnings, (report, warnings))
     check.equal("--source-token-file", importer(url, "--replace", "--source-token-file", path)[0]["read"], 200)
+    importer.member.http.put("kv/hidden", "x").json()
+    importer.fails("--replace with a limited token", 1, "would delete the key hidden", url, "--replace", "--source-token-file", path)
+    check.equal("it keeps the key", importer.member.http.get("kv/hidden?raw").text, "x")
     importer.member.http.delete("kv/?recurse").json()
     server.kill()
 

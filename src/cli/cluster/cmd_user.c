@@ -80,7 +80,8 @@ static enum exit_code users_list(struct session *session, const char *path,
 
 static const struct option flags[] = {
     {"no-password", OPTION_BOOL, .group = "Users",
-     .help = "add: create a user who authenticates only with a client certificate (common name)"},
+     .help = "add: create a user who authenticates only with a client certificate (common name) or "
+             "a token"},
     {.name = NULL},
 };
 
@@ -129,8 +130,8 @@ static enum exit_code read_password(const struct options *options, struct login 
     snprintf(question, sizeof question, "New password for %s", ret_login->name);
     if (strchr(options->arguments[1], ':') != NULL || password_read(question, ret_login->password))
         return EXIT_CODE_OK;
-    return usage_error(options,
-                       "no password given; use NAME:PASSWORD, or pass it on standard input");
+    return usage_error(options, "no password given; use NAME:PASSWORD, pass it on standard input, "
+                                "or add the user with --no-password");
 }
 
 static enum exit_code user_add(struct session *session, const struct options *options)

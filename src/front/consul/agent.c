@@ -218,8 +218,7 @@ static bool find_instance(struct query *query, const char *unknown,
     if (!consul_instance(query_machine(query), query_caller(query, &caller)->name, query->name,
                          ret_instance))
         return query_fail_with(query, ERROR_404, unknown, query->name);
-    return query_sees(query, CONSUL_RESOURCE_SERVICE, ret_instance->name) ||
-           call_passes(query->call, REFUSAL_DENIED);
+    return query_sees(query, CONSUL_RESOURCE_SERVICE, ret_instance->name) || query_deny(query);
 }
 
 static unsigned get_service(struct query *query, struct buffer *out)
@@ -274,7 +273,7 @@ static unsigned get_health_by_name(struct query *query, struct buffer *out)
     enum consul_health worst = CONSUL_PASSING;
     bool found = false;
     if (!query_sees(query, CONSUL_RESOURCE_SERVICE, query->name))
-        return call_passes(query->call, REFUSAL_DENIED);
+        return query_deny(query);
     encode_raw(out, "[");
     for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
         if (!bytes_equal(instance.name, query->name))

@@ -184,6 +184,8 @@ bool query_fail_with(struct query *query, enum grpc_code code, const char *forma
 bool query_fail_size(struct query *query, size_t size);
 /* Appends a format like that of query_fail_with. */
 void consul_format(struct buffer *out, const char *format, struct bytes value);
+/* The user lacks a permission. */
+bool query_deny(struct query *query);
 void query_refuse(struct query *query, enum refusal refusal, struct bytes subject);
 /* Appends Consul's text for a session ID that is no UUID. */
 void explain_malformed_session(struct buffer *out, struct bytes id);

@@ -33,7 +33,9 @@ static const struct unsupported {
     {"snapshot",
      "Synod does not implement Consul's snapshots. Use `synod snapshot save`, or `consul kv "
      "export` for the keys alone."},
-    {"operator agent/reload agent/monitor agent/metrics agent/host internal",
+    {"agent/reload",
+     "Synod has no agent configuration to reload. Use `consul services register FILE`."},
+    {"operator agent/monitor agent/metrics agent/host internal",
      "Synod does not implement this operator endpoint. Use `synod status`, `synod member`, or "
      "/metrics on the client port."},
 };

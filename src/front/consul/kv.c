@@ -19,7 +19,7 @@ static bool prepare(struct query *query)
 static bool admits(struct query *query)
 {
     return query->wait.prefix || query_sees(query, CONSUL_RESOURCE_KEY, query->name) ||
-           call_passes(query->call, REFUSAL_DENIED);
+           query_deny(query);
 }
 
 static uint64_t index_of(const struct query *query)

@@ -98,15 +98,20 @@ static void not_allowed(struct call *call, const struct route_request *request)
                                                bytes_text("Method Not Allowed\n")});
 }
 
+/* A Consul client would read status 404 as an empty result. */
+static void wrong_port(struct call *call, const struct route_request *request)
+{
+    (void)request;
+    http_respond_text(call, 501,
+                      "This port does not serve Consul's API. Use the address that is set by "
+                      "--listen-consul-urls.\n");
+}
+
 /* Like etcd, answers OPTIONS with 200 on any path, and serves metrics to any method. */
 const struct http_route http_page_routes[] = {
-    {"OPTIONS", "*", .handle = http_options},
-    {NULL, "/metrics", .handle = metrics},
-    {"GET", "/", .handle = dashboard},
-    {"GET", "/status.json", .handle = status_document},
-    {"GET", "/version", .handle = version},
-    {"GET", "/health", .handle = http_health},
-    {"GET", "*", .handle = http_probe},
-    {NULL, "*", .handle = not_allowed},
-    {0},
+    {"OPTIONS", "*", .handle = http_options}, {NULL, "/metrics", .handle = metrics},
+    {"GET", "/", .handle = dashboard},        {"GET", "/status.json", .handle = status_document},
+    {"GET", "/version", .handle = version},   {"GET", "/health", .handle = http_health},
+    {NULL, "/v1/*", .handle = wrong_port},    {"GET", "*", .handle = http_probe},
+    {NULL, "*", .handle = not_allowed},       {0},
 };

@@ -94,7 +94,8 @@ static bool read_address(struct source *source, const char *url, struct text *er
                                 "CONSUL_HTTP_ADDR");
     const char *problem = parse_url(url, tls_flag || tls_variable, address);
     if (problem != NULL)
-        return text_fail(error, "Consul's URL must look like http://10.0.0.7:8500: %s", problem);
+        return text_fail(
+            error, "Consul's URL must look like http://10.0.0.7:8500 or https://10.0.0.7:8501");
     if (tls_flag && !address->tls)
         return text_fail(error, "the source's TLS flags need an https:// URL");
     struct text name = text_of(source->name, sizeof source->name);

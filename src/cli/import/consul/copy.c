@@ -38,7 +38,8 @@ struct copy {
     struct arena entries;    /* of the current read */
     struct bytes missed;     /* a listed key that this round could not read; in `names` */
     uint64_t compared;
-    bool changed; /* a write was sent to the cluster */
+    bool complete; /* the source's ACLs are known to hide no key */
+    bool changed;  /* a write was sent to the cluster */
 
     Synod__V1__ConsulKey *batch[CONSUL_OPS_MAX]; /* in the import's arena */
     size_t batch_count;
@@ -176,6 +177,12 @@ static void note_existing(struct copy *c, struct bytes key, struct stored found)
                     "this cluster already has Consul keys%s, such as %.*s: add --replace to make "
                     "them equal to the source's, which deletes those that the source lacks",
                     c->source.prefix.size > 0 ? " under the prefix" : "", QUOTED(key));
+    else if (!c->complete && !keyspace_get(c->names, key, &(struct bytes){0}))
+        import_fail(
+            c->import, EXIT_CODE_FAILED,
+            "--replace would delete the key %.*s, which the source's ACLs may only be hiding: use "
+            "a management token, a --prefix without that key, or delete it yourself",
+            QUOTED(key));
     keyspace_put(c->stored, key, bytes_of(&found, sizeof found));
 }
 
@@ -337,14 +344,16 @@ static void prepare(struct copy *c)
 {
     struct source *source = &c->source;
     c->import->zxid = source_list(source, c->names);
-    bool complete = !going(c) || source_shows_all(source);
+    c->complete = !going(c) || source_shows_all(source);
     if (keyspace_rows(c->names) == 0)
         import_fail(c->import, EXIT_CODE_NOTHING, "%s has no keys%s%.*s%s", source->name,
                     source->prefix.size > 0 ? " under " : "", QUOTED(source->prefix),
-                    complete ? "" : " that its ACLs show: check CONSUL_HTTP_TOKEN");
+                    c->complete
+                        ? ""
+                        : " that the token can read: set --source-token-file or CONSUL_HTTP_TOKEN");
     check_names(c);
     scan(c, note_existing);
-    if (going(c) && !complete)
+    if (going(c) && !c->complete)
         fprintf(stderr,
                 "synod import: warning: the source's ACLs %s keys, which are not copied: make sure "
                 "that the token can read all keys\n",

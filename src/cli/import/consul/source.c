@@ -107,7 +107,8 @@ static void fail_request(const struct source *source, enum http_outcome outcome,
                     source->name, reply->problem);
     else
         import_fail(source->import, EXIT_CODE_UNREACHABLE,
-                    "cannot read from %s: %s: check the URL, the network and the source's health",
+                    "cannot read from %s: %s: check the URL (http:// or https://), the network and "
+                    "the source's health",
                     source->name, reply->problem);
 }
 
