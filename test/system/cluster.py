@@ -11,7 +11,9 @@ needs is set by env(1), setpriv(1) or prlimit(1).
 """
 import argparse
 import concurrent.futures
+import contextlib
 import faulthandler
+import fcntl
 import os
 import random
 import re
@@ -100,6 +102,15 @@ def side_by_side(calls, seconds=120):
 def in_time(call, seconds=120):
     """For what has no deadline of its own, such as reading from a pipe."""
     return side_by_side([call], seconds)[0]
+
+
+@contextlib.contextmanager
+def exclusively(name):
+    """Keeps tests that run side by side from building or installing the same thing at once."""
+    os.makedirs(os.path.join(ROOT, "build"), exist_ok=True)
+    with open(os.path.join(ROOT, "build", f"{name}.lock"), "w", encoding="ascii") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
 
 
 def has_ended(pid):

@@ -112,6 +112,11 @@ def nodes(check, made):
                                                for entry in third.http.get("health/service/web").json()],
                 [("127.0.0.2", "passing"), ("127.0.0.3", "critical")])
     check.equal("unrelated parameters select nothing", len(third.http.get("health/service/web?wait=1s&index=1").json()), 2)
+    content = one.get("agent/service/web").headers["X-Consul-ContentHash"]
+    changed = background.submit(one.get, f"agent/service/web?hash={content}&wait=20s")
+    cluster.wait_until("the query blocks on the hash", lambda: waiting(first) > 0)
+    same.put("agent/service/register", {"Name": "web", "Port": 81})
+    check.equal("a query that blocks on a content hash sees the change", changed.result().json()["Port"], 81)
     same.put("agent/service/deregister/web")
     check.equal("a node that owns nothing is removed", third.http.get("catalog/node/127.0.0.2").json(), None)
 
@@ -228,6 +233,13 @@ def bounds(check, member):
     check.equal("tags are bounded", client.put("agent/service/register", {"Name": "a", "Tags": [""] * 1025}).status, 400)
     huge = {"Name": "x" * 500000, "Checks": [{"TTL": "9s"}] * 255}
     check.equal("names are bounded", client.put("agent/service/register", huge).status, 400)
+    checks = [{"Name": f"c{i}"} for i in range(65)]
+    check.equal("the checks of a node are bounded", [client.put("catalog/register", {"Node": "n", "Address": "a", "Checks": some}).status
+                                                     for some in (checks[:64], checks[:64], checks[64:])], [200, 200, 400])
+    check.equal("a probe cannot write", client.put("kv/a", "x", headers={"X-Synod-Health-Check": "1"}).status, 403)
+    client.put("catalog/register", {"Node": "127.0.0.7-client", "Address": "a"})
+    check.equal("a similar node does not capture a caller",
+                consul_cluster.Client(member.consul_port, source="127.0.0.7").get("agent/self").json()["Config"]["NodeName"], "127.0.0.7")
     for i in range(70):
         retried(lambda i=i: client.put(f"kv/big/{i}", bytes(500000)))
     guard, delete, write = ({"KV": {"Verb": verb, "Key": key}}

@@ -207,13 +207,16 @@ def ttl(check, client):
 
 
 def thresholds(check, client, mock):
-    mock.statuses["/flaky"] = [500, 500, 200, 500, 200]
+    mock.statuses["/flaky"] = [200, 500, 500, 200, 500, 200]
     must_register(client, "flaky", HTTP=f"{mock.url}/flaky", Status="passing", FailuresBeforeCritical=3)
     index = reaches(client, "flaky", "passing")["ModifyIndex"]
+    must_register(client, "fresh", HTTP=f"{mock.url}/fresh", SuccessBeforePassing=1000)
+    check("the first result of a new check counts at once", bool(reaches(client, "fresh", "passing")))
+    mock.statuses["/rising"] = [500, 200]
     must_register(client, "rising", HTTP=f"{mock.url}/rising", SuccessBeforePassing=3)
     reaches(client, "rising", "passing")
-    check("SuccessBeforePassing delays passing", len(mock.seen("/rising")) >= 3)
-    cluster.wait_until("five probes", lambda: len(mock.seen("/flaky")) >= 5)
+    check("SuccessBeforePassing delays passing", len(mock.seen("/rising")) >= 4)
+    cluster.wait_until("six probes", lambda: len(mock.seen("/flaky")) >= 6)
     check.equal("FailuresBeforeCritical counts consecutive failures", checks(client)["flaky"]["ModifyIndex"], index)
 
 
@@ -244,6 +247,19 @@ def failover(check, made, mock, count):
     check.equal("a killed member's checks move", sum(metric(member, "checks_assigned") for member in made.living()), total)
 
 
+def crowded(check, run):
+    """Targets that hang fill more than the fast lane of one member."""
+    made, mock = consul_cluster.Synod(run, 1, name="crowded").start(), Mock(run)
+    client = made.members[0].http
+    with socket.create_server(("127.0.0.1", run.take_ports(1)[0]), backlog=512) as silent:
+        hanging = {"HTTP": f"http://127.0.0.1:{silent.getsockname()[1]}/", "Interval": "1s", "Timeout": "5m"}
+        client.put("agent/service/register", {"Name": "hanging", "Checks": [hanging] * 250})
+        time.sleep(1.5)
+        must_register(client, "healthy", HTTP=f"{mock.url}/healthy")
+        check("hanging targets do not delay a healthy check", bool(reaches(client, "healthy", "passing")))
+    made.stop()
+
+
 def shutdown(check, made, client, mock, prefix):
     for i in range(20):
         must_register(client, f"hang-{i}", HTTP=f"{prefix}/hang-{i}", Timeout="5m")
@@ -258,7 +274,7 @@ def on_loopback(run, check, tls):
     client, mock, secure = made.members[0].http, Mock(run), Mock(run, tls=tls)
     closed = f"127.0.0.1:{run.take_ports(1)[0]}"
     cluster.side_by_side([lambda: outcomes(check, client, mock, secure, closed), lambda: transitions(check, client, mock),
-                          lambda: ttl(check, client), lambda: thresholds(check, client, mock)])
+                          lambda: ttl(check, client), lambda: thresholds(check, client, mock), lambda: crowded(check, run)])
     count = 40
     for i in range(count):
         must_register(client, f"many-{i}", HTTP=f"{mock.url}/many")

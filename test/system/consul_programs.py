@@ -1,8 +1,8 @@
 """Consul and its clients, in pinned versions, for the system tests.
 
 A program is taken from build/foreign/ or from PATH if it has the pinned version. Otherwise a nightly run installs it into
-build/foreign/, and any other run raises `Unavailable` with the command that installs it. Every function returns the
-command that runs the program.
+build/foreign/, as does any run for Consul itself, if the installer is there. Failing that, `Unavailable` names the command.
+Every function returns the command that runs the program.
 """
 import functools
 import glob
@@ -42,13 +42,14 @@ def has_version(path, version, argument):
 
 
 @functools.cache
+@cluster.exclusively("consul-programs")
 def find(program, version, argument, tool, install):
     """`argument` makes the program print its version. `install` is a shell command that uses `tool` to create env/bin/PROGRAM."""
     installed = os.path.join(cluster.ROOT, "build/foreign", program, "env/bin", program)
     for path in (installed, *(os.path.join(folder, program) for folder in os.get_exec_path())):
         if has_version(path, version, argument):
             return [path]
-    if cluster.LEVEL != "nightly" or not shutil.which(tool):
+    if (cluster.LEVEL != "nightly" and program != "consul") or not shutil.which(tool):
         raise cluster.Unavailable(f"{program} {version} is not installed: put it on PATH, or run `{install}` in "
                                   f"build/foreign/{program} (a nightly run does that if {tool} is installed)")
     foreign.make(program, [tool], install)

@@ -29,6 +29,7 @@ IGNORED = ["--feature-gates=LeaseCheckpoint=true", "--experimental-enable-lease-
 NEWS = ["--lease-checkpoint-interval=100ms"]
 
 
+@cluster.exclusively("release")
 def release():
     """Its program, built once from the history."""
     folder = os.path.join(cluster.ROOT, "build", "releases", RELEASE)

@@ -188,7 +188,7 @@ static unsigned get_services(struct query *query, struct buffer *out)
         if (!query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name))
             continue;
         encode_name(out, instance.id);
-        encode_agent_instance(out, &instance);
+        encode_agent_instance(out, &instance, false);
     }
     buffer_text(out, "}");
     return 200;
@@ -221,11 +221,44 @@ static bool find_instance(struct query *query, const char *unknown,
     return query_sees(query, CONSUL_RESOURCE_SERVICE, ret_instance->name) || query_deny(query);
 }
 
-static unsigned get_service(struct query *query, struct buffer *out)
+/* Clients block on this endpoint by a hash of the content, which is opaque to them. The instance's
+ * index serves as that. */
+static bool prepare_service(struct query *query)
+{
+    struct bytes hash;
+    (void)query_value(query, "hash", &hash);
+    struct reader digits = reader_of(hash);
+    uint64_t index = read_digits(&digits, 10, UINT64_MAX);
+    query->hashed = true;
+    query->wait.name = BYTES_EMPTY;
+    query->wait.index = reader_done(&digits) ? index : 0;
+    return true;
+}
+
+static bool admits_service(struct query *query)
 {
     struct consul_instance instance;
-    if (find_instance(query, "unknown service ID: %s", &instance))
-        encode_agent_instance(out, &instance);
+    return find_instance(query, "unknown service ID: %s", &instance);
+}
+
+static struct consul_instance own_instance(const struct query *query)
+{
+    struct caller caller;
+    struct consul_instance instance;
+    (void)consul_instance(query_machine(query), query_caller(query, &caller)->name, query->name,
+                          &instance);
+    return instance;
+}
+
+static uint64_t service_index(const struct query *query)
+{
+    return own_instance(query).modify_index;
+}
+
+static unsigned get_service(struct query *query, struct buffer *out)
+{
+    struct consul_instance instance = own_instance(query);
+    encode_agent_instance(out, &instance, true);
     return 200;
 }
 
@@ -237,7 +270,7 @@ static enum consul_health encode_health(struct query *query, const struct consul
     encode_raw(out, "{");
     encode_string(out, "AggregatedStatus", bytes_text(consul_health_names[health]));
     encode_raw(out, "\"Service\":");
-    encode_agent_instance(out, instance);
+    encode_agent_instance(out, instance, false);
     encode_raw(out, "\"Checks\":[");
     encode_checks(out, query, consul_instance_checks(machine, instance->node, instance->id));
     buffer_text(out, "]}");
@@ -293,7 +326,8 @@ const struct endpoint consul_agent_endpoints[] = {
     {"agent/service/register", .put = register_service},
     {"agent/service/deregister/", .put = deregister_service},
     {"agent/service/maintenance/", "Missing service ID", .put = set_maintenance},
-    {"agent/service/", "Missing service ID", .get = get_service},
+    {"agent/service/", "Missing service ID", .get = get_service, .prepare = prepare_service,
+     .admits = admits_service, .index = service_index, .topic = CONSUL_TOPIC_SERVICES},
     {"agent/check/register", .put = register_check},
     {"agent/check/deregister/", .put = deregister_check},
     {"agent/check/pass/", .put = report_by_path},

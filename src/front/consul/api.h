@@ -66,6 +66,7 @@ struct query {
     /* Of a read. */
     bool stale;            /* it uses the local state */
     bool plain_text;       /* the response is not JSON */
+    bool hashed;           /* its index is presented as a content hash */
     bool blocked;          /* it has waited for a change */
     bool resuming;         /* it has asked for call_wake */
     uint64_t max_stale_ns; /* 0: no limit */

@@ -72,18 +72,37 @@ static struct bytes caller_address(const struct query *query)
     return consul_ip_parse(own, &ip) && consul_ip_is_loopback(&ip) ? remote : own;
 }
 
-/* Names of nodes appear in DNS, which has no colons. */
+/* Names of nodes appear in DNS, where a label has no colon, and no hyphen at either end. */
 static struct bytes address_as_name(struct arena *arena, struct bytes address)
 {
-    char *name = arena_string(arena, address);
-    for (char *colon = name; (colon = strchr(colon, ':')) != NULL;)
+    size_t capacity = address.size + 3;
+    struct text name = text_of(arena_alloc(arena, capacity), capacity);
+    text_add(&name, bytes_begin(address, bytes_text(":")) ? "0" : "");
+    text_bytes(&name, address);
+    text_add(&name, name.size > 0 && name.data[name.size - 1] == ':' ? "0" : "");
+    for (char *colon = name.data; (colon = strchr(colon, ':')) != NULL;)
         *colon = '-';
-    return bytes_text(name);
+    return bytes_text(name.data);
+}
+
+static struct bytes tagged_addresses(struct arena *arena, struct bytes address)
+{
+    static const char *const names[][2] = {
+        {"lan", "lan"}, {"lan_ipv6", "lan_ipv4"}, {"wan", "wan"}, {"wan_ipv6", "wan_ipv4"}};
+    size_t capacity = COUNT_OF(names) * (address.size + 16);
+    struct writer w = writer_of(arena_alloc(arena, capacity), capacity);
+    struct consul_ip ip;
+    bool numeric = consul_ip_parse(address, &ip);
+    for (size_t i = 0; i < COUNT_OF(names); i += numeric ? 1 : 2) {
+        write_sized(&w, bytes_text(names[i][consul_ip_is_v4(&ip)]));
+        write_sized(&w, address);
+    }
+    return writer_bytes(&w);
 }
 
 /* A client whose name is that of a member's node gets a suffix, and keeps it while it owns
- * something. */
-static struct bytes distinct_name(const struct query *query, struct bytes name)
+ * something. The ID, which follows from the plain name, shows whose node that is. */
+static struct bytes distinct_name(const struct query *query, struct bytes name, struct bytes id)
 {
     struct consul_node node;
     char *suffixed = arena_alloc(query_arena(query), CONSUL_NAME_MAX);
@@ -92,7 +111,8 @@ static struct bytes distinct_name(const struct query *query, struct bytes name)
     text_add(&text, "-client");
     bool taken = consul_node(query_machine(query), name, &node)
                      ? node.member != 0
-                     : consul_node(query_machine(query), bytes_text(suffixed), &node);
+                     : consul_node(query_machine(query), bytes_text(suffixed), &node) &&
+                           !node.external && bytes_equal(node.id, id);
     return taken ? bytes_text(suffixed) : name;
 }
 
@@ -103,18 +123,13 @@ const struct consul_node *query_caller(const struct query *query, struct caller 
     uint8_t uuid[CONSUL_UUID_SIZE];
     if (!consul_name_valid(name, CONSUL_NAME_MAX))
         name = address_as_name(query_arena(query), address);
-    name = distinct_name(query, name);
     store_u64(uuid, hash_bytes(1, name));
     store_u64(uuid + 8, hash_bytes(2, name));
-    size_t capacity = 2 * (address.size + 8);
-    struct writer tagged = writer_of(arena_alloc(query_arena(query), capacity), capacity);
-    write_sized(&tagged, bytes_text("lan"));
-    write_sized(&tagged, address);
-    write_sized(&tagged, bytes_text("wan"));
-    write_sized(&tagged, address);
-    storage->node = (struct consul_node){.name = name,
-                                         .id = consul_uuid_format(uuid, storage->id),
-                                         .address = address,
-                                         .tagged_addresses = writer_bytes(&tagged)};
+    struct bytes id = consul_uuid_format(uuid, storage->id);
+    storage->node =
+        (struct consul_node){.name = distinct_name(query, name, id),
+                             .id = id,
+                             .address = address,
+                             .tagged_addresses = tagged_addresses(query_arena(query), address)};
     return &storage->node;
 }

@@ -105,9 +105,23 @@ struct bytes decode_string(struct decoder *d, json_t *object, const char *name)
     return json_bytes(decode_field(d, object, name, JSON_STRING));
 }
 
-/* Go requires the padding, and skips line breaks. */
+static struct bytes decode_byte_array(struct decoder *d, const json_t *array, const char *name)
+{
+    uint8_t *bytes = arena_alloc(query_arena(d->query), json_array_size(array));
+    for (size_t i = 0; i < json_array_size(array); i++) {
+        const json_t *item = json_array_get(array, i);
+        bytes[i] = (uint8_t)json_integer_value(item);
+        if (!json_is_integer(item) || bytes[i] != json_integer_value(item))
+            decode_fail(d, name, "must be base64, or an array of bytes");
+    }
+    return bytes_of(bytes, json_array_size(array));
+}
+
+/* Go requires the padding, and skips line breaks. It accepts an array of numbers too. */
 struct bytes decode_base64(struct decoder *d, json_t *object, const char *name)
 {
+    if (json_is_array(decode_find(object, name)))
+        return decode_byte_array(d, decode_find(object, name), name);
     struct bytes text = decode_string(d, object, name);
     uint8_t *letters = arena_alloc(query_arena(d->query), text.size);
     struct buffer out = buffer_over(arena_alloc(query_arena(d->query), text.size), text.size);
@@ -240,7 +254,8 @@ struct bytes decode_map(struct decoder *d, json_t *object, const char *name)
     for (const char **key = decode_names(d, map); *key != NULL; key++) {
         packed_add(d, &list, bytes_text(*key));
         packed_add(d, &list,
-                   json_bytes(decode_as(d, json_object_get(map, *key), JSON_STRING, name)));
+                   json_bytes(decode_as(d, json_object_get(map, *key), JSON_STRING,
+                                        "each value of a map")));
     }
     return list.bytes;
 }

@@ -89,7 +89,8 @@ static struct bytes decode_tagged(struct decoder *d, json_t *object, bool agent,
 static bool uses_mesh(struct decoder *d, json_t *object)
 {
     json_t *connect = decode_field(d, object, "Connect", JSON_OBJECT);
-    return decode_string(d, object, "Kind").size > 0 || decode_bool(d, connect, "Native") ||
+    struct bytes kind = decode_string(d, object, "Kind");
+    return (kind.size > 0 && !bytes_is(kind, "typical")) || decode_bool(d, connect, "Native") ||
            decode_field(d, connect, "SidecarService", JSON_OBJECT) != NULL;
 }
 
@@ -189,7 +190,10 @@ static bool target_allowed(struct query *query, struct consul_check *check)
     struct text why = text_of(storage, sizeof storage);
     const char *problem = consul_target_parse(definition, &target);
     if (problem != NULL)
-        return query_fail_with(query, ERROR_400, "Invalid check: the target is invalid: %s",
+        return query_fail_with(query, ERROR_400,
+                               definition->type == CONSUL_CHECK_HTTP
+                                   ? "Invalid check: bad URL in HTTP: %s"
+                                   : "Invalid check: bad HOST:PORT in TCP: %s",
                                bytes_text(problem));
     if (!request_valid(definition))
         return query_fail(query, ERROR_400, "Invalid check: Method or Header is not valid in HTTP");

@@ -36,7 +36,7 @@ static const struct unsupported {
     {"agent/reload",
      "Synod has no agent configuration to reload. Use `consul services register FILE`."},
     {"operator agent/monitor agent/metrics agent/host internal",
-     "Synod does not implement this operator endpoint. Use `synod status`, `synod member`, or "
+     "Synod does not implement this endpoint. Use `synod status`, `synod member`, or "
      "/metrics on the client port."},
 };
 
@@ -212,6 +212,8 @@ static void serve(struct call *call, const struct route_request *request, const 
     } else if (reads) {
         if ((endpoint->prepare == NULL || endpoint->prepare(query)) && scope_supported(query))
             query_read(query);
+    } else if (http_header_value(request, CONSUL_PROBE_HEADER, &(struct bytes){0})) {
+        (void)query_fail(query, ERROR_403, "A health check may not write to Consul's API");
     } else if (scope_supported(query) && query_identify(query)) {
         struct decoder decoder = decoder_of(query, request->body);
         write(query, &decoder);

@@ -252,9 +252,12 @@ void encode_instance(struct buffer *out, const struct consul_instance *instance)
     end_record(out, instance->create_index, instance->modify_index);
 }
 
-void encode_agent_instance(struct buffer *out, const struct consul_instance *instance)
+void encode_agent_instance(struct buffer *out, const struct consul_instance *instance,
+                           bool with_hash)
 {
     begin_instance(out, instance, "{}");
+    if (with_hash)
+        buffer_print(out, ",\"ContentHash\":\"%" PRIu64 "\"", instance->modify_index);
     buffer_u8(out, '}');
 }
 

@@ -24,7 +24,8 @@ void encode_session(struct buffer *out, const struct consul_session *session);
 void encode_node(struct buffer *out, const struct query *query, const struct consul_node *node);
 /* The views of an instance: in health results; of the agent; and flat, together with its node. */
 void encode_instance(struct buffer *out, const struct consul_instance *instance);
-void encode_agent_instance(struct buffer *out, const struct consul_instance *instance);
+void encode_agent_instance(struct buffer *out, const struct consul_instance *instance,
+                           bool with_hash);
 void encode_flat_instance(struct buffer *out, const struct query *query,
                           const struct consul_node *node, const struct consul_instance *instance);
 void encode_check(struct buffer *out, const struct query *query, const struct consul_check *check);

@@ -88,6 +88,9 @@ static struct failure of_refusal(enum refusal refusal)
     case REFUSAL_CONSUL_MEMBER_NODE:
         return (struct failure){ERROR_500,
                                 "That node stands for a Synod member. Use another node name."};
+    case REFUSAL_CONSUL_NODE_CHECKS:
+        return (struct failure){ERROR_400, "A node may have 64 checks of its own. Attach further "
+                                           "checks to a service with ServiceID."};
     case REFUSAL_CONSUL_NO_NODE:
         return (struct failure){ERROR_500, "Missing node registration"};
     default:

@@ -160,7 +160,7 @@ void respond_success(struct query *query, const struct consul_result *result)
     respond_with(query, 200, NULL, bytes_text(result->failures_count == 0 ? "true" : "false"));
 }
 
-/* `index` is 0 for a read that has none. A transaction still gets the other two headers. */
+/* `index` is 0 for a read that has none. A transaction still gets the other headers. */
 static void render(struct query *query, uint64_t index)
 {
     char index_text[24];
@@ -170,9 +170,12 @@ static void render(struct query *query, uint64_t index)
     number = text_of(contact_text, sizeof contact_text);
     text_u64(&number, query_last_contact_ms(query));
     const struct http_header headers[] = {
-        {"X-Consul-Index", index_text},
+        {query->hashed ? "X-Consul-ContentHash" : "X-Consul-Index", index_text},
         {"X-Consul-KnownLeader", query_knows_leader(query) ? "true" : "false"},
         {"X-Consul-LastContact", contact_text},
+        {"X-Consul-Effective-Consistency", query->stale                     ? "stale"
+                                           : query_has(query, "consistent") ? "consistent"
+                                                                            : "leader"},
         {0}};
     struct buffer out = query_buffer(query);
     unsigned status = query->endpoint->get(query, &out);

@@ -155,8 +155,8 @@ const char *consul_target_parse(const struct consul_definition *definition,
     struct bytes rest = definition->target;
     *ret_target = (struct consul_target){.authority = rest};
     for (size_t i = 0; i < rest.size; i++) {
-        if (rest.data[i] <= ' ' || rest.data[i] == 0x7f)
-            return "it has a space or a control character";
+        if (rest.data[i] < ' ' || rest.data[i] == 0x7f)
+            return "it has a control character";
     }
     if (definition->type == CONSUL_CHECK_HTTP) {
         struct bytes scheme = bytes_cut(&rest, ':');

@@ -11,6 +11,9 @@
 #include "service/consul/local/consul.h"
 
 #define CONSUL_NETWORKS_MAX 64u
+/* Marks the requests of probes. The API refuses such writes, because their address is a member's.
+ */
+#define CONSUL_PROBE_HEADER "X-Synod-Health-Check"
 
 /* An IPv4 address is stored as ::ffff:a.b.c.d. */
 struct consul_ip {

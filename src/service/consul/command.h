@@ -46,8 +46,11 @@
 #define REFUSAL_CONSUL_NO_TOKEN SERVICE_REFUSAL(SERVICE_CONSUL, 10)
 /* Only heartbeats register something on the node of a member. */
 #define REFUSAL_CONSUL_MEMBER_NODE SERVICE_REFUSAL(SERVICE_CONSUL, 11)
+#define REFUSAL_CONSUL_NODE_CHECKS SERVICE_REFUSAL(SERVICE_CONSUL, 12) /* too many */
 
 #define CONSUL_OPS_MAX 128u
+/* Checks of a node itself. Each counts for every instance on the node, so reads multiply them. */
+#define CONSUL_NODE_CHECKS_MAX 64u
 #define CONSUL_CHECKS_MAX 256u /* in one registration */
 /* The keys and values that one transaction may return, or must keep to undo a delete-tree. */
 #define CONSUL_RESULTS_MAX ((uint64_t)32 * 1024 * 1024)

@@ -64,6 +64,21 @@ static bool writes_node(const struct machine *machine, const struct consul_comma
     return !c->agent && !(c->keeps_node && consul_node(machine, c->node->name, &node));
 }
 
+/* Re-registering a check of the node does not add one. */
+static bool node_checks_fit(const struct machine *machine, const struct consul_command *c)
+{
+    struct consul_cursor cursor = consul_instance_checks(machine, c->node->name, BYTES_EMPTY);
+    struct consul_check check;
+    uint32_t count = 0;
+    while (consul_checks_next(&cursor, &check))
+        count += !bytes_is(check.id, CONSUL_NODE_CHECK);
+    for (uint32_t i = 0; i < c->checks_count; i++)
+        count += c->checks[i].service_id.size == 0 &&
+                 (!consul_check(machine, c->node->name, c->checks[i].id, &check) ||
+                  check.service_id.size > 0);
+    return count <= CONSUL_NODE_CHECKS_MAX;
+}
+
 static enum refusal may_register(const struct mutation *m, const struct command *command)
 {
     const struct consul_command *c = CONSUL_COMMAND(command);
@@ -79,7 +94,8 @@ static enum refusal may_register(const struct mutation *m, const struct command 
         refusal = may_write_instance(m, command, c->node->name, c->instance->id);
     for (uint32_t i = 0; i < c->checks_count && refusal == REFUSAL_NONE; i++)
         refusal = may_add_check(m, command, &c->checks[i]);
-    return refusal;
+    return refusal != REFUSAL_NONE || node_checks_fit(m->machine, c) ? refusal
+                                                                     : REFUSAL_CONSUL_NODE_CHECKS;
 }
 
 static void put_external_node(struct mutation *m, struct consul_node node)

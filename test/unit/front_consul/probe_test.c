@@ -82,6 +82,7 @@ static void expect_request(struct consul_definition definition, const char *labe
     assert_string_equal(storage, label);
 }
 
+#define ENDING "X-Synod-Health-Check: 1\r\nConnection: close\r\n\r\n"
 #define DEFAULTS "User-Agent: Consul Health Check\r\nAccept: text/plain, text/*, */*\r\n"
 
 static void requests_follow_the_definition(void **state)
@@ -96,24 +97,24 @@ static void requests_follow_the_definition(void **state)
     expect_request((struct consul_definition){.target = bytes_text("http://me:p%40s@h:1?q#f")},
                    "HTTP GET http://me:xxxxx@h:1?q#f",
                    "GET /?q HTTP/1.1\r\nHost: h:1\r\n" DEFAULTS
-                   "Authorization: Basic bWU6cEBz\r\nConnection: close\r\n\r\n");
+                   "Authorization: Basic bWU6cEBz\r\n" ENDING);
     expect_request((struct consul_definition){.target = bytes_text("https://bob@[::1]/\xc3\xa9")},
                    "HTTP GET https://bob@[::1]/\xc3\xa9",
                    "GET /%C3%A9 HTTP/1.1\r\nHost: [::1]\r\n" DEFAULTS
-                   "Authorization: Basic Ym9iOg==\r\nConnection: close\r\n\r\n");
-    expect_request((struct consul_definition){.target = bytes_text("http://h"),
+                   "Authorization: Basic Ym9iOg==\r\n" ENDING);
+    expect_request((struct consul_definition){.target = bytes_text("http://h/a b"),
                                               .method = bytes_text("PUT"),
                                               .headers = buffer_bytes(&headers),
                                               .body = bytes_text("ping")},
-                   "HTTP PUT http://h",
-                   "PUT / HTTP/1.1\r\nHost: virtual\r\nAccept: a/b\r\nUser-Agent: mine\r\n"
-                   "Content-Length: 4\r\nConnection: close\r\n\r\nping");
+                   "HTTP PUT http://h/a b",
+                   "PUT /a%20b HTTP/1.1\r\nHost: virtual\r\nAccept: a/b\r\nUser-Agent: mine\r\n"
+                   "Content-Length: 4\r\n" ENDING "ping");
 }
 
 static void malformed_targets_are_refused(void **state)
 {
-    static const char *const urls[] = {"ftp://h",    "http:/h",      "http://h:0", "http://h:65536",
-                                       "http://[::", "http://h/a b", "http://h\\", "http://h/\r\n"};
+    static const char *const urls[] = {"ftp://h",    "http:/h",     "http://h:0", "http://h:65536",
+                                       "http://[::", "http://h h/", "http://h\\", "http://h/\r\n"};
     struct consul_definition definition = {.type = CONSUL_CHECK_TCP, .target = bytes_text("h")};
     struct consul_target target;
     (void)state;
@@ -172,9 +173,11 @@ static void roles_follow_the_state(void **state)
 static bool reports(enum probe_role role, enum consul_health status, uint64_t suspect,
                     const char *results)
 {
-    struct consul_check check = {
-        .status = status, .suspect = suspect, .definition = {.successes = 2, .failures = 2}};
-    struct consul_command report = {.member = SELF};
+    struct consul_check check = {.status = status,
+                                 .suspect = suspect,
+                                 .output = bytes_text("same"),
+                                 .definition = {.successes = 2, .failures = 2}};
+    struct consul_command report = {.member = SELF, .output = check.output};
     struct probe_history history = {0};
     for (; *results != '\0'; results++) {
         report.status = *results == 'P'   ? CONSUL_PASSING

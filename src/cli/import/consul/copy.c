@@ -292,6 +292,10 @@ static bool run_round(struct copy *c)
             "the source lists the key %.*s, but does not return its value: use a token that "
             "can read it",
             QUOTED(c->missed));
+    if (keyspace_rows(names) == 0 || (c->complete && c->source.filtered))
+        import_fail(import, EXIT_CODE_FAILED,
+                    "the source's keys disappeared or became hidden during the import: check the "
+                    "source and the token");
     keyspace_free(c->names);
     c->names = names;
     import->zxid = index;

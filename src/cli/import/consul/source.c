@@ -86,7 +86,7 @@ static void fail_status(const struct source *source, const struct http_reply *re
     const char *remedy =
         status == 401 || status == 403 ? "set CONSUL_HTTP_TOKEN or --source-token-file to a token "
                                          "that can list and read the keys"
-        : status >= 500 || status == 429
+        : (status >= 500 && status != 501) || status == 429
             ? "check the source's health, and --datacenter if you set it"
         : status / 100 == 3 && source->prefix.size > 0
             ? "redirects are not followed; --prefix cannot contain //, /./ or /../"

@@ -29,6 +29,7 @@ bool probe_worth_reporting(const struct consul_check *check, enum probe_role rol
     const struct consul_definition *definition = &check->definition;
     bool critical = check->status == CONSUL_CRITICAL;
     bool settled =
+        check->output.size == 0 || /* the first result of a new check */
         history->streak >= (history->failing ? definition->failures : definition->successes);
     if (role == PROBE_ROLE_NONE)
         return false;

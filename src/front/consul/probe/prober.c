@@ -48,7 +48,7 @@ struct task {
     struct list review; /* in `reviews`, if the check may have changed */
     struct list queue;  /* in a lane, while TASK_QUEUED */
     struct task *same_hash;
-    struct timer timer;
+    struct timer timer;     /* until the next probe; during one, until it counts as slow */
     struct probe *probe;    /* NULL: none is running */
     struct request request; /* while `reporting` */
     struct probe_history history;
@@ -128,9 +128,29 @@ static void dequeue(struct task *task)
     task->state = TASK_IDLE;
 }
 
+/* Frees the slot of a probe that has run for SLOW_MS. If the slow lane is full, the probe is
+ * cancelled and later queued there. */
+static void leave_fast_lane(struct task *task)
+{
+    struct lane *lanes = task->prober->lanes;
+    struct lane *slow = &lanes[task->lane + LANE_SLOW];
+    if (slow->running >= slow->slots) {
+        probe_cancel(task->probe, false);
+        return;
+    }
+    lanes[task->lane].running--;
+    slow->running++;
+    task->lane += LANE_SLOW;
+    request_step(task->prober);
+}
+
 static void on_due(struct timer *timer)
 {
     struct task *task = container_of(timer, struct task, timer);
+    if (task->state == TASK_RUNNING) {
+        leave_fast_lane(task);
+        return;
+    }
     task->due_ms = TIME_NEVER;
     enqueue(task);
 }
@@ -353,6 +373,7 @@ static void on_ended(void *owner)
     struct task *task = owner;
     struct consul_prober *prober = task->prober;
     task->probe = NULL;
+    timer_clear(front_timers(prober->front), &task->timer);
     if (prober->stopping) {
         task_free(task);
         front_handle_closed(prober->front); /* the last one frees the prober */
@@ -376,6 +397,8 @@ static void start(struct task *task)
     prober->lanes[task->lane].running++;
     task->state = TASK_RUNNING;
     task->started_ms = now_ms(prober);
+    if ((task->lane & LANE_SLOW) == 0)
+        timer_set(front_timers(prober->front), &task->timer, SLOW_MS);
     task->probe = probe_start(&prober->context, &check.definition, &events, task);
 }
 
@@ -444,6 +467,7 @@ void consul_prober_stop(struct consul_prober *prober)
         struct task *task = container_of(at, struct task, link);
         if (task->probe != NULL) {
             prober->front->handles++;
+            timer_clear(front_timers(prober->front), &task->timer);
             probe_cancel(task->probe, true);
         } else {
             task_free(task);

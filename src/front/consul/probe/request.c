@@ -35,7 +35,7 @@ static void write_path(struct buffer *out, struct bytes path)
         buffer_text(out, "/");
     for (size_t i = 0; i < path.size; i++) {
         char escape[4];
-        if (path.data[i] < 0x80) {
+        if (path.data[i] > ' ' && path.data[i] < 0x80) {
             buffer_u8(out, path.data[i]);
         } else {
             snprintf(escape, sizeof escape, "%%%02X", path.data[i]);
@@ -111,7 +111,7 @@ void probe_request_write(const struct consul_definition *definition,
         snprintf(digits, sizeof digits, "%zu", definition->body.size);
         write_field(out, bytes_text("Content-Length"), bytes_text(digits));
     }
-    buffer_text(out, "Connection: close\r\n\r\n");
+    buffer_text(out, CONSUL_PROBE_HEADER ": 1\r\nConnection: close\r\n\r\n");
     buffer_append(out, definition->body);
 }
 
