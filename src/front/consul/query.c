@@ -160,7 +160,8 @@ void respond_success(struct query *query, const struct consul_result *result)
     respond_with(query, 200, NULL, bytes_text(result->failures_count == 0 ? "true" : "false"));
 }
 
-/* `index` is 0 for a read that has none. A transaction still gets the other headers. */
+/* `index` is 0 for a read that has none. A transaction still gets the other headers, and a content
+ * hash comes alone. */
 static void render(struct query *query, uint64_t index)
 {
     char index_text[24];
@@ -171,7 +172,8 @@ static void render(struct query *query, uint64_t index)
     text_u64(&number, query_last_contact_ms(query));
     const struct http_header headers[] = {
         {query->hashed ? "X-Consul-ContentHash" : "X-Consul-Index", index_text},
-        {"X-Consul-KnownLeader", query_knows_leader(query) ? "true" : "false"},
+        {query->hashed ? NULL : "X-Consul-KnownLeader",
+         query_knows_leader(query) ? "true" : "false"},
         {"X-Consul-LastContact", contact_text},
         {"X-Consul-Effective-Consistency", query->stale                     ? "stale"
                                            : query_has(query, "consistent") ? "consistent"
