@@ -3,6 +3,7 @@
 #include "front_etcd/support_replica.h"
 #include "libc_mem.h"
 #include "quorum/support_era.h"
+#include "service/consul/local/consul.h"
 #include "service/stream/local/waiting.h"
 
 #include <stdio.h>
@@ -243,6 +244,12 @@ struct mem *replica_mem(const struct replica *replica)
 enum status replica_serving(const struct replica *replica)
 {
     return replica->diverged ? STATUS_CORRUPT : STATUS_OK;
+}
+
+struct consul_wait_counts consul_wait_counts(const struct replica *replica)
+{
+    (void)replica;
+    return (struct consul_wait_counts){0};
 }
 
 const struct lease_counts *lease_counts(const struct replica *replica)
