@@ -3,6 +3,7 @@
 
 #include "base/unicode.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -81,9 +82,11 @@ bool token_file_read(const char *path, const char *command, char ret_token[TOKEN
     size_t size;
     if (!read_text(path, command, &data, &size))
         return false;
-    while (size > 0 && (data[size - 1] == '\n' || data[size - 1] == '\r'))
+    while (size > 0 && isspace(data[size - 1]))
         size--;
     struct bytes token = bytes_of(data, size);
+    while (token.size > 0 && isspace(token.data[0]))
+        token = bytes_from(token, 1);
     bool valid = token_valid(token) && bytes_to_string(token, ret_token, TOKEN_MAX + 1);
     if (size == 0)
         print_safely(stderr, "synod %s: %s is empty: it must contain the token's secret\n", command,

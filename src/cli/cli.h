@@ -34,8 +34,8 @@ bool read_text(const char *path, const char *command, uint8_t **ret_data, size_t
 
 /* Can it be sent in an HTTP header as it is? That takes 1 to TOKEN_MAX visible ASCII characters. */
 bool token_valid(struct bytes token);
-/* A file that holds one such token, and may end in a line break. False after a message, which never
- * quotes the file. */
+/* A file that holds one such token, with any white space around it. False after a message, which
+ * never quotes the file. */
 bool token_file_read(const char *path, const char *command, char ret_token[TOKEN_MAX + 1]);
 
 /* A lease's id: hexadecimal, with or without 0x. */

@@ -10,7 +10,7 @@ like the caller's node in Synod. Each round of requests goes to another Synod me
 Not generated, because the two states would differ afterwards:
   - A plain write of the same value to a key with a LockIndex. Synod changes nothing; Consul resets LockIndex and raises ModifyIndex.
   - A session with different Checks and NodeChecks. Synod uses both lists; Consul uses neither if one is empty.
-  - agent/check/register for an existing check. Synod keeps its status unless Status is given; Consul may keep or reset it.
+  - agent/check/register for an existing check. Synod keeps its status; Consul may keep or reset it.
   - A new reason for a service that is in maintenance. Synod stores it; Consul keeps the first.
 """
 import re
@@ -98,7 +98,11 @@ def deleted_tree_index(d):
 def no_lost_wakeup(d):
     """A transaction that writes and then deletes a tree wakes the queries on the deleted keys; Consul can miss them"""
     later = [operation["Verb"] for operation in d.pair.last_write.operations[1:]]
-    return d.field == "woke" and d.ours and not d.consul["missing"] and "delete-tree" in later
+    if d.field != "woke" or not d.ours or "delete-tree" not in later:
+        return False
+    queried = urllib.parse.unquote(d.request.target.removeprefix("/v1/kv/").partition("?")[0])
+    return not d.consul["missing"] or any(
+        operation["Verb"] in ("set", "cas", "lock") and operation["Key"].startswith(queried) for operation in d.pair.last_write.operations)
 
 
 def token_is_not_echoed(d):

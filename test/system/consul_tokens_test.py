@@ -63,7 +63,7 @@ def commands(check, admin):
         check.finish()
     first = json.loads(admin(*add, "--json", given=b"\xef\xbb\xbf" + CHOSEN.encode() + b"\r\n"))
     check("a chosen secret is not printed", first["created"] and "secret" not in first, first)
-    check.equal("adding it again returns the same token", json.loads(admin(*add, "--json", given=CHOSEN.encode())),
+    check.equal("adding it again returns the same token", json.loads(admin(*add, "--json", given=f" {CHOSEN} \n \n".encode())),
                 {**first, "created": False})
     for name, arguments, given, status, wanted in [
         ("an empty secret", add, b"\n", 2, "is empty"),
