@@ -40,7 +40,7 @@ static void try_target(enum consul_check_type type, struct bytes input)
     probe_label(&definition, &target, &label);
     buffer_init(&request, mem_system(), PROBE_REQUEST_MAX);
     probe_request_write(&definition, &target, &request);
-    size_t lines = target.credentials.size > 0 ? 7 : 6;
+    size_t lines = target.credentials.size > 0 ? 8 : 7;
     ensure(!request.failed && count_of(buffer_bytes(&request), '\n') == lines &&
            count_of(buffer_bytes(&request), '\r') == lines);
     buffer_release(&request);
