@@ -210,7 +210,7 @@ static void serve(struct call *call, const struct route_request *request, const 
     if (query->name.size == 0 && endpoint->missing != NULL) {
         (void)query_fail(query, ERROR_400, endpoint->missing);
     } else if (reads) {
-        if ((endpoint->prepare == NULL || endpoint->prepare(query)) && scope_supported(query))
+        if (scope_supported(query) && (endpoint->prepare == NULL || endpoint->prepare(query)))
             query_read(query);
     } else if (http_header_value(request, CONSUL_PROBE_HEADER, &(struct bytes){0})) {
         (void)query_fail(query, ERROR_403, "A health check may not write to Consul's API");
