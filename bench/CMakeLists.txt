@@ -7,7 +7,7 @@ add_executable(zookeeper_load zookeeper_load.c
     ${PROJECT_SOURCE_DIR}/src/cli/bench/histogram.c ${PROJECT_SOURCE_DIR}/src/terminal/print.c)
 target_link_libraries(zookeeper_load PRIVATE synod_service synod_world)
 
-# The comparison behind decision 0012.
+# The comparison of io_uring with libuv in src/world/README.md.
 find_library(URING_LIBRARY uring)
 if(URING_LIBRARY)
     add_executable(uring_compare uring_compare.c)

@@ -1,5 +1,5 @@
 /* What io_uring would save: the two things that a member's loop does all day, done once as libuv
- * and the disk's thread do them and once through a ring. Decision 0012 has the figures.
+ * and the disk's thread do them and once through a ring. src/world/README.md has the figures.
  *
  *   uring_compare disk FILE [OPERATIONS]       one write of 10 KiB and its sync after the other
  *   uring_compare echo [CONNECTIONS] [SECONDS] small requests, one in flight on each connection

@@ -10,7 +10,7 @@
  *
  * What is synced at once, or never read again, gains nothing from the cache: pages are filled,
  * found again for the sync and kept for a reader that does not come. Round it, one write and one
- * sync cost a fifth less processor time and a tenth less time (decision 0010). It is an economy and
+ * sync cost a fifth less processor time and a tenth less time (../README.md). It is an economy and
  * never a promise: where a file system or an alignment refuses, the same bytes go through the
  * cache, and the sync behind them is the same fdatasync.
  *
