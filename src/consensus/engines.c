@@ -1,4 +1,4 @@
-/* The engines there are, and the step that all have in common. doc/adding-an-engine.md says how to
+/* The engines there are, and the step that all have in common. README.md says how to
  * add one. */
 #include "consensus/shared/local.h"
 
