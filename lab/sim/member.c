@@ -359,6 +359,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .rank = rank_of(m),
                                     .heartbeat_ns = o->heartbeat_ns,
                                     .election_ns = o->election_ns,
+                                    .adaptive = (o->adaptive >> m->place & 1) != 0,
                                     .lease_ns = o->lease_ns,
                                     .lease_reads = o->lease_reads || local,
                                     .local_reads = local,

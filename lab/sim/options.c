@@ -97,6 +97,7 @@ static const struct field fields[] = {
     WIDE(turn_ns, 0, SECONDS),
     WIDE(heartbeat_ns, MS, 100 * SECONDS),
     WIDE(election_ns, 5 * MS, 1000 * SECONDS),
+    NUMBER(adaptive, 0, (1 << SIM_MEMBERS_MAX) - 1),
     WIDE(lease_ns, 0, 100 * SECONDS),
     FLAG(lease_reads),
     WIDE(checkpoint_ns, 0, 1000 * SECONDS),
@@ -437,6 +438,14 @@ static void draw_znodes(struct sim_options *o)
     o->think_ns *= 2;
 }
 
+static void draw_adaptive(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 52);
+    uint32_t all = (1U << SIM_MEMBERS_MAX) - 1;
+    if (draw_percent(&prng, 50))
+        o->adaptive = draw_percent(&prng, 70) ? all : (uint32_t)prng_below(&prng, all);
+}
+
 static void draw_consul(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 51);
@@ -499,6 +508,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_znodes(options);
     draw_consul(options);
     draw_slow_links(options);
+    draw_adaptive(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
 }

@@ -81,6 +81,7 @@ static bool drop_kinds(struct shrink *s)
                                         "production_log",
                                         "direct_acks",
                                         "local_reads",
+                                        "adaptive",
                                         "lease_reads",
                                         "lease_ns",
                                         "checkpoint_ns",

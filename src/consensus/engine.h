@@ -173,6 +173,7 @@ struct engine_config {
     const struct configuration *configuration; /* outlives the engine */
     uint64_t heartbeat_ns;
     uint64_t election_ns;  /* silence after which a leader is suspected; at least 5 heartbeats */
+    bool adaptive;         /* it is suspected sooner while messages are punctual (shared/delay.h) */
     uint32_t window_slots; /* at most so many slots beyond the delivered ones; a power of two */
     uint64_t window_bytes; /* the leader proposes no more while so many bytes are undelivered */
     uint32_t tail_slots;   /* delivered entries kept in memory for takeovers */

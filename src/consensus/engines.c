@@ -29,6 +29,9 @@ static bool note_input(struct local *my, const struct input *input)
         input->kind == INPUT_HEARD || input->kind == INPUT_BACKLOG || input->kind == INPUT_PEER;
     struct peer *peer = of_peer ? local_peer(my, input->from) : NULL;
     my->again = false;
+    /* After a stall of its own, a member may not have read its leader's messages yet. */
+    if (my->started && input->now > my->now)
+        delays_observe(&my->delays, &my->config, input->now, input->now - my->now);
     my->now = max_u64(my->now, input->now);
     switch (input->kind) {
     case INPUT_HEARD:
@@ -48,6 +51,7 @@ static bool note_input(struct local *my, const struct input *input)
         if (peer == NULL || !my->started)
             return false;
         peer->down = !input->up;
+        peer->link_changed = true;
         return true;
     case INPUT_START:
         if (my->started)

@@ -194,6 +194,7 @@ static bool open_replica(struct local_member *m)
         .rank = c->bootstrap.rank,
         .heartbeat_ns = c->heartbeat_ns,
         .election_ns = c->election_ns,
+        .adaptive = c->adaptive,
         .lease_ns = c->lease_ns,
         .lease_reads = c->lease_reads,
         .local_reads = c->local_reads,

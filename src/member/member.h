@@ -103,6 +103,7 @@ struct member_config {
 
     uint64_t heartbeat_ns;
     uint64_t election_ns;
+    bool adaptive;
     uint64_t lease_ns;
     bool lease_reads;
     bool local_reads;

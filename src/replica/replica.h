@@ -52,6 +52,7 @@ struct replica_config {
     uint8_t rank;             /* see quorum/quorum.h */
     uint64_t heartbeat_ns;
     uint64_t election_ns;
+    bool adaptive;           /* a leader is suspected sooner while its heartbeats are punctual */
     uint64_t lease_ns;       /* the longest read lease that this member grants a leader; 0: none */
     bool lease_reads;        /* as leader, it serves reads under such leases */
     bool local_reads;        /* as follower, it serves reads under a follower read lease */

@@ -62,6 +62,8 @@ def hurt(made, writers, done, number):
         return later if len(later) > 30 and later[-1] - began > 0.5 else None
     try:
         later = cluster.wait_until("writes again", resumed, 60)
+        if number == signal.SIGSTOP:  # members take a shorter silence for a delay, and then wait longer
+            time.sleep(max(0, began + 1.5 - time.monotonic()))
     finally:
         leader.send(signal.SIGCONT)
     before = max((t for t in list(done) if t <= began), default=began)
@@ -71,7 +73,7 @@ def hurt(made, writers, done, number):
         leader.start()
     made.wait_healthy()
     # Its first election timeouts, so that the next leader's loss is that of a settled cluster.
-    time.sleep(0.5)
+    time.sleep(1.5 if number == signal.SIGSTOP else 0.5)
     return pause
 
 
@@ -97,8 +99,9 @@ def lose_leaders(made, kills, stops):
     writers = [Writer(m, done) for m in made.members]
     for writer in writers:
         writer.start()
-    found = {number: measure(made, writers, done, number, count)
-             for number, count in ((signal.SIGKILL, kills), (signal.SIGSTOP, stops))}
+    found = {signal.SIGKILL: measure(made, writers, done, signal.SIGKILL, kills)}
+    time.sleep(1.5)  # a new leader gets the full election timeout at first
+    found[signal.SIGSTOP] = measure(made, writers, done, signal.SIGSTOP, stops)
     for writer in writers:
         writer.running = False
     return found

@@ -151,7 +151,7 @@ const struct option serve_flags[] = {
     {"election-timeout", OPTION_NUMBER, .preset = "1000", .minimum = 5, .maximum = INT32_MAX,
      .hint = "MS",
      .help = "milliseconds without a heartbeat before a new leader is elected; at least 5 times "
-             "--heartbeat-interval"},
+             "--heartbeat-interval. If not set, it adapts to measured delays, from 220 to 1000"},
     {"read-mode", OPTION_STRING, .preset = "quorum", .hint = "MODE", .choice = plan_read_mode,
      .help = "how this member keeps reads linearizable. quorum: the leader confirms each batch of "
              "reads with a quorum. lease: the leader holds a lease (--read-lease), during which no "

@@ -87,6 +87,7 @@ static void read_replica(struct serve *s)
     c->bootstrap = serve_bootstrap_settings(o);
     c->heartbeat_ns = (uint64_t)options_number(o, "heartbeat-interval") * MILLISECOND;
     c->election_ns = (uint64_t)options_number(o, "election-timeout") * MILLISECOND;
+    c->adaptive = !options_given(o, "election-timeout");
     c->lease_ns = (uint64_t)options_duration_ns(o, "read-lease");
     c->lease_reads = !flag_is(s, "read-mode", "quorum");
     c->local_reads = flag_is(s, "read-mode", "local");

@@ -182,7 +182,8 @@ static bool yields(const struct raft *p, const struct peer *peer,
 {
     if (p->election.phase == PHASE_CANDIDATE)
         return false;
-    if (p->election.phase == PHASE_FOLLOWING)
+    /* A peer that has refused this attempt still heard the leader then, and is not asked again. */
+    if (p->election.phase == PHASE_FOLLOWING || (p->refused & peer_bit(peer)) != 0)
         return true;
     bool same =
         message->log_term == term_log_last_term(&p->history) && message->slot == p->log.last;

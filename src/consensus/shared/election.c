@@ -37,6 +37,24 @@ static void draw_jitter(struct election *e, const struct local *my)
     e->jitter_ns = prng_below(&e->prng, my->config.election_ns * 3 / 10 + 1);
 }
 
+/* The silence after which the leader is suspected. A new leader gets the full timeout, because it
+ * has the most work, and its delays are not known yet. */
+static uint64_t patience(const struct election *e, const struct local *my)
+{
+    if (!my->config.adaptive || e->leader_heard_ns - e->following_ns < my->config.election_ns)
+        return my->config.election_ns;
+    return delays_timeout(&my->delays, &my->config, e->leader_heard_ns, peers_distance(my));
+}
+
+/* When a follower asks for an election. A delay that it measures meanwhile postpones that. */
+static uint64_t campaign_time(const struct election *e, const struct local *my)
+{
+    uint64_t timeout = e->watching ? patience(e, my) : my->config.election_ns;
+    if (timeout == my->config.election_ns)
+        return e->campaign_at;
+    return min_u64(e->campaign_at, e->leader_heard_ns + timeout + e->jitter_ns / 20);
+}
+
 /* How long a candidate may need to hear from all whether they would follow it, or to be elected by
  * them and say so: two round trips, and what everybody's clocks and disks add. */
 static uint64_t candidacy(const struct local *my)
@@ -48,7 +66,8 @@ void election_yield(struct election *e, const struct local *my)
 {
     uint64_t delay =
         my->config.heartbeat_ns + 2 * peers_round_trip(my) + election_delay(e, my, 0, 100);
-    e->campaign_at = max_u64(e->campaign_at, my->now + delay);
+    e->campaign_at = max_u64(campaign_time(e, my), my->now + delay);
+    e->watching = false;
 }
 
 static void within(struct election *e, const struct local *my, uint64_t delay)
@@ -70,12 +89,14 @@ void election_retry(struct election *e, const struct local *my, bool at_once)
 void election_wait_for_leader(struct election *e, const struct local *my)
 {
     draw_jitter(e, my);
+    e->watching = false;
     e->campaign_at = my->now + my->config.election_ns + e->jitter_ns;
 }
 
 void election_back_off(struct election *e, const struct local *my)
 {
     uint64_t base = (my->config.heartbeat_ns / 2) << e->backoff;
+    e->watching = false;
     e->campaign_at = my->now + base + prng_below(&e->prng, base + 1);
     if (e->backoff < BACKOFF_MAX)
         e->backoff++;
@@ -88,14 +109,17 @@ bool election_leader_is_fresh(const struct election *e, const struct local *my)
     if (e->phase >= PHASE_TAKING_OVER)
         return true;
     return e->leader != NODE_NONE && !e->suspected &&
-           my->now - e->leader_heard_ns < my->config.election_ns;
+           my->now - e->leader_heard_ns < patience(e, my);
 }
 
 void election_follow(struct election *e, const struct local *my, uint16_t leader)
 {
     ensure(e->phase == PHASE_FOLLOWING);
-    if (e->leader != leader)
+    if (e->leader != leader) {
         draw_jitter(e, my);
+        e->following_ns = my->now;
+    }
+    e->watching = my->config.adaptive;
     e->leader = leader;
     e->suspected = false;
     e->backoff = 0;
@@ -155,6 +179,7 @@ void election_step_down(struct election *e, struct local *my)
     my->counters.ballots_burned += e->phase == PHASE_CANDIDATE;
     e->phase = PHASE_FOLLOWING;
     e->leader = NODE_NONE;
+    e->watching = false;
     e->suspected = false;
     e->deserted = false;
     e->transfer_to = NODE_NONE;
@@ -164,6 +189,7 @@ void election_step_down(struct election *e, struct local *my)
 bool election_ask(struct election *e, const struct local *my)
 {
     ensure(e->phase == PHASE_FOLLOWING);
+    e->watching = false;
     if (my->now < e->yields_until) {
         e->campaign_at = e->yields_until;
         return false;
@@ -249,7 +275,7 @@ enum election_due election_due(const struct election *e, const struct local *my,
 {
     switch (e->phase) {
     case PHASE_FOLLOWING:
-        return my->now >= e->campaign_at && read_lease_lets(lease, my->now, my->config.self)
+        return my->now >= campaign_time(e, my) && read_lease_lets(lease, my->now, my->config.self)
                    ? ELECTION_CAMPAIGN
                    : ELECTION_NOTHING;
     case PHASE_PRE_CANDIDATE:
@@ -273,7 +299,7 @@ uint64_t election_wake(const struct election *e, const struct local *my,
     if (my->again)
         return my->now;
     if (e->phase == PHASE_FOLLOWING)
-        wake = min_u64(wake, e->campaign_at > free_at ? e->campaign_at : free_at);
+        wake = min_u64(wake, max_u64(campaign_time(e, my), free_at));
     if (e->phase == PHASE_PRE_CANDIDATE && free_at > my->now)
         wake = min_u64(wake, free_at);
     if ((e->phase == PHASE_PRE_CANDIDATE || e->phase == PHASE_CANDIDATE) &&

@@ -30,8 +30,10 @@ struct election {
     uint16_t leader; /* who is followed */
     bool suspected;
     uint64_t leader_heard_ns;
-    uint64_t tick_at;     /* the next heartbeat */
-    uint64_t campaign_at; /* stands then, if no leader is heard before */
+    uint64_t following_ns; /* since when it follows this leader */
+    bool watching;         /* `campaign_at` was set by the leader's last message */
+    uint64_t tick_at;      /* the next heartbeat */
+    uint64_t campaign_at;  /* stands then, if no leader is heard before */
     uint64_t jitter_ns;
     uint32_t backoff;
     struct prng prng;

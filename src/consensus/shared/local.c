@@ -105,8 +105,11 @@ struct peer *peer_next(const struct local *my, const struct peer *last)
 
 void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bool state)
 {
+    /* The gap across a restart or a reconnection is a failure, not a delay. */
+    if (!peer->link_changed && peer->heard_ns != 0)
+        delays_observe(&my->delays, &my->config, my->now, my->now - peer->heard_ns);
     peer->heard_ns = my->now;
-    peer->down = false;
+    peer->down = peer->link_changed = false;
     if (state || delivered_upto > peer->delivered_upto)
         peer->delivered_upto = delivered_upto;
 }
@@ -174,6 +177,7 @@ void peer_measure(struct local *my, struct peer *peer, uint64_t stamp, uint64_t 
         return; /* an echo from before a restart */
     peer->round_trip_ns =
         peer->round_trip_ns == 0 ? sample + 1 : (peer->round_trip_ns * 7 + sample) / 8 + 1;
+    peer->distance_ns = min_u64(sample, peer->round_trip_ns);
 }
 
 uint64_t peers_round_trip(const struct local *my)
@@ -182,6 +186,15 @@ uint64_t peers_round_trip(const struct local *my)
     peers_each (peer, my)
         if (peer_up(my, peer) && peer->round_trip_ns > longest)
             longest = peer->round_trip_ns;
+    return longest;
+}
+
+uint64_t peers_distance(const struct local *my)
+{
+    uint64_t longest = 0;
+    peers_each (peer, my)
+        if (peer_up(my, peer))
+            longest = max_u64(longest, peer->distance_ns);
     return longest;
 }
 

@@ -7,6 +7,7 @@
 #define SYNOD_CONSENSUS_LOCAL_H
 
 #include "consensus/engine.h"
+#include "consensus/shared/delay.h"
 
 struct peer {
     uint16_t node;
@@ -23,6 +24,8 @@ struct peer {
     uint64_t stamp;            /* its clock in its last heartbeat, */
     uint64_t stamp_ns;         /* which came then */
     uint64_t round_trip_ns;
+    uint64_t distance_ns; /* the round trip without queueing: the last sample, if that is shorter */
+    bool link_changed;    /* its link went down or came up since its last message */
 };
 
 struct local {
@@ -40,6 +43,7 @@ struct local {
     uint64_t told_upto;             /* some leader said that all is chosen up to here */
     struct peer peers[MEMBERS_MAX]; /* by place */
     struct engine_counters counters;
+    struct delays delays;
 };
 
 /* A leader says how far all is chosen. Whoever leads later, in a higher ballot, has the same there.
@@ -96,6 +100,8 @@ uint64_t peer_echo(const struct local *my, const struct peer *peer);
 void peer_measure(struct local *my, struct peer *peer, uint64_t stamp, uint64_t echo);
 /* The longest round trip to a peer that is up: what a question to all of them takes. */
 uint64_t peers_round_trip(const struct local *my);
+/* The same without the time that messages spent in queues, as after a member was frozen. */
+uint64_t peers_distance(const struct local *my);
 /* What decides about the future in all this, as a number (engine_ops.fingerprint). */
 uint64_t local_fold(const struct local *my, uint64_t hash);
 

@@ -44,6 +44,7 @@ void host_create_engine(struct replica *r)
                                    .configuration = &r->era.configuration,
                                    .heartbeat_ns = c->heartbeat_ns,
                                    .election_ns = c->election_ns,
+                                   .adaptive = c->adaptive,
                                    .window_slots = 1024,
                                    .window_bytes = 32 * 1024 * 1024,
                                    .tail_slots = 256,
