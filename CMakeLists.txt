@@ -145,7 +145,8 @@ synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsy
 target_include_directories(synod_client PUBLIC include)
 
 synod_module(terminal src/terminal synod_base)
-synod_module(cli src/cli synod_terminal synod_client synod_plan synod_member)
+synod_module(proxy src/proxy synod_front_synod synod_client synod_world)
+synod_module(cli src/cli synod_proxy synod_terminal synod_client synod_plan synod_member)
 target_link_libraries(synod_cli PUBLIC PkgConfig::YAML resolv) # for --config-file and --discovery-srv
 # For ZooKeeper's compressed snapshots. Snappy is C++; with its archives, a member does not load the C++ runtime.
 target_link_libraries(synod_cli PUBLIC PkgConfig::ZLIB -l:libsnappy.a -l:libstdc++.a)

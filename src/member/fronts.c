@@ -124,6 +124,12 @@ static bool open_jwt(struct local_member *m)
     return m->jwt != NULL;
 }
 
+static void on_front_log(void *owner, enum log_level level, const char *message, const char *fields)
+{
+    struct world *world = owner;
+    world->ops->log(world, level, message, fields);
+}
+
 bool fronts_open(struct local_member *m)
 {
     const struct member_config *c = &m->config;
@@ -134,7 +140,8 @@ bool fronts_open(struct local_member *m)
         return false;
     struct front_config config = {
         .loop = c->loop,
-        .world = real_world_world(m->real),
+        .log = on_front_log,
+        .log_owner = real_world_world(m->real),
         .replica = m->replica,
         .mem = mem_system(),
         .monitor = m->monitor,

@@ -103,8 +103,6 @@ bool data_dir_prepare(struct local_member *m);
 bool data_dir_check(struct local_member *m);
 
 /* limits.c */
-/* Raises the soft limit of open files to the hard limit, and returns the result. */
-uint64_t raise_descriptor_limit(void);
 /* Derives the quota and the limits for clients from the machine's resources, and logs them. */
 void limits_choose(struct local_member *m);
 

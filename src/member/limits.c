@@ -2,8 +2,6 @@
  * the rest. */
 #include "member/internal.h"
 
-#include <sys/resource.h>
-
 #define MIB (UINT64_C(1024) * 1024)
 /* etcd's default, given 4 times as much memory: installing a snapshot builds a second store, and
  * requests in progress need memory too. */
@@ -18,16 +16,6 @@
 #define THREAD_DESCRIPTORS 8
 #define LOG_BYTES_PER_DESCRIPTOR (8 * MIB)
 #define CONNECTIONS_MAX 16384
-
-uint64_t raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-        return 0;
-    rlim_t before = limit.rlim_cur;
-    limit.rlim_cur = limit.rlim_max;
-    return setrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_max : before;
-}
 
 void limits_choose(struct local_member *m)
 {

@@ -96,5 +96,7 @@ struct mem mem_for_threads(uint32_t threads);
 /* The machine's, or what the control groups that this process is in leave of it (version 1 or 2).
  * `root` is where /proc and /sys are: "". */
 uint64_t memory_limit(const char *root);
+/* Raises the limit on open files as far as is allowed, and returns it. */
+uint64_t raise_descriptor_limit(void);
 
 #endif

@@ -49,6 +49,11 @@ bool grpc_call_active(const struct grpc_call *call)
     return call->connection != NULL;
 }
 
+bool grpc_call_alone(const struct grpc_call *call)
+{
+    return call->link.next == call->link.prev;
+}
+
 void grpc_call_begin(struct grpc_call *call)
 {
     ensure(call->connection == NULL);
@@ -97,6 +102,8 @@ static ssize_t on_source_read(nghttp2_session *session, int32_t stream, uint8_t 
     call->status.sent = true;
     if (call->half_closed && size == left)
         *flags |= NGHTTP2_DATA_FLAG_EOF;
+    else if (size == left && call->on_sent != NULL)
+        call->on_sent(call);
     return (ssize_t)size;
 }
 
@@ -115,7 +122,7 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
         return false;
     const char *token = connection->client->token;
     const struct grpc_endpoint *endpoint = &connection->endpoints[connection->endpoint];
-    nghttp2_nv fields[9] = {
+    nghttp2_nv fields[9 + GRPC_FIELDS_MAX] = {
         field_of(":method", "POST"),
         field_of(":scheme", endpoint->url.tls ? "https" : "http"),
         field_of(":path", path),
@@ -129,9 +136,16 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
         fields[fields_count++] = field_of("token", token);
     if (call->needs_leader)
         fields[fields_count++] = field_of("hasleader", "true");
+    for (size_t i = 0; i < GRPC_FIELDS_MAX; i++) {
+        const struct grpc_field *field = &call->fields[i];
+        if (field->name !=
+            NULL) /* not indexed: the compression must not relate two users' tokens */
+            fields[fields_count++] = (nghttp2_nv){
+                (uint8_t *)field->name, (uint8_t *)field->value.data, strlen(field->name),
+                field->value.size, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_INDEX};
+    }
     nghttp2_data_provider provider = {.read_callback = on_source_read};
     call->half_closed = !stream;
-    call->trailers = false;
     call->http_status = 0;
     call->status = (struct grpc_status){.code = GRPC_UNKNOWN};
     call->out_done = call->in.size = 0;
@@ -157,6 +171,15 @@ void grpc_call_push(struct grpc_call *call, bool last)
         return;
     call->half_closed = last;
     if (nghttp2_is_fatal(nghttp2_session_resume_data(call->connection->session, call->stream)))
+        connection_fail_later(call->connection, GRPC_NO_MEMORY);
+    connection_touch(call->connection);
+}
+
+void grpc_call_consume(struct grpc_call *call, size_t size)
+{
+    if (call->connection == NULL || size == 0)
+        return;
+    if (nghttp2_session_consume_stream(call->connection->session, call->stream, size) != 0)
         connection_fail_later(call->connection, GRPC_NO_MEMORY);
     connection_touch(call->connection);
 }
@@ -226,9 +249,11 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
         struct reader digits = reader_of(bytes_of(value, value_size));
         int code = (int)read_digits(&digits, 10, GRPC_CODES - 1);
         call->status.code = reader_done(&digits) ? code : GRPC_INTERNAL;
-        call->trailers = true;
+        call->status.answered = true;
     } else if (bytes_is(bytes_of(name, name_size), "grpc-message")) {
         decode_message(&call->status, value, value_size);
+    } else if (call->on_field != NULL) {
+        call->on_field(call, bytes_of(name, name_size), bytes_of(value, value_size));
     }
     return 0;
 }
@@ -259,11 +284,19 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
                    size_t size, void *user)
 {
     (void)flags;
-    (void)user;
+    struct grpc_connection *connection = user;
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
+    if (connection->relays && nghttp2_session_consume_connection(session, size) != 0)
+        connection_fail_later(connection, GRPC_NO_MEMORY);
     if (call == NULL || size == 0)
         return 0;
     struct bytes bytes = bytes_of(data, size);
+    if (call->on_bytes != NULL) {
+        call->on_bytes(call, bytes);
+        return 0;
+    }
+    if (connection->relays)
+        grpc_call_consume(call, size);
     if (call->in.size == 0) {
         size_t done = deliver_messages(call, bytes);
         bytes = bytes_of(data + done, size - done);
@@ -296,7 +329,7 @@ static int on_stream_close(nghttp2_session *session, int32_t stream, uint32_t er
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
     if (call == NULL)
         return 0;
-    if (call->trailers) {
+    if (call->status.answered) {
         call_detach(call);
         call->on_end(call, &call->status);
     } else if (call->http_status != 0 && call->http_status != 200) {
@@ -305,6 +338,7 @@ static int on_stream_close(nghttp2_session *session, int32_t stream, uint32_t er
                  call->http_status);
         call_end_with(call, GRPC_UNAVAILABLE, message);
     } else {
+        call->status.sent &= error != NGHTTP2_REFUSED_STREAM; /* the server has not acted on it */
         call_end_with(call, error == NGHTTP2_CANCEL ? GRPC_CANCELED : GRPC_UNAVAILABLE,
                       nghttp2_http2_strerror(error));
     }
@@ -323,7 +357,9 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         reset_stream(call);
     if (frame->hd.type == NGHTTP2_SETTINGS)
         connection->greeted = true;
-    if (frame->hd.type == NGHTTP2_GOAWAY)
+    if (frame->hd.type == NGHTTP2_GOAWAY && connection->relays)
+        connection->draining = true;
+    else if (frame->hd.type == NGHTTP2_GOAWAY)
         grpc_connection_fail(connection, "the server closed the connection");
     return 0;
 }
@@ -342,14 +378,21 @@ nghttp2_session *call_session_new(struct grpc_connection *connection)
 {
     nghttp2_session_callbacks *callbacks;
     nghttp2_session *session;
-    if (nghttp2_session_callbacks_new(&callbacks) != 0)
+    nghttp2_option *options;
+    if (nghttp2_option_new(&options) != 0)
         return NULL;
+    if (nghttp2_session_callbacks_new(&callbacks) != 0) {
+        nghttp2_option_del(options);
+        return NULL;
+    }
+    nghttp2_option_set_no_auto_window_update(options, connection->relays);
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame_recv);
     nghttp2_session_callbacks_set_error_callback2(callbacks, on_error);
-    int error = nghttp2_session_client_new(&session, callbacks, connection);
+    int error = nghttp2_session_client_new2(&session, callbacks, connection, options);
+    nghttp2_option_del(options);
     nghttp2_session_callbacks_del(callbacks);
     return error == 0 ? session : NULL;
 }

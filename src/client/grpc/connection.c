@@ -14,6 +14,7 @@
 
 #define FRAME_MAX (16 * 1024 + 64) /* what nghttp2 hands out at once, at most */
 #define WINDOW_STREAM (4 << 20)
+#define WINDOW_RELAYED (1 << 20) /* a proxy holds this much for a client that does not read */
 #define WINDOW_CONNECTION (16 << 20)
 #define PROBE_MS 5000
 #define DIAL_TIMEOUT_MS 2000
@@ -24,9 +25,9 @@
 /* False: there is no memory. */
 static bool session_open(struct grpc_connection *connection)
 {
-    static const nghttp2_settings_entry settings[] = {
+    const nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
-        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_STREAM},
+        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, connection->relays ? WINDOW_RELAYED : WINDOW_STREAM},
     };
     nghttp2_session *session = connection->session = call_session_new(connection);
     connection->out = malloc(GRPC_OUT_CAPACITY);
@@ -48,8 +49,9 @@ static bool session_leave(struct grpc_connection *connection, ssize_t result)
     connection->in_session = false;
     if (result >= 0 && !connection->failing && nghttp2_session_want_read(connection->session))
         return true;
-    grpc_connection_fail(connection, result == NGHTTP2_ERR_NOMEM
-                                         ? GRPC_NO_MEMORY
+    grpc_connection_fail(connection, result == NGHTTP2_ERR_NOMEM ? GRPC_NO_MEMORY
+                                     : connection->draining
+                                         ? "the server closed the connection"
                                          : "HTTP/2 protocol error from the server");
     return false;
 }
@@ -105,7 +107,7 @@ static void connection_dial(struct grpc_connection *connection)
 {
     list_remove(&connection->timer.link);
     connection->state = GRPC_CONNECTING;
-    connection->greeted = false;
+    connection->greeted = connection->draining = false;
     connection->out_size = connection->out_done = 0;
     if (!session_open(connection))
         grpc_connection_fail(connection, GRPC_NO_MEMORY);

@@ -21,6 +21,7 @@ struct grpc_status {
     int code;
     bool sent;      /* the request left this process, so the server may have acted on it */
     bool oversized; /* it has answered, with more than GRPC_MESSAGE_MAX */
+    bool answered;  /* the code is the server's */
     char message[256];
 };
 
@@ -106,6 +107,9 @@ struct grpc_connection {
     /* After so much silence, with calls open, the server is probed; it has twice as long to answer.
      * 0, and at most: 5 seconds. */
     uint64_t probe_ms;
+    /* For a proxy. A call with `on_bytes` opens its own window, and after GOAWAY the calls that the
+     * server has accepted continue. */
+    bool relays;
 
     /* Read by anyone. */
     struct grpc_client *client;
@@ -116,6 +120,7 @@ struct grpc_connection {
     uint64_t epoch;     /* failures ever */
     uint64_t refusals;  /* of these, the last ones that more patience would not have helped */
     uint32_t addresses; /* the most that the name of an endpoint has stood for */
+    bool draining;      /* it relays and has received GOAWAY: start no further call */
 
     /* Private. */
     struct nghttp2_session *session;
@@ -155,6 +160,14 @@ struct grpc_buffer {
     size_t capacity;
 };
 
+/* A request header. */
+struct grpc_field {
+    const char *name; /* static, in lower case */
+    struct bytes value;
+};
+
+#define GRPC_FIELDS_MAX 2
+
 struct grpc_call {
     /* One message of the answer, borrowed until the callback returns. It may cancel the call, but
      * not begin it again. May be NULL. */
@@ -162,12 +175,21 @@ struct grpc_call {
     void (*on_end)(struct grpc_call *call, const struct grpc_status *status);
     void *owner;
     bool needs_leader; /* a member that has none is to end the call */
+    /* The following are optional. Further headers, read by grpc_call_start; unused ones have no
+     * name. */
+    struct grpc_field fields[GRPC_FIELDS_MAX];
+    /* Replaces on_message on a connection that relays: the next piece of the response, with its
+     * framing. The server sends one window more than grpc_call_consume has released. */
+    void (*on_bytes)(struct grpc_call *call, struct bytes bytes);
+    /* A response header or trailer that gRPC does not define. */
+    void (*on_field)(struct grpc_call *call, struct bytes name, struct bytes value);
+    /* Everything that was added to a stream has been sent. */
+    void (*on_sent)(struct grpc_call *call);
 
     /* Private. */
     struct grpc_connection *connection; /* NULL unless active */
     int32_t stream;
     bool half_closed; /* the request's last message is in `out` */
-    bool trailers;    /* a grpc-status was received */
     uint16_t http_status;
     struct list link;
     struct grpc_timer deadline;
@@ -180,6 +202,8 @@ struct grpc_call {
 void grpc_call_init(struct grpc_call *call);
 void grpc_call_release(struct grpc_call *call);
 bool grpc_call_active(const struct grpc_call *call);
+/* Is it the only active call on its connection? */
+bool grpc_call_alone(const struct grpc_call *call);
 /* Forgets the previous request. Not while active. */
 void grpc_call_begin(struct grpc_call *call);
 /* Adds a message of `size` bytes and returns the place to write it to; NULL, or false: it
@@ -193,6 +217,8 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
                      uint64_t timeout_ms, bool stream);
 /* Sends what was added to an active stream since; `last` ends the request. */
 void grpc_call_push(struct grpc_call *call, bool last);
+/* Opens the window of an active call by `size` bytes that on_bytes has received. */
+void grpc_call_consume(struct grpc_call *call, size_t size);
 /* Ends an active call without callbacks; harmless on others. */
 void grpc_call_cancel(struct grpc_call *call);
 

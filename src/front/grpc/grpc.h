@@ -6,6 +6,11 @@
 
 #include <protobuf-c/protobuf-c.h>
 
+struct http_route;
+
+/* The trailer with the age of the state that was read, in milliseconds. */
+#define GRPC_AGE_FIELD "synod-state-age-ms"
+
 /* The transports of an HTTP listener that speaks both HTTP/2 and HTTP/1.1. */
 extern const struct transport *const http_transports[];
 
@@ -20,8 +25,11 @@ struct grpc_service {
 };
 
 /* For front_api.open. Client listeners then serve the services, their gateway and the pages, and
- * monitoring listeners only the pages. `offered` is terminated by a NULL type. */
-void grpc_open(struct front *front, const struct grpc_service *offered, const char *api_version);
+ * monitoring listeners only the pages. `pages` is a route table like http_page_routes. */
+void grpc_open(struct front *front, const struct http_route *pages, const char *api_version);
+/* Registers one method of a service. */
+struct method *grpc_add_method(struct front *front, const struct grpc_service *service,
+                               const struct method *row);
 void grpc_free(struct front *front);
 /* Appends the metrics of calls by method. */
 void grpc_metrics_write(const struct front *front, struct buffer *out);

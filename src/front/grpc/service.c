@@ -19,41 +19,40 @@ static void decode_request(struct call *call, struct bytes message)
         call_method(call)->request(call, request);
 }
 
-static void add_service(struct front *front, const struct grpc_service *service)
+struct method *grpc_add_method(struct front *front, const struct grpc_service *service,
+                               const struct method *row)
 {
-    for (const struct method *row = service->methods; row->name != NULL; row++) {
-        struct method *method = front_add_method(front, row);
-        method->service = service->type->name;
-        method->reword = service->reword;
-        method->schema = protobuf_c_service_descriptor_get_method_by_name(service->type, row->name);
-        ensure(method->schema != NULL);
-        if (method->request != NULL)
-            method->message = decode_request;
-    }
+    struct method *method = front_add_method(front, row);
+    method->service = service->type->name;
+    method->reword = service->reword;
+    method->schema = protobuf_c_service_descriptor_get_method_by_name(service->type, row->name);
+    ensure(method->schema != NULL);
+    if (method->request != NULL)
+        method->message = decode_request;
+    return method;
 }
 
 /* A monitoring listener has the gateway's routes too, and answers them with a JSON error. */
-static void add_routes(struct grpc_server *server, struct http_router *router)
+static void add_routes(struct grpc_server *server, struct http_router *router,
+                       const struct http_route *pages)
 {
     http_router_init(router, http_transports);
     if (!server->pages.front->config.no_gateway)
         http_router_add(router, server->gateway, NULL);
-    http_router_add(router, http_page_routes, &server->pages);
+    http_router_add(router, pages, &server->pages);
 }
 
-void grpc_open(struct front *front, const struct grpc_service *offered, const char *api_version)
+void grpc_open(struct front *front, const struct http_route *pages, const char *api_version)
 {
     struct grpc_server *server = mem_zero(front->mem, sizeof *server);
     struct http_route json = {.body_max = json_request_max(front), .streaming = &gateway_streaming};
-    for (const struct grpc_service *at = offered; at->type != NULL; at++)
-        add_service(front, at);
     server->gateway[0] = (struct http_route){"OPTIONS", "*", .handle = http_options};
     server->gateway[1] = server->gateway[2] = json;
     server->gateway[1].path = "/v3*";
     server->gateway[2].path = "/synod/*";
     http_pages_init(&server->pages, front, api_version);
-    add_routes(server, &server->clients);
-    add_routes(server, &server->monitoring);
+    add_routes(server, &server->clients, pages);
+    add_routes(server, &server->monitoring, pages);
     front->clients = &server->clients.protocol;
     front->monitoring = &server->monitoring.protocol;
 }

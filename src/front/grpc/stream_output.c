@@ -5,8 +5,6 @@
     ((nghttp2_nv){(uint8_t *)(uintptr_t)(name_), (uint8_t *)(uintptr_t)(value_),                   \
                   sizeof(name_) - 1, (size_), NGHTTP2_NV_FLAG_NO_COPY_NAME})
 
-#define AGE_FIELD "synod-state-age-ms"
-
 static const char type[] = "application/grpc";
 
 /* Ends a gRPC call. If nothing was sent before, the headers and the status share one frame. */
@@ -22,7 +20,7 @@ static void submit_status(struct rpc *rpc)
                             FIELD("grpc-status", status, code.size)};
     size_t count = 3;
     if (rpc->responding && rpc->age[0] != '\0') {
-        fields[count] = FIELD(AGE_FIELD, rpc->age, strlen(rpc->age));
+        fields[count] = FIELD(GRPC_AGE_FIELD, rpc->age, strlen(rpc->age));
         fields[count++].flags |= NGHTTP2_NV_FLAG_NO_INDEX; /* the value rarely repeats */
     }
     if (stream->text != NULL)

@@ -499,7 +499,7 @@ static double seconds(struct timeval time)
     return (double)time.tv_sec + (double)time.tv_usec / 1e6;
 }
 
-static void write_process(const struct http_pages *pages, struct buffer *out)
+void http_process_metrics(const struct http_pages *pages, struct buffer *out)
 {
     const struct descriptors descriptors = process_descriptors();
     struct rusage usage = {0};
@@ -546,7 +546,7 @@ void http_metrics_write(struct http_pages *pages, struct buffer *out)
     write_peers(&status, pages->front->config.monitor, replica_now(replica), out);
     write_round_trips(&status, out);
     http_health_metrics(pages, out);
-    write_process(pages, out);
+    http_process_metrics(pages, out);
     write_verdict(pages->front->config.monitor, out);
     front_metrics_write(pages->front, out);
 }

@@ -64,7 +64,7 @@ static void status_document(struct call *call, const struct route_request *reque
     http_respond_page(call, (struct http_response){200, HTTP_TYPE_JSON, .headers = headers}, &body);
 }
 
-static void version(struct call *call, const struct route_request *request)
+void http_version(struct call *call, const struct route_request *request)
 {
     const char *api = ((const struct http_pages *)request->owner)->api_version;
     struct buffer body;
@@ -74,13 +74,19 @@ static void version(struct call *call, const struct route_request *request)
     http_respond_page(call, (struct http_response){200, .type = HTTP_TYPE_JSON}, &body);
 }
 
-static void metrics(struct call *call, const struct route_request *request)
+void http_respond_metrics(struct call *call, struct http_pages *pages,
+                          void (*write)(struct http_pages *pages, struct buffer *out))
 {
     static const char type[] = "text/plain; version=0.0.4; charset=utf-8";
     struct buffer body;
     buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
-    http_metrics_write(request->owner, &body);
+    write(pages, &body);
     http_respond_page(call, (struct http_response){200, .type = type}, &body);
+}
+
+static void metrics(struct call *call, const struct route_request *request)
+{
+    http_respond_metrics(call, request->owner, http_metrics_write);
 }
 
 /* There are no CORS headers, so a browser's preflight request permits nothing. */
@@ -109,9 +115,9 @@ static void wrong_port(struct call *call, const struct route_request *request)
 
 /* Like etcd, answers OPTIONS with 200 on any path, and serves metrics to any method. */
 const struct http_route http_page_routes[] = {
-    {"OPTIONS", "*", .handle = http_options}, {NULL, "/metrics", .handle = metrics},
-    {"GET", "/", .handle = dashboard},        {"GET", "/status.json", .handle = status_document},
-    {"GET", "/version", .handle = version},   {"GET", "/health", .handle = http_health},
-    {NULL, "/v1/*", .handle = wrong_port},    {"GET", "*", .handle = http_probe},
-    {NULL, "*", .handle = not_allowed},       {0},
+    {"OPTIONS", "*", .handle = http_options},    {NULL, "/metrics", .handle = metrics},
+    {"GET", "/", .handle = dashboard},           {"GET", "/status.json", .handle = status_document},
+    {"GET", "/version", .handle = http_version}, {"GET", "/health", .handle = http_health},
+    {NULL, "/v1/*", .handle = wrong_port},       {"GET", "*", .handle = http_probe},
+    {NULL, "*", .handle = not_allowed},          {0},
 };

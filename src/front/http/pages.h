@@ -34,6 +34,14 @@ extern const struct http_route http_page_routes[];
 /* The handler for OPTIONS. */
 void http_options(struct call *call, const struct route_request *request);
 
+/* The handler for /version. */
+void http_version(struct call *call, const struct route_request *request);
+/* Responds with the metrics that `write` appends. */
+void http_respond_metrics(struct call *call, struct http_pages *pages,
+                          void (*write)(struct http_pages *pages, struct buffer *out));
+/* Appends the metrics of this process. */
+void http_process_metrics(const struct http_pages *pages, struct buffer *out);
+
 /* Appends the document that /status.json returns for this query. */
 void http_status_write(const struct front *front, struct bytes query, struct buffer *out);
 

@@ -65,6 +65,12 @@ size_t call_output_waiting(const struct call *call)
     return atomic_load_explicit(&call->stream.waiting, memory_order_relaxed);
 }
 
+size_t call_output_unread(const struct call *call)
+{
+    const struct answer *answer = call->answer;
+    return call_output_waiting(call) + (answer != NULL ? answer->bytes.size - answer->sent : 0);
+}
+
 /* How much unread output the call's connection may have. */
 static size_t connection_share(const struct call *call)
 {

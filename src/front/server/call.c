@@ -112,6 +112,10 @@ void *call_state(struct call *call, size_t size)
 static void call_needs_leader(struct call *call)
 {
     struct front *front = call->front;
+    if (front->replica == NULL) { /* a proxy leaves this to the member */
+        call->needs_leader = true;
+        return;
+    }
     if (call_method(call)->duplex ? front_leaderless(front) : front_status(front)->leader == 0) {
         call_fault(call, FAULT_NO_LEADER);
         return;

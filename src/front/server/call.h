@@ -32,7 +32,7 @@ struct call {
     size_t input_held;             /* of the input budget, by its handler */
     char *audit;                   /* the fields of its audit log line; or NULL */
     struct list listening;         /* in front->listening */
-    bool needs_leader;             /* while it is in that list */
+    bool needs_leader;             /* while it is in that list, or in a proxy */
     struct answer *answer;         /* output that waits for capacity */
     struct list holding;           /* in front->holders */
     size_t held;                   /* of the output budget */
@@ -177,6 +177,8 @@ void call_push(struct call *call);
 void call_metadata(struct call *call, struct bytes bytes);
 /* How many bytes of the call's output are unread. */
 size_t call_output_waiting(const struct call *call);
+/* The same, with the output that the core holds. */
+size_t call_output_unread(const struct call *call);
 /* Is there capacity for another piece? */
 bool call_room(const struct call *call);
 /* The same. If there is none, the call is woken when there is. */

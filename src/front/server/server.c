@@ -48,8 +48,8 @@ enum refusal front_admit(struct front *front, const struct command *command, siz
 
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields)
 {
-    if (front->config.world != NULL)
-        front->config.world->ops->log(front->config.world, level, message, fields);
+    if (front->config.log != NULL)
+        front->config.log(front->config.log_owner, level, message, fields);
 }
 
 /* --- The end of a turn ------------------------------------------------------------------------*/
@@ -163,8 +163,9 @@ static uint64_t or_else(uint64_t value, uint64_t otherwise)
 /* The output budget scales with the available memory, as the quota does. */
 static uint64_t output_bytes(struct replica *replica)
 {
-    struct replica_status status;
-    replica_status(replica, &status);
+    struct replica_status status = {0};
+    if (replica != NULL)
+        replica_status(replica, &status);
     uint64_t bytes = status.quota_bytes / 16;
     return status.quota_bytes == 0 ? 256 * MIB : min_u64(max_u64(bytes, 16 * MIB), 256 * MIB);
 }

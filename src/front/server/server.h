@@ -153,8 +153,10 @@ enum audit_mode {
 
 struct front_config {
     uv_loop_t *loop;
-    struct world *world; /* for log lines; may be NULL */
-    struct replica *replica;
+    /* Writes a log line; may be NULL. */
+    void (*log)(void *owner, enum log_level level, const char *message, const char *fields);
+    void *log_owner;
+    struct replica *replica; /* NULL in a proxy, whose methods must all be ACCESS_ASKED */
     struct monitor *monitor; /* for the status document; may be NULL */
     struct mem *mem;
     const struct front_api *api; /* may be NULL if every listener names its protocol */

@@ -16,7 +16,4 @@ extern const struct method stream_methods[], clock_methods[], import_methods[], 
     token_methods[], consul_import_methods[], consul_browser_methods[], agreement_methods[];
 reword_fn stream_reword;
 
-/* failure.c: etcd's error texts, and those of streams, tokens and imports. */
-extern const struct error_texts synod_errors;
-
 #endif

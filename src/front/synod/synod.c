@@ -1,8 +1,9 @@
 /* The list of all gRPC services. */
+#include "front/http/pages.h"
 #include "front/synod/internal.h"
 
 /* Methods are looked up in this order, so the busiest come first. */
-static const struct grpc_service offered[] = {
+const struct grpc_service synod_services[] = {
     {&etcdserverpb__kv__descriptor, range_methods, NULL},
     {&etcdserverpb__kv__descriptor, kv_methods, NULL},
     {&etcdserverpb__watch__descriptor, watch_methods, NULL},
@@ -30,7 +31,11 @@ static const struct grpc_service offered[] = {
 
 static void *api_open(struct front *front)
 {
-    grpc_open(front, offered, ETCD_API_VERSION);
+    grpc_open(front, http_page_routes, ETCD_API_VERSION);
+    for (const struct grpc_service *service = synod_services; service->type != NULL; service++) {
+        for (const struct method *row = service->methods; row->name != NULL; row++)
+            (void)grpc_add_method(front, service, row);
+    }
     return etcd_open(front);
 }
 

@@ -2,8 +2,12 @@
 #ifndef SYNOD_FRONT_SYNOD_SYNOD_H
 #define SYNOD_FRONT_SYNOD_SYNOD_H
 
-#include "front/server/server.h"
+#include "front/grpc/grpc.h"
 
 extern const struct front_api synod_api;
+/* Its services, terminated by a NULL type. */
+extern const struct grpc_service synod_services[];
+/* etcd's error texts, and those of Synod's own services. */
+extern const struct error_texts synod_errors;
 
 #endif

@@ -8,10 +8,9 @@
 
 static char logged[4096];
 
-static void on_log(struct world *world, enum log_level level, const char *message,
-                   const char *fields)
+static void on_log(void *owner, enum log_level level, const char *message, const char *fields)
 {
-    (void)world;
+    (void)owner;
     (void)level;
     size_t size = strlen(logged);
     snprintf(logged + size, sizeof logged - size, "%s%s\n", message, fields);
@@ -19,10 +18,8 @@ static void on_log(struct world *world, enum log_level level, const char *messag
 
 static struct rig *open_logged(struct front_config config)
 {
-    static const struct world_ops ops = {.log = on_log};
-    static struct world world = {.ops = &ops};
     logged[0] = '\0';
-    config.world = &world;
+    config.log = on_log;
     return rig_open_with(config);
 }
 

@@ -1,0 +1,52 @@
+/* The messages that the proxy looks into. It forwards all others as bytes. */
+#include "proxy/internal.h"
+
+#include "front/grpc/encoding.h"
+
+#include <etcd_rpc.pb-c.h>
+
+enum {
+    TXN_SUCCESS = 2,
+    TXN_FAILURE = 3,
+    OPERATION_RANGE = 1,
+};
+
+bool txn_request_reads_only(struct bytes message)
+{
+    struct reader txn = reader_of(message);
+    struct field_seen field;
+    while (field_next(&txn, &field)) {
+        if (field.number != TXN_SUCCESS && field.number != TXN_FAILURE)
+            continue;
+        struct reader operation = reader_of(field.content);
+        struct field_seen choice;
+        while (field_next(&operation, &choice)) {
+            if (choice.number != OPERATION_RANGE)
+                return false;
+        }
+        if (operation.failed)
+            return false;
+    }
+    return !txn.failed;
+}
+
+/* Clients with automatic endpoint synchronization would otherwise bypass the proxy. */
+void member_list_forward(struct call *call, struct bytes message)
+{
+    struct proxy *proxy = proxy_of(call->front);
+    struct arena arena;
+    arena_init(&arena, proxy->mem);
+    Etcdserverpb__MemberListResponse *list =
+        message_unfold(&arena, &etcdserverpb__member_list_response__descriptor, message);
+    for (size_t i = 0; list != NULL && i < list->n_members; i++) {
+        if (list->members[i]->n_clienturls == 0)
+            continue; /* it has not started yet */
+        list->members[i]->clienturls = (char **)proxy->config.advertised.of;
+        list->members[i]->n_clienturls = proxy->config.advertised.count;
+    }
+    if (list != NULL)
+        call_send(call, &list->base, BYTES_EMPTY);
+    else
+        call_fail_text(call, GRPC_INTERNAL, "synod: a member sent the proxy a malformed response");
+    arena_release(&arena);
+}

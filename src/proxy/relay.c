@@ -1,0 +1,260 @@
+/* A relay: one call of a client, and the call to a member that serves it. The request is kept until
+ * the call ends. The response passes through in pieces, as fast as the client reads it.
+ *
+ * Invariant: a request that may change anything reaches a member at most once. */
+#include "proxy/internal.h"
+
+#include "front/grpc/encoding.h"
+
+#define WAIT_MS 5000 /* for a member */
+#define UNSENT_HIGH ((size_t)32 * 1024)
+#define TOKEN_BYTES_MAX ((size_t)16 * 1024)
+#define AGE_DIGITS_MAX 20
+/* A member bounds its unread output per connection, and all relays share that connection. So a few
+ * clients may stop reading for 5 s, and the rest for 1 s. Both count sweeps. */
+#define STALLED_TOLERATED 2U
+#define STALLED_LONG 10U
+#define STALLED_BRIEF 2U
+
+struct relay {
+    struct call *call;
+    struct proxy *proxy;
+    struct grpc_call out;
+    struct list link; /* in proxy->waiting or proxy->blocked */
+    const struct forwarded_method *method;
+    uint64_t deadline_ms; /* of waiting; 0: it has not waited yet */
+    size_t held;          /* of the input budget */
+    size_t unconsumed;    /* of the member's window */
+    size_t unread;        /* by the client, at the last sweep */
+    uint32_t stalled;     /* sweeps since that has changed */
+    bool repeatable;
+    bool responding; /* a part of the response has been passed on */
+    bool half_closed;
+};
+
+/* These texts must not resemble gRPC's own "no connection available": etcd's Go client would then
+ * repeat a write. */
+static void relay_fail(struct relay *relay, const char *what, const char *why)
+{
+    char text[512];
+    (void)snprintf(text, sizeof text, "synod: %s (%s)", what, why);
+    call_fail_text(relay->call, GRPC_UNAVAILABLE, text);
+}
+
+/* --- The request ------------------------------------------------------------------------------ */
+
+static void relay_wait(struct relay *relay)
+{
+    if (relay->deadline_ms == 0)
+        relay->deadline_ms = proxy_now(relay->proxy) + WAIT_MS;
+    list_move(&relay->proxy->waiting, &relay->link);
+}
+
+static void relay_start(struct relay *relay)
+{
+    struct upstream *upstream = relay->proxy->upstream;
+    const struct method *method = call_method(relay->call);
+    struct grpc_connection *lane =
+        upstream_lane(upstream, method_lasts(method) ? LANE_STREAMS : LANE_CALLS);
+    relay->out.needs_leader = relay->call->needs_leader;
+    relay->out.fields[0] = identity_field(relay->call, upstream->active->kind);
+    if (lane == NULL || !grpc_call_start(&relay->out, lane, relay->method->path, 0,
+                                         method->duplex && !relay->half_closed))
+        relay_wait(relay);
+}
+
+void relays_resume(struct proxy *proxy)
+{
+    struct list all;
+    list_init(&all);
+    list_splice(&all, &proxy->waiting);
+    while (!list_empty(&all)) {
+        struct relay *relay = container_of(all.next, struct relay, link);
+        list_remove(&relay->link);
+        if (relay->call->finished)
+            continue;
+        if (proxy_now(proxy) < relay->deadline_ms)
+            relay_start(relay);
+        else
+            relay_fail(relay, "the proxy cannot reach the cluster, and nothing was changed",
+                       upstream_problem(proxy->upstream));
+    }
+}
+
+/* The buffer of a stream is reused once all of it has been sent. */
+static void on_sent(struct grpc_call *out)
+{
+    struct relay *relay = out->owner;
+    (void)call_hold_input(relay->call, 0, relay->held);
+    relay->held = 0;
+    if (relay->call->busy)
+        call_resume(relay->call);
+}
+
+/* --- The response ----------------------------------------------------------------------------- */
+
+void relay_woken(struct call *call)
+{
+    struct relay *relay = call->state;
+    if (relay->unconsumed == 0 || call->finished)
+        return;
+    if (!call_has_room(call)) {
+        if (list_empty(&relay->link))
+            list_push(&relay->proxy->blocked, &relay->link);
+        return;
+    }
+    grpc_call_consume(&relay->out, relay->unconsumed);
+    relay->unconsumed = 0;
+    relay->stalled = 0;
+    list_remove(&relay->link);
+}
+
+static void on_bytes(struct grpc_call *out, struct bytes bytes)
+{
+    struct relay *relay = out->owner;
+    relay->responding = true;
+    relay->unconsumed += bytes.size;
+    call_write(relay->call, bytes);
+    relay_woken(relay->call);
+}
+
+static void on_member_list(struct grpc_call *out, struct bytes message)
+{
+    struct relay *relay = out->owner;
+    relay->responding = true;
+    member_list_forward(relay->call, message);
+}
+
+static void on_field(struct grpc_call *out, struct bytes name, struct bytes value)
+{
+    struct relay *relay = out->owner;
+    if (bytes_is(name, GRPC_AGE_FIELD) && value.size <= AGE_DIGITS_MAX)
+        call_metadata(relay->call, value);
+}
+
+static bool member_stopped(const struct relay *relay, const struct grpc_status *status)
+{
+    return status->code == GRPC_UNAVAILABLE &&
+           strcmp(status->message, call_failure(relay->call, STATUS_STOPPED, REFUSAL_NONE).text) ==
+               0;
+}
+
+static bool may_repeat(const struct relay *relay, const struct grpc_status *status)
+{
+    if (relay->responding)
+        return false;
+    if (status->answered)
+        return relay->repeatable && member_stopped(relay, status);
+    return relay->repeatable || !status->sent;
+}
+
+static void on_end(struct grpc_call *out, const struct grpc_status *status)
+{
+    struct relay *relay = out->owner;
+    struct call *call = relay->call;
+    list_remove(&relay->link);
+    relay->unconsumed = 0;
+    if (call->finished)
+        return;
+    if (may_repeat(relay, status)) {
+        relay->proxy->counts.retries += status->sent;
+        relay_wait(relay);
+    } else if (status->answered && status->code == GRPC_OK) {
+        call_finish(call);
+    } else if (status->answered) {
+        call_fail(call, identity_failure(call, (struct failure){status->code, status->message}));
+    } else if (relay->repeatable || call_method(call)->stream) {
+        relay_fail(relay, "the proxy lost its member; call again", status->message);
+    } else {
+        relay->proxy->counts.in_doubt++;
+        relay_fail(relay, "the proxy lost its member; the request may or may not have been applied",
+                   status->message);
+    }
+}
+
+void relays_sweep(struct proxy *proxy)
+{
+    uint32_t tolerated = 0;
+    list_each (at, &proxy->blocked) {
+        struct relay *relay = container_of(at, struct relay, link);
+        size_t unread = call_output_unread(relay->call);
+        relay->stalled = unread == relay->unread ? relay->stalled + 1 : 0;
+        relay->unread = unread;
+        if (relay->stalled < STALLED_BRIEF || grpc_call_alone(&relay->out) ||
+            (relay->stalled < STALLED_LONG && tolerated++ < STALLED_TOLERATED))
+            continue;
+        proxy->counts.stalled++;
+        call_log_limit(relay->call, LIMIT_OUTPUT);
+        call_cut(relay->call, FAULT_UNREAD);
+    }
+}
+
+/* --- The client's call ------------------------------------------------------------------------ */
+
+static struct relay *relay_new(struct call *call, struct bytes message)
+{
+    struct relay *relay = call_state(call, sizeof *relay);
+    struct proxy *proxy = proxy_of(call->front);
+    relay->call = call;
+    relay->proxy = proxy;
+    relay->method = &proxy->methods[call_method(call)->number];
+    enum forwarding forwarding = relay->method->forwarding;
+    relay->repeatable =
+        forwarding == FORWARD_TXN ? txn_request_reads_only(message) : forwarding != FORWARD_ONCE;
+    list_init(&relay->link);
+    grpc_call_init(&relay->out);
+    relay->out.owner = relay;
+    relay->out.on_end = on_end;
+    relay->out.on_field = on_field;
+    relay->out.on_sent = on_sent;
+    if (forwarding == FORWARD_MEMBER_LIST)
+        relay->out.on_message = on_member_list;
+    else
+        relay->out.on_bytes = on_bytes;
+    proxy->counts.requests++;
+    return relay;
+}
+
+void relay_message(struct call *call, struct bytes message)
+{
+    bool first = call->state == NULL;
+    if (call->stream.token.size > TOKEN_BYTES_MAX) {
+        call_refuse(call, REFUSAL_TOKEN_INVALID);
+        return;
+    }
+    struct relay *relay = first ? relay_new(call, message) : call->state;
+    size_t size = message.size + FRAMING_HEAD_SIZE;
+    relay->held += size;
+    uint8_t *at =
+        call_hold_input(call, size, 0) ? grpc_call_message(&relay->out, message.size) : NULL;
+    if (at == NULL) {
+        call_log_limit(call, LIMIT_INPUT_SHARE);
+        call_fault(call, FAULT_OVERLOADED);
+        return;
+    }
+    (void)bytes_copy(at, message);
+    call->busy = call_method(call)->duplex && relay->held >= UNSENT_HIGH;
+    if (first)
+        relay_start(relay);
+    else
+        grpc_call_push(&relay->out, false);
+}
+
+void relay_half_closed(struct call *call)
+{
+    struct relay *relay = call->state;
+    if (relay == NULL) {
+        call_finish(call);
+        return;
+    }
+    relay->half_closed = true;
+    grpc_call_push(&relay->out, true);
+}
+
+void relay_over(struct call *call)
+{
+    struct relay *relay = call->state;
+    list_remove(&relay->link);
+    grpc_call_release(&relay->out);
+    (void)call_hold_input(call, 0, relay->held);
+}

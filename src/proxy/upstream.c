@@ -1,0 +1,299 @@
+#include "proxy/internal.h"
+
+#define PROBE_EVERY_MS 100
+#define LATE_MS 200    /* after this long without an answer, the other members are probed too */
+#define STANDBY_MS 200 /* one of them must then answer for this long */
+#define HEALTHY_MS 2000
+
+/* A Range of the key "\0" that returns no data. */
+static const uint8_t range_request[] = {0x0a, 0x01, 0x00, 0x48, 0x01};
+
+/* etcd would write AuthStatus to its log. Synod refuses a Range without a user at once, whereas
+ * etcd does that only after the linearizable read. */
+static const struct {
+    const char *path;
+    struct bytes request;
+} probes[] = {
+    [SERVER_UNKNOWN] = {"/synod.Cluster/Agreement"},
+    [SERVER_SYNOD] = {"/etcdserverpb.Auth/AuthStatus"},
+    [SERVER_ETCD] = {"/etcdserverpb.KV/Range", {range_request, sizeof range_request}},
+};
+
+static uint64_t now_of(const struct backend *backend)
+{
+    return proxy_now(backend->upstream->proxy);
+}
+
+static bool lane_open(const struct grpc_connection *lane)
+{
+    return lane->state == GRPC_READY && !lane->draining;
+}
+
+static void backend_log(const struct backend *backend, enum log_level level, const char *message,
+                        const char *reason)
+{
+    char line[LOG_LINE_MAX];
+    struct text fields = text_of(line, sizeof line);
+    log_field_text(&fields, "endpoint", backend->url);
+    if (reason != NULL)
+        log_field_text(&fields, "reason", reason);
+    proxy_log(backend->upstream->proxy, level, message, line);
+}
+
+/* --- Probes ----------------------------------------------------------------------------------- */
+
+static void probe_send(struct backend *backend)
+{
+    struct grpc_call *probe = &backend->probe;
+    struct bytes request = probes[backend->kind].request;
+    if (grpc_call_active(probe) || !lane_open(&backend->lanes[LANE_PROBES]))
+        return;
+    grpc_call_begin(probe);
+    uint8_t *at = grpc_call_message(probe, request.size);
+    if (at == NULL)
+        return;
+    (void)bytes_copy(at, request);
+    backend->probed_ms = now_of(backend);
+    if (backend->unanswered_ms == 0)
+        backend->unanswered_ms = backend->probed_ms;
+    (void)grpc_call_start(probe, &backend->lanes[LANE_PROBES], probes[backend->kind].path, 0,
+                          false);
+}
+
+static bool probe_succeeded(const struct backend *backend, int code)
+{
+    bool no_user = code == GRPC_INVALID_ARGUMENT || code == GRPC_PERMISSION_DENIED ||
+                   code == GRPC_UNAUTHENTICATED;
+    return code == GRPC_OK || (backend->kind == SERVER_ETCD && no_user);
+}
+
+static void on_probe_end(struct grpc_call *probe, const struct grpc_status *status)
+{
+    struct backend *backend = probe->owner;
+    if (!status->answered)
+        return;
+    if (backend->kind == SERVER_UNKNOWN && status->code != GRPC_UNAVAILABLE) {
+        backend->kind = status->code == GRPC_UNIMPLEMENTED ? SERVER_ETCD : SERVER_SYNOD;
+        backend->upstream->proxy->changed = true;
+        probe_send(backend);
+    } else if (probe_succeeded(backend, status->code)) {
+        backend->answered_ms = now_of(backend);
+        backend->unanswered_ms = 0;
+        if (backend->standby_ms == 0)
+            backend->standby_ms = backend->answered_ms;
+        for (size_t i = 0;
+             backend == backend->upstream->active && i < backend->upstream->backends_count; i++)
+            backend->upstream->backends[i].standby_ms = 0;
+    } else {
+        backend->standby_ms = 0;
+    }
+}
+
+static void on_lane_state(struct grpc_connection *lane)
+{
+    struct backend *backend = lane->owner;
+    backend->upstream->proxy->changed = true;
+    if (lane != &backend->lanes[LANE_PROBES])
+        return;
+    backend->kind = SERVER_UNKNOWN; /* another program may have the address now */
+    backend->standby_ms = 0;
+    if (lane->state != GRPC_READY) {
+        if (!backend->reported_down && backend->upstream->proxy->stop_ms == 0)
+            backend_log(backend, LOG_WARN, "no connection to a member; retrying", lane->error);
+        backend->reported_down = true;
+        return;
+    }
+    backend_log(backend, LOG_INFO, "connected to a member", NULL);
+    backend->reported_down = false;
+    for (size_t i = 0; i < LANES; i++)
+        grpc_connection_hurry(&backend->lanes[i]);
+    probe_send(backend);
+}
+
+/* --- The member in use ------------------------------------------------------------------------ */
+
+static bool backend_usable(const struct backend *backend)
+{
+    return backend->kind != SERVER_UNKNOWN && lane_open(&backend->lanes[LANE_PROBES]);
+}
+
+static bool backend_lost(const struct backend *backend)
+{
+    return backend->reported_down || backend->lanes[LANE_PROBES].draining;
+}
+
+static bool backend_late(const struct backend *backend)
+{
+    return backend->unanswered_ms != 0 && now_of(backend) - backend->unanswered_ms >= LATE_MS;
+}
+
+/* A member that shuts down still answers the calls that it has accepted. */
+static void backend_disconnect(struct backend *backend, enum lane first, const char *why)
+{
+    for (size_t i = first; i < LANES; i++) {
+        if (!backend->lanes[i].draining)
+            grpc_connection_fail(&backend->lanes[i], why);
+    }
+}
+
+static void fail_over(struct upstream *upstream, struct backend *next)
+{
+    struct backend *previous = upstream->active;
+    const char *why = upstream_problem(upstream);
+    backend_log(next, LOG_WARN, "failing over to another member", why);
+    upstream->active = next;
+    upstream->proxy->changed = true;
+    upstream->proxy->counts.failovers++;
+    for (size_t i = 0; i < upstream->backends_count; i++)
+        upstream->backends[i].standby_ms = 0;
+    backend_disconnect(previous, LANE_CALLS, "the member does not answer");
+}
+
+/* During an election no member answers, so the proxy stays. Without a connection it takes the first
+ * that answers; if none does, any, because serializable reads need no quorum. */
+static bool can_take_over(const struct backend *backend, bool lost, bool anybody)
+{
+    if (backend == backend->upstream->active || !backend_usable(backend))
+        return false;
+    if (backend->standby_ms == 0)
+        return anybody;
+    return lost || backend->answered_ms >= backend->standby_ms + STANDBY_MS;
+}
+
+void upstream_maintain(struct upstream *upstream)
+{
+    struct backend *active = upstream->active;
+    uint64_t now = proxy_now(upstream->proxy);
+    bool lost = backend_lost(active);
+    if (active->unanswered_ms == 0 && !backend_usable(active))
+        active->unanswered_ms = now;
+    bool suspect = lost || backend_late(active);
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        struct backend *backend = &upstream->backends[i];
+        bool wanted = backend == active || suspect || backend->kind == SERVER_UNKNOWN;
+        if (wanted && now >= backend->probed_ms + PROBE_EVERY_MS)
+            probe_send(backend);
+        if (!suspect)
+            backend->standby_ms = 0;
+    }
+    for (int anybody = 0; suspect && anybody <= (lost && backend_late(active)); anybody++) {
+        for (size_t i = 0; i < upstream->backends_count; i++) {
+            if (can_take_over(&upstream->backends[i], lost, anybody != 0)) {
+                fail_over(upstream, &upstream->backends[i]);
+                return;
+            }
+        }
+    }
+}
+
+struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane)
+{
+    struct backend *active = upstream->active;
+    return backend_usable(active) && lane_open(&active->lanes[lane]) ? &active->lanes[lane] : NULL;
+}
+
+bool upstream_healthy(const struct upstream *upstream)
+{
+    const struct backend *active = upstream->active;
+    return backend_usable(active) && active->answered_ms != 0 &&
+           now_of(active) - active->answered_ms < HEALTHY_MS;
+}
+
+const char *upstream_problem(const struct upstream *upstream)
+{
+    const struct grpc_connection *lane = &upstream->active->lanes[LANE_PROBES];
+    if (lane->draining)
+        return "the member in use is shutting down";
+    if (lane->state == GRPC_READY)
+        return "the member in use does not answer linearizable reads: it is frozen, or has no "
+               "quorum";
+    return lane->error[0] != '\0' ? lane->error : "no member has accepted a connection yet";
+}
+
+/* --- Opening and closing ---------------------------------------------------------------------- */
+
+static bool endpoint_parse(const struct proxy *proxy, const char *text, struct grpc_endpoint *ret,
+                           struct text *error)
+{
+    const struct net_tls_config *tls = &proxy->config.endpoints_tls;
+    char problem[512];
+    bool secure = tls->trusted != NULL || tls->certificate != NULL || tls->trusts_all;
+    return grpc_endpoint_parse(text, secure, ret, problem, sizeof problem) ||
+           text_fail(error, "%s", problem);
+}
+
+bool upstream_check(const struct proxy *proxy, struct proxy_urls endpoints, struct text *error)
+{
+    struct grpc_endpoint endpoint;
+    if (endpoints.count == 0 || endpoints.count > PROXY_ENDPOINTS_MAX)
+        return text_fail(error, "list 1 to %u members", PROXY_ENDPOINTS_MAX);
+    for (size_t i = 0; i < endpoints.count; i++) {
+        if (!endpoint_parse(proxy, endpoints.of[i], &endpoint, error))
+            return false;
+    }
+    return true;
+}
+
+static void backend_init(struct backend *backend, struct upstream *upstream, const char *endpoint)
+{
+    char room[8];
+    struct text ignored = text_of(room, sizeof room);
+    bool valid = endpoint_parse(upstream->proxy, endpoint, &backend->endpoint, &ignored);
+    ensure(valid);
+    backend->upstream = upstream;
+    (void)snprintf(backend->url, sizeof backend->url, "%s", endpoint);
+    grpc_call_init(&backend->probe);
+    backend->probe.owner = backend;
+    backend->probe.on_end = on_probe_end;
+    for (size_t i = 0; i < LANES; i++) {
+        backend->lanes[i] = (struct grpc_connection){.endpoints = &backend->endpoint,
+                                                     .endpoints_count = 1,
+                                                     .owner = backend,
+                                                     .on_state = on_lane_state,
+                                                     .relays = true};
+    }
+}
+
+struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints)
+{
+    struct upstream *upstream = mem_zero(proxy->mem, sizeof *upstream);
+    upstream->proxy = proxy;
+    upstream->backends = mem_zero(proxy->mem, endpoints.count * sizeof *upstream->backends);
+    upstream->active = upstream->backends;
+    for (size_t i = 0; i < endpoints.count; i++) {
+        bool repeated = false;
+        for (size_t k = 0; k < i; k++)
+            repeated |= strcmp(endpoints.of[k], endpoints.of[i]) == 0;
+        if (!repeated)
+            backend_init(&upstream->backends[upstream->backends_count++], upstream,
+                         endpoints.of[i]);
+    }
+    upstream->backends_allocated = endpoints.count;
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        for (size_t lane = 0; lane < LANES; lane++)
+            grpc_connection_open(&upstream->backends[i].lanes[lane], &proxy->client);
+    }
+    return upstream;
+}
+
+void upstream_reconnect(struct upstream *upstream, const char *why)
+{
+    for (size_t i = 0; i < upstream->backends_count; i++)
+        backend_disconnect(&upstream->backends[i], LANE_PROBES, why);
+}
+
+void upstream_close(struct upstream *upstream)
+{
+    struct mem *mem = upstream->proxy->mem;
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        struct backend *backend = &upstream->backends[i];
+        grpc_call_release(&backend->probe);
+        for (size_t lane = 0; lane < LANES; lane++) {
+            backend->lanes[lane].on_state = NULL;
+            grpc_connection_fail(&backend->lanes[lane], "the proxy has left this cluster");
+            grpc_connection_close(&backend->lanes[lane]);
+        }
+    }
+    mem_free(mem, upstream->backends, upstream->backends_allocated * sizeof *upstream->backends);
+    mem_free(mem, upstream, sizeof *upstream);
+}

@@ -1,0 +1,67 @@
+/* A cluster as the proxy sees it: persistent connections to all its members, and the choice of the
+ * one that gets the calls.
+ *
+ * The member in use is probed with linearizable reads. A ping would prove nothing, because a member
+ * that is cut off from the others still answers it. */
+#ifndef SYNOD_PROXY_UPSTREAM_H
+#define SYNOD_PROXY_UPSTREAM_H
+
+#include "proxy/proxy.h"
+
+/* Each has its own connection, so that a backlog in one delays neither of the others. */
+enum lane {
+    LANE_PROBES,
+    LANE_CALLS,
+    LANE_STREAMS,
+    LANES,
+};
+
+/* What a member runs. That decides how it is probed. */
+enum server_kind {
+    SERVER_UNKNOWN,
+    SERVER_SYNOD,
+    SERVER_ETCD,
+};
+
+/* Times are those of grpc_client.now_ms. */
+struct backend {
+    struct upstream *upstream;
+    struct grpc_endpoint endpoint;
+    char url[320]; /* for logs and metrics */
+    struct grpc_connection lanes[LANES];
+    enum server_kind kind;
+    bool reported_down;
+
+    struct grpc_call probe;
+    uint64_t probed_ms;     /* when the last probe was sent */
+    uint64_t answered_ms;   /* when one last succeeded; 0: never */
+    uint64_t unanswered_ms; /* when the first was sent that has not succeeded; 0: none */
+    uint64_t standby_ms;    /* since when it has answered while the member in use has not; or 0 */
+};
+
+struct upstream {
+    struct proxy *proxy;
+    struct backend *backends;
+    size_t backends_count;
+    size_t backends_allocated;
+    struct backend *active;
+};
+
+/* The endpoints must be valid (upstream_check). */
+struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints);
+/* False: `error` says what is wrong with the list. */
+bool upstream_check(const struct proxy *proxy, struct proxy_urls endpoints, struct text *error);
+/* Ends its calls with UNAVAILABLE. Must not be called from a callback of the gRPC client. */
+void upstream_close(struct upstream *upstream);
+/* Drops all connections, and dials again. */
+void upstream_reconnect(struct upstream *upstream, const char *why);
+/* Sends the probes that are due, and changes the member in use if necessary. */
+void upstream_maintain(struct upstream *upstream);
+/* The connection on which to start a call now; NULL: there is none. */
+struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane);
+/* Has the member in use recently answered a linearizable read? */
+bool upstream_healthy(const struct upstream *upstream);
+/* Why it has not. */
+const char *upstream_problem(const struct upstream *upstream);
+
+#endif
