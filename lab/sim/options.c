@@ -324,11 +324,8 @@ static void draw_workload(struct prng *prng, struct sim_options *o)
     o->weight_transfer = draw_percent(prng, 60) ? 0 : (uint32_t)draw_between(prng, 1, 5);
 }
 
-/* Some seeds are calm: what happens without any fault must be right too, and fast. */
-static void draw_calm(struct prng *prng, struct sim_options *o)
+void sim_options_calm(struct sim_options *o)
 {
-    if (!draw_percent(prng, 5))
-        return;
     o->loss = o->duplicate = o->reorder = o->late = o->clog = o->partition = o->swizzle = 0;
     o->disk_slow = o->disk_error = o->disk_read_error = o->disk_full = 0;
     o->rot = o->misdirect = o->lost_write = 0;
@@ -336,6 +333,13 @@ static void draw_calm(struct prng *prng, struct sim_options *o)
     o->crash_at_effect = o->crash_at_name = o->crash_at_boot = 0;
     o->pause = o->wipe = o->mistake = o->restore = 0;
     o->damage_all_copies = false;
+}
+
+/* Some seeds are calm: what happens without any fault must be right too, and fast. */
+static void draw_calm(struct prng *prng, struct sim_options *o)
+{
+    if (draw_percent(prng, 5))
+        sim_options_calm(o);
 }
 
 /* Half of the clusters read by leases, short and long ones; some grant them and do not use them. */

@@ -127,6 +127,8 @@ struct sim_options {
 
 /* Draws everything from the seed. */
 void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t seed);
+/* Switches off the random faults of network, disks and processes. */
+void sim_options_calm(struct sim_options *o);
 /* Changes one by name ("members", "3"). False: there is none of that name, or it takes no such
  * value. */
 bool sim_options_set(struct sim_options *options, const char *name, const char *value);
