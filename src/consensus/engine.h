@@ -78,6 +78,7 @@ struct input {
     uint16_t node;
     bool up;
     bool anew;
+    bool slow_entry; /* on every input: an accepted entry will take the leader long to apply */
     uint8_t type;
     struct lsn lsn;
     uint64_t slot;

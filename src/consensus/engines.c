@@ -29,6 +29,7 @@ static bool note_input(struct local *my, const struct input *input)
         input->kind == INPUT_HEARD || input->kind == INPUT_BACKLOG || input->kind == INPUT_PEER;
     struct peer *peer = of_peer ? local_peer(my, input->from) : NULL;
     my->again = false;
+    my->slow_entry = input->slow_entry;
     /* After a stall of its own, a member may not have read its leader's messages yet. */
     if (my->started && input->now > my->now)
         delays_observe(&my->delays, &my->config, input->now, input->now - my->now);

@@ -99,6 +99,10 @@ void machine_listen(struct machine *machine, const struct machine_events *events
 
 /* Applies the entry of the next slot. An empty entry is a no-op. */
 void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry);
+/* Estimates whether applying the entry will block a member for tens of milliseconds or more: its
+ * ranges cover at least MACHINE_SLOW_KEYS keys now. Must not be called while applying. */
+#define MACHINE_SLOW_KEYS 100000u
+bool machine_entry_is_slow(struct machine *machine, struct bytes entry);
 /* The slot applied last. */
 uint64_t machine_slot(const struct machine *machine);
 struct store *machine_store(struct machine *machine);

@@ -38,10 +38,13 @@ static void draw_jitter(struct election *e, const struct local *my)
 }
 
 /* The silence after which the leader is suspected. A new leader gets the full timeout, because it
- * has the most work, and its delays are not known yet. */
+ * has the most work, and its delays are not known yet. So does a leader that may be applying a slow
+ * entry: it reports the commit only afterwards. */
 static uint64_t patience(const struct election *e, const struct local *my)
 {
     if (!my->config.adaptive || e->leader_heard_ns - e->following_ns < my->config.election_ns)
+        return my->config.election_ns;
+    if (my->slow_entry)
         return my->config.election_ns;
     return delays_timeout(&my->delays, &my->config, e->leader_heard_ns, peers_distance(my));
 }
@@ -382,8 +385,13 @@ void election_tell_role(struct election *e, struct local *my, bool ready, struct
     if (role == e->told_role && leader == e->told_leader &&
         (!ballot_matters || ballot_compare(ballot, e->told_ballot) == 0))
         return;
-    if (leader != NODE_NONE)
+    /* Hearing a suspected leader again is no change. */
+    if (leader != NODE_NONE &&
+        (leader != e->counted_leader || ballot_compare(ballot, e->counted_ballot) != 0)) {
         my->counters.leader_changes++;
+        e->counted_leader = leader;
+        e->counted_ballot = ballot;
+    }
     e->told_role = role;
     e->told_leader = leader;
     e->told_ballot = ballot;

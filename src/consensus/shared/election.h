@@ -56,6 +56,8 @@ struct election {
     enum role told_role;
     uint16_t told_leader;
     struct ballot told_ballot;
+    uint16_t counted_leader; /* of the last leader change that was counted */
+    struct ballot counted_ballot;
 };
 
 /* What the clock asks for. */

@@ -37,9 +37,10 @@ struct local {
     uint64_t now;
     struct lsn durable;
     bool started;
-    bool nonvoting; /* a part of its past is lost: this member learns but does not vote */
-    bool observes;  /* it stands in no quorum: it takes what is proposed, and nobody counts that */
-    bool again;     /* bounded work is left over: wake at once */
+    bool nonvoting;  /* a part of its past is lost: this member learns but does not vote */
+    bool observes;   /* it stands in no quorum: it takes what is proposed, and nobody counts that */
+    bool slow_entry; /* as the last input said */
+    bool again;      /* bounded work is left over: wake at once */
     uint64_t told_upto;             /* some leader said that all is chosen up to here */
     struct peer peers[MEMBERS_MAX]; /* by place */
     struct engine_counters counters;

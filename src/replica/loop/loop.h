@@ -20,6 +20,7 @@ struct loop {
     bool stepping;
     uint64_t term;        /* the highest round of any leader that this incarnation has known */
     uint64_t digest_slot; /* of the last digest that was proposed */
+    uint64_t slow_slot;   /* the highest accepted slot whose entry is slow to apply */
     uint64_t retire_ns;   /* when a diverged member falls silent */
     uint64_t armed;       /* the timer's deadline */
     uint64_t links_polled_ns;

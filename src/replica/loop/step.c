@@ -96,6 +96,9 @@ static void effect_persist(struct replica *r, const struct effect *fx)
     r->claimed = journal_append(r->journal, &record);
     ensure(r->claimed == fx->lsn.value);
     r->counts.entries_accepted += blob_bytes(fx->entry).size > 0;
+    if (r->config.adaptive && r->role != ROLE_LEADER && fx->slot > r->loop->slow_slot &&
+        machine_entry_is_slow(r->machine, blob_bytes(fx->entry)))
+        r->loop->slow_slot = fx->slot;
 }
 
 static void effect_deliver(struct replica *r, const struct effect *fx)
@@ -235,6 +238,7 @@ void replica_step(struct replica *r, struct input input)
     input.now = replica_now(r);
     struct effects *fx = r->effects;
     uint64_t applied = machine_slot(r->machine);
+    input.slow_entry = applied < r->loop->slow_slot;
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
     if (r->observer.on_input != NULL)

@@ -76,6 +76,41 @@ static void a_leader_that_is_heard_is_kept(void **state)
     assert_int_equal(due(&s), ELECTION_CAMPAIGN);
 }
 
+static void a_leader_may_take_long_for_a_slow_entry(void **state)
+{
+    (void)state;
+    struct stage s;
+    stage_init(&s, 3);
+    s.my.config.adaptive = true;
+    for (int i = 0; i < 20; i++) {
+        s.my.now += 100 * MS;
+        election_follow(&s.e, &s.my, 2);
+    }
+    s.my.now += 900 * MS;
+    assert_int_equal(due(&s), ELECTION_CAMPAIGN);
+    s.my.slow_entry = true;
+    assert_int_equal(due(&s), ELECTION_NOTHING);
+    assert_true(election_leader_is_fresh(&s.e, &s.my));
+    s.my.now += 401 * MS;
+    assert_int_equal(due(&s), ELECTION_CAMPAIGN);
+}
+
+static void hearing_a_suspected_leader_again_is_no_leader_change(void **state)
+{
+    (void)state;
+    static struct effects fx;
+    struct stage s;
+    stage_init(&s, 3);
+    for (uint64_t i = 0; i < 6; i++) {
+        struct ballot ballot = {.round = 1 + i / 3, .node = 2};
+        election_follow(&s.e, &s.my, 2);
+        election_tell_role(&s.e, &s.my, false, ballot, &fx);
+        election_step_down(&s.e, &s.my);
+        election_tell_role(&s.e, &s.my, false, ballot, &fx);
+        assert_int_equal(s.my.counters.leader_changes, ballot.round);
+    }
+}
+
 static void one_that_is_gone_is_missed_within_half_a_heartbeat(void **state)
 {
     (void)state;
@@ -199,6 +234,8 @@ int main(void)
         cmocka_unit_test(a_single_member_stands_at_once),
         cmocka_unit_test(a_candidate_that_nobody_knows_of_does_not_wake_to_give_up),
         cmocka_unit_test(a_leader_that_is_heard_is_kept),
+        cmocka_unit_test(a_leader_may_take_long_for_a_slow_entry),
+        cmocka_unit_test(hearing_a_suspected_leader_again_is_no_leader_change),
         cmocka_unit_test(one_that_is_gone_is_missed_within_half_a_heartbeat),
         cmocka_unit_test(failures_make_it_wait_longer),
         cmocka_unit_test(a_candidate_asks_again_until_its_time_is_over),
