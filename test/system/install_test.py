@@ -53,8 +53,8 @@ def test(run):
     subprocess.run(["cmake", "--install", os.path.dirname(run.binary), "--prefix", prefix], check=True,
                    stdout=subprocess.DEVNULL)
     named = output("grep", "-hom1", "-P", r"(^## |synod:)\K[\d.]+$", f"{share}/doc/synod/CHANGELOG.md",
-                   *glob.glob(f"{share}/synod/container/*.yaml"))
-    check.equal("the changelog and the images have the program's version", named.split(), 3 * output(synod, "version").split()[1:])
+                   *glob.glob(f"{share}/synod/container/*.yaml"), f"{share}/doc/synod/examples/kubernetes/proxy.yaml")
+    check.equal("the changelog and the images have the program's version", named.split(), 4 * output(synod, "version").split()[1:])
     count, dead = dead_links(f"{share}/doc/synod")
     check(f"all {count} links of the installed manual work", count > 300 and not dead, dead)
     check.equal("mandoc has no complaint", output("mandoc", "-Tlint", "-Wwarning", *(
@@ -73,14 +73,24 @@ def test(run):
             offered = re.findall(r"[a-z-]+", output(*shell, share, typed, wanted))
             check(f"{shell[0]}: {typed}<tab>", wanted in offered and unwanted not in offered, offered)
 
-    unit = f"{prefix}/lib/systemd/system/synod.service"
-    output("sed", "-i", f"s|^ExecStart=|&{prefix}/bin/|", unit)  # it is not where systemd looks
-    check.equal("systemd has no complaint", re.findall(".*synod.*", output("systemd-analyze", "verify", "--man=no", unit)), [])
-    exposure = re.search(r"exposure level .*: ([\d.]+)", output("systemd-analyze", "security", "--offline=yes", unit))[1]
-    check(f"the unit's exposure is {exposure} of 10", float(exposure) < 2)
+    units(check, prefix, output)
     library(run, check, prefix, output)
     notifies(run, check)
     check.finish()
+
+
+def units(check, prefix, output):
+    paths = [f"{prefix}/lib/systemd/system/{name}.service" for name in ("synod", "synod-proxy")]
+    output("sed", "-i", f"s|^ExecStart=|&{prefix}/bin/|", *paths)  # it is not where systemd looks
+    for unit in paths:
+        name = os.path.basename(unit)
+        check.equal(f"systemd accepts {name}", re.findall(".*synod.*", output("systemd-analyze", "verify", "--man=no", unit)), [])
+        exposure = re.search(r"exposure level .*: ([\d.]+)", output("systemd-analyze", "security", "--offline=yes", unit))[1]
+        check(f"its exposure is {exposure} of 10", float(exposure) < 2)
+    variables = output("grep", "-oP", r"^#?SYNOD_\K\w+(?==)", f"{prefix}/share/doc/synod/synod-proxy.default").split()
+    flags = re.findall(r"(?m)^  --([a-z-]+)", output("synod", "proxy", "--help"))
+    check("each setting in synod-proxy.default is a flag of the proxy",
+          variables and {name.lower().replace("_", "-") for name in variables} <= set(flags), variables)
 
 
 PYTHON = """import synod

@@ -184,6 +184,18 @@ for signal in KILL STOP; do
     pid=$(systemctl show -P MainPID synod)
     echo "after $signal:" $(synod get a)
 done
+systemctl enable --now synod-proxy
+echo "through the proxy:" $(synod get a --endpoints 127.0.0.1:23790)
+pid=$(systemctl show -P MainPID synod-proxy)
+echo "the proxy sees $(nsenter -m -t $pid ls /var/lib/synod | wc -l) data files"
+kill -KILL $pid
+while [ -d /proc/$pid ] || ! systemctl -q is-active synod-proxy; do sleep 0.1; done
+echo "the proxy is back:" $(synod get a --endpoints 127.0.0.1:23790)
+systemctl stop synod-proxy
+echo "the proxy stopped with $(systemctl show -P Result synod-proxy)"
+echo SYNOD_LOG_LEVEL=loud >>/etc/default/synod-proxy
+systemctl start synod-proxy || sleep 1
+echo "malformed proxy: $(systemctl show -P ActiveState synod-proxy) $(systemctl show -P ExecMainStatus synod-proxy)"
 systemctl restart synod
 synod snapshot save /tmp/backup.db
 systemctl stop synod
@@ -211,7 +223,9 @@ def try_systemd(run, check, package):
                         --private-network --link-journal=no --boot systemd.unit=try.service || true; cat machine/said""",
                  cwd=run.folder, stdin=subprocess.DEVNULL)
     for wanted in ("runs as synod CapBnd: 0+ NoNewPrivs: 1 Seccomp: 2", "Read-only file system", "after KILL:.* kept",
-                   "after STOP:.* kept", "ended with success", "malformed: failed 2"):
+                   "after STOP:.* kept", "ended with success", "malformed: failed 2", "through the proxy:.* kept",
+                   "the proxy sees 0 data files", "the proxy is back:.* kept", "the proxy stopped with success",
+                   "malformed proxy: failed 2"):
         check(f"systemd: {wanted}", re.search(wanted, said), said[-2000:])
 
 
