@@ -22,11 +22,12 @@ import systems
 import cluster
 import consul_suite
 import foreign
+import proxy_suite
 import services
 import suites
 from table import write_into
 
-SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES}
+SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
 
 
 def parse():
@@ -87,6 +88,7 @@ def machine(binary, etcd):
 def caption(where, table):
     """The versions, machine and date of a table. etcd is named only if the table has figures for it."""
     compared = any("etcd" in str(row.get(key)) for row in table.rows for key in ("system", "server"))
+    compared |= any("ETCD" in heading and any(row.get(key) for row in table.rows) for key, heading, _ in table.columns)
     return ", ".join([where["synod"], *([where["etcd"]] if compared else []), where["cpu"], f"Linux {where['kernel']}", where["when"]])
 
 
