@@ -82,13 +82,19 @@ class Storage:
             (member for member in self.members if self.metric(member, "etcd_server_is_leader")), None), pause=0.2)
 
 
+def with_members(flags, main, events):
+    """Replaces the example's addresses with those of two Storages."""
+    return [re.sub(r"10\.0\.0\.(\d):(\d+)", lambda found: {"2379": main, "2479": events}[found[2]]
+                   .members[int(found[1]) - 1].endpoint, flag) for flag in flags]
+
+
 class Kubernetes:
-    def __init__(self, run, programs, main, events):
-        self.run, self.programs = run, programs
+    """An API server. `flags` name its storage, and override the defaults here, such as --etcd-compaction-interval."""
+
+    def __init__(self, run, programs, flags):
+        self.run, self.programs, self.flags = run, programs, flags
         self.port = run.take_ports(1)[0]
         self.tls = ssl.create_default_context(cafile=os.path.join(run.folder, "pki/ca.crt"))
-        self.flags = [re.sub(r"10\.0\.0\.(\d):(\d+)", lambda found: {"2379": main, "2479": events}[found[2]]
-                             .members[int(found[1]) - 1].endpoint, flag) for flag in example_flags("apiserver.flags")]
         config = {"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
                   "users": [{"name": "u", "user": {"token": TOKEN}}],
                   "clusters": [{"name": "c", "cluster": {"server": f"https://127.0.0.1:{self.port}",
@@ -104,11 +110,11 @@ class Kubernetes:
 
     def start(self):
         self.server = self.spawn(
-            "kube-apiserver", *self.flags, "--bind-address=127.0.0.1", f"--secure-port={self.port}",
+            "kube-apiserver", "--bind-address=127.0.0.1", f"--secure-port={self.port}",
             "--advertise-address=192.0.2.1", "--tls-cert-file=pki/127.0.0.1.crt", "--tls-private-key-file=pki/127.0.0.1.key",
             "--token-auth-file=tokens", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/16",
             "--service-account-issuer=https://test", "--service-account-key-file=pki/127.0.0.1.crt",
-            "--service-account-signing-key-file=pki/127.0.0.1.key", "--etcd-compaction-interval=30s")
+            "--service-account-signing-key-file=pki/127.0.0.1.key", "--etcd-compaction-interval=30s", *self.flags)
         for path in ("/readyz", CORE):
             self.insist("GET", path)
 
@@ -255,7 +261,7 @@ def test(run):
     programs = given.kubernetes or foreign.kubernetes()
     execute(run, os.path.join(EXAMPLE, "certificates.sh"), "pki", "127.0.0.1")
     main, events = Storage(run, "main", [given.etcd] if given.etcd else foreign.etcd()), Storage(run, "events")
-    kube = Kubernetes(run, programs, main, events)
+    kube = Kubernetes(run, programs, with_members(example_flags("apiserver.flags"), main, events))
     controllers = kube.spawn("kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--kube-api-qps=100",
                              "--leader-elect-lease-duration=180s", "--leader-elect-renew-deadline=150s")
     ledger = Ledger(kube)

@@ -14,10 +14,9 @@ import signal
 import subprocess
 from collections.abc import Iterator, Sequence
 
-import grpc
-
 import cluster
 import etcd_api as api
+import grpc
 
 
 def as_url(endpoint: str) -> str:
@@ -35,6 +34,7 @@ class Proxy:
         self.metrics_url = f"http://127.0.0.1:{metrics_port}"
         self.log_path = os.path.join(run.folder, f"{name}-{self.client_port}.log")
         self.api = api.Api(self.endpoint)  # without TLS
+        self.environment: dict[str, str] = run.environment()
         self.process: subprocess.Popen[bytes] | None = None
 
     def launch(self) -> "Proxy":
@@ -43,7 +43,7 @@ class Proxy:
         with open(self.log_path, "ab") as log:
             self.process = self.run.spawn(
                 [self.run.binary, "proxy", "--endpoints", ",".join(self.endpoints), "--listen-client-urls", self.client_url,
-                 "--listen-metrics-urls", self.metrics_url, *self.flags], stdout=log, stderr=log)
+                 "--listen-metrics-urls", self.metrics_url, *self.flags], env=self.environment, stdout=log, stderr=log)
         self.wait_for("/livez")
         return self
 

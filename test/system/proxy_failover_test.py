@@ -1,0 +1,182 @@
+#!/usr/bin/python3
+"""`synod proxy` leaves a member that is killed, frozen or partitioned, as a follower and as the leader.
+
+Clients use only the proxy. Their history must be linearizable, a watcher must see no gap or repeat, and a 5 s lease must
+survive. Resumption times are printed. --acceptance also enforces them, and needs a quiet machine.
+"""
+import collections
+import json
+import queue
+import signal
+import statistics
+import subprocess
+import sys
+import threading
+import time
+
+import cluster
+import etcd_api as api
+import grpc
+import proxy_members
+import verdict
+from clients import Client, Watcher
+
+from proxy import Proxy
+
+FAULTS = ("killed", "frozen", "cut off from its peers", "cut off from everything")
+TARGET_SECONDS = {"follower": 1, "leader": 2}
+LENIENT_SECONDS = 20  # for a busy machine; without the proxy, a call to a frozen member never returns
+
+
+class Renewer(threading.Thread):
+    """Renews a lease as etcd's client does: on one stream, which it reopens only after an error."""
+
+    def __init__(self, front, ttl):
+        super().__init__(daemon=True)
+        self.api, self.running, self.expired, self.renewals = api.Api(front.endpoint), True, False, 0
+        self.lease = self.api.LeaseGrant(api.LeaseGrantRequest(TTL=ttl), timeout=30).ID
+
+    def run(self):
+        request = api.LeaseKeepAliveRequest(ID=self.lease)
+        while self.running:
+            requests = queue.Queue()
+            requests.put(request)
+            try:
+                for reply in self.api.LeaseKeepAlive(iter(requests.get, None)):
+                    self.expired |= reply.TTL <= 0
+                    self.renewals += 1
+                    time.sleep(0.5)
+                    requests.put(request if self.running else None)
+            except grpc.RpcError:
+                time.sleep(0.05)
+            requests.put(None)
+
+
+def inject(made, victim, fault):
+    if fault == "killed":
+        victim.kill()
+    elif fault == "frozen":
+        victim.send(signal.SIGSTOP)
+    else:
+        others = [member.name for member in made.members if member is not victim]
+        for other in others + ["clients"] * (fault == "cut off from everything"):
+            made.proxy.cut(victim.name, other)
+            made.proxy.cut(other, victim.name)
+
+
+def heal(run, made, victim):
+    made.proxy.heal()
+    victim.send(signal.SIGCONT)
+    if not victim.alive():
+        proxy_members.start_member(run, victim)
+    made.wait_ready()
+
+
+def prepare(made, front, role):
+    """Gives the member in use this role. Returns it, and a watch that the proxy has opened there."""
+    def arranged():
+        victim = next((member for member in made.members if member.far_endpoint == front.active()), None)
+        if victim is None:
+            return None
+        if (made.leader() is victim) != (role == "leader"):
+            made.make_leader(victim if role == "leader" else next(member for member in made.members if member is not victim))
+            return None
+        watch = proxy_members.watch(front.api, b"quiet")
+        try:
+            return next(watch).header.member_id == victim.status(30).header.member_id and (victim, watch)
+        except grpc.RpcError:
+            return None
+    return cluster.wait_until(f"the proxy to use a {role}", arranged, 120)
+
+
+def one_round(run, made, front, fault, role):
+    """Returns the seconds until a read was answered, and what went wrong."""
+    victim, watch = prepare(made, front, role)
+    failovers, problems = front.metric("synod_proxy_failovers_total"), []
+    inject(made, victim, fault)
+    began = time.monotonic()
+
+    def reads():
+        try:
+            return front.api.Range(api.RangeRequest(key=b"quiet"), timeout=LENIENT_SECONDS)
+        except grpc.RpcError as error:
+            if not proxy_members.are_etcd(run):  # etcd itself fails reads when the leader changes
+                problems.append(f"a read failed: {error.code().name} {error.details()}")
+            return None
+    cluster.wait_until("a read", reads, LENIENT_SECONDS)
+    seconds = time.monotonic() - began
+    if watch.code() != grpc.StatusCode.UNAVAILABLE:
+        problems.append(f"the watch ended with {watch.code().name}")
+    cluster.wait_until("another member in use", lambda: front.active() not in (None, victim.far_endpoint))
+    if front.metric("synod_proxy_failovers_total") <= failovers:
+        problems.append("the failover was not counted")
+    return victim, seconds, problems
+
+
+def faults(run, check, made, front):
+    through = [("proxy", front.endpoint)]
+    clients = [Client(through, number, run.arguments.seed, pause=0.03) for number in range(1, 5)]
+    ttl = 30 if proxy_members.are_etcd(run) else 5  # etcd alone can take 5 s to elect a leader on a busy machine
+    watcher, renewer = Watcher(through, run.arguments.seed), Renewer(front, ttl)
+    for thread in (*clients, watcher, renewer):
+        thread.start()
+    for fault in FAULTS:
+        for role, target in TARGET_SECONDS.items():
+            times, problems = [], collections.Counter()
+            for _ in range(run.arguments.rounds):
+                victim, seconds, found = one_round(run, made, front, fault, role)
+                times.append(seconds)
+                problems.update(found)
+                cluster.wait_until("a renewal during the fault", lambda before=renewer.renewals: renewer.renewals > before)
+                verdict.wait_acknowledged(clients, verdict.acknowledged(clients) + 10)
+                heal(run, made, victim)
+            check(f"{role} {fault}: reads resume after {statistics.median(times):.2f} s (median), {max(times):.2f} s at most",
+                  not problems and max(times) < (target if run.arguments.acceptance else LENIENT_SECONDS), dict(problems))
+    check(f"the {ttl} s lease has survived", not renewer.expired
+          and front.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=renewer.lease), timeout=30).TTL > 0)
+    renewer.running = False
+    check("reads were retried", front.metric("synod_proxy_retries_total") > 0)
+    verdict.stop(clients)
+    events = verdict.conclude(run, made, clients, watcher)
+    check(f"the history is linearizable, and the watcher saw each of its {events} events once", events > 50)
+
+
+def full_load(run, check, made, seconds):
+    front = Proxy(run, made.endpoints).start()
+    end, done, errors = time.monotonic() + seconds, 0, 0
+    while time.monotonic() < end:
+        report = json.loads(subprocess.run(
+            [run.binary, "bench", "mixed", "--endpoints", front.endpoint, "--connections=50", "--streams=20", "--timeout=60s",
+             f"--duration={min(seconds, 10)}s", "--json", "--quiet"], env=run.environment(), capture_output=True, check=True).stdout)
+        done += sum(series["done"] for series in report["operations"].values())
+        errors += sum(series["errors"] for series in report["operations"].values())
+        revision = front.api.Put(api.PutRequest(key=b"compact"), timeout=60).header.revision
+        front.api.Compact(api.CompactionRequest(revision=revision), timeout=60)
+    check.equal(f"{done} requests in {seconds} s of full load cause no failover and no error",
+                (front.metric("synod_proxy_failovers_total"), errors), (0, 0))
+
+
+def test(run):
+    check = cluster.Checks()
+    made = proxy_members.start(run, proxied=True)
+    front = Proxy(run, [member.far_endpoint for member in made.members]).start()
+    faults(run, check, made, front)
+    front.stop()
+    made.stop()
+    if run.arguments.load_seconds:
+        full_load(run, check, proxy_members.start(run, "loaded"), run.arguments.load_seconds)
+    check.finish()
+
+
+if __name__ == "__main__":
+    parser = proxy_members.parser(__doc__)
+    parser.add_argument("--acceptance", action="store_true",
+                        help="require reads to resume within 1 s (follower) or 2 s (leader); defaults to 20 rounds and 600 s of load")
+    parser.add_argument("--rounds", type=int, help="repetitions of each fault in each role (default: 1, nightly 5)")
+    parser.add_argument("--load-seconds", type=int, help="duration of full load, which must cause no failover (default: 0)")
+    arguments = parser.parse_args(sys.argv[1:])
+    if arguments.rounds is None:
+        arguments.rounds = 20 if arguments.acceptance else cluster.by_level(1, 1, 5)
+    if arguments.load_seconds is None:
+        arguments.load_seconds = 600 if arguments.acceptance else 0
+    cluster.main(test, arguments)

@@ -1,0 +1,58 @@
+"""The clusters that the proxy's tests run in front of, selected with --members, and a watch that works with all of them."""
+import argparse
+import queue
+import shutil
+from typing import Any
+
+import cluster
+import etcd_api as api
+import foreign
+import upgrade_test
+
+
+def parser(description: str) -> argparse.ArgumentParser:
+    made: argparse.ArgumentParser = cluster.parser(description)
+    made.add_argument("--members", choices=["synod", "old", "etcd", "current"], default="synod",
+                      help="old: the first member runs the last release; etcd: the one in PATH; "
+                           f"current: etcd {foreign.ETCD}, built with Go")
+    return made
+
+
+def are_etcd(run: cluster.Run) -> bool:
+    return run.arguments.members in ("etcd", "current")
+
+
+def server(run: cluster.Run) -> Any:
+    """The command of the first member. None selects the Synod under test."""
+    kind = run.arguments.members
+    if kind == "etcd" and not shutil.which("etcd"):
+        raise cluster.Unavailable("etcd is not installed: run `script/deps test`")
+    if kind == "current":
+        with cluster.exclusively("etcd"):
+            return foreign.etcd()
+    if kind == "old":
+        return [upgrade_test.release(), "serve"]
+    return ["etcd"] if kind == "etcd" else None
+
+
+def start_member(run: cluster.Run, member: cluster.Member) -> None:
+    made = member.cluster
+    made.server = server(run) if are_etcd(run) or member is made.members[0] else None
+    member.start()
+
+
+def start(run: cluster.Run, name: str = "cluster", **options: Any) -> cluster.Cluster:
+    made: cluster.Cluster = run.cluster(name=name, **options)
+    for member in made.members:
+        start_member(run, member)
+    made.wait_ready()
+    return made
+
+
+def watch(one: Any, key: bytes, seconds: float = 100) -> Any:
+    """Keeps the sending side open, because the last release ends a watch whose client closes it."""
+    requests: queue.SimpleQueue[Any] = queue.SimpleQueue()
+    requests.put(api.MESSAGES["WatchRequest"](create_request={"key": key}))
+    call = one.Watch(iter(requests.get, None), timeout=seconds)
+    call.add_callback(lambda: requests.put(None))
+    return call
