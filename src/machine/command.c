@@ -3,6 +3,8 @@
 
 /* An optional prefix of a command, which names its principal. */
 #define COMMAND_BY 0x0402u
+/* Another, before that one, which names its scope. */
+#define COMMAND_SCOPE 0x0380u
 
 const struct command_type *command_type(enum command_kind kind)
 {
@@ -19,6 +21,10 @@ void command_encode(struct buffer *buffer, const struct command *command)
     const struct command_type *type = command_type(command->kind);
     size_t at = buffer->size;
     buffer_u32(buffer, 0);
+    if (command->scope.size > 0) {
+        buffer_u16(buffer, COMMAND_SCOPE);
+        buffer_sized(buffer, command->scope);
+    }
     if (command->who != NULL) {
         buffer_u16(buffer, COMMAND_BY);
         buffer_sized(buffer, command->who->name);
@@ -36,6 +42,11 @@ enum status command_decode(struct bytes encoded, struct arena *arena, struct com
     struct codec c = {.in = reader_of(encoded), .arena = arena};
     memset(ret_command, 0, sizeof *ret_command);
     ret_command->kind = read_u16(&c.in);
+    if (ret_command->kind == COMMAND_SCOPE) {
+        ret_command->scope = read_sized(&c.in);
+        code_check(&c, ret_command->scope.size > 0 && ret_command->scope.size <= FENCE_PREFIX_MAX);
+        ret_command->kind = read_u16(&c.in);
+    }
     if (ret_command->kind == COMMAND_BY) {
         struct principal *who = arena_alloc(arena, sizeof *who);
         who->name = read_sized(&c.in);
@@ -56,6 +67,8 @@ uint16_t command_level(const struct command *command)
     const struct command_type *type = command_type(command->kind);
     if (type == NULL)
         return UINT16_MAX;
+    if (command->scope.size > 0)
+        return type->level > FENCE_LEVEL ? type->level : FENCE_LEVEL;
     if (command->kind == COMMAND_TXN && command_txn_depth(&command->txn) > COMMAND_TXN_DEPTH_USUAL)
         return ERA_LEVEL_LARGE;
     return command->who != NULL && type->level < USERS_LEVEL ? USERS_LEVEL : type->level;

@@ -84,6 +84,7 @@ enum alarm_kind {
 struct command {
     enum command_kind kind;
     const struct principal *who; /* the requester; NULL: none, as for a member's own commands */
+    struct bytes scope;          /* see fence.h; empty: none */
     /* Of a `capped` command (service.h): the size in bytes to which its service's keyspace may
      * grow; 0: no limit. The proposing member sets it, because quotas are not replicated. */
     uint64_t ceiling;

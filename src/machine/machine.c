@@ -74,6 +74,8 @@ struct machine *machine_new(struct mem *mem, const struct era *era)
         claimed |= 1U << service->keyspace;
         if (service->keyspace >= machine->keyspaces_count)
             machine->keyspaces_count = service->keyspace + 1;
+        if (service->fence != NULL)
+            machine->fence = service;
         if (service->cache_size > 0)
             machine->caches[number] = mem_zero(mem, service->cache_size);
     }
@@ -127,6 +129,8 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
     enum refusal refusal = command_check_fields(&command, UINT32_MAX);
     if (refusal == REFUSAL_NONE)
         refusal = authorize_command(&authority, &command);
+    if (refusal == REFUSAL_NONE)
+        refusal = fence_command(machine, &command, &machine->scratch);
     if (refusal != REFUSAL_NONE)
         return refusal;
     if (machine_alarmed(machine, ALARM_NO_SPACE, 0) && command_cost(&command) > 0)

@@ -5,11 +5,12 @@
 #define SYNOD_MACHINE_SERVICE_H
 
 #include "machine/auth/authorize.h"
+#include "machine/fence.h"
 #include "machine/machine.h"
 #include "machine/moments.h"
 
-/* One kind of command. The machine calls code, check, authorize, cost and apply in this order, and
- * stops at the first refusal. */
+/* One kind of command. The machine calls code, check, authorize, footprint, cost and apply in this
+ * order, and stops at the first refusal. */
 struct command_type {
     /* Encodes or decodes the fields after the kind. Decoding fills a zeroed command, and must fail
      * for bytes that encoding never produces. NULL: the command has no fields. */
@@ -22,6 +23,8 @@ struct command_type {
     enum refusal (*check)(const struct command *command);
     /* Called only while authentication is enabled. NULL: authorize_administration. */
     enum refusal (*authorize)(const struct authority *authority, const struct command *command);
+    /* The keys and leases that it touches besides its operation, for the fence. NULL: none. */
+    struct footprint (*footprint)(const struct command *command, struct arena *arena);
     /* The most bytes that the command can add. With NULL or 0, it is accepted even when the quota
      * is used up. */
     uint64_t (*cost)(const struct command *command);
@@ -56,6 +59,8 @@ struct service {
     void (*reconfigured)(struct machine *machine);
     /* A user was deleted. */
     void (*user_deleted)(struct machine *machine, struct bytes name);
+    /* The rules of fence.h, called only while the keyspace has rows. At most one service has it. */
+    enum refusal (*fence)(const struct machine *machine, const struct touch *touch);
     /* See machine_force_recovery. Returns false if no command is needed. */
     bool (*recovery_command)(const struct machine *machine, struct command *ret_command);
 

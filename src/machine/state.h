@@ -54,6 +54,7 @@ struct machine {
     struct keyspace *keyspaces[KEYSPACES_MAX];
     unsigned keyspaces_count;
     void *caches[SERVICES_MAX];
+    const struct service *fence; /* the service with that hook; or NULL */
     struct clock clock;
     uint64_t incarnation; /* of the batch that is being applied */
     uint64_t wall_ms;     /* of that batch; may decrease, so no timeout may use it */

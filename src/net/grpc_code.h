@@ -29,4 +29,12 @@ const char *grpc_code_name(unsigned code);
 /* With GRPC_UNKNOWN, how synod.v1 begins to say that a write may have been done. */
 #define GRPC_OUTCOME_UNKNOWN "synod: outcome unknown"
 
+/* Clients recognize these errors by how their texts begin. The request has changed nothing. */
+#define GRPC_PREFIX_MOVED_HEAD "synod: prefix moved"
+#define GRPC_PREFIX_MOVING_HEAD "synod: prefix is moving"
+#define GRPC_PREFIX_MOVED                                                                          \
+    GRPC_PREFIX_MOVED_HEAD ": another cluster has these keys; see `synod shard list`"
+#define GRPC_PREFIX_MOVING                                                                         \
+    GRPC_PREFIX_MOVING_HEAD ": nothing was changed; retry, or see `synod shard list`"
+
 #endif

@@ -14,7 +14,8 @@
     ROW(5, stream_service, stream_local)                                                           \
     ROW(6, znode_service, znode_local)                                                             \
     ROW(7, lock_service, lock_local)                                                               \
-    ROW(8, consul_service, consul_local)
+    ROW(8, consul_service, consul_local)                                                           \
+    ROW(9, shard_service, no_local)
 
 /* The two halves of a table are defined in separate files, so that a program that only applies
  * commands does not link the replica. A test may define either itself, from another table. */

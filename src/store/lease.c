@@ -201,6 +201,16 @@ struct bytes *store_lease_keys(const struct store *store, int64_t id, struct are
     return keys;
 }
 
+bool store_lease_first_key(const struct store *store, int64_t id, struct bytes *ret_key)
+{
+    const struct lease *lease = lease_find(store, id);
+    if (lease == NULL || lease->keys.count == 0)
+        return false;
+    struct tree_cursor first = tree_first(&lease->keys);
+    *ret_key = key_bytes(tree_key(&first));
+    return true;
+}
+
 void store_lease_listen(struct store *store, const struct lease_events *events)
 {
     store->lease_events = *events;

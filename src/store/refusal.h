@@ -57,7 +57,7 @@ enum refusal {
     REFUSAL_USERS_DISABLED = 46, /* nobody has to say who he is */
 };
 
-/* Services define their own refusals. The numbers 48 to 93 are taken by the first ones; a new
+/* Services define their own refusals. The numbers 48 to 96 are taken by the first ones; a new
  * service uses SERVICE_REFUSAL, which cannot collide. */
 #define REFUSAL(number) ((enum refusal)(number))
 #define SERVICE_REFUSAL(service, index) REFUSAL((service) << 8 | (index))

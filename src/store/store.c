@@ -198,7 +198,7 @@ bool store_put(struct store *store, const struct put *put, struct kv *ret_previo
     int64_t revision = store->revision + 1;
     const struct kv before =
         lived ? version_kv(key->newest) : (struct kv){.create_revision = revision};
-    const struct kv *past = lived ? NULL : put->past;
+    const struct kv *past = lived && !put->past_replaces ? NULL : put->past;
     const struct kv kv = {.key = put->key,
                           .value = put->ignore_value ? before.value : put->value,
                           .create_revision =

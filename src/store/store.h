@@ -116,6 +116,7 @@ struct put {
     /* NULL; or a key that is new here has this create_revision and version from elsewhere. The
      * caller then compacts, since the history does not lead to them. */
     const struct kv *past;
+    bool past_replaces; /* `past` also counts for a key that exists */
 };
 /* Would this put be refused? KEY_NOT_FOUND (ignore_* on a missing key), LEASE_NOT_FOUND. */
 enum refusal store_put_check(const struct store *store, const struct put *put);
@@ -172,8 +173,10 @@ struct lease_info *store_lease_list(const struct store *store, struct arena *are
 /* The keys of a lease in key order, in the arena. */
 struct bytes *store_lease_keys(const struct store *store, int64_t id, struct arena *arena,
                                uint32_t *ret_count);
-/* Shows the keys that hang on leases, in no order. False: it stopped after `visits_max` leases and
- * keys. */
+/* The first of those keys, borrowed. False: there is none. */
+bool store_lease_first_key(const struct store *store, int64_t id, struct bytes *ret_key);
+/* Shows the keys that hang on leases, lease by lease. False: it stopped after `visits_max` leases
+ * and keys. */
 bool store_visit_leased(const struct store *store, uint32_t visits_max,
                         void (*visit)(void *owner, struct bytes key, int64_t lease), void *owner);
 /* Does the lease exist that was granted as the n-th? */

@@ -88,6 +88,10 @@ static const struct failure refusals[] = {
     [REFUSAL_BARRIER_PARTIES] = {GRPC_FAILED_PRECONDITION,
                                  "synod: the parties that have arrived expect a different number "
                                  "of parties: see synod barrier show"},
+    [REFUSAL_PREFIX_MOVED] = {GRPC_FAILED_PRECONDITION, GRPC_PREFIX_MOVED},
+    [REFUSAL_PREFIX_MOVING] = {GRPC_UNAVAILABLE, GRPC_PREFIX_MOVING},
+    [REFUSAL_OUTSIDE_SHARD] = {GRPC_FAILED_PRECONDITION,
+                               "synod: key outside this shard: see `synod shard list`"},
     [REFUSAL_ROOT_MISSING] = {GRPC_FAILED_PRECONDITION, "etcdserver: root user does not exist"},
     [REFUSAL_ROOT_POWERLESS] = {GRPC_FAILED_PRECONDITION,
                                 "etcdserver: root user does not have root role"},

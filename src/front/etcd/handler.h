@@ -60,9 +60,10 @@ static inline struct etcd *etcd_of(const struct front *front)
     return front->api_state;
 }
 
-extern const struct method range_methods[], kv_methods[], watch_methods[], lease_methods[],
-    etcd_lock_methods[], election_methods[], lock_methods[], lock_list_methods[], barrier_methods[],
-    cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[], health_methods[];
+extern const struct method range_methods[], shard_range_methods[], kv_methods[], watch_methods[],
+    lease_methods[], etcd_lock_methods[], election_methods[], lock_methods[], lock_list_methods[],
+    barrier_methods[], cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[],
+    health_methods[];
 reword_fn election_reword;
 
 struct etcd *etcd_open(struct front *front);

@@ -60,6 +60,8 @@ static void txn_read(struct call *call, const struct command *command)
     struct front *front = call->front;
     struct result result = {.refusal = access_command(call, command)};
     if (result.refusal == REFUSAL_NONE)
+        result.refusal = call_fence_command(call, command);
+    if (result.refusal == REFUSAL_NONE)
         machine_txn_read(front_machine(front), &command->txn, &front->arena,
                          answer_bytes_max(front), &result);
     if (read_stands(call, command_txn_serializable(&command->txn)) &&

@@ -45,19 +45,43 @@ static void call_lease_revoke(struct call *call, const void *message)
 
 /* --- Keep alive -------------------------------------------------------------------------------*/
 
+static enum refusal receiving(const struct call *call)
+{
+    return fence_receiving(front_machine(call->front)) ? REFUSAL_PREFIX_MOVING : REFUSAL_NONE;
+}
+
 struct keep_alive {
     int64_t id;
     int64_t revision; /* when the renewal was asked for */
+    int64_t ttl;
 };
 
-static void on_renewed(struct call *call, const struct result *result)
+static void send_renewed(struct call *call)
 {
     const struct keep_alive *renewal = call->state;
     Etcdserverpb__LeaseKeepAliveResponse reply = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
     reply.id = renewal->id;
-    reply.ttl = LEASE_RESULT(result)->ttl;
+    reply.ttl = renewal->ttl;
     send_at(call, &reply.base, renewal->revision);
     call_resume(call);
+}
+
+static void on_renewal_confirmed(struct call *call)
+{
+    if (call_read_holds(call))
+        send_renewed(call);
+}
+
+/* The lessor does not know a proxy's prefix. Its answer holds only if a later read shows that the
+ * prefix has not moved; the server checks that after every read. */
+static void on_renewed(struct call *call, const struct result *result)
+{
+    struct keep_alive *renewal = call->state;
+    renewal->ttl = LEASE_RESULT(result)->ttl;
+    if (call->stream.scoped)
+        call_when_fresh(call, on_renewal_confirmed);
+    else
+        send_renewed(call);
 }
 
 /* One renewal at a time, answered in order; a lease that is gone has 0 seconds, which is no error.
@@ -66,7 +90,8 @@ static void call_lease_keep_alive(struct call *call, const void *message)
 {
     struct front *front = call->front;
     const Etcdserverpb__LeaseKeepAliveRequest *request = message;
-    if (!call_passes(call, access_lease(call, request->id, PERMISSION_WRITE)))
+    if (!call_passes(call, access_lease(call, request->id, PERMISSION_WRITE)) ||
+        !call_passes(call, receiving(call)))
         return;
     if (call->state == NULL)
         (void)call_state(call, sizeof(struct keep_alive));
@@ -82,9 +107,10 @@ static void call_lease_keep_alive(struct call *call, const void *message)
 struct time_to_live {
     int64_t id;
     bool keys;
+    struct lease_result lease;
 };
 
-static void on_queried(struct call *call, const struct result *result)
+static void reply_time_to_live(struct call *call)
 {
     struct front *front = call->front;
     const struct time_to_live *query = call->state;
@@ -92,9 +118,9 @@ static void on_queried(struct call *call, const struct result *result)
         return;
     Etcdserverpb__LeaseTimeToLiveResponse reply = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
     reply.id = query->id;
-    reply.ttl = LEASE_RESULT(result)->ttl;
-    reply.grantedttl = LEASE_RESULT(result)->ttl < 0 ? 0 : LEASE_RESULT(result)->ttl_granted;
-    if (query->keys && LEASE_RESULT(result)->ttl >= 0) {
+    reply.ttl = query->lease.ttl;
+    reply.grantedttl = query->lease.ttl < 0 ? 0 : query->lease.ttl_granted;
+    if (query->keys && query->lease.ttl >= 0) {
         uint32_t count;
         struct bytes *keys = store_lease_keys(front_store(front), query->id, &front->arena, &count);
         reply.n_keys = count;
@@ -103,6 +129,23 @@ static void on_queried(struct call *call, const struct result *result)
             reply.keys[i] = message_data(keys[i]);
     }
     reply_now(call, &reply.base);
+}
+
+static void on_query_confirmed(struct call *call)
+{
+    if (call_read_holds(call))
+        reply_time_to_live(call);
+}
+
+/* As on_renewed. */
+static void on_queried(struct call *call, const struct result *result)
+{
+    struct time_to_live *query = call->state;
+    query->lease = *LEASE_RESULT(result);
+    if (call->stream.scoped)
+        call_when_fresh(call, on_query_confirmed);
+    else
+        reply_time_to_live(call);
 }
 
 static void query_lessor(struct call *call)
@@ -120,6 +163,8 @@ static void on_keys_fresh(struct call *call)
 static void call_lease_time_to_live(struct call *call, const void *message)
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *request = message;
+    if (!call_passes(call, receiving(call)))
+        return;
     struct time_to_live *query = call_state(call, sizeof *query);
     query->id = request->id;
     query->keys = request->keys;

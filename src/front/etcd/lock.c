@@ -19,13 +19,33 @@ struct waiter {
     struct wait *wait;
     const struct wording *wording;
     bool answered; /* whether the answer has left is known when the call is gone */
+    size_t name_size;
+    uint8_t name[];
 };
+
+/* Not the fence's own error, which would tell a proxy that the request has changed nothing. */
+static void call_wait_fenced(struct call *call)
+{
+    const struct waiter *waiter = call->state;
+    struct front *front = call->front;
+    if (!fence_stands(front_machine(front)))
+        return;
+    struct arena arena;
+    arena_init(&arena, front->mem);
+    struct key_range line = lock_line(&arena, bytes_of(waiter->name, waiter->name_size));
+    if (call_fence_range(call, &line) == REFUSAL_PREFIX_MOVED)
+        call_fail_text(call, GRPC_UNAVAILABLE,
+                       "synod: the key has moved to another cluster during this call: call again");
+    arena_release(&arena);
+}
 
 static void on_event(void *owner, enum wait_event event, const struct wait_state *state)
 {
     struct call *call = owner;
     struct waiter *waiter = call->state;
     bool hold = call_method(call)->stream;
+    if (event != WAIT_FAILED)
+        call_wait_fenced(call);
     if (call->finished)
         return;
     if (call_standing(call) != REFUSAL_NONE) {
@@ -64,7 +84,10 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
     spec.command = &command;
     spec.owner = call;
     spec.on_event = on_event;
-    struct waiter *waiter = call_state(call, sizeof *waiter);
+    struct bytes name = command.kind == COMMAND_LOCK ? LOCK_COMMAND(&command)->name
+                                                     : ARRIVE_COMMAND(&command)->name;
+    struct waiter *waiter = call_state(call, sizeof *waiter + name.size);
+    waiter->name_size = bytes_copy(waiter->name, name).size;
     waiter->wording = wording;
     waiter->wait = wait_begin(locks_of(front->replica), &spec);
     if (waiter->wait == NULL)
@@ -107,7 +130,7 @@ void election_reword(const struct call *call, enum status status, enum refusal r
                      struct failure *failure)
 {
     (void)call;
-    if (status == STATUS_OK && refusal != REFUSAL_NONE)
+    if (status == STATUS_OK && refusal != REFUSAL_NONE && !refusal_is_fence(refusal))
         failure->code = GRPC_UNKNOWN;
 }
 
@@ -266,6 +289,8 @@ static void call_observe_woken(struct call *call)
     if (refusal == REFUSAL_NONE)
         refusal = access_range_still(call, &line);
     if (refusal == REFUSAL_NONE)
+        refusal = call_fence_range(call, &line);
+    if (refusal == REFUSAL_NONE)
         refusal = observer_next(&observing->observer, front_store(front), &front->arena, &seen);
     if (refusal == REFUSAL_NONE)
         send_leader(call, &seen);
@@ -273,6 +298,16 @@ static void call_observe_woken(struct call *call)
         call_refuse(call, refusal);
     else if (!call_method(call)->stream)
         call_fail(call, (struct failure){GRPC_UNKNOWN, "election: no leader"});
+}
+
+static void call_observe_fenced(struct call *call)
+{
+    const struct observing *observing = call->state;
+    struct arena arena;
+    arena_init(&arena, call->front->mem);
+    struct key_range line = lock_line(&arena, observing->observer.name);
+    (void)call_passes(call, call_fence_range(call, &line));
+    arena_release(&arena);
 }
 
 static void call_observe_over(struct call *call)
@@ -381,7 +416,8 @@ static void call_arrive(struct call *call, const void *message)
               &wording);
 }
 
-#define IN_LINE .waits = true, .over = call_wait_over, .gone = call_wait_gone
+#define IN_LINE                                                                                    \
+    .waits = true, .over = call_wait_over, .gone = call_wait_gone, .fenced = call_wait_fenced
 
 const struct method etcd_lock_methods[] = {
     {"Lock", "/v3/lock/lock", ACCESS_ASKED, .request = call_lock, IN_LINE},
@@ -396,7 +432,8 @@ const struct method election_methods[] = {
     {"Leader", "/v3/election/leader", ACCESS_ASKED, .fresh = true, .request = call_observe,
      .woken = call_observe_woken, .over = call_observe_over},
     {"Observe", "/v3/election/observe", ACCESS_ASKED, .stream = true, .waits = true, .fresh = true,
-     .request = call_observe, .woken = call_observe_woken, .over = call_observe_over},
+     .request = call_observe, .woken = call_observe_woken, .over = call_observe_over,
+     .fenced = call_observe_fenced},
     {0},
 };
 

@@ -19,7 +19,8 @@ struct census {
 static bool may_see(struct call *call, struct bytes name)
 {
     struct key_range line = lock_line(&call->front->arena, name);
-    return access_range_still(call, &line) == REFUSAL_NONE;
+    return access_range_still(call, &line) == REFUSAL_NONE &&
+           call_fence_range(call, &line) == REFUSAL_NONE;
 }
 
 static void count_key(void *owner, struct bytes key, int64_t lease)

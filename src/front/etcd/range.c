@@ -288,6 +288,8 @@ static void range_answer(struct call *call, const struct range_query *query)
     struct result result = {.kind = COMMAND_RANGE};
     uint64_t budget = AT_ONCE;
     enum refusal refusal = access_range(call, &query->range);
+    if (refusal == REFUSAL_NONE)
+        refusal = call_fence_range(call, &query->range);
     if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_room(call)))
         refusal = REFUSAL_READS_TOO_MUCH;
     if (refusal == REFUSAL_NONE)
@@ -335,5 +337,11 @@ const struct method range_methods[] = {
      .over = call_range_over},
     {"RangeStream", NULL, ACCESS_ASKED, .stream = true, .message = call_range,
      .woken = call_range_woken, .over = call_range_over},
+    {0},
+};
+
+const struct method shard_range_methods[] = {
+    {"Range", NULL, ACCESS_ROOT, .unfenced = true, .message = call_range, .woken = call_range_woken,
+     .over = call_range_over},
     {0},
 };

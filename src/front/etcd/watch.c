@@ -240,6 +240,20 @@ static uint64_t batch_bytes(const struct front *front)
     return front->held_bytes < front->config.output_bytes_max / 8 ? BATCH_BYTES : ANSWER_PIECE;
 }
 
+/* Once its keys have moved, this cluster's events and revisions mean nothing to a watch. */
+static enum refusal watch_fence(struct watch *watch)
+{
+    struct key_range range = watch_range(watcher_of(watch));
+    return call_fence_range(watch->stream->call, &range);
+}
+
+/* Has it been sent everything up to the current revision? */
+static bool watch_current(struct watch *watch)
+{
+    return watch_synced(stream_store(watch->stream), watcher_of(watch)) &&
+           watch_fence(watch) == REFUSAL_NONE;
+}
+
 /* Pulls the next batch of one watch; returns for how many pulls that counts. */
 static uint32_t watch_pull(struct watch *watch)
 {
@@ -249,6 +263,10 @@ static uint32_t watch_pull(struct watch *watch)
     struct key_range range = watch_range(watcher_of(watch));
     enum refusal refusal = access_range_still(stream->call, &range);
     watch_dequeue(watch);
+    if (!call_passes(stream->call, call_fence_scope(stream->call, false)))
+        return 1; /* the client of a proxy resumes its watches in the other cluster */
+    if (refusal == REFUSAL_NONE)
+        refusal = watch_fence(watch);
     if (refusal != REFUSAL_NONE) {
         say(stream->call, (struct notice){watch->id.id, .cancelled = true, .denied = refusal});
         watch_drop(watch);
@@ -289,7 +307,7 @@ static void stream_answer_progress(struct watch_stream *stream)
     stream->progress_asked = false;
     struct id_node *at = NULL;
     while ((at = id_tree_next(&stream->watches, at)) != NULL) {
-        if (!watch_synced(stream_store(stream), watcher_of(watch_of(at))))
+        if (!watch_current(watch_of(at)))
             return;
     }
     say(stream->call, (struct notice){.id = ID_NONE});
@@ -362,8 +380,7 @@ static void on_tick(struct timer *timer)
         struct watch *watch = watch_of(at);
         if (!watch->progress_notify)
             continue;
-        if (watch->quiet && call_room(stream->call) &&
-            watch_synced(stream_store(stream), watcher_of(watch)))
+        if (watch->quiet && call_room(stream->call) && watch_current(watch))
             say(stream->call, (struct notice){.id = at->id});
         watch->quiet = true;
     }
@@ -424,6 +441,12 @@ static void watch_create(struct watch_stream *stream,
     struct watch_spec spec = watch_spec_of(request);
     enum refusal denied =
         request->start_revision < 0 ? REFUSAL_NONE : access_range(stream->call, &spec.range);
+    if (denied == REFUSAL_NONE)
+        denied = call_fence_range(stream->call, &spec.range);
+    if (denied == REFUSAL_PREFIX_MOVING) { /* clients open the stream again */
+        call_refuse(stream->call, denied);
+        return;
+    }
     const char *reason = create_refusal(stream, request, &spec.range);
     if (denied != REFUSAL_NONE || reason != NULL) {
         say(stream->call, (struct notice){ID_NONE, .created = true, .cancelled = true,
@@ -502,6 +525,18 @@ static void call_watch_half_closed(struct call *call)
     (void)call;
 }
 
+static void call_watch_fenced(struct call *call)
+{
+    struct watch_stream *stream = call->state;
+    if (stream->large.watch == NULL && !call_passes(call, call_fence_scope(call, false)))
+        return;
+    for (struct id_node *at = NULL; (at = id_tree_next(&stream->watches, at)) != NULL;) {
+        if (list_empty(&watch_of(at)->ready) && watch_fence(watch_of(at)) != REFUSAL_NONE)
+            watch_enqueue(watch_of(at));
+    }
+    call_wake(call);
+}
+
 static void call_watch_over(struct call *call)
 {
     struct watch_stream *stream = call->state;
@@ -513,6 +548,7 @@ static void call_watch_over(struct call *call)
 
 const struct method watch_methods[] = {
     {"Watch", "/v3/watch", ACCESS_ASKED, .stream = true, .duplex = true, .message = call_watch,
-     .half_closed = call_watch_half_closed, .woken = call_watch_woken, .over = call_watch_over},
+     .half_closed = call_watch_half_closed, .woken = call_watch_woken, .over = call_watch_over,
+     .fenced = call_watch_fenced},
     {0},
 };

@@ -11,6 +11,9 @@ struct http_route;
 /* The trailer with the age of the state that was read, in milliseconds. */
 #define GRPC_AGE_FIELD "synod-state-age-ms"
 
+/* The header in which a proxy sends its prefix, in hexadecimal. */
+#define GRPC_SCOPE_FIELD "synod-prefix"
+
 /* The transports of an HTTP listener that speaks both HTTP/2 and HTTP/1.1. */
 extern const struct transport *const http_transports[];
 

@@ -102,6 +102,21 @@ static void header_encoding(struct rpc *rpc, struct bytes value)
     rpc->framing.gzip = bytes_is(value, "gzip");
 }
 
+static void header_scope(struct stream *stream, struct bytes value)
+{
+    stream->scoped = true;
+    buffer_clear(&stream->scope);
+    stream->scope.failed = value.size % 2 != 0;
+    for (size_t i = 0; i + 1 < value.size && !stream->scope.failed; i += 2) {
+        int high = hex_value(value.data[i]);
+        int low = hex_value(value.data[i + 1]);
+        if (high < 0 || low < 0)
+            stream->scope.failed = true;
+        else
+            buffer_u8(&stream->scope, (uint8_t)(high * 16 + low));
+    }
+}
+
 /* etcd's own clients send "token", and HTTP clients "authorization". */
 static void header_metadata(struct rpc *rpc, struct bytes name, struct bytes value)
 {
@@ -115,6 +130,8 @@ static void header_metadata(struct rpc *rpc, struct bytes name, struct bytes val
         http_set_token(stream, value);
     else if (bytes_is(name, "hasleader"))
         rpc->requires_leader = bytes_is(value, "true");
+    else if (bytes_is(name, GRPC_SCOPE_FIELD))
+        header_scope(stream, value);
 }
 
 /* Until the content type says gRPC, headers are also kept for the HTTP router. */
@@ -185,6 +202,12 @@ void rpc_begin_call(struct rpc *rpc, const struct method *method)
     }
     if (!stream_admit_token(stream))
         return;
+    if (stream->scope.failed) {
+        fail_as(rpc, GRPC_INVALID_ARGUMENT,
+                "synod: the header " GRPC_SCOPE_FIELD " takes at most %u bytes in hexadecimal",
+                FENCE_PREFIX_MAX);
+        return;
+    }
     if (rpc->timed && rpc->timeout_ns == 0) { /* a retry that was sent after its deadline */
         stream_fault(stream, FAULT_DEADLINE);
         return;

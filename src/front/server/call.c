@@ -11,6 +11,7 @@ void call_init(struct call *call, struct front *front)
     list_init(&call->woken);
     list_init(&call->listening);
     list_init(&call->holding);
+    list_init(&call->lasting);
     list_init(&call->deferred);
     request_init(&call->request, NULL);
 }
@@ -89,6 +90,7 @@ static void call_gone(struct call *call)
     ensure(call->input_held == 0);
     answer_drop(call);
     list_remove(&call->woken);
+    list_remove(&call->lasting);
     call_let_go(call, call->state, call->state_size);
     call_let_go(call, call->message, call->message_size + 1);
     if (call->login != NULL)
@@ -189,10 +191,19 @@ static void call_put_off(struct call *call, struct bytes message)
     call_when_fresh(call, on_fresh);
 }
 
+/* The scope comes first, because the client's token may be one of the cluster that has it now. */
+static enum refusal call_admitted(struct call *call)
+{
+    enum refusal refusal = call_fence_scope(call, false);
+    return refusal == REFUSAL_NONE ? access_method(call) : refusal;
+}
+
 void call_message(struct call *call, struct bytes message)
 {
-    if (call->finished || !call_passes(call, access_method(call)))
+    if (call->finished || !call_passes(call, call_admitted(call)))
         return;
+    if (method_lasts(call_method(call)) && list_empty(&call->lasting))
+        list_push(&call->front->lasting, &call->lasting);
     call->message_size = message.size;
     if (!call_method(call)->exempt && !input_admits(call->stream.session, message.size)) {
         call_log_limit(call, LIMIT_INPUT_SHARE);
@@ -393,6 +404,12 @@ static enum refusal call_admit(struct call *call, const struct command *command)
     if (refusal != REFUSAL_NONE)
         return refusal;
     refusal = access_command(call, command);
+    /* The fence decides when the command is applied. Refusing early keeps retries out of the log.
+     */
+    enum refusal fenced =
+        refusal == REFUSAL_NONE ? call_fence_command(call, command) : REFUSAL_NONE;
+    if (fenced != REFUSAL_NONE)
+        return fenced;
     if (refusal == REFUSAL_NONE && answer_too_large(front, command))
         return REFUSAL_READS_TOO_MUCH;
     /* An unauthenticated request never enters the log. */
@@ -408,6 +425,14 @@ bool call_may_submit(struct call *call, const struct command *command)
     return call_passes(call, call_admit(call, command));
 }
 
+/* A write that was submitted before the cluster version allowed a scope. It may have been applied,
+ * but its effect does not move with the prefix. */
+static bool applied_behind_fence(const struct call *call, const struct result *result)
+{
+    return call->written && !call->scope_logged && result->refusal == REFUSAL_NONE &&
+           call_fence_scope(call, true) != REFUSAL_NONE;
+}
+
 static void on_done(struct request *request, enum status status, const struct result *result)
 {
     struct call *call = call_done(request, status);
@@ -416,6 +441,8 @@ static void on_done(struct request *request, enum status status, const struct re
     struct front *front = handler_enter(call);
     if (call->then != NULL)
         call->then(call);
+    else if (applied_behind_fence(call, result))
+        call_fail(call, call_failure(call, STATUS_TIMEOUT, REFUSAL_NONE));
     else if (call_passes(call, result->refusal))
         call->applied(call, result);
     handler_leave(front);
@@ -438,8 +465,17 @@ void call_submit(struct call *call, const struct command *command, call_applied_
 {
     if (!call_may_submit(call, command))
         return;
+    struct command scoped;
     call->written = true;
-    replica_submit(call->front->replica, call_when_applied(call, applied), command);
+    /* A proxy alone must not raise the cluster version, which would rule out a rollback. */
+    call->scope_logged = call->stream.scope.size > 0 &&
+                         machine_era(front_machine(call->front))->level >= FENCE_LEVEL;
+    if (call->scope_logged) {
+        scoped = *command;
+        scoped.scope = buffer_bytes(&call->stream.scope);
+    }
+    replica_submit(call->front->replica, call_when_applied(call, applied),
+                   call->scope_logged ? &scoped : command);
 }
 
 void call_when_fresh(struct call *call, call_then_fn then)
@@ -471,7 +507,7 @@ struct call *call_done(struct request *request, enum status status)
 {
     struct call *call = container_of(request, struct call, request);
     /* A read was authorized on an older state, so it is authorized again. */
-    enum refusal refusal = call->written ? REFUSAL_NONE : access_method(call);
+    enum refusal refusal = call->written ? REFUSAL_NONE : call_admitted(call);
     if (status == STATUS_OK)
         return call_passes(call, refusal) ? call : NULL;
     call_fail(call, call_failure(call, status, REFUSAL_NONE));

@@ -33,6 +33,8 @@ struct call {
     char *audit;                   /* the fields of its audit log line; or NULL */
     struct list listening;         /* in front->listening */
     bool needs_leader;             /* while it is in that list, or in a proxy */
+    struct list lasting;           /* in front->lasting */
+    bool scope_logged;             /* its command names its scope */
     struct answer *answer;         /* output that waits for capacity */
     struct list holding;           /* in front->holders */
     size_t held;                   /* of the output budget */
@@ -142,6 +144,15 @@ void call_read(struct call *call, request_done_fn done);
 struct call *call_done(struct request *request, enum status status);
 /* REFUSAL_CORRUPT if this member must not serve, otherwise REFUSAL_NONE. */
 enum refusal call_standing(struct call *call);
+
+/* --- Moved prefixes (fence.c) ------------------------------------------------------------------*/
+
+/* These return REFUSAL_NONE or one of the refusals of machine/fence.h, based on the current state.
+ * The server checks the scope before each message and after each read; handlers check their keys.
+ */
+enum refusal call_fence_scope(const struct call *call, bool writes);
+enum refusal call_fence_range(const struct call *call, const struct key_range *range);
+enum refusal call_fence_command(struct call *call, const struct command *command);
 
 /* --- Output (answer.c) -------------------------------------------------------------------------*/
 

@@ -169,6 +169,8 @@ struct stream {
     const struct method *method; /* NULL until the request's header is complete */
     const void *context;         /* passed from the transport to the method's handlers */
     struct buffer token;         /* the authentication token; empty: none */
+    struct buffer scope;         /* the prefix of the proxy that sent it (machine/fence.h) */
+    bool scoped;                 /* a proxy sent it */
     bool ignores_certificate;    /* the client certificate does not authenticate this call */
 
     _Atomic bool awaits_input; /* raw: the core holds the first part of a large request */

@@ -54,6 +54,8 @@ struct front {
     uint64_t calls_cut;    /* calls that were failed to free that memory */
     struct list listening; /* see call_listen */
     struct timer leader_timer;
+    struct list lasting;   /* calls that a change of the fence may end */
+    uint64_t fence_digest; /* when they were last checked */
 
     struct list deferred;      /* calls whose compressed message waits, oldest first */
     size_t decompressed_bytes; /* in this loop iteration */
@@ -124,6 +126,8 @@ bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind
 bool front_corrupt(struct front *front);
 /* REFUSAL_NONE if the command may be submitted. `size` is the size of its request. */
 enum refusal front_admit(struct front *front, const struct command *command, size_t size);
+/* Rechecks the lasting calls if the fence has changed. */
+void front_check_fence(struct front *front);
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields);
 /* Ends a loop iteration: resumes woken calls, writes touched sockets, signals the I/O threads. */
 void front_turn(struct front *front);

@@ -76,6 +76,7 @@ void front_turn(struct front *front)
     front->status_fresh = false;
     decompress_resume(front);
     io_go_on(&front->core);
+    front_check_fence(front);
     run_calls(front);
     passwords_go_on(front);
     io_flush(&front->core);
@@ -207,6 +208,7 @@ enum status front_open(const struct front_config *config, struct text *error,
     list_init(&front->holders);
     list_init(&front->deferred);
     list_init(&front->listening);
+    list_init(&front->lasting);
     timer_init(&front->leader_timer, on_leader_check);
     arena_init(&front->arena, front->mem);
     arena_init(&front->slice, front->mem);

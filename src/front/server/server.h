@@ -76,8 +76,9 @@ struct method {
     /* The request waits until the local state is linearizable, and is authorized on that state. A
      * partitioned member may not know yet that authentication was enabled. */
     bool fresh;
-    bool exempt; /* its request is admitted even if the input budget is used up */
-    bool raw;    /* the call is a whole connection; see front_protocol */
+    bool exempt;   /* its request is admitted even if the input budget is used up */
+    bool unfenced; /* it also serves keys that this cluster refuses to clients (machine/fence.h) */
+    bool raw;      /* the call is a whole connection; see front_protocol */
     /* A message arrived. A unary call gets at most one. A call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
     /* For an API that decodes messages: its `message` handler calls this one. */
@@ -93,6 +94,9 @@ struct method {
     void (*gone)(struct call *call);
     /* The client has answered call_ping. */
     void (*alive)(struct call *call);
+    /* The fence has changed during a lasting call that has a state. Without this handler, the call
+     * fails if its scope has moved. */
+    void (*fenced)(struct call *call);
     const char *old_route; /* a second path, used by older clients */
 
     /* Set when the method is registered. */

@@ -101,6 +101,7 @@ struct stream *stream_new(struct front_session *session, const struct stream_ops
     timer_init(&stream->deadline, NULL);
     buffer_init(&stream->output, io->mem, INT32_MAX);
     buffer_init(&stream->token, io->mem, INT32_MAX);
+    buffer_init(&stream->scope, io->mem, FENCE_PREFIX_MAX);
     session->holds++;
     atomic_fetch_add_explicit(&io->front->calls, 1, memory_order_relaxed);
     return stream;
@@ -265,6 +266,7 @@ static void stream_release(struct stream *stream)
     struct io_thread *io = session->io;
     ensure(stream->gone);
     token_release(stream);
+    buffer_release(&stream->scope);
     blob_drop(stream->text);
     block_give_back(io, container_of(stream, struct call, stream));
     session_drop(session);

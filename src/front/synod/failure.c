@@ -1,7 +1,8 @@
-/* The error texts of streams, tokens and imports. All others are those of front/etcd. */
+/* The error texts of streams, tokens, imports and shards. All others are those of front/etcd. */
 #include "front/synod/internal.h"
 #include "service/consul/command.h"
 #include "service/kv/command.h"
+#include "service/shard/command.h"
 #include "service/stream/command.h"
 #include "service/znode/command.h"
 
@@ -52,8 +53,32 @@ static const struct failure refusals[] = {
                                  "synod: no token has this ID: see `synod user token list`"},
 };
 
+#define SHARD(refusal, text) [INDEX_OF(refusal)] = {GRPC_FAILED_PRECONDITION, "synod: " text}
+
+static const struct failure shard_refusals[] = {
+    [INDEX_OF(REFUSAL_SHARD_INVALID)] = {GRPC_INVALID_ARGUMENT,
+                                         "synod: a prefix may have 256 bytes; a shard may have 16 "
+                                         "local keys of 1 to 256 bytes, and "
+                                         "4096 bytes of endpoints in ASCII"},
+    SHARD(REFUSAL_SHARD_USED, "the target has been written to, has leases, or belongs to another "
+                              "move: use a new cluster"),
+    SHARD(REFUSAL_SHARD_ATTEMPT, "another command has taken over this move, or has aborted it"),
+    SHARD(REFUSAL_SHARD_TICKET,
+          "this cluster is not the target of that move: see `synod shard list`"),
+    SHARD(REFUSAL_SHARD_OVERLAP, "the prefix overlaps one that has moved: see `synod shard list`"),
+    SHARD(REFUSAL_SHARD_SHARED_LEASE,
+          "a lease has keys both inside and outside the prefix: give them separate leases"),
+    SHARD(REFUSAL_SHARD_THAWED, "the freeze has ended before the move was committed: try again"),
+    SHARD(REFUSAL_SHARD_NOT_MOVED, "this prefix has not moved: see `synod shard list`"),
+    SHARD(REFUSAL_SHARD_TOO_MANY, "a cluster can move at most 64 prefixes"),
+    SHARD(REFUSAL_SHARD_NOT_RECEIVING,
+          "this cluster is not receiving keys: see `synod shard list`"),
+};
+
 static struct failure of_refusal(enum refusal refusal)
 {
+    if (SERVICE_OF(refusal) == SERVICE_SHARD && INDEX_OF(refusal) < COUNT_OF(shard_refusals))
+        return shard_refusals[INDEX_OF(refusal)];
     bool own = refusal < COUNT_OF(refusals) && refusals[refusal].text != NULL;
     return own ? refusals[refusal] : failure_of_refusal(refusal);
 }

@@ -9,11 +9,13 @@
 #include <synod_consul.pb-c.h>
 #include <synod_consul_browser.pb-c.h>
 #include <synod_import.pb-c.h>
+#include <synod_shard.pb-c.h>
 #include <synod_stream.pb-c.h>
 #include <synod_tree.pb-c.h>
 
 extern const struct method stream_methods[], clock_methods[], import_methods[], tree_methods[],
-    token_methods[], consul_import_methods[], consul_browser_methods[], agreement_methods[];
+    token_methods[], consul_import_methods[], consul_browser_methods[], agreement_methods[],
+    shard_methods[];
 reword_fn stream_reword;
 
 #endif

@@ -20,6 +20,8 @@ const struct grpc_service synod_services[] = {
     {&etcdserverpb__auth__descriptor, auth_methods, NULL},
     {&synod__v1__clock__descriptor, clock_methods, NULL},
     {&synod__v1__import__descriptor, import_methods, NULL},
+    {&synod__v1__shard__descriptor, shard_methods, NULL},
+    {&synod__v1__shard__descriptor, shard_range_methods, NULL},
     {&synod__v1__tree__descriptor, tree_methods, NULL},
     {&synod__v1__tokens__descriptor, token_methods, NULL},
     {&synod__v1__consul_import__descriptor, consul_import_methods, NULL},

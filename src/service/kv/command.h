@@ -34,8 +34,9 @@ struct command_copy {
      * at any revision, and without changes. */
     int64_t after;
     int64_t upto;
-    /* Keys that are new here keep create_revision and version, and the store
-     * is compacted at `upto`. */
+    /* Keys that are new here keep create_revision and version, and the store is compacted at
+     * `upto`. While the cluster receives a prefix, all keys keep them, so a copy can skip history.
+     */
     bool without_past;
     /* In the order of mod_revision. A lease that is unknown is granted for LEASE_TTL_MAX. Version 0
      * revokes `lease`, or without one deletes the range from `key` to `value`. */

@@ -39,6 +39,12 @@ static enum refusal authorize_revoke(const struct authority *authority,
     return authorize_lease(authority, command->who, LEASE_COMMAND(command)->id, PERMISSION_WRITE);
 }
 
+static struct footprint footprint(const struct command *command, struct arena *arena)
+{
+    (void)arena;
+    return (struct footprint){{{TOUCH_LEASE, true, .lease = LEASE_COMMAND(command)->id}}, 1};
+}
+
 static enum refusal apply_lease(struct machine *machine, const struct command *command)
 {
     const struct command_lease *lease = LEASE_COMMAND(command);
@@ -92,6 +98,8 @@ static enum refusal apply_expire(struct machine *machine, const struct command *
         /* It may have been revoked and granted anew meanwhile. */
         if (!store_lease_is(machine->store, id, expire->generations[i]))
             continue;
+        if (fence_lease(machine, id, true) == REFUSAL_PREFIX_MOVING)
+            continue; /* the lessor proposes it again */
         store_begin(machine->store);
         store_lease_revoke(machine->store, id);
         store_commit(machine->store);
@@ -144,6 +152,7 @@ static const struct command_type types[] = {
                                        .code = code_lease,
                                        .check = check_grant,
                                        .authorize = authorize_grant,
+                                       .footprint = footprint,
                                        .cost = cost_grant,
                                        .apply = apply_lease,
                                        .describe = describe},
@@ -151,6 +160,7 @@ static const struct command_type types[] = {
                                         .data = true,
                                         .code = code_lease,
                                         .authorize = authorize_revoke,
+                                        .footprint = footprint,
                                         .apply = apply_lease,
                                         .describe = describe},
     [INDEX_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1, .code = code_expire, .apply = apply_expire},

@@ -76,6 +76,13 @@ static enum refusal apply_compact(struct machine *machine, const struct command 
     return store_compact(machine->store, COMPACT_COMMAND(command)->revision);
 }
 
+static struct footprint footprint_history(const struct command *command, struct arena *arena)
+{
+    (void)arena;
+    return (struct footprint){
+        {{command->kind == COMMAND_COPY ? TOUCH_COPY : TOUCH_HISTORY, .writes = true}}, 1};
+}
+
 static void describe_compact(struct text *fields, const struct command *command)
 {
     describe_number(fields, "revision", COMPACT_COMMAND(command)->revision);
@@ -141,7 +148,7 @@ static uint64_t cost_copy(const struct command *command)
     return cost;
 }
 
-static void copy_change(struct store *store, const struct kv *kv, bool without_past)
+static void copy_change(struct store *store, const struct kv *kv, bool without_past, bool receiving)
 {
     if (kv->version == 0 && kv->lease != 0) {
         store_lease_revoke(store, kv->lease);
@@ -151,7 +158,8 @@ static void copy_change(struct store *store, const struct kv *kv, bool without_p
         struct put put = {.key = kv->key,
                           .value = kv->value,
                           .lease = kv->lease,
-                          .past = without_past ? kv : NULL};
+                          .past = without_past ? kv : NULL,
+                          .past_replaces = receiving};
         if (kv->lease != 0)
             store_lease_grant(store, kv->lease, LEASE_TTL_MAX);
         store_put(store, &put, NULL);
@@ -162,6 +170,7 @@ static enum refusal apply_copy(struct machine *machine, const struct command *co
 {
     const struct command_copy *copy = COPY_COMMAND(command);
     struct store *store = machine->store;
+    bool receiving = fence_receiving(machine);
     if (copy->after != 0 && copy->after != store_revision(store))
         return REFUSAL_COPY_MISPLACED;
     /* It hangs keys on leases unasked: what is remembered of their writers holds no more. */
@@ -171,7 +180,7 @@ static enum refusal apply_copy(struct machine *machine, const struct command *co
         store_leap(store, revision - 1);
         store_begin(store);
         for (; i < copy->changes_count && copy->changes[i].mod_revision == revision; i++)
-            copy_change(store, &copy->changes[i], copy->without_past);
+            copy_change(store, &copy->changes[i], copy->without_past, receiving);
         store_commit(store);
     }
     store_leap(store, copy->upto);
@@ -198,11 +207,13 @@ static const struct command_type types[] = {
     [INDEX_OF(COMMAND_RANGE)] = {OPERATION},
     [INDEX_OF(COMMAND_COMPACT)] = {.level = 1,
                                    .code = code_compact,
+                                   .footprint = footprint_history,
                                    .apply = apply_compact,
                                    .describe = describe_compact},
     [INDEX_OF(COMMAND_COPY)] = {.level = 3,
                                 .code = code_copy,
                                 .check = check_copy,
+                                .footprint = footprint_history,
                                 .cost = cost_copy,
                                 .apply = apply_copy,
                                 .describe = describe_copy},

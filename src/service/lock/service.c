@@ -240,12 +240,30 @@ static void describe_arrive(struct text *fields, const struct command *command)
     describe_text(fields, "party", arrive->party);
 }
 
+static struct footprint footprint(const struct command *command, struct arena *arena)
+{
+    const struct command_lock *lock = LOCK_COMMAND(command);
+    const struct command_arrive *arrive = ARRIVE_COMMAND(command);
+    if (command->kind == COMMAND_LOCK)
+        return (struct footprint){{{TOUCH_RANGE, true, .range = lock_line(arena, lock->name)},
+                                   {TOUCH_LEASE, true, .lease = lock->lease}},
+                                  2};
+    if (command->kind == COMMAND_ARRIVE)
+        return (struct footprint){{{TOUCH_RANGE, true, .range = lock_line(arena, arrive->name)},
+                                   {TOUCH_RANGE, true, .range.key = arrive->name},
+                                   {TOUCH_LEASE, true, .lease = arrive->lease}},
+                                  3};
+    return (struct footprint){{{TOUCH_RANGE, true, .range.key = WITHDRAW_COMMAND(command)->key}},
+                              1};
+}
+
 static const struct command_type types[] = {
     [INDEX_OF(COMMAND_LOCK)] = {.level = LEVEL,
                                 .data = true,
                                 .code = code_lock,
                                 .check = check_lock,
                                 .authorize = authorize_lock,
+                                .footprint = footprint,
                                 .cost = cost_lock,
                                 .apply = apply_lock,
                                 .describe = describe_lock},
@@ -254,12 +272,14 @@ static const struct command_type types[] = {
                                   .code = code_arrive,
                                   .check = check_arrive,
                                   .authorize = authorize_arrive,
+                                  .footprint = footprint,
                                   .cost = cost_arrive,
                                   .apply = apply_arrive,
                                   .describe = describe_arrive},
     [INDEX_OF(COMMAND_WITHDRAW)] = {.level = LEVEL,
                                     .data = true,
                                     .code = code_withdraw,
+                                    .footprint = footprint,
                                     .apply = apply_withdraw},
 };
 

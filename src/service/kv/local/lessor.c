@@ -45,11 +45,9 @@ static void on_notice(void *state, enum replica_notice notice)
         timers_adopt(l);
     if (notice == NOTICE_LESSOR_CHANGED || notice == NOTICE_ROUTE_CHANGED)
         asks_reset(l);
-    if (notice != NOTICE_LESSOR_CHANGED ||
-        replica_lessor(l->replica).node != replica_node(l->replica))
-        return;
-    for (struct id_node *at = NULL; (at = id_tree_next(&l->timers, at)) != NULL;)
-        timer_restart(l, container_of(at, struct lease_timer, lease));
+    if (notice == NOTICE_LESSOR_CHANGED &&
+        replica_lessor(l->replica).node == replica_node(l->replica))
+        timers_restart(l);
 }
 
 static void stop(void *state)

@@ -36,6 +36,12 @@ void timer_restart(struct lessor *l, struct lease_timer *timer)
              (uint64_t)timer->lease.id);
 }
 
+void timers_restart(struct lessor *l)
+{
+    for (struct id_node *at = NULL; (at = id_tree_next(&l->timers, at)) != NULL;)
+        timer_restart(l, container_of(at, struct lease_timer, lease));
+}
+
 static void timer_new(struct lessor *l, const struct lease_info *lease)
 {
     ensure(timer_find(l, lease->id) == NULL);
@@ -278,8 +284,12 @@ static void expire_due(struct lessor *l, uint64_t now)
 
 void timers_tick(struct lessor *l, uint64_t now)
 {
+    bool held = fence_receiving(replica_machine(l->replica));
+    if (l->held && !held && replica_is_lessor(l->replica))
+        timers_restart(l); /* the source has renewed these leases until now */
+    l->held = held;
     warn_if_off(l);
-    if (!replica_is_lessor(l->replica))
+    if (held || !replica_is_lessor(l->replica))
         return;
     checkpoints_tick(l, now);
     if (now < l->expire_ns)
@@ -292,7 +302,9 @@ void timers_tick(struct lessor *l, uint64_t now)
 
 uint64_t timers_deadline(const struct lessor *l)
 {
-    if (!replica_is_lessor(l->replica))
+    if (l->held != fence_receiving(replica_machine(l->replica)))
+        return replica_now(l->replica);
+    if (l->held || !replica_is_lessor(l->replica))
         return TIME_NEVER;
     const struct heap_item *top = heap_top(&l->due);
     const struct lease_timer *next = checkpoint_next(l);

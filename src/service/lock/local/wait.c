@@ -121,7 +121,9 @@ static void submit_command(struct wait *wait)
 static void on_withdrawn(struct request *request, enum status status, const struct result *result)
 {
     struct wait *wait = container_of(request, struct wait, request);
-    if (status == STATUS_BUSY) { /* not accepted; after a timeout it would still be in flight */
+    /* Not accepted. After a timeout it would still be in flight. */
+    if (status == STATUS_BUSY ||
+        (status == STATUS_OK && result->refusal == REFUSAL_PREFIX_MOVING)) {
         wait->busy = false;
         wake_at(wait, replica_now(replica_of(wait)) + RETRY_NS);
         return;

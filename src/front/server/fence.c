@@ -1,0 +1,47 @@
+/* The calls' side of machine/fence.h. */
+#include "front/server/call.h"
+
+enum refusal call_fence_scope(const struct call *call, bool writes)
+{
+    const struct front *front = call->front;
+    if (!call->stream.scoped || front->replica == NULL || call_method(call)->unfenced)
+        return REFUSAL_NONE;
+    return fence_scope(front_machine(front), buffer_bytes(&call->stream.scope), writes);
+}
+
+enum refusal call_fence_range(const struct call *call, const struct key_range *range)
+{
+    enum refusal refusal = call_fence_scope(call, false);
+    if (refusal != REFUSAL_NONE || call_method(call)->unfenced)
+        return refusal;
+    return fence_read(front_machine(call->front), range);
+}
+
+enum refusal call_fence_command(struct call *call, const struct command *command)
+{
+    struct front *front = call->front;
+    if (!fence_stands(front_machine(front)))
+        return REFUSAL_NONE;
+    bool writes = command->kind != COMMAND_TXN || !command_txn_read_only(&command->txn);
+    enum refusal refusal = call_fence_scope(call, writes);
+    if (refusal == REFUSAL_NONE)
+        refusal = fence_command(front_machine(front), command, &front->arena);
+    return refusal;
+}
+
+void front_check_fence(struct front *front)
+{
+    uint64_t digest = front->replica != NULL ? fence_digest(front_machine(front)) : 0;
+    if (digest == front->fence_digest)
+        return;
+    front->fence_digest = digest;
+    list_each (at, &front->lasting) {
+        struct call *call = container_of(at, struct call, lasting);
+        if (call->finished)
+            continue;
+        if (call_method(call)->fenced != NULL && call->state != NULL)
+            call_method(call)->fenced(call);
+        else if (!call->written)
+            (void)call_passes(call, call_fence_scope(call, false));
+    }
+}

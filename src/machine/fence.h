@@ -1,0 +1,80 @@
+/* The fence: decides whether this cluster still serves the keys that a request touches. This file
+ * finds out what a command touches. The rules belong to the one service that has a `fence` hook
+ * (service/shard). A cluster that has never moved a prefix refuses nothing.
+ *
+ * A request may have a *scope*: the prefix of the proxy that it came through. It then counts as
+ * touching that prefix, even if it names no key. */
+#ifndef SYNOD_MACHINE_FENCE_H
+#define SYNOD_MACHINE_FENCE_H
+
+#include "machine/machine.h"
+
+#define FENCE_LEVEL 6 /* of a command with a scope */
+#define FENCE_PREFIX_MAX 256U
+
+/* A request that is refused for one of these reasons has changed nothing. */
+#define REFUSAL_PREFIX_MOVED REFUSAL(94)
+#define REFUSAL_PREFIX_MOVING REFUSAL(95)
+#define REFUSAL_OUTSIDE_SHARD REFUSAL(96)
+
+static inline bool refusal_is_fence(enum refusal refusal)
+{
+    return refusal == REFUSAL_PREFIX_MOVED || refusal == REFUSAL_PREFIX_MOVING ||
+           refusal == REFUSAL_OUTSIDE_SHARD;
+}
+
+enum touch_kind {
+    TOUCH_RANGE,
+    TOUCH_LEASE,   /* the keys that are attached to it */
+    TOUCH_SCOPE,   /* `range.key` is the prefix; the empty one stands for the store as a whole */
+    TOUCH_HISTORY, /* a compaction */
+    TOUCH_COPY,    /* revisions from another cluster */
+};
+
+struct touch {
+    enum touch_kind kind;
+    bool writes;
+    struct key_range range;
+    int64_t lease;
+};
+
+#define FOOTPRINT_MAX 3
+
+/* What a command touches in the store, besides its operation. */
+struct footprint {
+    struct touch touches[FOOTPRINT_MAX];
+    uint32_t count;
+};
+
+/* False: the fence refuses nothing. */
+bool fence_stands(const struct machine *machine);
+/* Changes when the fence does. */
+uint64_t fence_digest(const struct machine *machine);
+enum refusal fence_touch(const struct machine *machine, const struct touch *touch);
+/* Covers both branches of a transaction, so the outcome does not depend on its comparisons. */
+enum refusal fence_command(const struct machine *machine, const struct command *command,
+                           struct arena *arena);
+
+static inline enum refusal fence_read(const struct machine *machine, const struct key_range *range)
+{
+    return fence_touch(machine, &(struct touch){TOUCH_RANGE, .range = *range});
+}
+
+static inline enum refusal fence_scope(const struct machine *machine, struct bytes scope,
+                                       bool writes)
+{
+    return fence_touch(machine, &(struct touch){TOUCH_SCOPE, writes, .range.key = scope});
+}
+
+static inline enum refusal fence_lease(const struct machine *machine, int64_t id, bool writes)
+{
+    return fence_touch(machine, &(struct touch){TOUCH_LEASE, writes, .lease = id});
+}
+
+/* Is this cluster receiving a prefix? It then refuses all clients, and its leases do not expire. */
+static inline bool fence_receiving(const struct machine *machine)
+{
+    return fence_touch(machine, &(struct touch){.kind = TOUCH_HISTORY}) != REFUSAL_NONE;
+}
+
+#endif

@@ -1,0 +1,117 @@
+/* Moving a prefix of the keys from a source cluster to a target cluster: the commands, and the
+ * records that they keep. README.md has the protocol. */
+#ifndef SYNOD_SERVICE_SHARD_COMMAND_H
+#define SYNOD_SERVICE_SHARD_COMMAND_H
+
+#include "machine/fence.h"
+
+#define SERVICE_SHARD 9u
+#define KEYSPACE_SHARD 4u
+
+/* At the target. */
+#define COMMAND_SHARD_RECEIVE COMMAND_KIND(SERVICE_SHARD, 1)
+#define COMMAND_SHARD_LEASES COMMAND_KIND(SERVICE_SHARD, 2)
+#define COMMAND_SHARD_ACTIVATE COMMAND_KIND(SERVICE_SHARD, 3)
+/* At the source. */
+#define COMMAND_SHARD_PREPARE COMMAND_KIND(SERVICE_SHARD, 4) /* FREEZE's checks, and no change */
+#define COMMAND_SHARD_FREEZE COMMAND_KIND(SERVICE_SHARD, 5)
+#define COMMAND_SHARD_THAW COMMAND_KIND(SERVICE_SHARD, 6)
+#define COMMAND_SHARD_COMMIT COMMAND_KIND(SERVICE_SHARD, 7)
+#define COMMAND_SHARD_REDIRECT COMMAND_KIND(SERVICE_SHARD, 8)
+#define COMMAND_SHARD_DROP COMMAND_KIND(SERVICE_SHARD, 9)
+
+#define REFUSAL_SHARD_INVALID SERVICE_REFUSAL(SERVICE_SHARD, 1)
+#define REFUSAL_SHARD_USED SERVICE_REFUSAL(SERVICE_SHARD, 2)    /* the target is not empty */
+#define REFUSAL_SHARD_ATTEMPT SERVICE_REFUSAL(SERVICE_SHARD, 3) /* a later one has begun */
+#define REFUSAL_SHARD_TICKET SERVICE_REFUSAL(SERVICE_SHARD, 4)
+#define REFUSAL_SHARD_OVERLAP SERVICE_REFUSAL(SERVICE_SHARD, 5)
+#define REFUSAL_SHARD_SHARED_LEASE SERVICE_REFUSAL(SERVICE_SHARD, 6)
+#define REFUSAL_SHARD_THAWED SERVICE_REFUSAL(SERVICE_SHARD, 7)
+#define REFUSAL_SHARD_NOT_MOVED SERVICE_REFUSAL(SERVICE_SHARD, 8)
+#define REFUSAL_SHARD_TOO_MANY SERVICE_REFUSAL(SERVICE_SHARD, 9)
+#define REFUSAL_SHARD_NOT_RECEIVING SERVICE_REFUSAL(SERVICE_SHARD, 10)
+
+#define SHARD_MOVES_MAX 64U /* of one source */
+#define SHARD_LOCAL_KEYS_MAX 16U
+#define SHARD_ENDPOINTS_MAX 4096U /* bytes */
+#define SHARD_TICKET_SIZE 16U
+#define SHARD_LEASES_MAX 8192U /* in one LEASES */
+#define SHARD_DROP_KEYS 1000U  /* in one DROP */
+#define SHARD_FREEZE_MS 2000U
+/* Attempts at one target share the bits above these, so their alarms at an etcd can be recognized.
+ */
+#define SHARD_ATTEMPT_BITS 24
+
+/* Local keys of every target. Kubernetes' API server panics if the first one disappears, and
+ * `etcdctl endpoint health` reads the second. */
+#define SHARD_COMPACTION_KEY "compact_rev_key"
+#define SHARD_HEALTH_KEY "health"
+
+/* These numbers are stored. */
+enum shard_phase {
+    SHARD_NONE = 0,
+    SHARD_RECEIVING = 1, /* of a target */
+    SHARD_ACTIVE = 2,
+    SHARD_FROZEN = 3, /* of a source */
+    SHARD_MOVED = 4,
+    SHARD_DROPPED = 5,
+};
+
+/* A target's only record, or a source's record of one prefix. Also the fields of the commands. */
+struct shard {
+    unsigned phase;      /* enum shard_phase */
+    struct bytes prefix; /* empty: all keys */
+    uint64_t cluster;    /* the ID of the other cluster */
+    struct bytes ticket; /* the target's random secret */
+    uint64_t number;     /* of the target's current attempt, or of the source's freeze */
+    /* The source's revision at FREEZE, and later at COMMIT. The target continues from it. */
+    int64_t revision;
+    bool has_compaction_key; /* at the source, at COMMIT */
+    /* Only at a target. */
+    bool from_etcd;          /* the source has no fence, so this cluster's log decides */
+    struct bytes local_keys; /* outside the prefix, each written by buffer_sized */
+    /* Only at a source. */
+    struct bytes endpoints; /* of the target, separated by commas */
+    uint64_t thaw_ms;       /* by the log clock */
+};
+
+/* The fields of `shard` that each command reads:
+ *
+ *     RECEIVE           prefix, cluster, ticket, from_etcd, local_keys
+ *     LEASES            number
+ *     ACTIVATE          ticket, revision, has_compaction_key; number if the source is an etcd
+ *     PREPARE           prefix
+ *     FREEZE, REDIRECT  prefix, cluster, ticket, endpoints
+ *     THAW, COMMIT      prefix, number
+ *     DROP              prefix */
+struct command_shard {
+    struct shard shard;
+    /* LEASES: each gets its `ttl`. With 0 it is revoked, unless it has keys. */
+    const struct lease_info *leases;
+    uint32_t leases_count;
+};
+
+#define SHARD_COMMAND(command) PAYLOAD_AS(struct command_shard, command)
+#define SHARD_PAYLOAD(...) PAYLOAD_OF(struct command_shard, {__VA_ARGS__})
+COMMAND_PAYLOAD_FITS(struct command_shard);
+
+struct shard_result {
+    uint64_t keys_left; /* DROP */
+};
+
+#define SHARD_RESULT(result) PAYLOAD_AS(struct shard_result, result)
+RESULT_PAYLOAD_FITS(struct shard_result);
+
+/* --- Reading the records. Their bytes are borrowed until the next command is applied. --------- */
+
+/* False: this cluster is not a target. */
+bool shard_own(const struct machine *machine, struct shard *ret_shard);
+/* The source's record for the prefix, or for a shorter one that covers it. */
+bool shard_move_covering(const struct machine *machine, struct bytes prefix,
+                         struct shard *ret_move);
+/* The source's records, in the order of their prefixes. */
+bool shard_move_at(const struct machine *machine, uint32_t index, struct shard *ret_move);
+/* The keys that begin with a valid prefix. The range may point into `room`. */
+struct key_range shard_range(struct bytes prefix, uint8_t room[FENCE_PREFIX_MAX]);
+
+#endif
