@@ -22,8 +22,12 @@ void identity_refresh(struct proxy *proxy)
     if (strcmp(name, proxy->certificate_name) == 0)
         return;
     memcpy(proxy->certificate_name, name, text.size + 1);
-    if (proxy->upstream != NULL) /* its connections still carry the previous name */
-        upstream_reconnect(proxy->upstream, "the proxy's certificate has a new name");
+    if (!proxy->routing)
+        return;
+    /* Open connections still carry the previous name. */
+    upstream_reconnect(proxy->route.cluster, "the proxy's certificate has a new name");
+    if (proxy->route.etcd != NULL)
+        upstream_reconnect(proxy->route.etcd, "the proxy's certificate has a new name");
 }
 
 static bool needs_masking(const struct call *call)
@@ -39,12 +43,12 @@ static bool needs_masking(const struct call *call)
 struct grpc_field identity_field(const struct call *call, enum server_kind kind)
 {
     if (call->stream.token.size > 0)
-        return (struct grpc_field){"token", buffer_bytes(&call->stream.token)};
+        return (struct grpc_field){"token", buffer_bytes(&call->stream.token), true};
     if (!needs_masking(call))
         return (struct grpc_field){0};
     /* etcd ignores the certificate of its own JSON gateway, which it knows by this header. */
-    return kind == SERVER_ETCD ? (struct grpc_field){"grpcgateway-accept", bytes_text("*/*")}
-                               : (struct grpc_field){"token", bytes_text(NO_TOKEN)};
+    return kind == SERVER_ETCD ? (struct grpc_field){"grpcgateway-accept", bytes_text("*/*"), false}
+                               : (struct grpc_field){"token", bytes_text(NO_TOKEN), false};
 }
 
 struct failure identity_failure(const struct call *call, struct failure failure)

@@ -4,7 +4,9 @@
 
 #include "front/grpc/grpc.h"
 #include "front/http/router.h"
-#include "proxy/upstream.h"
+#include "proxy/route.h"
+
+#define PROXY_TICK_FAST_MS 5 /* while a move is about to finish */
 
 /* How a method is forwarded. */
 enum forwarding {
@@ -39,10 +41,12 @@ struct proxy {
     const char *listen_urls[2 * PROXY_URLS_MAX];
     struct forwarded_method methods[METHODS_MAX + 1]; /* by method.number */
     struct grpc_client client;
-    char certificate_name[256]; /* the common name that it presents to members */
-    struct upstream *upstream;
+    char certificate_name[256];           /* the common name that it presents to members */
+    char scope[2 * FENCE_PREFIX_MAX + 1]; /* its prefix in hexadecimal */
+    struct route route;
+    bool routing; /* the route is open */
 
-    struct list waiting; /* relays without a member, oldest first */
+    struct list waiting; /* relays without a member, or that wait for the route */
     struct list blocked; /* relays whose clients have not taken their output */
     bool changed;        /* waiting relays should try again */
     struct proxy_counts counts;

@@ -41,6 +41,7 @@ static const struct rule rules[] = {
     {"synod.v1.Stream", "Describe", FORWARD_READ},
     {"synod.v1.Stream", NULL, FORWARD_ONCE},
     {"synod.v1.Clock", NULL, FORWARD_READ},
+    {"synod.v1.Shard", "List", FORWARD_READ},
     {"synod.Cluster", "Health", FORWARD_READ},
     {"synod.Cluster", "Agreement", FORWARD_READ},
     {"grpc.health.v1.Health", NULL, FORWARD_READ},
@@ -70,6 +71,9 @@ static void add_method(struct front *front, const struct grpc_service *service,
                        const struct method *row)
 {
     enum forwarding forwarding = forwarding_of(service->type->name, row->name);
+    if (proxy_of(front)->config.prefix.size > 0 &&
+        strcmp(service->type->name, "synod.v1.Stream") == 0)
+        forwarding = FORWARD_NEVER; /* streams do not move with a prefix */
     const struct method relayed = {
         .name = row->name,
         .route = row->route,

@@ -8,13 +8,14 @@
 static void write_endpoints(const struct upstream *upstream, struct buffer *out, const char *name,
                             bool active)
 {
-    for (size_t i = 0; i < upstream->backends_count; i++) {
+    bool serves = upstream != NULL && upstream == route_upstream(&upstream->proxy->route);
+    for (size_t i = 0; upstream != NULL && i < upstream->backends_count; i++) {
         const struct backend *backend = &upstream->backends[i];
         char room[1024];
         struct text labels = text_of(room, sizeof room);
         metric_label(&labels, "endpoint", bytes_text(backend->url));
         metric_sample(out, name, room,
-                      active ? backend == upstream->active
+                      active ? serves && backend == upstream->active
                              : backend->lanes[LANE_PROBES].state == GRPC_READY);
     }
 }
@@ -26,17 +27,21 @@ void proxy_metrics_write(struct front *front, struct buffer *out)
     const struct proxy *proxy = proxy_of(front);
     grpc_metrics_write(front, out);
     metric_gauge(out, "synod_proxy_healthy", "1 if the member in use answers linearizable reads.",
-                 upstream_healthy(proxy->upstream));
+                 route_problem(&proxy->route) == NULL);
     metric_head(out, METRIC_GAUGE, active, "1 for the member in use.");
-    write_endpoints(proxy->upstream, out, active, true);
+    write_endpoints(proxy->route.cluster, out, active, true);
+    write_endpoints(proxy->route.etcd, out, active, true);
     metric_head(out, METRIC_GAUGE, connected, "1 if the proxy has a connection to the member.");
-    write_endpoints(proxy->upstream, out, connected, false);
+    write_endpoints(proxy->route.cluster, out, connected, false);
+    write_endpoints(proxy->route.etcd, out, connected, false);
     metric_counter(out, "synod_proxy_requests_total", "Calls accepted for forwarding.",
                    proxy->counts.requests);
     metric_counter(out, "synod_proxy_retries_total", "Calls that were sent again.",
                    proxy->counts.retries);
     metric_counter(out, "synod_proxy_failovers_total", "Changes of the member in use.",
                    proxy->counts.failovers);
+    metric_counter(out, "synod_proxy_moves_total", "Changes of the cluster in use.",
+                   proxy->route.changes);
     metric_counter(out, "synod_proxy_writes_in_doubt_total",
                    "Writes whose member was lost before it answered.", proxy->counts.in_doubt);
     metric_counter(out, "synod_proxy_stalled_calls_total",
@@ -58,12 +63,13 @@ static void metrics(struct call *call, const struct route_request *request)
 static void health(struct call *call, const struct route_request *request)
 {
     const struct proxy *proxy = proxy_of(call->front);
-    bool healthy = upstream_healthy(proxy->upstream);
+    const char *problem = route_problem(&proxy->route);
+    bool healthy = problem == NULL;
     struct buffer body;
     (void)request;
     buffer_init(&body, proxy->mem, HEALTH_BYTES_MAX);
     buffer_print(&body, "{\"health\":\"%s\",\"reason\":", healthy ? "true" : "false");
-    json_quoted(&body, bytes_text(healthy ? "" : upstream_problem(proxy->upstream)));
+    json_quoted(&body, bytes_text(healthy ? "" : problem));
     buffer_text(&body, "}");
     http_respond(call, &(struct http_response){healthy ? 200 : 503, HTTP_TYPE_JSON,
                                                .body = buffer_bytes(&body)});
@@ -78,14 +84,11 @@ static void live(struct call *call, const struct route_request *request)
 
 static void ready(struct call *call, const struct route_request *request)
 {
-    const struct proxy *proxy = proxy_of(call->front);
+    const char *problem = route_problem(&proxy_of(call->front)->route);
     char text[400];
     (void)request;
-    (void)snprintf(text, sizeof text, "%s\n", upstream_problem(proxy->upstream));
-    if (upstream_healthy(proxy->upstream))
-        http_respond_text(call, 200, "ok\n");
-    else
-        http_respond_text(call, 503, text);
+    (void)snprintf(text, sizeof text, "%s\n", problem != NULL ? problem : "ok");
+    http_respond_text(call, problem != NULL ? 503 : 200, text);
 }
 
 static void home(struct call *call, const struct route_request *request)

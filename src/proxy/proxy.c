@@ -38,8 +38,8 @@ static void release(struct proxy *proxy)
 {
     if (--proxy->handles > 0)
         return;
-    if (proxy->upstream != NULL)
-        upstream_close(proxy->upstream);
+    if (proxy->routing)
+        route_close(&proxy->route);
     grpc_client_release(&proxy->client);
     net_tls_close(proxy->clients_tls);
     mem_free(proxy->mem, proxy, sizeof *proxy);
@@ -70,7 +70,7 @@ static void close_all(struct proxy *proxy)
 void proxy_stop(struct proxy *proxy)
 {
     proxy->stop_ms = grpc_client_clock(&proxy->client) + STOP_MS;
-    if (proxy->upstream != NULL)
+    if (proxy->routing)
         front_stop(proxy->front);
     else
         close_all(proxy);
@@ -107,11 +107,14 @@ static void on_prepare(uv_prepare_t *prepare)
     do {
         if (proxy->changed) {
             proxy->changed = false;
-            upstream_maintain(proxy->upstream);
+            route_maintain(&proxy->route);
             relays_resume(proxy);
         }
         grpc_client_flush(&proxy->client);
     } while (proxy->changed);
+    uint64_t tick_ms = proxy_now(proxy) < proxy->route.hurry_ms ? PROXY_TICK_FAST_MS : TICK_MS;
+    if (tick_ms != uv_timer_get_repeat(&proxy->tick))
+        (void)uv_timer_start(&proxy->tick, on_tick, tick_ms, tick_ms);
 }
 
 /* --- Opening ---------------------------------------------------------------------------------- */
@@ -138,6 +141,13 @@ static bool check_config(const struct proxy *proxy, struct text *error)
     bool advertised_tls = false;
     if (!upstream_check(proxy, config->endpoints, error))
         return text_fail(error, " (--endpoints)");
+    if (config->etcd.count > 0 && !upstream_check(proxy, config->etcd, error))
+        return text_fail(error, " (--from-etcd)");
+    if (config->etcd.count > 0 && config->prefix.size > 0)
+        return text_fail(
+            error, "--from-etcd and --prefix are mutually exclusive: an import moves all keys");
+    if (config->prefix.size > FENCE_PREFIX_MAX)
+        return text_fail(error, "--prefix may have at most %u bytes", FENCE_PREFIX_MAX);
     if (config->listen.count == 0)
         return text_fail(error, "--listen-client-urls needs at least one URL");
     if (!check_urls(config->listen, "listen-client-urls", error, &tls))
@@ -227,7 +237,10 @@ enum status proxy_open(const struct proxy_config *config, struct text *error,
         status = open_front(proxy, error);
     if (status != STATUS_OK)
         return status;
-    proxy->upstream = upstream_open(proxy, config->endpoints);
+    for (size_t i = 0; i < config->prefix.size; i++)
+        (void)snprintf(proxy->scope + 2 * i, 3, "%02x", config->prefix.data[i]);
+    route_open(&proxy->route, proxy);
+    proxy->routing = true;
     (void)uv_poll_start(&proxy->poll, UV_READABLE, on_readable);
     (void)uv_timer_start(&proxy->tick, on_tick, TICK_MS, TICK_MS);
     return STATUS_OK;

@@ -21,7 +21,9 @@ struct proxy_config {
     uv_loop_t *loop;
     struct log *log;
     struct proxy_urls endpoints;
+    struct proxy_urls etcd; /* that is being imported into that cluster; may be empty */
     struct net_tls_config endpoints_tls;
+    struct bytes prefix; /* whose moves it follows; empty: only those of all keys */
     struct proxy_urls listen;
     struct proxy_urls listen_metrics;
     struct proxy_urls advertised;

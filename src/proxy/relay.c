@@ -6,7 +6,8 @@
 
 #include "front/grpc/encoding.h"
 
-#define WAIT_MS 5000 /* for a member */
+#define WAIT_MS 5000  /* for a member, or for the end of a move */
+#define REFUSED_MS 50 /* until a write is offered to the same cluster again */
 #define UNSENT_HIGH ((size_t)32 * 1024)
 #define TOKEN_BYTES_MAX ((size_t)16 * 1024)
 #define AGE_DIGITS_MAX 20
@@ -20,13 +21,20 @@ struct relay {
     struct call *call;
     struct proxy *proxy;
     struct grpc_call out;
-    struct list link; /* in proxy->waiting or proxy->blocked */
+    struct list waiting;
+    struct list blocked;
     const struct forwarded_method *method;
-    uint64_t deadline_ms; /* of waiting; 0: it has not waited yet */
-    size_t held;          /* of the input budget */
-    size_t unconsumed;    /* of the member's window */
-    size_t unread;        /* by the client, at the last sweep */
-    uint32_t stalled;     /* sweeps since that has changed */
+    uint64_t deadline_ms;      /* of waiting; 0: it has not waited yet */
+    uint64_t round;            /* of the route, for which it waits */
+    uint64_t changes;          /* of the route, when the request was sent */
+    uint64_t retry_ms;         /* it is not sent to the same cluster before */
+    enum refusal refusal;      /* with which that cluster has said that it changed nothing */
+    struct buffer unconfirmed; /* a stream's next message for an etcd, during `round` */
+    size_t held;               /* of the input budget */
+    size_t unconsumed;         /* of the member's window */
+    size_t unread;             /* by the client, at the last sweep */
+    uint32_t stalled;          /* sweeps since that has changed */
+    bool confirming;
     bool repeatable;
     bool responding; /* a part of the response has been passed on */
     bool half_closed;
@@ -47,20 +55,74 @@ static void relay_wait(struct relay *relay)
 {
     if (relay->deadline_ms == 0)
         relay->deadline_ms = proxy_now(relay->proxy) + WAIT_MS;
-    list_move(&relay->proxy->waiting, &relay->link);
+    list_move(&relay->proxy->waiting, &relay->waiting);
 }
 
 static void relay_start(struct relay *relay)
 {
-    struct upstream *upstream = relay->proxy->upstream;
+    struct proxy *proxy = relay->proxy;
+    struct upstream *upstream = route_upstream(&proxy->route);
     const struct method *method = call_method(relay->call);
     struct grpc_connection *lane =
         upstream_lane(upstream, method_lasts(method) ? LANE_STREAMS : LANE_CALLS);
     relay->out.needs_leader = relay->call->needs_leader;
     relay->out.fields[0] = identity_field(relay->call, upstream->active->kind);
-    if (lane == NULL || !grpc_call_start(&relay->out, lane, relay->method->path, 0,
-                                         method->duplex && !relay->half_closed))
+    if (upstream->active->kind == SERVER_SYNOD)
+        relay->out.fields[1] =
+            (struct grpc_field){GRPC_SCOPE_FIELD, bytes_text(proxy->scope), false};
+    if (lane == NULL || proxy->route.arriving ||
+        !grpc_call_start(&relay->out, lane, relay->method->path, 0,
+                         method->duplex && !relay->half_closed)) {
         relay_wait(relay);
+        return;
+    }
+    relay->changes = proxy->route.changes;
+    relay->refusal = REFUSAL_NONE;
+}
+
+/* Adds a message to the request. False: the call has failed. */
+static bool relay_add(struct relay *relay, struct bytes message)
+{
+    uint8_t *at = grpc_call_message(&relay->out, message.size);
+    if (at != NULL)
+        (void)bytes_copy(at, message);
+    else
+        call_fault(relay->call, FAULT_OVERLOADED);
+    return at != NULL;
+}
+
+static void send_confirmed(struct relay *relay)
+{
+    relay->confirming = false;
+    if (relay_add(relay, buffer_bytes(&relay->unconfirmed)))
+        grpc_call_push(&relay->out, false);
+    buffer_release(&relay->unconfirmed);
+}
+
+/* The messages of a stream are not kept, so its client must open it again after a move. */
+static void relay_resume(struct relay *relay)
+{
+    const struct route *route = &relay->proxy->route;
+    uint64_t now = proxy_now(relay->proxy);
+    bool moved = relay->changes != route->changes;
+    bool ready = route->rounds_done >= relay->round && (moved || now >= relay->retry_ms);
+    bool streaming = relay->confirming || relay->responding ||
+                     (relay->refusal != REFUSAL_NONE && call_method(relay->call)->duplex);
+    const char *problem = route_problem(route);
+    if (moved && streaming)
+        relay_fail(relay, "the keys have moved to another cluster", "call again");
+    else if (!moved && relay->refusal != REFUSAL_NONE &&
+             (now >= relay->deadline_ms || (ready && relay->refusal == REFUSAL_PREFIX_MOVED)))
+        call_refuse(relay->call, relay->refusal);
+    else if (now >= relay->deadline_ms)
+        relay_fail(relay, "the proxy cannot reach the cluster, and nothing was changed",
+                   problem != NULL ? problem : "no connection to a member");
+    else if (!ready)
+        relay_wait(relay);
+    else if (relay->confirming)
+        send_confirmed(relay);
+    else
+        relay_start(relay);
 }
 
 void relays_resume(struct proxy *proxy)
@@ -69,15 +131,10 @@ void relays_resume(struct proxy *proxy)
     list_init(&all);
     list_splice(&all, &proxy->waiting);
     while (!list_empty(&all)) {
-        struct relay *relay = container_of(all.next, struct relay, link);
-        list_remove(&relay->link);
-        if (relay->call->finished)
-            continue;
-        if (proxy_now(proxy) < relay->deadline_ms)
-            relay_start(relay);
-        else
-            relay_fail(relay, "the proxy cannot reach the cluster, and nothing was changed",
-                       upstream_problem(proxy->upstream));
+        struct relay *relay = container_of(all.next, struct relay, waiting);
+        list_remove(&relay->waiting);
+        if (!relay->call->finished)
+            relay_resume(relay);
     }
 }
 
@@ -85,6 +142,8 @@ void relays_resume(struct proxy *proxy)
 static void on_sent(struct grpc_call *out)
 {
     struct relay *relay = out->owner;
+    if (relay->confirming)
+        return;
     (void)call_hold_input(relay->call, 0, relay->held);
     relay->held = 0;
     if (relay->call->busy)
@@ -99,14 +158,14 @@ void relay_woken(struct call *call)
     if (relay->unconsumed == 0 || call->finished)
         return;
     if (!call_has_room(call)) {
-        if (list_empty(&relay->link))
-            list_push(&relay->proxy->blocked, &relay->link);
+        if (list_empty(&relay->blocked))
+            list_push(&relay->proxy->blocked, &relay->blocked);
         return;
     }
     grpc_call_consume(&relay->out, relay->unconsumed);
     relay->unconsumed = 0;
     relay->stalled = 0;
-    list_remove(&relay->link);
+    list_remove(&relay->blocked);
 }
 
 static void on_bytes(struct grpc_call *out, struct bytes bytes)
@@ -141,20 +200,51 @@ static bool member_stopped(const struct relay *relay, const struct grpc_status *
 
 static bool may_repeat(const struct relay *relay, const struct grpc_status *status)
 {
-    if (relay->responding)
+    if (relay->responding || relay->confirming)
         return false;
     if (status->answered)
         return relay->repeatable && member_stopped(relay, status);
     return relay->repeatable || !status->sent;
 }
 
+static bool has_text(const struct grpc_status *status, const char *head)
+{
+    return status->answered && strncmp(status->message, head, strlen(head)) == 0;
+}
+
+/* A fence has refused the request, so it can be sent again. etcd's fence is its CORRUPT alarm. */
+static bool hold_refused(struct relay *relay, const struct grpc_status *status)
+{
+    struct route *route = &relay->proxy->route;
+    bool importing = relay->proxy->config.etcd.count > 0 && relay->changes == 0;
+    bool moved = has_text(status, GRPC_PREFIX_MOVED_HEAD);
+    bool corrupt =
+        importing && has_text(status, call_failure(relay->call, STATUS_OK, REFUSAL_CORRUPT).text);
+    if (moved && !importing) {
+        relay->refusal = REFUSAL_PREFIX_MOVED;
+        relay->deadline_ms = 0;
+        relay->round = relay->changes == route->changes ? route_ask(route) : 0;
+    } else if ((moved || corrupt || has_text(status, GRPC_PREFIX_MOVING_HEAD)) &&
+               !relay->responding && !call_method(relay->call)->duplex) {
+        relay->refusal = corrupt ? REFUSAL_CORRUPT : REFUSAL_PREFIX_MOVING;
+        relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
+        route_hurry(route);
+    } else {
+        return false;
+    }
+    relay->proxy->counts.retries++;
+    relay->proxy->changed |= relay->changes != route->changes;
+    relay_wait(relay);
+    return true;
+}
+
 static void on_end(struct grpc_call *out, const struct grpc_status *status)
 {
     struct relay *relay = out->owner;
     struct call *call = relay->call;
-    list_remove(&relay->link);
+    list_remove(&relay->blocked);
     relay->unconsumed = 0;
-    if (call->finished)
+    if (call->finished || hold_refused(relay, status))
         return;
     if (may_repeat(relay, status)) {
         relay->proxy->counts.retries += status->sent;
@@ -176,7 +266,7 @@ void relays_sweep(struct proxy *proxy)
 {
     uint32_t tolerated = 0;
     list_each (at, &proxy->blocked) {
-        struct relay *relay = container_of(at, struct relay, link);
+        struct relay *relay = container_of(at, struct relay, blocked);
         size_t unread = call_output_unread(relay->call);
         relay->stalled = unread == relay->unread ? relay->stalled + 1 : 0;
         relay->unread = unread;
@@ -201,7 +291,9 @@ static struct relay *relay_new(struct call *call, struct bytes message)
     enum forwarding forwarding = relay->method->forwarding;
     relay->repeatable =
         forwarding == FORWARD_TXN ? txn_request_reads_only(message) : forwarding != FORWARD_ONCE;
-    list_init(&relay->link);
+    list_init(&relay->waiting);
+    list_init(&relay->blocked);
+    buffer_init(&relay->unconfirmed, proxy->mem, INT32_MAX);
     grpc_call_init(&relay->out);
     relay->out.owner = relay;
     relay->out.on_end = on_end;
@@ -225,19 +317,29 @@ void relay_message(struct call *call, struct bytes message)
     struct relay *relay = first ? relay_new(call, message) : call->state;
     size_t size = message.size + FRAMING_HEAD_SIZE;
     relay->held += size;
-    uint8_t *at =
-        call_hold_input(call, size, 0) ? grpc_call_message(&relay->out, message.size) : NULL;
-    if (at == NULL) {
+    if (!call_hold_input(call, size, 0)) {
         call_log_limit(call, LIMIT_INPUT_SHARE);
         call_fault(call, FAULT_OVERLOADED);
         return;
     }
-    (void)bytes_copy(at, message);
-    call->busy = call_method(call)->duplex && relay->held >= UNSENT_HIGH;
-    if (first)
+    /* A frozen etcd still answers reads and renewals after the switch. So each message waits until
+     * the cluster has confirmed that it has not taken over. */
+    bool confirm = relay->proxy->route.etcd != NULL;
+    call->busy = call_method(call)->duplex && (confirm || relay->held >= UNSENT_HIGH);
+    relay->confirming = confirm && !first;
+    if (relay->confirming)
+        buffer_append(&relay->unconfirmed, message);
+    else if (!relay_add(relay, message))
+        return;
+    if (confirm) {
+        relay->round = route_ask(&relay->proxy->route);
+        relay->deadline_ms = 0;
+        relay_wait(relay);
+    } else if (first) {
         relay_start(relay);
-    else
+    } else {
         grpc_call_push(&relay->out, false);
+    }
 }
 
 void relay_half_closed(struct call *call)
@@ -254,7 +356,9 @@ void relay_half_closed(struct call *call)
 void relay_over(struct call *call)
 {
     struct relay *relay = call->state;
-    list_remove(&relay->link);
+    list_remove(&relay->waiting);
+    list_remove(&relay->blocked);
+    buffer_release(&relay->unconfirmed);
     grpc_call_release(&relay->out);
     (void)call_hold_input(call, 0, relay->held);
 }

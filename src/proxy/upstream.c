@@ -1,5 +1,9 @@
 #include "proxy/internal.h"
 
+#include "front/grpc/encoding.h"
+
+#include <strings.h>
+
 #define PROBE_EVERY_MS 100
 #define LATE_MS 200    /* after this long without an answer, the other members are probed too */
 #define STANDBY_MS 200 /* one of them must then answer for this long */
@@ -27,6 +31,12 @@ static uint64_t now_of(const struct backend *backend)
 static bool lane_open(const struct grpc_connection *lane)
 {
     return lane->state == GRPC_READY && !lane->draining;
+}
+
+static bool backend_foreign(const struct backend *backend)
+{
+    uint64_t expected = backend->upstream->cluster;
+    return expected != 0 && backend->cluster != 0 && backend->cluster != expected;
 }
 
 static void backend_log(const struct backend *backend, enum log_level level, const char *message,
@@ -60,11 +70,32 @@ static void probe_send(struct backend *backend)
                           false);
 }
 
+/* The header is the first field of every response, and the cluster's ID is the first of that. */
+static void on_probe_message(struct grpc_call *probe, struct bytes message)
+{
+    struct backend *backend = probe->owner;
+    struct reader response = reader_of(message);
+    struct field_seen field;
+    if (backend->kind == SERVER_UNKNOWN || !field_next(&response, &field) || field.number != 1)
+        return;
+    struct reader header = reader_of(field.content);
+    if (!field_next(&header, &field) || field.number != 1 || field.value == backend->cluster)
+        return;
+    backend->cluster = field.value;
+    backend->upstream->proxy->changed = true;
+    if (backend_foreign(backend))
+        backend_log(backend, LOG_ERROR,
+                    "this member is not in the cluster to which the prefix has moved; correct the "
+                    "endpoints with synod shard split",
+                    NULL);
+}
+
 static bool probe_succeeded(const struct backend *backend, int code)
 {
     bool no_user = code == GRPC_INVALID_ARGUMENT || code == GRPC_PERMISSION_DENIED ||
                    code == GRPC_UNAUTHENTICATED;
-    return code == GRPC_OK || (backend->kind == SERVER_ETCD && no_user);
+    return (code == GRPC_OK && !backend_foreign(backend)) ||
+           (backend->kind == SERVER_ETCD && no_user);
 }
 
 static void on_probe_end(struct grpc_call *probe, const struct grpc_status *status)
@@ -96,7 +127,7 @@ static void on_lane_state(struct grpc_connection *lane)
     if (lane != &backend->lanes[LANE_PROBES])
         return;
     backend->kind = SERVER_UNKNOWN; /* another program may have the address now */
-    backend->standby_ms = 0;
+    backend->standby_ms = backend->cluster = 0;
     if (lane->state != GRPC_READY) {
         if (!backend->reported_down && backend->upstream->proxy->stop_ms == 0)
             backend_log(backend, LOG_WARN, "no connection to a member; retrying", lane->error);
@@ -114,12 +145,15 @@ static void on_lane_state(struct grpc_connection *lane)
 
 static bool backend_usable(const struct backend *backend)
 {
-    return backend->kind != SERVER_UNKNOWN && lane_open(&backend->lanes[LANE_PROBES]);
+    uint64_t expected = backend->upstream->cluster;
+    return backend->kind != SERVER_UNKNOWN && (expected == 0 || backend->cluster == expected) &&
+           lane_open(&backend->lanes[LANE_PROBES]);
 }
 
 static bool backend_lost(const struct backend *backend)
 {
-    return backend->reported_down || backend->lanes[LANE_PROBES].draining;
+    return backend->reported_down || backend_foreign(backend) ||
+           backend->lanes[LANE_PROBES].draining;
 }
 
 static bool backend_late(const struct backend *backend)
@@ -202,6 +236,8 @@ bool upstream_healthy(const struct upstream *upstream)
 const char *upstream_problem(const struct upstream *upstream)
 {
     const struct grpc_connection *lane = &upstream->active->lanes[LANE_PROBES];
+    if (backend_foreign(upstream->active))
+        return "the member in use belongs to another cluster";
     if (lane->draining)
         return "the member in use is shutting down";
     if (lane->state == GRPC_READY)
@@ -222,6 +258,38 @@ static bool endpoint_parse(const struct proxy *proxy, const char *text, struct g
            text_fail(error, "%s", problem);
 }
 
+static bool is_loopback(const char *host)
+{
+    return strcasecmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0;
+}
+
+static bool is_own_address(const struct proxy *proxy, const struct net_address *to)
+{
+    struct net_address own;
+    for (size_t i = 0; i < proxy->config.listen.count; i++) {
+        if (net_address_parse_as(proxy->config.listen.of[i], "http", &own) != NULL ||
+            own.port != to->port || own.local != to->local)
+            continue;
+        bool wildcard = own.host[0] == '\0' || strcmp(own.host, "0.0.0.0") == 0;
+        if (strcmp(own.host, to->host) == 0 ||
+            (is_loopback(to->host) && (wildcard || is_loopback(own.host))))
+            return true;
+    }
+    return false;
+}
+
+bool upstream_as_secure(const struct upstream *upstream, struct proxy_urls endpoints)
+{
+    char room[8];
+    struct text ignored = text_of(room, sizeof room);
+    struct grpc_endpoint endpoint;
+    bool secure = true;
+    for (size_t i = 0; i < endpoints.count; i++)
+        secure &= endpoint_parse(upstream->proxy, endpoints.of[i], &endpoint, &ignored) &&
+                  endpoint.url.tls;
+    return secure || !upstream->active->endpoint.url.tls;
+}
+
 bool upstream_check(const struct proxy *proxy, struct proxy_urls endpoints, struct text *error)
 {
     struct grpc_endpoint endpoint;
@@ -230,6 +298,9 @@ bool upstream_check(const struct proxy *proxy, struct proxy_urls endpoints, stru
     for (size_t i = 0; i < endpoints.count; i++) {
         if (!endpoint_parse(proxy, endpoints.of[i], &endpoint, error))
             return false;
+        if (is_own_address(proxy, &endpoint.url))
+            return text_fail(error, "%s is the proxy's own address: list the members",
+                             endpoint.text);
     }
     return true;
 }
@@ -244,6 +315,7 @@ static void backend_init(struct backend *backend, struct upstream *upstream, con
     (void)snprintf(backend->url, sizeof backend->url, "%s", endpoint);
     grpc_call_init(&backend->probe);
     backend->probe.owner = backend;
+    backend->probe.on_message = on_probe_message;
     backend->probe.on_end = on_probe_end;
     for (size_t i = 0; i < LANES; i++) {
         backend->lanes[i] = (struct grpc_connection){.endpoints = &backend->endpoint,
@@ -254,9 +326,11 @@ static void backend_init(struct backend *backend, struct upstream *upstream, con
     }
 }
 
-struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints)
+struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints, uint64_t cluster)
 {
     struct upstream *upstream = mem_zero(proxy->mem, sizeof *upstream);
+    list_init(&upstream->link);
+    upstream->cluster = cluster;
     upstream->proxy = proxy;
     upstream->backends = mem_zero(proxy->mem, endpoints.count * sizeof *upstream->backends);
     upstream->active = upstream->backends;
@@ -282,9 +356,26 @@ void upstream_reconnect(struct upstream *upstream, const char *why)
         backend_disconnect(&upstream->backends[i], LANE_PROBES, why);
 }
 
+void upstream_end_streams(struct upstream *upstream, const char *why)
+{
+    for (size_t i = 0; i < upstream->backends_count; i++)
+        grpc_connection_fail(&upstream->backends[i].lanes[LANE_STREAMS], why);
+}
+
+bool upstream_idle(const struct upstream *upstream)
+{
+    bool idle = true;
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        for (size_t lane = LANE_CALLS; lane < LANES; lane++)
+            idle &= grpc_connection_idle(&upstream->backends[i].lanes[lane]);
+    }
+    return idle;
+}
+
 void upstream_close(struct upstream *upstream)
 {
     struct mem *mem = upstream->proxy->mem;
+    list_remove(&upstream->link);
     for (size_t i = 0; i < upstream->backends_count; i++) {
         struct backend *backend = &upstream->backends[i];
         grpc_call_release(&backend->probe);

@@ -30,6 +30,7 @@ struct backend {
     char url[320]; /* for logs and metrics */
     struct grpc_connection lanes[LANES];
     enum server_kind kind;
+    uint64_t cluster; /* the ID in its last answer; 0: none on this connection */
     bool reported_down;
 
     struct grpc_call probe;
@@ -45,12 +46,20 @@ struct upstream {
     size_t backends_count;
     size_t backends_allocated;
     struct backend *active;
+    uint64_t cluster; /* the ID that its members must have; 0: any */
+    struct list link;
+    uint64_t retired_ms; /* when the route left it; 0: it is in use */
 };
 
 /* The endpoints must be valid (upstream_check). */
-struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints);
+struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints, uint64_t cluster);
 /* False: `error` says what is wrong with the list. */
 bool upstream_check(const struct proxy *proxy, struct proxy_urls endpoints, struct text *error);
+/* Do these valid endpoints all use TLS, or does the member in use not? */
+bool upstream_as_secure(const struct upstream *upstream, struct proxy_urls endpoints);
+void upstream_end_streams(struct upstream *upstream, const char *why);
+/* Has it no call of a client in progress? */
+bool upstream_idle(const struct upstream *upstream);
 /* Ends its calls with UNAVAILABLE. Must not be called from a callback of the gRPC client. */
 void upstream_close(struct upstream *upstream);
 /* Drops all connections, and dials again. */

@@ -114,7 +114,7 @@ void options_print_help(const struct options_spec *spec, FILE *out)
     if (spec->env_prefix != NULL) {
         fprintf(
             out,
-            "\nEvery flag can also be set as an environment variable: --data-dir is %sDATA_DIR.\n",
+            "\nEvery flag can also be set as an environment variable: --log-level is %sLOG_LEVEL.\n",
             spec->env_prefix);
     }
 }

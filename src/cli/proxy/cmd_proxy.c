@@ -25,6 +25,10 @@ static const struct option flags[] = {
     {"endpoints", OPTION_LIST, .group = "The cluster", .preset = "127.0.0.1:2379",
      .hint = "HOST:PORT,...",
      .help = "its members, as host:port or URLs; the proxy prefers them in this order"},
+    {"prefix", OPTION_STRING, .hint = "PREFIX",
+     .help = "follow this prefix when synod shard split moves it to another cluster"},
+    {"from-etcd", OPTION_LIST, .hint = "HOST:PORT,...",
+     .help = "forward to this etcd until synod import --live has moved its keys to --endpoints"},
     {"cacert", OPTION_STRING, .hint = "FILE",
      .help = "TLS: verify members with this CA bundle (default: the system's CAs)"},
     {"cert", OPTION_STRING, .hint = "FILE", .help = "TLS: certificate to present to members"},
@@ -48,9 +52,9 @@ static const struct option flags[] = {
     {"listen-metrics-urls", OPTION_LIST, .group = "Monitoring", .hint = "URL,...",
      .help = "additional URLs that serve only health checks and metrics"},
     {"log-level", OPTION_STRING, .preset = "info", .hint = "LEVEL", .choice = log_level_choice,
-     .help = "debug, info, warn or error"},
+     .help = "the least severe messages to log"},
     {"log-format", OPTION_STRING, .preset = "json", .hint = "FORMAT", .choice = log_format_choice,
-     .help = "json or console"},
+     .help = "format of log lines"},
     {.name = NULL},
 };
 
@@ -65,7 +69,10 @@ static const struct options_spec spec = {
         "sends a write twice. It stores nothing, and replaces etcd gateway and etcd grpc-proxy.\n"
         "\n"
         "Exit codes: 0 after SIGTERM or SIGINT, 1 cannot start, 2 usage.\n",
-    .examples = "  synod proxy --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n",
+    .examples = "  synod proxy --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n"
+                "  synod proxy --endpoints 10.0.0.1:2379 --prefix /registry/events/ \\\n"
+                "      --listen-client-urls http://127.0.0.1:2479\n"
+                "  synod proxy --endpoints 10.0.0.1:2379 --from-etcd 10.0.0.7:2379,10.0.0.8:2379\n",
     .env_prefix = "SYNOD_",
     .tables = {flags},
 };
@@ -102,6 +109,8 @@ static struct proxy_config config_of(const struct options *options, struct proce
         .loop = &process->loop,
         .log = &process->log,
         .endpoints = urls_of(options, "endpoints"),
+        .etcd = urls_of(options, "from-etcd"),
+        .prefix = bytes_text(options_string(options, "prefix")),
         .endpoints_tls = {.trusted = options_file(options, "cacert"),
                           .certificate = options_file(options, "cert"),
                           .key = options_file(options, "key"),

@@ -138,11 +138,11 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
         fields[fields_count++] = field_of("hasleader", "true");
     for (size_t i = 0; i < GRPC_FIELDS_MAX; i++) {
         const struct grpc_field *field = &call->fields[i];
-        if (field->name !=
-            NULL) /* not indexed: the compression must not relate two users' tokens */
+        if (field->name != NULL)
             fields[fields_count++] = (nghttp2_nv){
                 (uint8_t *)field->name, (uint8_t *)field->value.data, strlen(field->name),
-                field->value.size, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_INDEX};
+                field->value.size,
+                NGHTTP2_NV_FLAG_NO_COPY_NAME | (field->secret ? NGHTTP2_NV_FLAG_NO_INDEX : 0)};
     }
     nghttp2_data_provider provider = {.read_callback = on_source_read};
     call->half_closed = !stream;

@@ -150,6 +150,11 @@ void grpc_connection_open(struct grpc_connection *connection, struct grpc_client
 void grpc_connection_fail(struct grpc_connection *connection, const char *why);
 /* If it waits before it dials again: dials now, and begins with short waits again. */
 void grpc_connection_hurry(struct grpc_connection *connection);
+static inline bool grpc_connection_idle(const struct grpc_connection *connection)
+{
+    return list_empty(&connection->calls);
+}
+
 /* Ends calls without callbacks. Not from a callback. */
 void grpc_connection_close(struct grpc_connection *connection);
 
@@ -164,6 +169,7 @@ struct grpc_buffer {
 struct grpc_field {
     const char *name; /* static, in lower case */
     struct bytes value;
+    bool secret; /* not indexed, so that compression does not relate it to other calls' values */
 };
 
 #define GRPC_FIELDS_MAX 2

@@ -1,0 +1,237 @@
+#include "proxy/internal.h"
+
+#include "front/grpc/encoding.h"
+
+#include <synod_shard.pb-c.h>
+
+#define POLL_MS 100 /* between rounds, while an etcd gets the calls */
+#define HURRY_MS 200
+#define RETRY_MS 50
+#define RETIRED_MS 5000
+#define RESPONSE_BYTES_MAX ((size_t)64 * 1024)
+
+struct upstream *route_upstream(const struct route *route)
+{
+    return route->etcd != NULL ? route->etcd : route->cluster;
+}
+
+uint64_t route_ask(struct route *route)
+{
+    route->proxy->changed = true;
+    return route->rounds_wanted = route->rounds_begun + 1;
+}
+
+void route_hurry(struct route *route)
+{
+    route->hurry_ms = proxy_now(route->proxy) + HURRY_MS;
+}
+
+const char *route_problem(const struct route *route)
+{
+    if (!upstream_healthy(route->cluster))
+        return upstream_problem(route->cluster);
+    if (route->etcd != NULL && !upstream_healthy(route->etcd))
+        return upstream_problem(route->etcd);
+    return route->arriving ? "the prefix has moved to a cluster that does not serve it yet" : NULL;
+}
+
+/* --- Changing clusters ------------------------------------------------------------------------ */
+
+/* A write in flight is refused by the cluster that is left, and the proxy needs that answer to send
+ * it again. */
+static void retire(struct route *route, struct upstream *upstream)
+{
+    upstream->retired_ms = proxy_now(route->proxy);
+    list_push(&route->retired, &upstream->link);
+    route->changes++;
+}
+
+static void log_move(struct route *route, enum log_level level, const char *message,
+                     const Synod__V1__ShardRecord *move)
+{
+    char line[2 * LOG_LINE_MAX];
+    struct text fields = text_of(line, sizeof line);
+    describe_text(&fields, "prefix", bytes_of(move->prefix.data, move->prefix.len));
+    log_field_text(&fields, "endpoints", move->endpoints);
+    proxy_log(route->proxy, level, message, line);
+}
+
+static void follow(struct route *route, const Synod__V1__ShardRecord *move, struct arena *arena)
+{
+    const char *names[PROXY_ENDPOINTS_MAX];
+    struct proxy_urls endpoints = {names, 0};
+    char room[8];
+    struct text ignored = text_of(room, sizeof room);
+    for (struct bytes rest = bytes_text(move->endpoints);
+         rest.size > 0 && endpoints.count < PROXY_ENDPOINTS_MAX;) {
+        struct bytes name = bytes_cut(&rest, ',');
+        char *copy = arena_alloc(arena, name.size + 1);
+        (void)bytes_to_string(name, copy, name.size + 1);
+        names[endpoints.count++] = copy;
+    }
+    if (!upstream_check(route->proxy, endpoints, &ignored) || move->proof.len > ROUTE_PROOF_MAX ||
+        !upstream_as_secure(route->cluster, endpoints)) {
+        if (!route->warned)
+            log_move(route, LOG_ERROR,
+                     "the prefix has moved to endpoints that are invalid, lack TLS, or are this "
+                     "proxy's own; correct them with synod shard split, or set --endpoints to them",
+                     move);
+        route->warned = true;
+        return;
+    }
+    log_move(route, LOG_INFO, "the prefix has moved; following it", move);
+    retire(route, route->cluster);
+    route->cluster = upstream_open(route->proxy, endpoints, move->cluster);
+    route->arriving = true;
+    route->warned = false;
+    route->activation = (struct activation){move->revision, move->has_compaction_key,
+                                            .proof_size = move->proof.len};
+    (void)bytes_copy(route->activation.proof, bytes_of(move->proof.data, move->proof.len));
+}
+
+static void leave_etcd(struct route *route)
+{
+    proxy_log(route->proxy, LOG_INFO, "the import has finished; leaving etcd", "");
+    upstream_end_streams(route->etcd, "the cluster has taken over from etcd");
+    retire(route, route->etcd);
+    route->etcd = NULL;
+}
+
+/* A cluster with the right ID may have lost its data, and would then serve an empty prefix. */
+static void arrive(struct route *route, const Synod__V1__ShardRecord *own)
+{
+    if (own != NULL) {
+        route->arriving = route->activating =
+            own->phase == SYNOD__V1__SHARD_RECORD__PHASE__RECEIVING;
+        return;
+    }
+    if (!route->warned)
+        proxy_log(
+            route->proxy, LOG_ERROR,
+            "the cluster to which the prefix has moved does not have it; restore that cluster "
+            "from a backup that was taken after the move",
+            "");
+    route->warned = true;
+    route->retry_ms = proxy_now(route->proxy) + POLL_MS;
+}
+
+static void handle_response(struct route *route)
+{
+    struct arena arena;
+    arena_init(&arena, route->proxy->mem);
+    const Synod__V1__ShardResponse *response = message_unfold(
+        &arena, &synod__v1__shard_response__descriptor, buffer_bytes(&route->response));
+    if (response == NULL) {
+        route->retry_ms = proxy_now(route->proxy) + RETRY_MS;
+    } else if (route->etcd != NULL &&
+               (response->own == NULL ||
+                response->own->phase != SYNOD__V1__SHARD_RECORD__PHASE__ACTIVE)) {
+        route->rounds_done = route->rounds_begun;
+    } else {
+        if (route->etcd != NULL)
+            leave_etcd(route);
+        if (route->arriving)
+            arrive(route, response->own);
+        if (response->n_moves > 0 &&
+            response->moves[0]->phase >= SYNOD__V1__SHARD_RECORD__PHASE__MOVED)
+            follow(route, response->moves[0], &arena);
+        route->rounds_done = route->rounds_begun;
+    }
+    arena_release(&arena);
+}
+
+/* --- Rounds ----------------------------------------------------------------------------------- */
+
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    struct route *route = call->owner;
+    buffer_clear(&route->response);
+    buffer_append(&route->response, message);
+}
+
+/* A server without the service has an empty response: nothing has moved. */
+static void on_end(struct grpc_call *call, const struct grpc_status *status)
+{
+    struct route *route = call->owner;
+    route->proxy->changed = true;
+    route->activating = false;
+    route->answered = status->answered && !route->response.failed &&
+                      (status->code == GRPC_OK || status->code == GRPC_UNIMPLEMENTED);
+    if (!route->answered)
+        route->retry_ms = proxy_now(route->proxy) + RETRY_MS;
+}
+
+static void begin_round(struct route *route, struct grpc_connection *lane)
+{
+    struct bytes prefix = route->proxy->config.prefix;
+    Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    request.prefix = (ProtobufCBinaryData){prefix.size, (uint8_t *)prefix.data};
+    if (route->activating) {
+        request.revision = route->activation.revision;
+        request.has_compaction_key = route->activation.has_compaction_key;
+        request.proof =
+            (ProtobufCBinaryData){route->activation.proof_size, route->activation.proof};
+    }
+    buffer_clear(&route->response);
+    grpc_call_begin(&route->call);
+    route->begun_ms = proxy_now(route->proxy);
+    route->rounds_begun++;
+    if (grpc_call_pack(&route->call, &request.base))
+        (void)grpc_call_start(
+            &route->call, lane,
+            route->activating ? "/synod.v1.Shard/Activate" : "/synod.v1.Shard/Locate", 0, false);
+}
+
+static bool round_due(const struct route *route)
+{
+    uint64_t now = proxy_now(route->proxy);
+    if (grpc_call_active(&route->call) || now < route->retry_ms)
+        return false;
+    return route->arriving || route->rounds_done < route->rounds_wanted ||
+           (now < route->hurry_ms && now >= route->begun_ms + PROXY_TICK_FAST_MS) ||
+           (route->etcd != NULL && now >= route->begun_ms + POLL_MS);
+}
+
+void route_maintain(struct route *route)
+{
+    if (route->answered) {
+        route->answered = false;
+        handle_response(route);
+    }
+    upstream_maintain(route->cluster);
+    if (route->etcd != NULL)
+        upstream_maintain(route->etcd);
+    list_each (at, &route->retired) {
+        struct upstream *upstream = container_of(at, struct upstream, link);
+        if (upstream_idle(upstream) || proxy_now(route->proxy) >= upstream->retired_ms + RETIRED_MS)
+            upstream_close(upstream);
+    }
+    struct grpc_connection *lane = upstream_lane(route->cluster, LANE_CALLS);
+    if (lane != NULL && round_due(route))
+        begin_round(route, lane);
+}
+
+void route_open(struct route *route, struct proxy *proxy)
+{
+    *route = (struct route){.proxy = proxy, .rounds_wanted = 1};
+    list_init(&route->retired);
+    buffer_init(&route->response, proxy->mem, RESPONSE_BYTES_MAX);
+    grpc_call_init(&route->call);
+    route->call.owner = route;
+    route->call.on_message = on_message;
+    route->call.on_end = on_end;
+    route->cluster = upstream_open(proxy, proxy->config.endpoints, 0);
+    if (proxy->config.etcd.count > 0)
+        route->etcd = upstream_open(proxy, proxy->config.etcd, 0);
+}
+
+void route_close(struct route *route)
+{
+    grpc_call_release(&route->call);
+    buffer_release(&route->response);
+    list_each (at, &route->retired)
+        upstream_close(container_of(at, struct upstream, link));
+    if (route->etcd != NULL)
+        upstream_close(route->etcd);
+    upstream_close(route->cluster);
+}

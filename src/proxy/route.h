@@ -1,0 +1,57 @@
+/* The route: which cluster gets the calls. It follows the proxy's prefix when that moves, and
+ * switches from an etcd to the cluster that has imported it.
+ *
+ * It learns this in *rounds*. Each is one linearizable Shard/Locate, so its answer holds for every
+ * call that arrived before the round began. */
+#ifndef SYNOD_PROXY_ROUTE_H
+#define SYNOD_PROXY_ROUTE_H
+
+#include "proxy/upstream.h"
+
+#define ROUTE_PROOF_MAX 64
+
+struct route {
+    struct proxy *proxy;
+    struct upstream *cluster;
+    struct upstream *etcd; /* gets the calls until `cluster` has taken over; or NULL */
+    struct list retired;   /* upstreams that are finishing their calls */
+    uint64_t changes;      /* of the cluster that gets the calls */
+
+    /* A source has named `cluster`, which has not yet confirmed that it serves the prefix. */
+    bool arriving;
+    bool warned;
+    struct activation {
+        int64_t revision;
+        bool has_compaction_key;
+        size_t proof_size;
+        uint8_t proof[ROUTE_PROOF_MAX];
+    } activation;
+
+    struct grpc_call call;
+    struct buffer response;
+    bool answered;   /* `response` is that of a call that has succeeded, and is not yet handled */
+    bool activating; /* the next call is Shard/Activate */
+    uint64_t rounds_begun;
+    uint64_t rounds_done;
+    uint64_t rounds_wanted;
+    uint64_t begun_ms;
+    uint64_t retry_ms; /* no call before, because the last has failed */
+    uint64_t hurry_ms; /* until then, rounds follow each other closely */
+};
+
+/* The endpoints in the proxy's settings must be valid. */
+void route_open(struct route *route, struct proxy *proxy);
+void route_close(struct route *route);
+/* Handles the last answer, maintains the upstreams, and begins a round if one is due. Must not be
+ * called from a callback of the gRPC client. */
+void route_maintain(struct route *route);
+/* The cluster that gets the calls. */
+struct upstream *route_upstream(const struct route *route);
+/* Requests a round that begins after now. Returns the value that `rounds_done` will then reach. */
+uint64_t route_ask(struct route *route);
+/* A write was refused because a move is about to finish. */
+void route_hurry(struct route *route);
+/* Why calls cannot be served at present; NULL if they can. */
+const char *route_problem(const struct route *route);
+
+#endif
