@@ -3,6 +3,7 @@
 
 Clients use only the proxy. Their history must be linearizable, a watcher must see no gap or repeat, and a 5 s lease must
 survive. Resumption times are printed. --acceptance also enforces them, and needs a quiet machine.
+A fault usually hits the leader in its first second, when it still has the full election timeout. That is the slowest case.
 """
 import collections
 import json

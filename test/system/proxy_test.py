@@ -201,7 +201,7 @@ def bad_flags(run, check, made, front):
                          ({"--listen-client-urls": secure, "--cert-file": "missing.crt", "--key-file": "missing.key"}, "missing"),
                          ({"--endpoints": "https://" + made.endpoints[0], "--cacert": "missing.crt"}, "missing.crt"),
                          ({"--advertise-client-urls": ftp}, "ftp"), ({"--log-level": "loud"}, "loud"),
-                         ({"--data-dir": "x"}, "data-dir")):
+                         ({"--data-dir": "x"}, "data-dir"), ({"--endpoints": good["--listen-client-urls"]}, "endpoints")):
         status, text = command(run, "timeout", "20", run.binary, "proxy", *(f"{flag}={value}" for flag, value in {**good, **flags}.items()))
         check(f"{flags} is refused", status in (1, 2) and named in text, f"exit code {status}: {text}")
 
