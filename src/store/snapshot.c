@@ -343,8 +343,10 @@ static bool change_fits(const struct store_loader *loader, const struct version 
         return true; /* compaction took what was there */
     if (change->deletion)
         return version_lives(before);
+    if (kv->mod_revision <= store->compacted)
+        return true; /* it may have been put with a `past` */
     if (!version_lives(before))
-        return kv->version == 1 || kv->mod_revision <= store->compacted; /* put with a `past` */
+        return kv->version == 1;
     const struct kv last = version_kv(before);
     return kv->create_revision == last.create_revision && kv->version - 1 == last.version;
 }

@@ -112,10 +112,10 @@ void options_print_help(const struct options_spec *spec, FILE *out)
             print_option(option, out, column, width);
     }
     if (spec->env_prefix != NULL) {
-        fprintf(
-            out,
-            "\nEvery flag can also be set as an environment variable: --log-level is %sLOG_LEVEL.\n",
-            spec->env_prefix);
+        fprintf(out,
+                "\nEvery flag can also be set as an environment variable: --log-level is "
+                "%sLOG_LEVEL.\n",
+                spec->env_prefix);
     }
 }
 
