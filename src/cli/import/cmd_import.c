@@ -1,6 +1,7 @@
 /* synod import: its command line. See import.h. */
 #include "cli/cli.h"
 #include "cli/import/import.h"
+#include "cli/shard/shard.h"
 
 #include <unistd.h>
 
@@ -15,6 +16,10 @@ static const struct option flags[] = {
      .help = "like --user, for the source; the user must be able to read all keys"},
     {"source-password", OPTION_STRING, .env = "SYNOD_SOURCE_PASSWORD", .hint = "TEXT",
      .help = "like --password, for the source"},
+    {"live", OPTION_BOOL,
+     .help = "switch over while clients keep running behind `synod proxy --from-etcd`"},
+    {"abort", OPTION_BOOL,
+     .help = "with --live: cancel an unfinished switch, and make the source writable again"},
     {"replace", OPTION_BOOL, .group = "From ZooKeeper or Consul",
      .help = "delete this cluster's znodes at PATH first, or make its Consul keys under --prefix "
              "equal to the source's"},
@@ -48,6 +53,12 @@ static const struct options_spec spec = {
         "compares both clusters and starts the lease timers. This cluster must be new, or hold an\n"
         "earlier state of the source, from an import or a backup. Only a backup includes users.\n"
         "\n"
+        "With --live, clients keep running. First point them at `synod proxy --from-etcd`. The\n"
+        "command copies keys, history and leases into this cluster, which must be empty. It then\n"
+        "makes etcd read-only with a CORRUPT alarm, copies the rest, and activates this cluster.\n"
+        "Stop etcd as soon as it is done. If the command is killed, etcd may stay read-only until\n"
+        "you run it again, with or without --abort. It raises the cluster version to 6.\n"
+        "\n"
         "From ZooKeeper: copies PATH (default /) and its descendants, with data, ACLs, all Stat "
         "fields\n"
         "and sequence counters. If SOURCE is the HOST:PORT of a running ZooKeeper, the command "
@@ -73,6 +84,7 @@ static const struct options_spec spec = {
         "connect,\n"
         "5 timed out.\n",
     .examples = "  synod import 10.0.0.7:2379,10.0.0.8:2379 --endpoints 10.0.0.1:2379\n"
+                "  synod import 10.0.0.7:2379 --endpoints 10.0.0.1:2379 --live\n"
                 "  synod import zookeeper 10.0.0.7:2181 /kafka\n"
                 "  synod import zookeeper /var/lib/zookeeper --log-dir /var/lib/zookeeper-log\n"
                 "  synod import consul http://10.0.0.7:8500 --prefix vault/\n",
@@ -93,6 +105,8 @@ static const char *misplaced_flag(const struct options *options, bool etcd, bool
                 {"source-key", !files},
                 {"source-user", etcd},
                 {"source-password", etcd},
+                {"live", etcd},
+                {"abort", etcd},
                 {"prefix", consul},
                 {"datacenter", consul},
                 {"source-token-file", consul},
@@ -141,6 +155,8 @@ static enum exit_code run(struct session *session, const struct options *options
             options, "PATH must be an absolute path without a trailing slash, such as /kafka");
     if (options_given(options, "source-cert") != options_given(options, "source-key"))
         return usage_error(options, "--source-cert and --source-key must be set together");
+    if (options_bool(options, "live") || options_bool(options, "abort"))
+        return shard_import_live(session, options);
     arena_init(&import.arena, cli_mem());
     if (import.etcd)
         import_etcd(&import);

@@ -19,7 +19,7 @@ void import_fail(struct import *import, enum exit_code code, const char *format,
         return;
     import->code = code;
     va_start(arguments, format);
-    fputs("synod import: ", stderr);
+    fprintf(stderr, "synod %s: ", import->options->spec->command);
     vprint_safely(stderr, format, arguments);
     fputc('\n', stderr);
     va_end(arguments);
@@ -45,6 +45,8 @@ void import_report(struct import *import, const char *state, const char *more)
             json_u64(&json, import->etcd ? "leases" : "sessions", import->sessions_written);
             json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
         }
+        if (import->switched)
+            json_u64(&json, "pause_ms", import->pause_ms);
         json_end(&json);
     } else if (import->etcd || import->consul) {
         printf("%-9s  %" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64 " deleted; %s %" PRIu64

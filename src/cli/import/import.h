@@ -26,6 +26,8 @@ struct import {
     uint64_t deleted;
     uint64_t locked; /* of the keys that were read */
     uint64_t sessions_written;
+    bool switched;        /* a live move is complete, */
+    uint64_t pause_ms;    /* and writes had to wait this long */
     const char *state;    /* that was reported last, */
     uint64_t reported_ns; /* and when */
 

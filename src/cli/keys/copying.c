@@ -62,6 +62,7 @@ struct pages pages_of(struct session *session, const struct range *range, int64_
 {
     struct pages pages = {.session = session, .request = ETCDSERVERPB__RANGE_REQUEST__INIT};
     pages.code = code;
+    pages.method = &rpc_range;
     pages.request.key = range->key;
     pages.request.range_end = range->end;
     pages.request.revision = revision;
@@ -91,9 +92,11 @@ static void pages_turn(struct pages *pages)
             request->limit = small ? request->limit * 2 : request->limit / 2;
     }
     pages_release(pages);
-    if (session_try(pages->session, &rpc_range, &request->base) != EXIT_CODE_OK) {
+    if (session_try(pages->session, pages->method, &request->base) != EXIT_CODE_OK) {
         request->limit = PAGE_KEYS_MIN;
-        *pages->code = session_call(pages->session, &rpc_range, &request->base);
+        *pages->code = session_try(pages->session, pages->method, &request->base);
+        if (!pages->quiet)
+            session_explain(pages->session, pages->method, *pages->code);
     }
     buffer_release(&next);
     pages->page = session_take_response(pages->session);

@@ -80,6 +80,8 @@ ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes);
 struct pages {
     struct session *session;
     enum exit_code *code;
+    const struct rpc_method *method;    /* KV.Range, unless the caller sets another */
+    bool quiet;                         /* the caller prints a failure */
     Etcdserverpb__RangeRequest request; /* its revision is known after the first pages_next */
     Etcdserverpb__RangeResponse *page;
     size_t taken;

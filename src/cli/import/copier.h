@@ -1,0 +1,107 @@
+/* Copies a range of keys from a source cluster with their revisions, by COPY commands
+ * (service/kv/command.h). `synod import` and the mover (cli/shard) share it.
+ *
+ * Invariant, from the end of the first copy: the target at its revision equals the source at that
+ * same revision. So nothing else may make revisions at the target. */
+#ifndef SYNOD_CLI_IMPORT_COPIER_H
+#define SYNOD_CLI_IMPORT_COPIER_H
+
+#include "cli/import/import.h"
+#include "cli/keys/keys.h"
+
+#include <signal.h>
+#include <synod_import.pb-c.h>
+
+#define BATCH_BYTES ((size_t)256 * 1024) /* a revision is never split, so one alone may be more */
+
+extern const struct rpc_method rpc_copy;
+
+struct copier {
+    struct import *import; /* its session is the target; its code is the first failure */
+    struct session *source;
+    struct range range;
+    const struct rpc_method *source_range; /* how to read keys at each side */
+    const struct rpc_method *target_range;
+
+    /* The target is receiving a move. Failed calls are then recorded instead of printed, because
+     * the mover may try again. */
+    bool moving;
+    const struct session *failed_at; /* NULL: no failure, or it has been printed */
+    struct grpc_status failure;
+    const volatile sig_atomic_t *stop; /* if it is set, the work fails without a message */
+
+    Synod__V1__CopyRequest request; /* is being gathered in import->arena, */
+    struct buffer changes;          /* with these pointers */
+    size_t bytes;
+};
+
+/* --- copier.c --------------------------------------------------------------------------------- */
+
+/* `prefix` is borrowed, and shorter than a range's space. */
+void copier_init(struct copier *c, struct import *import, struct session *source,
+                 const char *prefix);
+void copier_release(struct copier *c);
+/* False after a failure. Everything below then does nothing. */
+bool copier_good(struct copier *c);
+/* Records the outcome of the session's last call. */
+void copier_note(struct copier *c, const struct session *side, const struct rpc_method *method,
+                 enum exit_code code);
+/* The response, until the session's next call; NULL if this or anything before it has failed. */
+const void *copier_ask(struct copier *c, struct session *side, const struct rpc_method *method,
+                       const ProtobufCMessage *request);
+/* By a linearizable read; 0 after a failure. */
+int64_t copier_revision(struct copier *c, struct session *side);
+/* One side's keys at a revision; 0 is the current one. Read them with copier_next. */
+struct pages copier_pages(struct copier *c, struct session *side, int64_t revision);
+const Mvccpb__KeyValue *copier_next(struct copier *c, struct pages *pages);
+/* Drops the unsent changes, and continues after this revision. */
+void copier_seek(struct copier *c, int64_t revision);
+/* Adds all events of one revision. */
+void copier_add_events(struct copier *c, const struct synod_pair *events, size_t count);
+/* Adds a list of changes that is in the order of revisions. */
+void copier_add_list(struct copier *c, const struct buffer *list);
+void copier_flush(struct copier *c);
+/* Checks the invariant for every key. */
+void copier_compare(struct copier *c);
+
+/* A list of changes is a buffer of pointers. Version 0 is a deletion. This appends a copy. */
+void changes_keep(struct buffer *list, struct arena *arena, const Mvccpb__KeyValue *kv);
+Mvccpb__KeyValue **changes_of(const struct buffer *list, size_t *ret_count);
+/* By revision; within one, deletions come first. */
+void changes_sort(struct buffer *list);
+/* False if either is NULL. */
+bool changes_equal(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b);
+/* What it counts toward BATCH_BYTES. */
+size_t change_size(const Mvccpb__KeyValue *kv);
+
+/* --- base.c ----------------------------------------------------------------------------------- */
+
+/* Copies the source's current keys into an empty cluster, with the events of that revision. */
+void copier_first_copy(struct copier *c);
+/* Takes a receiving target from any earlier state, even half a copy, to the source's keys at this
+ * revision. The history up to it is lost. */
+void copier_skip_to(struct copier *c, int64_t revision);
+
+/* --- deletions.c: many deleted keys as a few changes ------------------------------------------ */
+
+enum key_fate {
+    KEY_KEPT,
+    KEY_WRITTEN, /* by a change that follows, so it does not matter if its lease is revoked first */
+    KEY_DELETED,
+};
+
+struct deletions {
+    struct arena arena;
+    struct buffer keys;
+    size_t count; /* of KEY_DELETED */
+};
+
+void deletions_init(struct deletions *deletions);
+void deletions_release(struct deletions *deletions);
+/* Call it for every key of the target, in order, and for new keys that must survive. */
+void deletions_note(struct deletions *deletions, const Mvccpb__KeyValue *kv, enum key_fate fate);
+/* Appends changes that delete the keys, spread over the revisions in (after, upto]. They last
+ * until deletions_release. */
+void deletions_plan(struct deletions *deletions, int64_t after, int64_t upto, struct buffer *list);
+
+#endif

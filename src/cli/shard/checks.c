@@ -1,0 +1,144 @@
+/* What the mover checks before it changes anything. These are reads, so a refused move raises
+ * neither cluster's version. */
+#include "cli/shard/mover.h"
+
+#define PROBE_MS 1000U /* for each endpoint; one that stays silent is not checked */
+
+/* Only the status of this call matters. */
+static const struct rpc_method rpc_health = {"/synod.Cluster/Health",
+                                             &synod__v1__copy_response__descriptor, NULL};
+static const struct rpc_method rpc_auth_status = {
+    "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
+static const Synod__V1__ShardListRequest empty = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
+
+static const char *name_of(const struct mover *m, const struct session *side)
+{
+    return side == m->source ? "source" : "target";
+}
+
+const char *shard_unsupported(struct session *side, const struct grpc_status *status,
+                              bool *ret_etcd)
+{
+    *ret_etcd = false;
+    if (strstr(status->message, "a proxy does not forward") != NULL)
+        return "is a proxy: use the addresses of the cluster's members";
+    (void)session_try(side, &rpc_health, &empty.base);
+    *ret_etcd = side->rpc.status.code == GRPC_UNIMPLEMENTED;
+    return *ret_etcd ? "is etcd, which has no shards: to migrate from it, use `synod import --live`"
+                     : "runs an older version of Synod: upgrade all of its members first";
+}
+
+/* Any of the endpoints may be dialled later, by this command or by a proxy. */
+static void check_endpoints(struct mover *m, struct session *side, uint64_t id)
+{
+    if (!mover_good(m) || side->endpoints_count == 1)
+        return;
+    struct target *all = targets_call(side, &rpc_shard_locate, &empty.base, PROBE_MS,
+                                      side->endpoints, side->endpoints_count);
+    for (size_t i = 0; i < side->endpoints_count; i++) {
+        const Synod__V1__ShardResponse *response = (void *)all[i].rpc.response;
+        const char *problem = NULL;
+        if (all[i].rpc.status.code == GRPC_UNIMPLEMENTED)
+            problem = "is a proxy, etcd or an older version of Synod: list only members, and "
+                      "upgrade all of them first";
+        else if (response != NULL && response->header != NULL && response->header->cluster_id != id)
+            problem = "belongs to another cluster than the others: list the members of one cluster";
+        if (problem != NULL)
+            import_fail(&m->import, EXIT_CODE_FAILED, "the %s's endpoint %s %s", name_of(m, side),
+                        side->endpoints[i].text, problem);
+    }
+    targets_free(side, all, side->endpoints_count);
+}
+
+/* Returns the cluster ID. Reading a key also shows that the user has enough permissions. */
+static uint64_t identify(struct mover *m, struct session *side, bool etcd_allowed)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = m->copier.range.key;
+    if (!mover_good(m))
+        return 0;
+    enum exit_code code = session_try(side, &rpc_shard_range, &request.base);
+    bool etcd = false;
+    if (side->rpc.status.code == GRPC_UNIMPLEMENTED) {
+        const char *problem = shard_unsupported(side, &side->rpc.status, &etcd);
+        if (!etcd || !etcd_allowed) {
+            import_fail(&m->import, EXIT_CODE_FAILED, "the %s %s", name_of(m, side),
+                        etcd && side == m->target ? "is etcd: it must be a Synod cluster"
+                                                  : problem);
+            return 0;
+        }
+        m->from_etcd = true;
+        m->copier.source_range = &rpc_range;
+        code = session_try(side, &rpc_range, &request.base);
+    }
+    if (side->rpc.status.code == GRPC_PERMISSION_DENIED ||
+        strstr(side->rpc.status.message, "user name is empty") != NULL)
+        import_fail(&m->import, code,
+                    "the %s says \"%s\": log in there as a user with the root role",
+                    name_of(m, side), side->rpc.status.message);
+    else
+        copier_note(&m->copier, side, &rpc_shard_range, code);
+    const Etcdserverpb__RangeResponse *response = session_response(side);
+    uint64_t id = response != NULL && response->header != NULL ? response->header->cluster_id : 0;
+    if (!etcd)
+        check_endpoints(m, side, id);
+    return id;
+}
+
+void mover_identify(struct mover *m, bool etcd_allowed)
+{
+    m->source_id = identify(m, m->source, etcd_allowed);
+    m->target_id = identify(m, m->target, false);
+    if (m->source_id == m->target_id)
+        import_fail(&m->import, EXIT_CODE_USAGE,
+                    "the source and the target have the same cluster ID: name the new cluster as "
+                    "the target, or create it with another --initial-cluster-token");
+}
+
+static bool authenticates(struct mover *m, struct session *side)
+{
+    if (!mover_good(m))
+        return false;
+    enum exit_code code = session_try(side, &rpc_auth_status, &empty.base);
+    if (side->rpc.status.code == GRPC_UNIMPLEMENTED) /* etcd 3.4 */
+        return side->synod->grpc.token != NULL;
+    copier_note(&m->copier, side, &rpc_auth_status, code);
+    const Etcdserverpb__AuthStatusResponse *status = session_response(side);
+    return status != NULL && status->enabled;
+}
+
+static void check_same_move(struct mover *m, const Synod__V1__ShardRecord *own)
+{
+    if (own->cluster == m->source_id && (own->from_etcd != 0) == m->from_etcd &&
+        bytes_is(bytes_pb(own->prefix), m->prefix))
+        return;
+    import_fail(&m->import, EXIT_CODE_FAILED,
+                "the target is already used for another move, of \"%.*s\" from cluster %" PRIx64
+                ": use a new, empty cluster",
+                (int)own->prefix.len, own->prefix.len > 0 ? (const char *)own->prefix.data : "",
+                own->cluster);
+}
+
+void mover_check_target(struct mover *m)
+{
+    /* The record is read last, because another mover may be filling the target already. */
+    const Synod__V1__ShardLeases *leases =
+        copier_ask(&m->copier, m->target, &rpc_shard_leases, &empty.base);
+    bool used = leases != NULL &&
+                (leases->n_ids > 0 || (leases->header != NULL && leases->header->revision > 1));
+    const Synod__V1__ShardResponse *list =
+        copier_ask(&m->copier, m->target, &rpc_shard_list, &empty.base);
+    if (list == NULL)
+        return;
+    if (list->own != NULL)
+        check_same_move(m, list->own);
+    else if (used || list->n_moves > 0)
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "the target is not empty: it has had keys or leases, and two histories cannot "
+                    "be merged. Use a new cluster");
+    if (authenticates(m, m->source) && !authenticates(m, m->target))
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "authentication is enabled only at the source, so the move would expose the "
+                    "keys: create the users and roles at the target, and run `synod auth enable` "
+                    "there");
+}

@@ -1,0 +1,268 @@
+/* The mover's rounds: when it tries again, when it gives up, and the calls that both protocols
+ * share. */
+#include "cli/shard/mover.h"
+
+#define SETBACKS_MAX 8U     /* failed rounds in a row */
+#define COMPACTIONS_MAX 20U /* rounds that the source's compaction ended */
+#define FREEZES_MAX 4U
+#define LONG_ROUND_NS (30 * SECOND) /* after such a round, earlier setbacks no longer count */
+#define BACKOFF_MS 50U
+#define BACKOFF_MS_MAX 2000U
+
+const struct rpc_method rpc_shard_locate = SHARD_RPC("Locate", synod__v1__shard_response, NULL);
+const struct rpc_method rpc_shard_list = SHARD_RPC("List", synod__v1__shard_response, NULL);
+const struct rpc_method rpc_shard_range = SHARD_RPC("Range", etcdserverpb__range_response, NULL);
+const struct rpc_method rpc_shard_leases = SHARD_RPC("Leases", synod__v1__shard_leases, NULL);
+static const struct rpc_method rpc_receive = SHARD_STEP("Receive");
+
+static volatile sig_atomic_t interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    interrupted = 1;
+}
+
+/* Proxies dial these URLs, and cannot guess whether to use TLS. */
+static void describe_target(struct mover *m)
+{
+    size_t size = 0;
+    for (size_t i = 0; i < m->target->endpoints_count && size < sizeof m->endpoints; i++) {
+        const struct net_address *url = &m->target->endpoints[i].url;
+        bool brackets = !url->local && strchr(url->host, ':') != NULL;
+        char port[8] = "";
+        if (!url->local)
+            (void)snprintf(port, sizeof port, ":%u", url->port);
+        size +=
+            (size_t)snprintf(m->endpoints + size, sizeof m->endpoints - size, "%s%s%s://%s%s%s%s",
+                             i > 0 ? "," : "", url->local ? "unix" : "http", url->tls ? "s" : "",
+                             brackets ? "[" : "", url->host, brackets ? "]" : "", port);
+    }
+    if (size >= sizeof m->endpoints)
+        import_fail(&m->import, EXIT_CODE_USAGE,
+                    "the target's endpoints are longer than %u bytes: list fewer",
+                    SHARD_ENDPOINTS_MAX);
+}
+
+void mover_init(struct mover *m, const struct options *options, struct session *source,
+                struct session *target, const char *prefix)
+{
+    *m = (struct mover){.import = {.session = target,
+                                   .options = options,
+                                   .etcd = true,
+                                   .state = "copying",
+                                   .reported_ns = uv_hrtime()},
+                        .source = source,
+                        .target = target,
+                        .prefix = prefix};
+    arena_init(&m->import.arena, cli_mem());
+    copier_init(&m->copier, &m->import, source, prefix);
+    m->copier.moving = true;
+    m->copier.source_range = m->copier.target_range = &rpc_shard_range;
+    feed_init(&m->feed);
+    describe_target(m);
+}
+
+void mover_release(struct mover *m)
+{
+    feed_release(&m->feed);
+    copier_release(&m->copier);
+    arena_release(&m->import.arena);
+}
+
+/* --- Calls ------------------------------------------------------------------------------------ */
+
+void mover_setback(struct mover *m, const struct session *side, enum exit_code code,
+                   const char *text)
+{
+    if (!mover_good(m))
+        return;
+    m->import.code = code;
+    m->copier.failed_at = side;
+    m->copier.failure = (struct grpc_status){.code = GRPC_OK};
+    (void)snprintf(m->copier.failure.message, sizeof m->copier.failure.message, "%s", text);
+}
+
+const void *mover_insist(struct mover *m, struct session *side, const struct rpc_method *method,
+                         const ProtobufCMessage *request)
+{
+    if (!mover_good(m))
+        return NULL;
+    struct synod_task *task = session_start(side, method, request, SYNOD_CALL_REPEATABLE);
+    copier_note(&m->copier, side, method, session_finish(side, method, task));
+    return session_response(side);
+}
+
+Synod__V1__ShardRecord mover_record(const struct mover *m)
+{
+    Synod__V1__ShardRecord record = SYNOD__V1__SHARD_RECORD__INIT;
+    record.prefix = pb_text(m->prefix);
+    return record;
+}
+
+const Synod__V1__ShardResponse *mover_locate(struct mover *m, struct session *side)
+{
+    Synod__V1__ShardRecord request = mover_record(m);
+    return copier_ask(&m->copier, side, &rpc_shard_locate, &request.base);
+}
+
+const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id)
+{
+    Synod__V1__ShardRecord request = mover_record(m);
+    request.cluster = source_id;
+    request.from_etcd = m->from_etcd;
+    request.local_keys = m->local_keys;
+    request.n_local_keys = m->local_keys_count;
+    const Synod__V1__ShardResponse *response =
+        mover_insist(m, m->target, &rpc_receive, &request.base);
+    if (response == NULL)
+        return NULL;
+    if (response->own == NULL || response->own->ticket.len != sizeof m->ticket) {
+        mover_setback(m, m->target, EXIT_CODE_FAILED, "malformed response to Receive");
+        return NULL;
+    }
+    m->attempt = response->own->number;
+    memcpy(m->ticket, response->own->ticket.data, sizeof m->ticket);
+    return response->own;
+}
+
+void mover_check_attempt(struct mover *m, const Synod__V1__ShardRecord *own)
+{
+    if (m->attempt != 0 && (own == NULL || own->number != m->attempt))
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "another run of this command has taken over the move, or aborted it; let that "
+                    "run finish, or run this one again");
+}
+
+void mover_switched(struct mover *m, int64_t revision)
+{
+    m->import.switched = true;
+    m->import.zxid = (uint64_t)revision;
+    m->import.pause_ms = m->frozen_ns != 0 ? (uv_hrtime() - m->frozen_ns) / MILLISECOND : 0;
+    m->frozen_ns = 0;
+}
+
+/* --- Rounds ----------------------------------------------------------------------------------- */
+
+enum exit_code mover_explain(struct mover *m)
+{
+    const struct copier *c = &m->copier;
+    if (m->import.code != EXIT_CODE_OK && c->failed_at != NULL)
+        session_print_error(c->failed_at, &c->failure);
+    return m->import.code;
+}
+
+static void forget_failure(struct mover *m)
+{
+    m->import.code = EXIT_CODE_OK;
+    m->copier.failed_at = NULL;
+}
+
+static const struct protocol *protocol_of(const struct mover *m)
+{
+    return m->from_etcd ? &etcd_protocol : &split_protocol;
+}
+
+/* Ends the pause after a failed round, whose failure stays recorded. No signal interrupts this.
+ * Returns true if the move is decided. */
+static bool end_pause(struct mover *m)
+{
+    struct copier *c = &m->copier;
+    if (m->frozen_ns == 0)
+        return false;
+    const struct session *failed_at = c->failed_at;
+    struct grpc_status failure = c->failure;
+    enum exit_code code = m->import.code;
+    forget_failure(m);
+    c->stop = NULL;
+    bool decided = protocol_of(m)->unfreeze(m);
+    if (mover_good(m) && !decided)
+        m->frozen_ns = 0;
+    if (!decided)
+        c->stop = &interrupted;
+    c->failed_at = failed_at;
+    c->failure = failure;
+    m->import.code = code;
+    return decided;
+}
+
+static void run_rounds(struct mover *m)
+{
+    const struct copier *c = &m->copier;
+    for (unsigned setbacks = 0, compactions = 0;;) {
+        uint64_t began = uv_hrtime();
+        protocol_of(m)->round(m);
+        if (m->import.switched && m->import.code == EXIT_CODE_OK)
+            return;
+        bool decided = end_pause(m);
+        bool compacted = c->failed_at != NULL && c->failure.code == GRPC_OUT_OF_RANGE;
+        bool refused_at_start = m->attempt == 0 && m->import.code == EXIT_CODE_FAILED;
+        if (uv_hrtime() - began > LONG_ROUND_NS)
+            setbacks = 0;
+        compactions += compacted;
+        setbacks += !compacted;
+        if (setbacks == SETBACKS_MAX || compactions == COMPACTIONS_MAX ||
+            (!decided && (c->failed_at == NULL || interrupted || refused_at_start ||
+                          m->freezes == FREEZES_MAX)))
+            return;
+        if (!compacted && !decided)
+            uv_sleep((unsigned)min_u64((uint64_t)BACKOFF_MS << setbacks, BACKOFF_MS_MAX));
+        forget_failure(m);
+    }
+}
+
+static void advise_after_failure(const struct mover *m)
+{
+    if (m->copier.failed_at != NULL && m->copier.failure.code == GRPC_OUT_OF_RANGE)
+        (void)fputs("The source compacts its history faster than the keys can be read. Compact it "
+                    "less often during the move.\n",
+                    stderr);
+    if (m->frozen_ns != 0 && m->from_etcd)
+        (void)fputs("etcd may still be read-only. Run the command again now: with --abort to keep "
+                    "etcd, or without it to finish.\n",
+                    stderr);
+    else if (m->frozen_ns != 0)
+        (void)fputs("The move may have been committed. Run the command again to finish it.\n",
+                    stderr);
+    else if (m->attempt != 0 && (m->copier.failed_at != NULL || interrupted))
+        (void)fputs("Run the command again to resume.\n", stderr);
+}
+
+enum exit_code mover_run(struct mover *m, const char *advice)
+{
+    /* A second signal kills the process. */
+    const struct sigaction action = {.sa_handler = on_signal,
+                                     .sa_flags = (int)(SA_RESTART | SA_RESETHAND)};
+    if (!mover_good(m))
+        return mover_explain(m);
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+    m->copier.stop = &interrupted;
+    run_rounds(m);
+    enum exit_code code = mover_explain(m);
+    if (code == EXIT_CODE_OK) {
+        import_report(&m->import, "done", "");
+        if (!m->target->json && m->freezes > 0)
+            printf("Writes paused for %" PRIu64 " ms.\n", m->import.pause_ms);
+        (void)fputs(advice, m->target->json ? stderr : stdout);
+        return code;
+    }
+    if (interrupted)
+        (void)fprintf(stderr, "synod %s: interrupted\n", m->import.options->spec->command);
+    advise_after_failure(m);
+    if (interrupted && m->frozen_ns == 0) {
+        forget_failure(m);
+        import_report(&m->import, "aborted", "");
+    }
+    return code;
+}
+
+enum exit_code mover_abort(struct mover *m)
+{
+    if (mover_good(m))
+        protocol_of(m)->abort(m);
+    import_report(&m->import, "aborted",
+                  "The source keeps its keys and accepts writes. To resume, run the command "
+                  "without --abort.\n");
+    return mover_explain(m);
+}

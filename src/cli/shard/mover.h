@@ -1,0 +1,125 @@
+/* The mover drives the steps of service/shard/README.md for `synod shard split` and
+ * `synod import --live`.
+ *
+ * It keeps no state of its own. It works in rounds, and each round begins by reading both clusters'
+ * records. So a failed call, an unknown outcome and a rerun of the command all take the same path.
+ * After a failure, every step does nothing until the round ends (copier_good). */
+#ifndef SYNOD_CLI_SHARD_MOVER_H
+#define SYNOD_CLI_SHARD_MOVER_H
+
+#include "cli/import/copier.h"
+#include "service/shard/command.h"
+
+#include <synod_shard.pb-c.h>
+
+#define SHARD_RPC(name, type, find_out)                                                            \
+    {                                                                                              \
+        "/synod.v1.Shard/" name, &type##__descriptor, find_out                                     \
+    }
+#define SHARD_STEP(name) SHARD_RPC(name, synod__v1__shard_response, "synod shard list")
+#define PHASE(name) SYNOD__V1__SHARD_RECORD__PHASE__##name
+
+extern const struct rpc_method rpc_shard_locate, rpc_shard_list, rpc_shard_range, rpc_shard_leases;
+
+/* A watch on the source. Unlike libsynod's, it can request progress and report the compaction
+ * revision, and it never resumes by itself. */
+struct feed {
+    struct grpc_call call;
+    struct buffer queue; /* responses, each written by buffer_sized */
+    size_t taken;        /* bytes of the queue */
+    bool overflowed;
+    struct grpc_status end; /* once the call is not active */
+};
+
+struct mover {
+    struct import import;
+    struct copier copier;
+    struct session *source;
+    struct session *target;
+    const char *prefix;
+    char endpoints[SHARD_ENDPOINTS_MAX + 1]; /* the target's, as URLs */
+    ProtobufCBinaryData local_keys[SHARD_LOCAL_KEYS_MAX];
+    size_t local_keys_count;
+    bool from_etcd;
+    uint64_t source_id;
+    uint64_t target_id;
+
+    uint64_t attempt; /* 0: none has begun */
+    uint8_t ticket[SHARD_TICKET_SIZE];
+    struct feed feed;
+    bool compared;
+    unsigned freezes;   /* that were requested */
+    uint64_t freeze;    /* the number of the last one, if it is known */
+    uint64_t frozen_ns; /* when it was requested; 0: this mover is not holding up writes */
+};
+
+/* What differs between a Synod source and an etcd. */
+struct protocol {
+    /* Reads the records, and does all that remains. Success means that the target is active. */
+    void (*round)(struct mover *m);
+    /* Lets the source accept writes again. Returns true if it is too late: the move is decided. */
+    bool (*unfreeze)(struct mover *m);
+    void (*abort)(struct mover *m);
+};
+
+extern const struct protocol split_protocol, etcd_protocol;
+
+/* --- mover.c ---------------------------------------------------------------------------------- */
+
+/* The sessions and the prefix are borrowed. */
+void mover_init(struct mover *m, const struct options *options, struct session *source,
+                struct session *target, const char *prefix);
+void mover_release(struct mover *m);
+/* Runs rounds until the move is done or has failed. `advice` is printed after success. */
+enum exit_code mover_run(struct mover *m, const char *advice);
+enum exit_code mover_abort(struct mover *m);
+/* Prints the recorded failure, if there is one. Returns the exit code. */
+enum exit_code mover_explain(struct mover *m);
+/* Fails this round. The text is printed only if the mover gives up. */
+void mover_setback(struct mover *m, const struct session *side, enum exit_code code,
+                   const char *text);
+/* As copier_ask, for a write that may be applied twice: it is repeated until the timeout. */
+const void *mover_insist(struct mover *m, struct session *side, const struct rpc_method *method,
+                         const ProtobufCMessage *request);
+/* A record with the prefix, for a request. */
+Synod__V1__ShardRecord mover_record(const struct mover *m);
+/* The side's records for the prefix. Like every response, they last until its next call. */
+const Synod__V1__ShardResponse *mover_locate(struct mover *m, struct session *side);
+/* Begins an attempt, or reads the ticket of an active target. Returns the target's record. */
+const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id);
+/* Fails for good if the target's record shows another mover's attempt. */
+void mover_check_attempt(struct mover *m, const Synod__V1__ShardRecord *own);
+/* Notes that the target is active, and continues from this revision. */
+void mover_switched(struct mover *m, int64_t revision);
+
+static inline bool mover_good(struct mover *m)
+{
+    return copier_good(&m->copier);
+}
+
+/* --- checks.c: reads only --------------------------------------------------------------------- */
+
+/* Finds out what both sides are. An etcd is refused as the source unless `etcd_allowed`. */
+void mover_identify(struct mover *m, bool etcd_allowed);
+/* The target must be unused or already part of this move, and as protected as the source. */
+void mover_check_target(struct mover *m);
+/* For a side that has answered a Shard call with UNIMPLEMENTED: what it is, and what to do. */
+const char *shard_unsupported(struct session *side, const struct grpc_status *status,
+                              bool *ret_etcd);
+
+/* --- follow.c --------------------------------------------------------------------------------- */
+
+void feed_init(struct feed *feed);
+void feed_release(struct feed *feed);
+/* Copies and compares keys and leases, until so little remains that the source can be frozen. */
+void mover_approach(struct mover *m);
+/* Copies all revisions up to this one, which the source has reached. */
+void mover_drain(struct mover *m, int64_t revision);
+
+/* --- leases.c --------------------------------------------------------------------------------- */
+
+/* Makes the target's leases equal to the source's, and fails if the attempt is void. Returns how
+ * many differed. */
+size_t mover_copy_leases(struct mover *m);
+
+#endif

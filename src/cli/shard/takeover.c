@@ -1,0 +1,203 @@
+/* The switch from an etcd. A CORRUPT alarm stops etcd's writes, and the target's log decides.
+ *
+ * The alarm's member ID is the number of the attempt. An alarm is cleared only after the target has
+ * shown that this attempt can no longer succeed. */
+#include "cli/shard/mover.h"
+#include "cli/shard/shard.h"
+
+#define ALARM(action) ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__##action
+#define CORRUPT ETCDSERVERPB__ALARM_TYPE__CORRUPT
+
+static const struct rpc_method rpc_take_over = SHARD_STEP("TakeOver");
+static const char alarm_path[] = "/etcdserverpb.Maintenance/Alarm";
+static const struct rpc_method rpc_alarms = {alarm_path, &etcdserverpb__alarm_response__descriptor,
+                                             NULL};
+static const struct rpc_method rpc_set_alarm = {
+    alarm_path, &etcdserverpb__alarm_response__descriptor, "synod alarm list"};
+
+/* --- Alarms ----------------------------------------------------------------------------------- */
+
+static void set_alarm(struct mover *m, uint64_t attempt, bool raised)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    request.action = raised ? ALARM(ACTIVATE) : ALARM(DEACTIVATE);
+    request.memberid = attempt;
+    request.alarm = CORRUPT;
+    (void)mover_insist(m, m->source, &rpc_set_alarm, &request.base);
+}
+
+struct alarms {
+    uint64_t foreign; /* the member ID of one that is not this target's, */
+    bool has_foreign; /* if there is one */
+    uint64_t older;   /* an earlier attempt that has one, or 0 */
+    bool has_current;
+};
+
+/* Sorts etcd's CORRUPT alarms by their relation to an attempt. With 0, all are foreign. */
+static struct alarms read_alarms(struct mover *m, uint64_t attempt)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    const Etcdserverpb__AlarmResponse *list =
+        copier_ask(&m->copier, m->source, &rpc_alarms, &request.base);
+    struct alarms found = {0};
+    for (size_t i = 0; list != NULL && i < list->n_alarms; i++) {
+        uint64_t id = list->alarms[i]->memberid;
+        if (list->alarms[i]->alarm != CORRUPT)
+            continue;
+        if (attempt == 0 || id >> SHARD_ATTEMPT_BITS != attempt >> SHARD_ATTEMPT_BITS) {
+            found.foreign = id;
+            found.has_foreign = true;
+        } else if (id < attempt) {
+            found.older = id;
+        }
+        found.has_current |= id == attempt;
+    }
+    return found;
+}
+
+static void refuse_foreign(struct mover *m, struct alarms alarms)
+{
+    if (alarms.has_foreign)
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "etcd has a CORRUPT alarm for member %" PRIx64
+                    " that no import into this cluster raised: repair that member, or abort the "
+                    "import into the other cluster",
+                    alarms.foreign);
+}
+
+/* Voids all earlier attempts, and then clears their alarms. Returns true, and clears nothing, if
+ * the target is already active. */
+static bool begin_attempt(struct mover *m)
+{
+    const Synod__V1__ShardRecord *own = mover_receive(m, m->source_id);
+    if (own == NULL || own->phase != PHASE(RECEIVING))
+        return own != NULL;
+    for (uint64_t older; (older = read_alarms(m, m->attempt).older) != 0;)
+        set_alarm(m, older, false);
+    return false;
+}
+
+/* --- The switch ------------------------------------------------------------------------------- */
+
+static int64_t count_keys(struct mover *m, struct session *side, const struct rpc_method *method)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = m->copier.range.key;
+    request.range_end = m->copier.range.end;
+    request.count_only = true;
+    const Etcdserverpb__RangeResponse *response =
+        copier_ask(&m->copier, side, method, &request.base);
+    return response != NULL ? response->count : 0;
+}
+
+/* Anybody can disarm the alarm. And older versions of etcd can drop a deletion from a slow watch
+ * when they compact. */
+static void check_frozen(struct mover *m, int64_t revision)
+{
+    if (count_keys(m, m->source, &rpc_range) != count_keys(m, m->target, &rpc_shard_range)) {
+        m->compared = false;
+        mover_setback(m, m->source, EXIT_CODE_FAILED,
+                      "its number of keys differs from the target's");
+    }
+    if (!read_alarms(m, m->attempt).has_current ||
+        copier_revision(&m->copier, m->source) != revision)
+        mover_setback(m, m->source, EXIT_CODE_FAILED,
+                      "the CORRUPT alarm was disarmed during the switch: stop whatever disarms it");
+}
+
+static void switch_over(struct mover *m)
+{
+    Synod__V1__ShardRecord request = mover_record(m);
+    refuse_foreign(m, read_alarms(m, m->attempt));
+    if (!mover_good(m))
+        return;
+    import_report(&m->import, "freezing", "");
+    m->freezes++;
+    m->freeze = request.number = m->attempt;
+    m->frozen_ns = uv_hrtime();
+    set_alarm(m, m->attempt, true);
+    request.revision = copier_revision(&m->copier, m->source);
+    import_report(&m->import, "frozen", "");
+    mover_drain(m, request.revision);
+    (void)mover_copy_leases(m);
+    check_frozen(m, request.revision);
+    if (mover_insist(m, m->target, &rpc_take_over, &request.base) != NULL)
+        mover_switched(m, request.revision);
+}
+
+static bool etcd_unfreeze(struct mover *m)
+{
+    const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
+    if (target == NULL || target->own == NULL)
+        return false;
+    if (target->own->phase == PHASE(ACTIVE))
+        return true;
+    if (target->own->number == m->freeze)
+        return begin_attempt(m);
+    set_alarm(m, m->freeze, false); /* it is void already; a new attempt would stop another mover */
+    return false;
+}
+
+static void etcd_round(struct mover *m)
+{
+    if (m->frozen_ns != 0 && !etcd_unfreeze(m) && mover_good(m))
+        m->frozen_ns = 0;
+    if (m->attempt == 0)
+        mover_check_target(m);
+    const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
+    if (target == NULL)
+        return;
+    const Synod__V1__ShardRecord *own = target->own;
+    if (own != NULL && own->phase == PHASE(ACTIVE)) {
+        mover_switched(m, own->revision);
+        return;
+    }
+    mover_check_attempt(m, own);
+    struct alarms alarms = read_alarms(m, own != NULL ? own->number : 0);
+    refuse_foreign(m, alarms);
+    if ((m->attempt == 0 || alarms.older != 0) && begin_attempt(m))
+        mover_setback(m, m->target, EXIT_CODE_FAILED, "another run has finished the import");
+    mover_approach(m);
+    switch_over(m);
+}
+
+static void etcd_abort(struct mover *m)
+{
+    const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
+    if (target != NULL && target->own != NULL && begin_attempt(m))
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "cannot abort: the switch has already happened, and this cluster may have "
+                    "newer writes than etcd. Stop etcd, and leave its alarm in place");
+    refuse_foreign(m, read_alarms(m, m->attempt));
+}
+
+const struct protocol etcd_protocol = {etcd_round, etcd_unfreeze, etcd_abort};
+
+enum exit_code shard_import_live(struct session *target, const struct options *options)
+{
+    struct session source;
+    struct mover mover;
+    if (!options_bool(options, "live"))
+        return usage_error(options, "--abort requires --live");
+    if (options_bool(options, "once"))
+        return usage_error(options, "--once does not apply to --live, which switches by itself");
+    enum exit_code code = copying_open(&source, options, "source", "import: the source");
+    if (code != EXIT_CODE_OK)
+        return code;
+    mover_init(&mover, options, &source, target, "");
+    mover_identify(&mover, true);
+    if (options_bool(options, "abort"))
+        code = mover_abort(&mover);
+    else if (mover.from_etcd)
+        code =
+            mover_run(&mover, "This cluster now serves the keys. Stop etcd now: it still answers "
+                              "direct clients with stale data.\nDo not disarm its CORRUPT alarm. "
+                              "Then remove --from-etcd from the proxies, and take a backup.\n");
+    else
+        code = mover_run(&mover, "This cluster now serves the keys, and the source refuses them. "
+                                 "Take a backup now.\nBefore you stop the source, set the proxies' "
+                                 "--endpoints to this cluster.\n");
+    mover_release(&mover);
+    session_release(&source);
+    return code;
+}

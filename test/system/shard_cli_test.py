@@ -1,0 +1,377 @@
+#!/usr/bin/python3
+"""`synod shard` and `synod import --live` without load: refusals, reruns, history, compaction, large revisions,
+authentication and TLS."""
+import contextlib
+import fcntl
+import json
+import os
+import shutil
+import signal
+import subprocess
+
+import cluster
+import etcd_api as api
+import grpc
+import tls_test
+
+from proxy import Proxy
+
+PREFIX = b"/app/"
+PASSWORD = "password-" + os.urandom(8).hex()
+check = cluster.Checks()
+
+
+def fresh(run, count, extra=(), server=None):
+    """The only members of that many new clusters."""
+    made = [run.cluster(1, extra, f"c{len(run.clusters)}", server=server) for _ in range(count)]
+    for one in made:
+        one.members[0].start()
+    return [one.wait_ready().members[0] for one in made]
+
+
+def synod(run, *arguments):
+    return subprocess.run([run.binary, *arguments], capture_output=True, text=True, timeout=120, check=False,
+                          stdin=subprocess.DEVNULL, env=run.environment())
+
+
+def splitting(source, target, prefix=PREFIX):
+    return ["shard", "split", prefix.decode(), "--endpoints", source.endpoint, "--to", target.endpoint, "--json"]
+
+
+def importing(source, target):
+    return ["import", source.endpoint, "--endpoints", target.endpoint, "--live", "--json"]
+
+
+def ends(name, done, code, words=""):
+    return check(name, done.returncode == code and words in done.stdout + done.stderr,
+                 f"exit {done.returncode}: {done.stdout[-500:]} {done.stderr}")
+
+
+def states(done):
+    return list(dict.fromkeys(json.loads(line)["state"] for line in done.stdout.splitlines()))
+
+
+def records(run, member):
+    return json.loads(synod(run, "shard", "list", "--endpoints", member.endpoint, "--json").stdout)
+
+
+@contextlib.contextmanager
+def held_before(run, arguments, lines):
+    """Runs a mover that blocks when it prints the line after that many, because its pipe is full. The pipe is in packet
+    mode, so it holds a fixed number of writes. Yields a function that lets it go on, and returns how it ended."""
+    reader, writer = os.pipe2(os.O_DIRECT)
+    slots = fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ) // os.sysconf("SC_PAGE_SIZE")
+    for _ in range(slots - lines):
+        os.write(writer, b"\n")
+    process = run.spawn([run.binary, *arguments], stdout=writer, stderr=subprocess.PIPE, text=True)
+    os.close(writer)
+
+    def blocked():
+        with open(f"/proc/{process.pid}/syscall", encoding="ascii") as file:
+            return file.read().split()[1:2] == ["0x1"]  # the first argument of write()
+
+    def resume(number=None):
+        if number is not None:
+            process.send_signal(number)
+        if number == signal.SIGKILL:
+            process.wait()
+        output = cluster.in_time(lambda: b"".join(iter(lambda: os.read(reader, 65536), b"")))
+        return subprocess.CompletedProcess(arguments, process.wait(60), output.decode().lstrip(), process.stderr.read())
+
+    cluster.wait_until("the mover blocks on its output", blocked)
+    try:
+        yield resume
+    finally:
+        os.close(reader)
+
+
+# The lines that a mover has printed before each of these.
+COMPARING, FREEZING, FROZEN, COMMITTED = 1, 2, 3, 4
+
+
+def put(member, key, value=b"v", lease=0):
+    return member.api.Put(api.PutRequest(key=key, value=value, lease=lease), timeout=30).header.revision
+
+
+def put_many(member, keys, lease=0):
+    for at in range(0, len(keys), 128):
+        member.api.Txn(api.TxnRequest(success=[api.RequestOp(request_put=api.PutRequest(key=key, lease=lease))
+                                               for key in keys[at:at + 128]]), timeout=30)
+
+
+def delete(member, key, end=b""):
+    return member.api.DeleteRange(api.DeleteRangeRequest(key=key, range_end=end), timeout=30).header.revision
+
+
+def grant(member, ttl=600):
+    return member.api.LeaseGrant(api.LeaseGrantRequest(TTL=ttl), timeout=30).ID
+
+
+def revoke(member, lease):
+    return member.api.LeaseRevoke(api.LeaseRevokeRequest(ID=lease), timeout=30).header.revision
+
+
+def compact(member, revision):
+    member.api.Compact(api.CompactionRequest(revision=revision), timeout=30)
+
+
+def content(member):
+    return list(member.api.Range(api.RangeRequest(key=PREFIX, range_end=api.prefix_end(PREFIX)), timeout=30).kvs)
+
+
+def leases(member):
+    return {one.ID: member.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=one.ID), timeout=30).grantedTTL
+            for one in member.api.LeaseLeases(api.LeaseLeasesRequest(), timeout=30).leases}
+
+
+def history(member, first, last):
+    """The events of these revisions, of which the last has one; or the compaction revision."""
+    create = api.WatchCreateRequest(key=PREFIX, range_end=api.prefix_end(PREFIX), start_revision=first)
+    stream = member.api.Watch(iter([api.WatchRequest(create_request=create)]), timeout=30)
+    events = []
+    for response in stream:
+        events += response.events
+        if response.compact_revision or (events and events[-1].kv.mod_revision >= last):
+            stream.cancel()
+            return response.compact_revision or events
+    return None
+
+
+def refusal(call):
+    try:
+        call()
+        return ""
+    except grpc.RpcError as error:
+        return error.details()
+
+
+def alarms(member):
+    return [one.memberID for one in member.api.Alarm(api.AlarmRequest(), timeout=30).alarms]
+
+
+def refusals(run):
+    a, b, used, leased = fresh(run, 4)
+    put(used, b"k")
+    grant(leased)
+    for arguments, words in [(["split", "/a/"], "needs --to"), (["split"], "takes a PREFIX"), (["merge"], "unknown"),
+                             (["split", "x" * 257, "--to", b.endpoint], "at most 256"), (["list", "--local=k"], "only to"),
+                             (["split", "/a/", "--to", b.endpoint, "--local", "/a/k"], "outside PREFIX")]:
+        ends(f"usage: {words}", synod(run, "shard", *arguments, "--endpoints", a.endpoint), 2, words)
+    ends("--abort needs --live", synod(run, "import", a.endpoint, "--endpoints", b.endpoint, "--abort"), 2, "--live")
+    ends("the same cluster", synod(run, *splitting(a, a)), 2, "same cluster ID")
+    ends("a target with keys", synod(run, *splitting(a, used)), 1, "not empty")
+    ends("a target with a lease", synod(run, *splitting(a, leased)), 1, "not empty")
+    ends("two clusters in --to", synod(run, *splitting(a, b), "--to", used.endpoint), 1, "another cluster")
+    proxy = Proxy(run, [b.client_url]).start()
+    ends("a proxy as the target", synod(run, *splitting(a, proxy)), 1, "is a proxy")
+    ends("a proxy as the source", synod(run, *splitting(proxy, a)), 1, "is a proxy")
+    used.kill()
+    ends("a target that is down", synod(run, *splitting(a, used)), 4, "the target")
+    ends("drop before a move", synod(run, "shard", "drop", "/\x1b/", "--endpoints", a.endpoint), 3, "\\x1b")
+    shared = grant(a)
+    put_many(a, [PREFIX + b"k", b"other"], shared)
+    ends("a lease on both sides", synod(run, *splitting(a, b)), 1, "separate leases")
+    check.equal("refusals leave no record", [records(run, a), records(run, b)], [{"own": None, "moves": []}] * 2)
+    done = synod(run, *splitting(a, b, b"/registry/events/"), "--local", "/registry/health")
+    ends("Kubernetes' local keys are pointed out", done, 0, "--local /registry/events;")
+    ends("a target of another prefix", synod(run, *splitting(a, b)), 1, "another move")
+
+
+def whole_move(run):
+    a, b, other = fresh(run, 3)
+    lease, _ = grant(a, 500), grant(a, 700)
+    put_many(a, [PREFIX + b"%d" % i for i in range(2500)], lease)
+    put(a, PREFIX + b"1", b"again")
+    compacted = delete(a, PREFIX + b"2")
+    compact(a, compacted)
+    put(a, b"outside")
+    put(a, PREFIX + b"1", b"third")
+    last = delete(a, PREFIX + b"3")
+    head = put(a, b"outside")
+    before = content(a), leases(a), history(a, compacted + 1, last)
+    done = synod(run, *splitting(a, b), "--local", "mine")
+    ends("a split", done, 0, "new backups")
+    check.equal("its states", states(done), ["copying", "comparing", "freezing", "frozen", "committed", "done"])
+    check.equal("its revision", json.loads(done.stdout.splitlines()[-1])["revision"], head)
+    check("keys, leases and history have moved", (content(b), leases(b), history(b, compacted + 1, last)) == before)
+    check.equal("no watch starts in the base", history(b, compacted, last), compacted + 1)
+    check.equal("revisions continue", put(b, b"mine"), head + 1)
+    check("the source refuses the prefix", "prefix moved" in refusal(lambda: content(a)))
+    move, own = records(run, a)["moves"][0], records(run, b)["own"]
+    check.equal("list at the source", (move["state"], move["endpoints"], move["keys"]), ("moved", [b.client_url], 2498))
+    check.equal("list at the target", (own["state"], own["prefix"], own["local_keys"]), ("active", "/app/", ["mine"]))
+    ends("list for people", synod(run, "shard", "list", "--endpoints", a.endpoint), 0, b.client_url)
+    ends("a rerun", synod(run, *splitting(a, b)), 0, '"done"')
+    ends("a rerun with another target", synod(run, *splitting(a, other)), 1, "already moved")
+    ends("a prefix inside the moved one", synod(run, *splitting(a, other, PREFIX + b"x")), 1, "already moved")
+    ends("a prefix around the moved one", synod(run, *splitting(a, other, b"/")), 1, "overlaps")
+    drop = ["shard", "drop", PREFIX.decode(), "--endpoints", a.endpoint]
+    b.kill()
+    ends("drop needs the target", synod(run, *drop), 4, "nothing was deleted")
+    b.endpoint = f"127.0.0.1:{run.take_ports(1)[0]}"
+    b.start("--listen-client-urls", f"{b.client_url},http://{b.endpoint}")
+    b.cluster.wait_ready()
+    ends("a rerun with a new address", synod(run, *splitting(a, b)), 0)
+    ends("drop", synod(run, *drop), 0, "next compaction")
+    move = records(run, a)["moves"][0]
+    check.equal("the record stays", (move["state"], move["endpoints"], move["keys"]),
+                ("dropped", [f"http://{b.endpoint}"], 0))
+    ends("drop again", synod(run, *drop), 0)
+
+
+def interruptions(run):
+    a, b, loser = fresh(run, 3)
+    put(a, PREFIX + b"k")
+    with held_before(run, splitting(a, loser), FROZEN) as resume:
+        done = resume(signal.SIGINT)
+    check("SIGINT ends the freeze", done.returncode == 1 and states(done)[-1] == "aborted"
+          and not records(run, a)["moves"], done)
+    with held_before(run, splitting(a, b), FROZEN) as resume:
+        cluster.wait_until("the freeze times out", lambda: not records(run, a)["moves"])
+        put(a, PREFIX + b"late", lease=grant(a))
+        before = content(a), leases(a)
+        with held_before(run, splitting(a, b), COMPARING) as second:
+            ends("a mover that was taken over", resume(), 1, "taken over")
+            second(signal.SIGKILL)
+    with held_before(run, splitting(a, b), COMMITTED) as resume:
+        resume(signal.SIGKILL)
+    check.equal("killed after COMMIT", records(run, b)["own"]["state"], "receiving")
+    ends("drop refuses then", synod(run, "shard", "drop", "/app/", "--endpoints", a.endpoint), 1, "nothing was deleted")
+    ends("an abandoned target is refused", synod(run, *splitting(a, loser)), 1, "already moved")
+    ends("a rerun finishes", synod(run, *splitting(a, b)), 0)
+    check("with the late write", (content(b), leases(b)) == before)
+
+
+def compaction_overtakes(run):
+    a, b = fresh(run, 2)
+    big = [grant(a) for _ in range(2)]
+    for i, lease in enumerate(big):  # interleaved with keys that stay
+        put_many(a, [PREFIX + b"%05d-%d" % (n, i) for n in range(3000)], lease)
+    put_many(a, [PREFIX + b"%05d-stays" % n for n in range(3000)])
+    put_many(a, [PREFIX + key for key in (b"changed", b"recreated", b"gone")])
+    with held_before(run, splitting(a, b), FREEZING) as resume:
+        resume(signal.SIGKILL)
+    for lease in big:
+        revoke(a, lease)
+    put(a, PREFIX + b"00007-0", b"was leased")
+    put(a, PREFIX + b"changed", b"1")
+    put(a, PREFIX + b"changed", b"2")
+    delete(a, PREFIX + b"recreated")
+    put(a, PREFIX + b"recreated")
+    compact(a, delete(a, PREFIX + b"gone"))
+    with held_before(run, splitting(a, b), COMPARING) as resume:
+        last = put(a, PREFIX + b"changed", b"3")
+        compact(a, last)  # the comparison's revision is gone
+        before = content(a), leases(a)
+        ends("a rerun after compaction", resume(), 0)
+    check("has the source's keys and leases", (content(b), leases(b)) == before)
+
+
+def large_revisions(run):
+    a, b = fresh(run, 2, ["--max-request-bytes=400000"])
+    lease, tail = grant(a), b"x" * 200
+    put_many(a, [PREFIX + b"%05d-leased" % n + tail for n in range(2500)], lease)
+    put_many(a, [PREFIX + b"%05d-stays" % n for n in range(2500)])
+    for part in (b"p", b"q", b"r"):
+        put_many(a, [PREFIX + part + b"%05d" % n + tail for n in range(2500)])
+    put(a, PREFIX + b"q")
+    first = revoke(a, lease)
+    delete(a, PREFIX + b"r", PREFIX + b"s")
+    ranges = [api.RequestOp(request_delete_range=api.DeleteRangeRequest(key=PREFIX + key, range_end=PREFIX + end))
+              for key, end in ((b"p", b"q"), (b"q0", b"r"))]
+    ranges.append(api.RequestOp(request_put=api.PutRequest(key=PREFIX + b"z")))
+    last = a.api.Txn(api.TxnRequest(success=ranges), timeout=30).header.revision
+    before = content(a), history(a, first, last)
+    ends("deletions larger than a request", synod(run, *importing(a, b)), 0, '"committed"')
+    check("have the same events", (content(b), history(b, first, last)) == before)
+    ends("--abort after a switch between Synod clusters", synod(run, *importing(a, b), "--abort"), 1, "cannot abort")
+
+
+def security(run):
+    authorities = [tls_test.Authority(run.folder, name) for name in ("ca-a", "ca-b")]
+    members = []
+    for ca, name in zip(authorities, "ab"):
+        ca.issue(f"server-{name}")
+        ca.issue(f"client-{name}", "/O=example")
+        made = run.cluster(1, ["--cert-file", ca.file(f"server-{name}"), "--key-file", ca.file(f"server-{name}", "key"),
+                               "--trusted-ca-file", ca.path, "--client-cert-auth", "--bcrypt-cost=4"], f"tls-{name}")
+        member = made.members[0]
+        member.start("--listen-client-urls", f"{member.client_url},{tls_test.https(member)}")
+        members.append(made.wait_ready().members[0])
+    a, b = members
+
+    def enable(member, password):
+        for name in ("root", "bob"):
+            member.api.UserAdd(api.AuthUserAddRequest(name=name, password=password), timeout=30)
+        member.api.UserGrantRole(api.AuthUserGrantRoleRequest(user="root", role="root"), timeout=30)
+        member.api.AuthEnable(api.AuthEnableRequest(), timeout=30)
+
+    def tls(flag, ca, name):
+        return [f"--{flag}cacert", ca.path, f"--{flag}cert", ca.file(name), f"--{flag}key", ca.file(name, "key")]
+
+    put(a, PREFIX + b"k")
+    enable(a, PASSWORD)
+    both = ["--endpoints", tls_test.https(a), *tls("", authorities[0], "client-a"), *tls("to-", authorities[1], "client-b")]
+    split = ["shard", "split", "/app/", "--to", tls_test.https(b).removeprefix("https://"), *both]
+    root = ["--user", f"root:{PASSWORD}"]
+    ends("no user", synod(run, *split), 1, "root role")
+    ends("a user without the root role", synod(run, *split, "--user", f"bob:{PASSWORD}"), 1, "root role")
+    ends("authentication only at the source", synod(run, *split, *root), 1, "only at the source")
+    enable(b, PASSWORD + "b")
+    ends("the source's password at the target", synod(run, *split, *root), 1, "the target")
+    ends("TLS and users on both sides", synod(run, *split, *root, "--to-password", PASSWORD + "b"), 0, "Writes paused")
+    ends("the record says https", synod(run, "shard", "list", *both, *root), 0, tls_test.https(b))
+    ends("drop with TLS", synod(run, "shard", "drop", "/app/", *both, *root), 0)
+
+
+def from_etcd(run):
+    program = run.arguments.etcd or shutil.which("etcd")
+    if program is None:
+        cluster.skip_part("import --live needs etcd: apt install etcd-server")
+        return
+    (etcd,), (b, other) = fresh(run, 1, server=[program]), fresh(run, 2)
+    put_many(etcd, [PREFIX + b"%d" % i for i in range(300)], grant(etcd, 500))
+    compacted = delete(etcd, PREFIX + b"2")
+    compact(etcd, compacted)
+    ends("etcd as the source of a split", synod(run, *splitting(etcd, b)), 1, "import --live")
+    ends("etcd as a target", synod(run, *splitting(b, etcd)), 1, "must be a Synod cluster")
+    ends("nothing to abort", synod(run, *importing(etcd, b), "--abort"), 0, "aborted")
+    with held_before(run, importing(etcd, b), FROZEN) as resume:
+        ends("SIGINT", resume(signal.SIGINT), 1, "aborted")
+    check.equal("clears the alarm", alarms(etcd), [])
+    with held_before(run, importing(etcd, b), FROZEN) as resume:
+        raised = alarms(etcd)
+        check("etcd is read-only", "corrupt" in refusal(lambda: put(etcd, b"k")))
+        ends("a foreign alarm", synod(run, *importing(etcd, other)), 1, "CORRUPT alarm")
+        ends("is not aborted", synod(run, *importing(etcd, other), "--abort"), 1, "CORRUPT alarm")
+        check.equal("and stays", alarms(etcd), raised)
+        ends("--abort", synod(run, *importing(etcd, b), "--abort"), 0, "aborted")
+        put(etcd, PREFIX + b"after the abort")
+        ends("the aborted mover stops", resume(), 1, "taken over")
+    with held_before(run, importing(etcd, b), FROZEN) as resume:
+        resume(signal.SIGKILL)
+    with held_before(run, importing(etcd, b), FREEZING) as resume:
+        check.equal("a rerun clears the old alarm", alarms(etcd), [])
+        grant(etcd, 900)
+        last = put(etcd, PREFIX + b"last", lease=grant(etcd, 800))
+        before = content(etcd), leases(etcd), history(etcd, compacted + 1, last)
+        ends("a live import", resume(), 0, "Stop etcd now")
+    check("has keys, leases and history", (content(b), leases(b), history(b, compacted + 1, last)) == before)
+    ends("--abort after the switch", synod(run, *importing(etcd, b), "--abort"), 1, "cannot abort")
+    ends("a rerun after the switch", synod(run, *importing(etcd, b)), 0, '"done"')
+    check.equal("etcd stays fenced", len(alarms(etcd)), 1)
+
+
+def test(run):
+    for part in (refusals, whole_move, interruptions, compaction_overtakes, large_revisions, security, from_etcd):
+        cluster.say(part.__name__)
+        part(run)
+        for made in run.clusters:
+            made.stop()
+    check.finish()
+
+
+if __name__ == "__main__":
+    options = cluster.parser(__doc__)
+    options.add_argument("--etcd", help="the etcd to import from (default: the one in PATH)")
+    cluster.main(test, options.parse_args())
