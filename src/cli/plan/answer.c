@@ -9,6 +9,8 @@
 
 #define TEXT_MAX 1024
 #define CHANGES_MAX 2
+#define HEARTBEAT_DEFAULT_MS 100 /* of synod serve */
+#define ELECTION_DEFAULT_MS 1000
 
 static const char *site_of(const struct plan_world *world, const struct plan_layout *layout,
                            uint32_t member)
@@ -49,16 +51,20 @@ static void serve_command(const struct plan_world *world, const struct plan_choi
     char lease[32] = "";
     if (reads != PLAN_QUORUM)
         snprintf(lease, sizeof lease, " --read-lease %ums", timings.lease);
+    /* An explicit --election-timeout turns the adaptive timeout off, even at its default value. */
+    char timing[96] = "";
+    if (timings.heartbeat != HEARTBEAT_DEFAULT_MS || timings.election != ELECTION_DEFAULT_MS)
+        snprintf(timing, sizeof timing, "--heartbeat-interval %u --election-timeout %u%s",
+                 timings.heartbeat, timings.election, wrap);
     struct text text = text_of(ret_text, TEXT_MAX);
     text_print(
         &text,
-        "synod serve --name %s --engine %s%s --read-mode %s%s%s"
-        "--heartbeat-interval %u --election-timeout %u%s"
+        "synod serve --name %s --engine %s%s --read-mode %s%s%s%s"
         "--listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://%s:2379%s"
         "--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls http://%s:2380%s"
         "--initial-cluster",
         name, layout->engine->name, leads ? " --initial-rank 2" : "", plan_read_mode(reads), lease,
-        wrap, timings.heartbeat, timings.election, wrap, name, wrap, name, wrap);
+        wrap, timing, name, wrap, name, wrap);
     for (uint32_t i = 0; i < layout->count; i++)
         text_print(&text, "%c%s=http://%s:2380", i == 0 ? ' ' : ',', plan_member_names[i],
                    plan_member_names[i]);
