@@ -150,3 +150,10 @@ groups:
         annotations:
           summary: "Sessions without a TTL or a health check hold {{ $value }} Consul locks."
           runbook: doc/operations/runbook.md#a-queue-or-a-lock-is-stuck
+      - alert: SynodMoveUnfinished
+        expr: max by (job) (synod_shard_prefixes{state="receiving"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has been receiving a prefix for an hour, and refuses clients."
+          runbook: doc/operations/runbook.md#a-prefix-has-moved-or-is-moving

@@ -3,6 +3,7 @@
 #include "monitor/monitor.h"
 
 #include "monitor/compare.h"
+#include "monitor/shards.h"
 #include "monitor/verdict.h"
 #include "service/consul/census.h"
 #include "service/consul/local/consul.h"
@@ -475,6 +476,9 @@ void monitor_document(struct monitor *m, const struct monitor_question *question
     json_object_set_new(document, "members", members);
     if (consul_indexes(replica_machine(m->config.replica))->latest != 0)
         json_object_set_new(document, "consul", consul_of(m));
+    json_t *shards = shards_document(replica_machine(m->config.replica));
+    if (shards != NULL)
+        json_object_set_new(document, "shards", shards);
     if (question->history)
         json_object_set_new(document, "history", history_of(m));
     (void)json_dump_callback(document, append, out, JSON_COMPACT | JSON_ENSURE_ASCII);

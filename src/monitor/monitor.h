@@ -46,6 +46,10 @@ struct monitor_health {
 struct monitor_health monitor_health(struct monitor *monitor);
 /* Consul locks whose session has no TTL, and no check that can fail. It may be seconds old. */
 uint64_t monitor_locks_without_expiry(const struct monitor *monitor);
+/* A state of shard records, and how many of this cluster's are in it. False: `index` is past the
+ * last state. */
+bool monitor_shard_state(const struct machine *machine, uint32_t index, const char **ret_name,
+                         uint32_t *ret_count);
 /* How many slots a peer is behind, by its reports. A follower's engine does not track other
  * followers. A silent peer is compared with `chosen`, so its lag grows. */
 uint64_t monitor_peer_lag(const struct monitor *monitor, const struct replica_peer *peer,

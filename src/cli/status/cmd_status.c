@@ -73,6 +73,7 @@ static enum exit_code status(struct session *session, const struct options *opti
     do {
         if (!per_endpoint)
             survey_take(&survey, session);
+        shards_name(&survey, session);
         if (per_endpoint || (survey.best == NULL && survey.older))
             code = endpoints_status(session, options_bool(options, "cluster"), live);
         else

@@ -243,10 +243,13 @@ void survey_print(struct survey *survey, FILE *out)
     const json_t *members = json_object_get(survey_document(survey), "members");
     const json_t *verdict = json_object_get(survey->best, "verdict");
     const json_t *findings = json_object_get(verdict, "findings");
+    const json_t *shards = json_object_get(survey->best, "shards");
     const char *health = survey_text(verdict, "health");
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
     if (members != NULL)
         print_members(members, survey->answers, out);
+    shards_print(shards, COLUMNS, out);
+    print_findings(json_object_get(shards, "findings"), out);
     print_consul(survey, out);
     print_unanswered(survey, members, out);
     print_findings(findings, out);

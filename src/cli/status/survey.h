@@ -45,6 +45,12 @@ bool split_between(const json_t *document, const json_t *other);
 /* Makes the split between them the headline and the first finding of the verdict. */
 void split_report(json_t *verdict, const json_t *document, const json_t *other);
 
+/* shards.c */
+/* Adds the prefixes and endpoints that the best document hides, if the session may list them. */
+void shards_name(struct survey *survey, struct session *session);
+/* Takes a document's field `shards`, which may be NULL. */
+void shards_print(const json_t *shards, size_t columns, FILE *out);
+
 /* show.c */
 /* The members, the findings and the verdict, in 80 columns. */
 void survey_print(struct survey *survey, FILE *out);

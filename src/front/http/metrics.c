@@ -358,6 +358,16 @@ static void write_verdict(struct monitor *monitor, struct buffer *out)
                  health.members_differing);
 }
 
+static void write_shards(const struct machine *machine, struct buffer *out)
+{
+    const char *state;
+    uint32_t count;
+    metric_head(out, METRIC_GAUGE, "synod_shard_prefixes",
+                "Prefixes that this cluster has received or has moved away, by state.");
+    for (uint32_t i = 0; monitor_shard_state(machine, i, &state, &count); i++)
+        metric_labelled(out, "synod_shard_prefixes", count, "state=\"%s\"", state);
+}
+
 /* --- The groups of streams ---------------------------------------------------------------------*/
 
 /* Anybody may read metrics, and a stream's name is judged as a key is: while users are enabled
@@ -539,6 +549,7 @@ void http_metrics_write(struct http_pages *pages, struct buffer *out)
     write_leases(lease_counts(replica), out);
     write_upkeep(&status, out);
     write_state(replica_machine(replica), out);
+    write_shards(replica_machine(replica), out);
     write_groups(replica, out);
     write_journal(&status.journal, out);
     write_consensus(&status, out);

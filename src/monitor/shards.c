@@ -1,0 +1,106 @@
+/* Anybody may read /status.json, and a prefix is part of a key. So while authentication is enabled,
+ * the records have no prefix and no endpoints; a user gets them from Shard/List. */
+#include "monitor/shards.h"
+
+#include "base/unicode.h"
+#include "monitor/monitor.h"
+#include "service/shard/command.h"
+
+#include <jansson.h>
+
+static const char *const states[] = {
+    [SHARD_RECEIVING] = "receiving", [SHARD_ACTIVE] = "active",   [SHARD_FROZEN] = "frozen",
+    [SHARD_MOVED] = "moved",         [SHARD_DROPPED] = "dropped",
+};
+
+bool monitor_shard_state(const struct machine *machine, uint32_t index, const char **ret_name,
+                         uint32_t *ret_count)
+{
+    struct shard shard;
+    if (index >= COUNT_OF(states) - SHARD_RECEIVING)
+        return false;
+    unsigned phase = SHARD_RECEIVING + index;
+    *ret_name = states[phase];
+    *ret_count = shard_own(machine, &shard) && shard.phase == phase;
+    for (uint32_t i = 0; shard_move_at(machine, i, &shard); i++)
+        *ret_count += shard.phase == phase;
+    return true;
+}
+
+static json_t *escaped(struct bytes bytes)
+{
+    char room[4 * SHARD_ENDPOINTS_MAX + 1];
+    struct text text = text_of(room, sizeof room);
+    text_escaped(&text, bytes);
+    return json_stringn(room, text.size);
+}
+
+static json_t *endpoints_of(struct bytes rest)
+{
+    json_t *list = json_array();
+    while (rest.size > 0) {
+        const uint8_t *comma = memchr(rest.data, ',', rest.size);
+        size_t size = comma != NULL ? (size_t)(comma - rest.data) : rest.size;
+        json_array_append_new(list, escaped(bytes_of(rest.data, size)));
+        rest = bytes_from(rest, size + 1);
+    }
+    return list;
+}
+
+static json_t *record_of(const struct shard *shard, bool hidden)
+{
+    json_t *record = json_pack("{ss so sI}", "state", states[shard->phase], "cluster_id",
+                               json_sprintf("%" PRIx64, shard->cluster), "revision",
+                               (json_int_t)shard->revision);
+    if (hidden)
+        return record;
+    json_object_set_new(record, "prefix", escaped(shard->prefix));
+    json_object_set_new(record, "endpoints", endpoints_of(shard->endpoints));
+    return record;
+}
+
+/* These are steps of a planned operation, so they do not change the cluster's health status. */
+static void add_finding(json_t *findings, const char *kind, json_t *text, const char *advice)
+{
+    json_array_append_new(findings,
+                          json_pack("{ss so ss}", "kind", kind, "text", text, "advice", advice));
+}
+
+static void add_receiving(json_t *findings, const struct shard *own)
+{
+    add_finding(findings, "receiving",
+                json_sprintf("this cluster is receiving keys from %s %" PRIx64
+                             ", and refuses clients until the move ends",
+                             own->from_etcd ? "the etcd cluster" : "cluster", own->cluster),
+                own->from_etcd
+                    ? "If `synod import --live` was interrupted, run it again, or add `--abort`."
+                    : "If `synod shard split` was interrupted, run it again.");
+}
+
+json_t *shards_document(struct machine *machine)
+{
+    struct shard shard;
+    uint32_t undropped = 0;
+    if (!fence_stands(machine))
+        return NULL;
+    bool hidden = machine_users(machine)->enabled;
+    json_t *own = json_null();
+    json_t *moves = json_array();
+    json_t *findings = json_array();
+    if (shard_own(machine, &shard)) {
+        own = record_of(&shard, hidden);
+        if (shard.phase == SHARD_RECEIVING)
+            add_receiving(findings, &shard);
+    }
+    for (uint32_t i = 0; shard_move_at(machine, i, &shard); i++) {
+        json_array_append_new(moves, record_of(&shard, hidden));
+        undropped += shard.phase == SHARD_MOVED;
+    }
+    if (undropped > 0)
+        add_finding(findings, "not dropped",
+                    json_sprintf("the old keys of %" PRIu32 " moved %s still use space here",
+                                 undropped, undropped == 1 ? "prefix" : "prefixes"),
+                    "Once the target serves, delete them with `synod shard drop PREFIX`.");
+    return json_pack("{so so sb so}", "own", own, "moves", moves, "hidden", hidden, "findings",
+                     findings);
+}
