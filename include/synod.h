@@ -22,6 +22,10 @@
  * it twice; otherwise you get SYNOD_UNKNOWN. Tasks keep no order among themselves: wait for a write
  * before you start what must follow it, or end the lock that guards it.
  *
+ * When a prefix moves to another cluster (synod shard split), tasks wait during the move and then
+ * follow it, with the same TLS settings and user. A request with keys in two clusters is
+ * SYNOD_REFUSED. Queues and topics do not move.
+ *
  * Arguments are copied. Options may be NULL, and zero is the default of each. A task that there was
  * no memory for is NULL, as are all tasks of a NULL client; every function takes that, and its
  * reply is SYNOD_NO_MEMORY. The library has no global state, prints nothing, and leaves signals
@@ -314,7 +318,11 @@ struct synod_task *synod_await_deletion(struct synod *client, struct synod_bytes
 /* Makes a lease (0: of 10 seconds), replies with `lease` and `ttl_s`, and keeps it alive until the
  * task is ended, which revokes it. A second reply is a failure: SYNOD_LOST if the lease is gone,
  * SYNOD_UNAVAILABLE if nobody has answered for its time and the timeout. Unlike a lock's, that
- * comes after its keys may have gone: synod_held_ms tells before. */
+ * comes after its keys may have gone: synod_held_ms tells before.
+ *
+ * A lease lives in one cluster. It follows a moved prefix if all keys that this client has attached
+ * to it are under that prefix. If only other clients' keys have moved, it is SYNOD_LOST. After a
+ * move, attach its first key through this client: other clients cannot bring it to the target. */
 struct synod_task *synod_lease(struct synod *client, int64_t ttl_s);
 
 /* Keeps a lease alive that exists, and never revokes it. Replies as synod_lease does, but after
@@ -423,7 +431,10 @@ enum synod_call_flags {
 };
 
 /* Calls a method, like "/etcdserverpb.Cluster/MemberList". The request, and the `bytes` of the
- * reply, are messages of Protocol Buffers. */
+ * reply, are messages of Protocol Buffers. KV's Range, Put, DeleteRange and Txn follow a moved
+ * prefix, as do Lock/Acquire and Barrier/Arrive. A call without keys goes to the configured
+ * cluster.
+ */
 struct synod_task *synod_call(struct synod *client, const char *path, struct synod_bytes request,
                               unsigned flags);
 

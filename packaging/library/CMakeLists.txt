@@ -2,7 +2,7 @@
 set(src ${PROJECT_SOURCE_DIR}/src)
 get_target_property(sources synod_client SOURCES)
 set(messages ${proto_sources})
-list(FILTER messages INCLUDE REGEX "/(etcd_[a-z]+|synod_lock|synod_stream)\\.pb-c\\.c$")
+list(FILTER messages INCLUDE REGEX "/(etcd_[a-z]+|synod_lock|synod_shard|synod_stream)\\.pb-c\\.c$")
 set_source_files_properties(${messages} PROPERTIES COMPILE_OPTIONS -w)
 add_library(library_objects OBJECT ${sources} ${messages} ${src}/net/address.c ${src}/net/tls.c ${src}/net/verify.c
     ${src}/net/chain.c ${src}/net/pem.c ${src}/net/key_store.c

@@ -21,6 +21,7 @@ int command_run(const struct subcommand *command, int argc, char **argv)
     enum exit_code code =
         command->run != NULL ? command->run(&options) : session_open(&session, &options);
     if (command->run == NULL && code == EXIT_CODE_OK) {
+        session.synod->follows = command->follows;
         code = command->in_session(&session, &options);
         session_release(&session);
     }

@@ -13,6 +13,7 @@ struct subcommand {
     /* For one that talks to a cluster; it has session_flags among its tables. */
     enum exit_code (*in_session)(struct session *session, const struct options *options);
     int (*main)(int argc, char **argv); /* for one that parses by itself */
+    bool follows; /* its session follows a moved prefix, and waits for a moving one */
 };
 
 extern const struct subcommand cmd_demo, cmd_serve, cmd_proxy, cmd_put, cmd_get, cmd_del, cmd_txn,

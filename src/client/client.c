@@ -167,6 +167,19 @@ int synod_timeout_ms(struct synod *client)
     return timeout;
 }
 
+/* Of the clusters that have tasks, the one that has been unreachable for longest. */
+static const struct grpc_connection *worst_connection(const struct synod *client)
+{
+    const struct grpc_connection *worst = NULL;
+    for (const struct synod_cluster *at = &client->home; at != NULL; at = at->next) {
+        const struct grpc_connection *one = &at->connection;
+        if (at->tasks > 0 && (worst == NULL || worst->failures == 0 ||
+                              (one->failures > 0 && one->failed_ms < worst->failed_ms)))
+            worst = one;
+    }
+    return worst != NULL ? worst : &client->home.connection;
+}
+
 int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error)
 {
     int64_t ms = 0;
@@ -174,9 +187,10 @@ int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error)
     if (client == NULL)
         return 0;
     client_enter(client);
-    if (client->connection.failures > 0) {
-        ms = (int64_t)(grpc_client_clock(&client->grpc) - client->connection.failed_ms) + 1;
-        report(ret_error, SYNOD_UNAVAILABLE, GRPC_UNAVAILABLE, client->connection.error);
+    const struct grpc_connection *connection = worst_connection(client);
+    if (connection->failures > 0) {
+        ms = (int64_t)(grpc_client_clock(&client->grpc) - connection->failed_ms) + 1;
+        report(ret_error, SYNOD_UNAVAILABLE, GRPC_UNAVAILABLE, connection->error);
     }
     client_leave(client);
     return ms;
@@ -301,9 +315,36 @@ static bool read_endpoints(struct synod *client, const char *given, bool tls,
 
 static void on_connection(struct grpc_connection *connection)
 {
-    struct synod *client = connection->owner;
-    client->only_etcd = false;
+    struct synod_cluster *cluster = connection->owner;
+    struct synod *client = cluster->client;
+    cluster->only_etcd = false;
+    if (cluster != &client->home) { /* the next server gets no token before it is checked */
+        cluster->checked = cluster->logged_in = false;
+        free(*connection->token);
+        *connection->token = NULL;
+    }
     list_splice(&client->runnable, &client->blocked);
+}
+
+void cluster_init(struct synod_cluster *cluster, struct synod *client, char **token)
+{
+    cluster->client = client;
+    cluster->checked = cluster == &client->home;
+    cluster->connection = (struct grpc_connection){
+        .owner = cluster, .on_state = on_connection, .token = token, .state = GRPC_CLOSED};
+}
+
+void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endpoint *endpoints,
+                           size_t count)
+{
+    struct grpc_connection *connection = &cluster->connection;
+    uint64_t timeout_ms = cluster->client->timeout_ms;
+    connection->endpoints = endpoints;
+    connection->endpoints_count = count;
+    connection->endpoint = 0;
+    connection->dial_timeout_ms = count > 1 ? PATIENCE_MS : timeout_ms;
+    if (connection->state == GRPC_CLOSED) /* opening it replaces 0 with the default */
+        connection->probe_ms = count > 1 ? max_u64(timeout_ms / 5, PROBE_MS_MIN) : 0;
 }
 
 static bool configure(struct synod *client, const struct synod_config *config,
@@ -325,16 +366,7 @@ static bool configure(struct synod *client, const struct synod_config *config,
         return false;
     if ((tls->certificate == NULL) != (tls->key == NULL))
         return report(error, SYNOD_INVALID, 0, "cert and key must be set together");
-    uint64_t probe_ms = max_u64(client->timeout_ms / 5, PROBE_MS_MIN);
-    client->connection = (struct grpc_connection){
-        .endpoints = client->endpoints,
-        .endpoints_count = client->endpoints_count,
-        .owner = client,
-        .on_state = on_connection,
-        .dial_timeout_ms = client->endpoints_count > 1 ? PATIENCE_MS : client->timeout_ms,
-        .probe_ms = client->endpoints_count > 1 ? probe_ms : 0,
-        .state = GRPC_CLOSED,
-    };
+    cluster_set_endpoints(&client->home, client->endpoints, client->endpoints_count);
     return true;
 }
 
@@ -363,6 +395,9 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
     list_init(&client->runnable);
     list_init(&client->blocked);
     list_init(&client->ready);
+    list_init(&client->leases);
+    cluster_init(&client->home, client, &client->grpc.token);
+    client->follows = true;
     if (!grpc_client_init(&client->grpc) || !configure(client, &chosen, ret_error) ||
         (chosen.thread && !start_thread(client))) {
         synod_close(client);
@@ -372,11 +407,11 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
     return client;
 }
 
-/* A login alone is not worth waiting for. */
+/* An errand alone is not worth waiting for. */
 static bool owes(const struct synod *client)
 {
     list_each (at, &client->orphans) {
-        if (container_of(at, struct synod_task, sibling) != client->login)
+        if (!container_of(at, struct synod_task, sibling)->errand)
             return true;
     }
     return false;
@@ -401,6 +436,7 @@ void synod_close(struct synod *client)
     list_each (at, &client->orphans)
         task_free(container_of(at, struct synod_task, sibling));
     grpc_client_release(&client->grpc);
+    route_release(client);
     pile_release(&client->pile);
     pthread_cond_destroy(&client->replied);
     pthread_mutex_destroy(&client->mutex);

@@ -2,7 +2,16 @@
  *
  * A lease's time begins somewhere between a request and its answer, so it is counted from the
  * request. It is renewed after a quarter, and a member has a fifth to answer: there is time to ask
- * the others. */
+ * the others.
+ *
+ * A lease lives in one cluster. Its task's reach covers every key that this client has attached to
+ * it, and it follows a move only if all of them have moved:
+ *
+ * - With keys, it was copied, and the source answers its renewals with TTL 0. The target has
+ * started its full TTL after the last renewal that succeeded, so `held_until_ms` stays true.
+ * - Without keys, it is granted again under the same ID when a request needs it at the target.
+ *
+ * Invariant: a request attaches a key only at the cluster that has last confirmed the lease. */
 #include "client/task.h"
 
 #define LEASE "/etcdserverpb.Lease/"
@@ -11,15 +20,33 @@
 struct lease {
     struct synod_task task;
     int64_t id;
+    struct synod_cluster *confirmed_at;
+    bool moving; /* a request waits until it is confirmed at another cluster */
 };
 
 static void hear_renewal(struct synod_task *task, struct parcel *parcel);
 
+static void lose(struct synod_task *task)
+{
+    task_end(task, SYNOD_LOST, 0, "lost: the lease expired or was revoked");
+}
+
+/* After TTL 0, no other cluster has turned out to have its keys. */
+static bool renewal_refused(struct synod_task *task, const struct grpc_status *status)
+{
+    if (strcmp(status->message, ROUTE_SPANS) == 0 ||
+        strcmp(status->message, GRPC_PREFIX_MOVED) == 0)
+        lose(task);
+    else if (bytes_begin(bytes_text(status->message), bytes_text(GRPC_PREFIX_MOVED_HEAD)))
+        task_end(task, SYNOD_LOST, 0, status->message);
+    return task->over;
+}
+
 static void renew(struct lease *lease)
 {
-    static const struct task_method method = {LEASE "LeaseKeepAlive",
-                                              &etcdserverpb__lease_keep_alive_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_renewal};
+    static const struct task_method method = {
+        LEASE "LeaseKeepAlive", &etcdserverpb__lease_keep_alive_response__descriptor,
+        SYNOD_CALL_READS, .hear = hear_renewal, .refused = renewal_refused};
     Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
     request.id = lease->id;
     task_ask(&lease->task, &method, &request.base);
@@ -29,9 +56,14 @@ static void confirmed(struct lease *lease, struct parcel *parcel, int64_t ttl_s,
 {
     struct synod_task *task = &lease->task;
     if (ttl_s <= 0 || ttl_s > TASK_HOLD_MS_MAX / 1000) {
-        task_end(task, SYNOD_LOST, 0, "lost: the lease expired or was revoked");
+        lose(task);
         return;
     }
+    if (lease->moving)
+        list_splice(&task->client->runnable, &task->client->blocked);
+    lease->moving = false;
+    lease->confirmed_at = task->cluster;
+    list_move(&task->client->leases, &task->lease_link);
     uint64_t ttl_ms = (uint64_t)ttl_s * 1000;
     task->held_until_ms = task->sent_ms + ttl_ms / 10 * 9;
     task->retry_ms = task->sent_ms + ttl_ms / 4;
@@ -51,6 +83,8 @@ static void confirmed(struct lease *lease, struct parcel *parcel, int64_t ttl_s,
 static void hear_renewal(struct synod_task *task, struct parcel *parcel)
 {
     const Etcdserverpb__LeaseKeepAliveResponse *response = parcel->response;
+    if (response->ttl <= 0 && !task->cluster->only_etcd && route_follow(task))
+        return;
     confirmed((struct lease *)task, parcel, response->ttl,
               task->give_back == NULL && task->unread == 0);
 }
@@ -70,7 +104,10 @@ static struct synod_task *revoke_lease(struct synod_task *task)
                                               SYNOD_CALL_REPEATABLE, .refused = revoked_before};
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     request.id = ((struct lease *)task)->id;
-    return task_once(task->client, &method, &request.base);
+    struct synod_task *revocation = task_once(task->client, &method, &request.base);
+    if (revocation != NULL)
+        revocation->reach = task->reach;
+    return client_send_to(revocation, task->cluster);
 }
 
 static void hear_grant(struct synod_task *task, struct parcel *parcel)
@@ -106,6 +143,120 @@ struct synod_task *synod_keep_alive(struct synod *client, int64_t lease)
     if (kept == NULL)
         return NULL;
     kept->id = lease;
+    kept->confirmed_at = kept->task.cluster;
+    list_push(&client->leases, &kept->task.lease_link);
     renew(kept);
     return task_start(&kept->task);
+}
+
+/* --- Bringing a lease to the cluster of its keys --------------------------------------------- */
+
+static void hear_regrant(struct synod_task *task, struct parcel *parcel)
+{
+    (void)parcel;
+    renew((struct lease *)task);
+}
+
+/* The move has copied it. */
+static bool granted_before(struct synod_task *task, const struct grpc_status *status)
+{
+    if (strstr(status->message, "lease already exists") == NULL)
+        return false;
+    renew((struct lease *)task);
+    return true;
+}
+
+/* It has keys here, which this client may not know. An empty reach keeps it from moving. */
+static void stay(struct lease *lease)
+{
+    lease->task.reach.size = 0;
+    renew(lease);
+}
+
+static bool keys_refused(struct synod_task *task, const struct grpc_status *status)
+{
+    (void)status;
+    stay((struct lease *)task);
+    return true;
+}
+
+static void hear_keys(struct synod_task *task, struct parcel *parcel)
+{
+    static const struct task_method method = {
+        LEASE "LeaseGrant", &etcdserverpb__lease_grant_response__descriptor, SYNOD_CALL_READS,
+        .hear = hear_regrant, .refused = granted_before};
+    const Etcdserverpb__LeaseTimeToLiveResponse *response = parcel->response;
+    Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    struct lease *lease = (struct lease *)task;
+    struct synod_cluster *owner = route_owner(task->cluster, &task->reach);
+    if (response->ttl < 0) { /* it has moved with its keys, or has ended */
+        route_move(task, owner);
+        renew(lease);
+    } else if (response->n_keys > 0 || owner == task->cluster) {
+        stay(lease);
+    } else {
+        struct synod_task *revocation = task->give_back != NULL ? revoke_lease(task) : NULL;
+        if (revocation != NULL)
+            revocation->reach.known = false; /* of the empty lease that stays behind */
+        task_orphan(revocation);
+        route_move(task, owner);
+        request.id = lease->id;
+        request.ttl = response->grantedttl;
+        task_ask(task, &method, &request.base);
+    }
+}
+
+static void bring(struct lease *lease)
+{
+    static const struct task_method method = {
+        LEASE "LeaseTimeToLive", &etcdserverpb__lease_time_to_live_response__descriptor,
+        SYNOD_CALL_READS, .hear = hear_keys, .refused = keys_refused};
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    bool under_way = lease->moving || lease->task.cluster != lease->confirmed_at;
+    lease->moving = true;
+    if (under_way)
+        return;
+    request.id = lease->id;
+    request.keys = true;
+    lease->task.retry_ms = 0;
+    task_ask(&lease->task, &method, &request.base);
+    task_schedule(&lease->task);
+}
+
+struct admission {
+    struct synod_task *task;
+    bool waits;
+    bool refused;
+};
+
+static void admit(void *owner, int64_t id)
+{
+    struct admission *admission = owner;
+    struct synod_task *task = admission->task;
+    list_each (at, &task->client->leases) {
+        struct lease *lease = container_of(at, struct lease, task.lease_link);
+        if (lease->id != id)
+            continue;
+        struct reach reach = lease->task.reach;
+        reach_add(&reach, reach_bytes(&task->reach));
+        bool here = lease->confirmed_at == task->cluster && lease->task.cluster == task->cluster;
+        if (!here && route_owner(lease->task.cluster, &reach) != task->cluster) {
+            admission->refused = true;
+            continue;
+        }
+        lease->task.reach = reach;
+        admission->waits |= !here;
+        if (!here)
+            bring(lease);
+    }
+}
+
+bool leases_admit(struct synod_task *task, struct bytes request)
+{
+    struct admission admission = {.task = task};
+    if (!list_empty(&task->client->leases))
+        (void)reach_of(task->method->path, request, admit, &admission);
+    if (admission.refused)
+        task_refuse(task, GRPC_FAILED_PRECONDITION, ROUTE_SPANS);
+    return !admission.refused && !admission.waits;
 }

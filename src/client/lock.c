@@ -163,7 +163,7 @@ static bool on_acquire_refusal(struct synod_task *task, const struct grpc_status
 {
     if (status->code != GRPC_UNIMPLEMENTED)
         return on_refusal(task, status);
-    task->client->only_etcd = true;
+    task->cluster->only_etcd = true;
     join_line((struct lock *)task);
     return true;
 }
@@ -182,7 +182,7 @@ static void acquire(struct lock *lock, const struct synod_reply *lease)
     lock->request.lease = lease->lease;
     lock->ttl_s = lease->ttl_s;
     lock->task.give_back = unlock;
-    if (lock->task.client->only_etcd)
+    if (lock->task.cluster->only_etcd)
         join_line(lock);
     else
         task_ask(&lock->task, &method, &lock->request.base);
@@ -246,6 +246,8 @@ struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
     lock->task.step = lock_step;
     lock->task.deadline_ms = GRPC_NEVER; /* it lasts as long as its lease */
     lock->lease = task_adopt(&lock->task, synod_lease(client, chosen.ttl_s));
+    if (lock->lease != NULL) /* so that it is granted where the lock is known to be */
+        reach_add_line(&lock->lease->reach, bytes_of(name.data, name.size));
     return task_start(&lock->task);
 }
 

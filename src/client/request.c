@@ -7,9 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define HARMLESS (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE) /* to send twice */
+#define MOVED_DURING_CALL "synod: the key has moved to another cluster during this call"
 #define RETRY_MS 50
 #define ELECTION_TRIES 30 /* an election takes less: a member without a leader is cut off then */
-#define LOGINS_MAX 2      /* for one request */
+#define MOVING_RETRY_MS 20
+#define MOVING_ANSWER_MS 250 /* left for the last try, or the timeout would put it in doubt */
+#define LOGINS_MAX 2         /* for one request */
 
 /* --- What the transport says ----------------------------------------------------------------- */
 
@@ -64,7 +68,7 @@ void task_request_init(struct synod_task *task)
     task->call.on_message = on_message;
     task->call.on_end = on_end;
     task->call.owner = task;
-    task->epoch = task->client->connection.epoch;
+    task->epoch = task->cluster->connection.epoch;
 }
 
 void task_hang_up(struct synod_task *task)
@@ -81,6 +85,7 @@ static uint8_t *ask(struct synod_task *task, const struct task_method *method, s
     grpc_call_begin(&task->call);
     uint8_t *room = task->over || task->pile.failed ? NULL : grpc_call_message(&task->call, size);
     task->method = method;
+    task->parked_method = NULL;
     if (room != NULL)
         task->state = REQUEST_UNSENT;
     else if (size > GRPC_MESSAGE_MAX)
@@ -105,42 +110,66 @@ void task_ask(struct synod_task *task, const struct task_method *method,
 static void hear_token(struct synod_task *task, struct parcel *parcel)
 {
     const Etcdserverpb__AuthenticateResponse *response = parcel->response;
-    task->client->grpc.token = strdup(response->token);
-    parcel->pile.failed |= task->client->grpc.token == NULL;
+    char **token = task->cluster->connection.token;
+    *token = strdup(response->token);
+    parcel->pile.failed |= *token == NULL;
     task_conclude(task, parcel);
 }
 
-static void log_in(struct synod *client)
+/* Unless a login is under way. False: there is no memory. */
+static bool log_in(struct synod_cluster *cluster)
 {
     static const struct task_method method = {
         "/etcdserverpb.Auth/Authenticate", &etcdserverpb__authenticate_response__descriptor,
         SYNOD_CALL_READS | METHOD_UNKNOWN_REFUSES, .hear = hear_token};
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    request.name = client->user;
-    request.password = client->password;
-    free(client->grpc.token);
-    client->grpc.token = NULL;
-    client->login = task_once(client, &method, &request.base);
-    task_orphan(client->login);
+    if (cluster->login != NULL)
+        return true;
+    request.name = cluster->client->user;
+    request.password = cluster->client->password;
+    free(*cluster->connection.token);
+    *cluster->connection.token = NULL;
+    cluster->login = client_send_to(task_once(cluster->client, &method, &request.base), cluster);
+    if (cluster->login == NULL)
+        return false;
+    cluster->login->errand = true;
+    task_orphan(cluster->login);
+    return true;
 }
 
-/* Those who have waited for a login that failed are judged as if it had been their own request. */
-static void login_ended(struct synod *client)
+/* Tasks that have waited for a failed login or check are judged as if it had been their request. */
+static void wake_waiting(const struct synod_task *errand, bool succeeded)
 {
-    const struct synod_reply *end = &client->login->end;
-    client->logged_in = end->status == SYNOD_DONE ||
-                        strcmp(end->message, "etcdserver: authentication is not enabled") == 0;
-    client->logins++;
-    client->login = NULL;
+    struct synod *client = errand->client;
+    const struct synod_reply *end = &errand->end;
     list_each (at, &client->blocked) {
         struct synod_task *task = container_of(at, struct synod_task, run);
-        if (!client->logged_in && task->state == REQUEST_UNSENT)
+        if (!succeeded && task->cluster == errand->cluster && task->state == REQUEST_UNSENT)
             break_off(task, end->grpc_code != 0 ? end->grpc_code : GRPC_INTERNAL, end->message);
     }
     list_splice(&client->runnable, &client->blocked);
 }
 
-static void again(struct synod_task *task)
+static void errand_ended(struct synod_task *task)
+{
+    struct synod_cluster *cluster = task->cluster;
+    bool done = task->end.status == SYNOD_DONE;
+    if (task == cluster->check) {
+        cluster->check = NULL;
+        wake_waiting(task, done);
+        if (!done && task->epoch == cluster->connection.epoch)
+            grpc_connection_fail(&cluster->connection,
+                                 "not confirmed as the cluster that received the prefix");
+    } else if (task == cluster->login) {
+        cluster->logged_in =
+            done || strcmp(task->end.message, "etcdserver: authentication is not enabled") == 0;
+        cluster->logins++;
+        cluster->login = NULL;
+        wake_waiting(task, cluster->logged_in);
+    }
+}
+
+void task_again(struct synod_task *task)
 {
     task_hang_up(task);
     task->state = REQUEST_UNSENT;
@@ -150,12 +179,12 @@ static void again(struct synod_task *task)
 
 bool task_log_in_again(struct synod_task *task)
 {
-    struct synod *client = task->client;
-    if (client->user == NULL || task == client->login || task->expired++ >= LOGINS_MAX)
+    struct synod_cluster *cluster = task->cluster;
+    if (task->client->user == NULL || task->errand || task->expired++ >= LOGINS_MAX)
         return false;
-    if (task->login == client->logins)
-        client->logged_in = false;
-    again(task);
+    if (task->login == cluster->logins)
+        cluster->logged_in = false;
+    task_again(task);
     return true;
 }
 
@@ -164,6 +193,11 @@ bool task_log_in_again(struct synod_task *task)
 static bool says(const struct grpc_status *status, const char *words)
 {
     return strstr(status->message, words) != NULL;
+}
+
+static bool begins(const struct grpc_status *status, const char *words)
+{
+    return strncmp(status->message, words, strlen(words)) == 0;
 }
 
 static bool token_expired(const struct grpc_status *status)
@@ -197,9 +231,10 @@ static bool half_read(const struct synod_task *task)
 }
 
 /* How many there are to try, at least: one name may stand for several. */
-static size_t members(const struct synod *client)
+static size_t members(const struct synod_task *task)
 {
-    return max_u64(client->connection.addresses, client->endpoints_count);
+    const struct grpc_connection *connection = &task->cluster->connection;
+    return max_u64(connection->addresses, connection->endpoints_count);
 }
 
 static bool impatient(const struct synod_task *task)
@@ -210,16 +245,16 @@ static bool impatient(const struct synod_task *task)
 
 static void judge_unanswered(struct synod_task *task, const struct grpc_status *status)
 {
-    struct synod *client = task->client;
+    struct grpc_connection *connection = &task->cluster->connection;
     unsigned flags = task->method->flags;
-    bool harmless = !status->sent || (flags & (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE)) != 0;
+    bool harmless = !status->sent || (flags & HARMLESS) != 0;
     /* An unhealthy cluster refuses to change its members, with a code that would leave it open. */
     task->in_doubt |= status->sent && (flags & SYNOD_CALL_READS) == 0 &&
                       !says(status, "etcdserver: unhealthy cluster");
     /* A connection that has failed has moved on already; a member that is of no use has not. */
-    if (status->sent && task->epoch == client->connection.epoch && members(client) > 1)
-        grpc_connection_fail(&client->connection, status->message);
-    bool round = ++task->tries % members(client) == 0;
+    if (status->sent && task->epoch == connection->epoch && members(task) > 1)
+        grpc_connection_fail(connection, status->message);
+    bool round = ++task->tries % members(task) == 0;
     if (!harmless || half_read(task) || task_now(task) >= task->deadline_ms ||
         (round && impatient(task))) {
         task_end(task, SYNOD_UNAVAILABLE, status->code, status->message);
@@ -227,7 +262,7 @@ static void judge_unanswered(struct synod_task *task, const struct grpc_status *
     }
     task->retry_ms = round ? task_now(task) + RETRY_MS : 0;
     task->expired = 0;
-    again(task);
+    task_again(task);
 }
 
 /* Nothing was done, and the same member may do it soon. Leaving it would put writes in doubt. */
@@ -239,6 +274,34 @@ static bool passes(struct synod_task *task, const struct grpc_status *status)
            (task->patient || says(status, "too many requests"));
 }
 
+/* A move has paused these keys. Nothing was done, and every member would say the same. */
+static void judge_moving(struct synod_task *task, const struct grpc_status *status)
+{
+    uint64_t retry_ms = task_now(task) + MOVING_RETRY_MS;
+    uint64_t answer_ms = min_u64(MOVING_ANSWER_MS, task->client->timeout_ms / 4);
+    if (retry_ms + answer_ms >= task->deadline_ms || half_read(task) ||
+        (!task->client->follows && impatient(task))) {
+        task_end(task, SYNOD_UNAVAILABLE, status->code, status->message);
+        return;
+    }
+    task->retry_ms = retry_ms;
+    task_again(task);
+}
+
+static void refuse(struct synod_task *task, const struct grpc_status *status)
+{
+    bool compacted = status->code == GRPC_OUT_OF_RANGE && says(status, "compacted");
+    if (task->method->refused == NULL || !task->method->refused(task, status))
+        task_end(task, compacted ? SYNOD_COMPACTED : SYNOD_REFUSED, status->code, status->message);
+}
+
+void task_refuse(struct synod_task *task, int code, const char *why)
+{
+    struct grpc_status status = {.code = code};
+    snprintf(status.message, sizeof status.message, "%s", why);
+    refuse(task, &status);
+}
+
 static void judge(struct synod_task *task, const struct grpc_status *status)
 {
     const struct task_method *method = task->method;
@@ -247,14 +310,16 @@ static void judge(struct synod_task *task, const struct grpc_status *status)
     if (status->oversized || says(status, "grpc: trying to send")) {
         task->in_doubt |= (method->flags & SYNOD_CALL_READS) == 0;
         task_end(task, SYNOD_REFUSED, GRPC_RESOURCE_EXHAUSTED, status->message);
+    } else if (begins(status, GRPC_PREFIX_MOVING_HEAD) ||
+               (begins(status, MOVED_DURING_CALL) && (method->flags & HARMLESS) != 0)) {
+        judge_moving(task, status);
     } else if (passes(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
         task->retry_ms = task_now(task) + RETRY_MS;
-        again(task);
+        task_again(task);
     } else if (unanswered(method, status)) {
         judge_unanswered(task, status);
-    } else if (method->refused == NULL || !method->refused(task, status)) {
-        bool compacted = status->code == GRPC_OUT_OF_RANGE && says(status, "compacted");
-        task_end(task, compacted ? SYNOD_COMPACTED : SYNOD_REFUSED, status->code, status->message);
+    } else if (!begins(status, GRPC_PREFIX_MOVED_HEAD) || half_read(task) || !route_follow(task)) {
+        refuse(task, status);
     }
 }
 
@@ -277,7 +342,7 @@ static void receive(struct synod_task *task)
         hear_first(task);
     if (task->state == REQUEST_SENT && task->method->resume != NULL &&
         task->unread > TASK_UNREAD_MAX)
-        again(task);
+        task_again(task);
     if (task->state != REQUEST_ENDED)
         return;
     if (task->call.status.code != GRPC_OK) {
@@ -297,8 +362,8 @@ static void receive(struct synod_task *task)
 void task_receive(struct synod_task *task)
 {
     receive(task);
-    if (task->over && task == task->client->login)
-        login_ended(task->client);
+    if (task->over && task->errand)
+        errand_ended(task);
 }
 
 /* --- Sending --------------------------------------------------------------------------------- */
@@ -306,45 +371,65 @@ void task_receive(struct synod_task *task)
 static void send_now(struct synod_task *task)
 {
     struct synod *client = task->client;
+    struct grpc_connection *connection = &task->cluster->connection;
     const struct task_method *method = task->method;
-    bool others = members(client) > 1;
+    bool others = members(task) > 1;
     uint64_t limit = others ? task->attempt_ms : 0;
     if ((method->flags & SYNOD_CALL_WAITS) != 0)
         task->deadline_ms = GRPC_NEVER;
     else if (!streams(task) && (limit == 0 || limit > client->timeout_ms))
         limit = client->timeout_ms;
     task->sent_ms = task_now(task);
-    task->epoch = client->connection.epoch;
-    task->login = client->logins;
+    task->epoch = connection->epoch;
+    task->login = task->cluster->logins;
     task->call.needs_leader = others && method->resume != NULL; /* who is cut off tells nothing */
     if (method->path == NULL) {
         task_succeed(task);
-    } else if (grpc_call_start(&task->call, &client->connection, method->path, limit,
+    } else if (grpc_call_start(&task->call, connection, method->path, limit,
                                (method->flags & METHOD_STAYS_OPEN) != 0)) {
         task->state = REQUEST_SENT;
     } else {
-        break_off(task, GRPC_UNAVAILABLE, client->connection.error);
+        break_off(task, GRPC_UNAVAILABLE, connection->error);
     }
 }
 
 /* No member can be reached: all have refused since it began, or its time is over. */
 static bool hopeless(const struct synod_task *task)
 {
-    const struct grpc_connection *connection = &task->client->connection;
-    size_t count = members(task->client);
+    const struct grpc_connection *connection = &task->cluster->connection;
+    size_t count = members(task);
     return connection->state != GRPC_READY && (task_now(task) >= task->deadline_ms ||
                                                (impatient(task) && connection->refusals >= count &&
                                                 connection->epoch - task->epoch >= count));
 }
 
-void task_send(struct synod_task *task)
+/* Sends the request, or waits for what it needs: a connection, its check, a login, its leases. */
+static void send_when_ready(struct synod_task *task, bool admitted)
 {
     struct synod *client = task->client;
-    struct grpc_connection *connection = &client->connection;
+    struct synod_cluster *cluster = task->cluster;
+    bool connected = cluster->connection.state == GRPC_READY;
+    bool checked = cluster->checked || task == cluster->check;
+    bool known = client->user == NULL || cluster->logged_in || task->errand;
+    if (connected && checked && known && admitted) {
+        send_now(task);
+        return;
+    }
+    if (list_empty(&task->run))
+        list_push(&client->blocked, &task->run);
+    route_refresh(task);
+    if (connected && !(checked ? known || log_in(cluster) : route_check(cluster)))
+        break_off(task, GRPC_INTERNAL, "out of memory");
+}
+
+void task_send(struct synod_task *task)
+{
+    bool admitted = task->state == REQUEST_UNSENT && route_choose(task);
+    struct grpc_connection *connection = &task->cluster->connection;
     if (task->state != REQUEST_UNSENT && task->state != REQUEST_SENT)
         return;
     if (connection->state == GRPC_CLOSED)
-        grpc_connection_open(connection, &client->grpc);
+        grpc_connection_open(connection, &task->client->grpc);
     if (hopeless(task)) {
         if (connection->failures == 0)
             grpc_connection_fail(connection, "the server is not responding");
@@ -360,18 +445,7 @@ void task_send(struct synod_task *task)
     if (task->state != REQUEST_UNSENT || task_now(task) < task->retry_ms ||
         (task->method->resume != NULL && task->unread > TASK_UNREAD_MAX / 2))
         return;
-    bool known = client->user == NULL || client->logged_in || task == client->login;
-    if (connection->state == GRPC_READY && known) {
-        send_now(task);
-        return;
-    }
-    if (list_empty(&task->run))
-        list_push(&client->blocked, &task->run);
-    if (connection->state == GRPC_READY && client->login == NULL) {
-        log_in(client);
-        if (client->login == NULL)
-            break_off(task, GRPC_INTERNAL, "out of memory");
-    }
+    send_when_ready(task, admitted);
 }
 
 /* --- Requests as they are -------------------------------------------------------------------- */

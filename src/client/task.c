@@ -21,6 +21,9 @@ void *task_new(struct synod *client, size_t size)
         return NULL;
     client_enter(client);
     task->client = client;
+    task->cluster = &client->home;
+    client->home.tasks++;
+    list_init(&task->lease_link);
     list_init(&task->children);
     list_init(&task->ready);
     list_init(&task->replies);
@@ -94,10 +97,21 @@ void task_orphan(struct synod_task *task)
     announce(task);
 }
 
+/* Requests that have waited for the lease go on without it. */
+static void leave_leases(struct synod_task *task)
+{
+    if (!list_empty(&task->lease_link))
+        list_splice(&task->client->runnable, &task->client->blocked);
+    list_remove(&task->lease_link);
+}
+
 static void free_one(struct synod_task *task)
 {
     task_hang_up(task);
     grpc_call_release(&task->call);
+    free(task->parked.data);
+    task->cluster->tasks--;
+    leave_leases(task);
     list_each (at, &task->replies)
         parcel_free(container_of(at, struct parcel, link));
     parcel_free(task->taken);
@@ -137,6 +151,7 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
         task_keep(task, container_of(task->replies.next, struct parcel, link));
     task->over = true;
     task->held_until_ms = 0;
+    leave_leases(task);
     task_hang_up(task);
     announce(task);
 }

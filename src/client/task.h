@@ -58,6 +58,18 @@ enum request_state {
     REQUEST_ENDED
 };
 
+/* The longest prefix that contains a set of keys, cut to the 256 bytes that a shard's may have. */
+struct reach {
+    bool known; /* false: the set is empty */
+    size_t size;
+    uint8_t prefix[256];
+};
+
+static inline struct bytes reach_bytes(const struct reach *reach)
+{
+    return bytes_of(reach->prefix, reach->size);
+}
+
 /* The first member of what each kind of task has. */
 struct synod_task {
     struct synod *client;
@@ -70,6 +82,7 @@ struct synod_task {
     struct pile pile; /* copies of its arguments */
     void *context;
     bool orphan;
+    bool errand; /* the client's own: a login, or a question about a route */
 
     /* Set by its kind; all may stay zero. */
     void (*step)(struct synod_task *task);                    /* whenever anything has happened, */
@@ -95,6 +108,13 @@ struct synod_task {
     bool in_doubt;     /* one of them may have changed something */
     bool answered;
 
+    /* route.c */
+    struct synod_cluster *cluster;
+    struct reach reach;        /* of its request; of a lease: of the keys attached to it */
+    struct grpc_buffer parked; /* the request, while the task asks where its keys went */
+    const struct task_method *parked_method; /* NULL: nothing is parked */
+    struct list lease_link;                  /* in the client's leases */
+
     /* task.c */
     struct list replies;
     size_t unread;        /* bytes of them */
@@ -110,6 +130,11 @@ struct synod_task {
 /* Around all that touches a client. */
 void client_enter(struct synod *client);
 void client_leave(struct synod *client);
+/* Of zeroed memory. The token is kept at `*token`. */
+void cluster_init(struct synod_cluster *cluster, struct synod *client, char **token);
+/* They are borrowed. Not while the connection is CONNECTING or READY. */
+void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endpoint *endpoints,
+                           size_t count);
 
 /* --- task.c ---------------------------------------------------------------------------------- */
 /* A zeroed task of this size. Unless that is NULL, the client is entered until task_start. */
@@ -148,6 +173,10 @@ void task_request_init(struct synod_task *task);
 void task_ask(struct synod_task *task, const struct task_method *method,
               const ProtobufCMessage *request);
 void task_hang_up(struct synod_task *task);
+/* Sends the request again, or resumes the stream. */
+void task_again(struct synod_task *task);
+/* As if the cluster had refused the request. */
+void task_refuse(struct synod_task *task, int code, const char *why);
 /* An answer makes no sense: as if the member had failed. */
 void task_malformed(struct synod_task *task);
 /* The token may be too old. True: the request is sent again with a new one. */
@@ -155,6 +184,41 @@ bool task_log_in_again(struct synod_task *task);
 /* The halves of a step: what has come, and what is to go. */
 void task_receive(struct synod_task *task);
 void task_send(struct synod_task *task);
+
+/* --- reach.c --------------------------------------------------------------------------------- */
+/* Adds the keys that begin with a prefix; or those of a lock. */
+void reach_add(struct reach *reach, struct bytes prefix);
+void reach_add_line(struct reach *reach, struct bytes name);
+/* Not known if the method has no keys, or the request is malformed. `on_lease` may be NULL, and is
+ * called for each lease that the request attaches a key to. */
+struct reach reach_of(const char *path, struct bytes request,
+                      void (*on_lease)(void *owner, int64_t id), void *owner);
+
+/* --- route.c --------------------------------------------------------------------------------- */
+#define ROUTE_SPANS                                                                                \
+    GRPC_PREFIX_MOVED_HEAD ": the keys or the lease of this request are in more than one "         \
+                           "cluster; send one request for each (see `synod shard list`)"
+
+/* Where the known routes lead from a cluster. */
+struct synod_cluster *route_owner(struct synod_cluster *from, const struct reach *reach);
+/* The task's next request goes to this cluster. */
+void route_move(struct synod_task *task, struct synod_cluster *to);
+/* Chooses the cluster for an unsent request. False: it waits for its lease, or was refused. */
+bool route_choose(struct synod_task *task);
+/* The task's keys may have moved. True: the request is sent to their owner, or else refused with a
+ * text that begins with GRPC_PREFIX_MOVED_HEAD. */
+bool route_follow(struct synod_task *task);
+/* Starts `cluster->check`, unless it is under way. False: there is no memory. */
+bool route_check(struct synod_cluster *cluster);
+/* If the task's cluster is an unreachable target, asks its source whether it has new endpoints. */
+void route_refresh(struct synod_task *task);
+/* After all connections are closed. */
+void route_release(struct synod *client);
+
+/* --- lease.c --------------------------------------------------------------------------------- */
+/* Are the request's leases renewed at the task's cluster, as far as this client keeps them? If not,
+ * they are brought there while the task waits, or the task is refused. */
+bool leases_admit(struct synod_task *task, struct bytes request);
 
 /* --- keys.c ---------------------------------------------------------------------------------- */
 struct txn_task {

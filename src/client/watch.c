@@ -49,11 +49,13 @@ static void ask_from(struct watch *watch, int64_t revision)
 }
 
 /* One revision early: an older etcd that was compacted at just `next` has forgotten what was
- * deleted there, and does not say so. */
+ * deleted there, and does not say so. A target is no etcd, and its history may begin at `next`. */
 static void resume(struct synod_task *task)
 {
     struct watch *watch = (struct watch *)task;
-    ask_from(watch, watch->next - (watch->next > 1 && watch->next > watch->options.revision));
+    bool early = watch->next > 1 && watch->next > watch->options.revision &&
+                 task->cluster == &task->client->home;
+    ask_from(watch, watch->next - early);
 }
 
 static void hand_on(struct watch *watch, struct parcel *parcel)
@@ -88,7 +90,11 @@ static void cancelled(struct watch *watch, const Etcdserverpb__WatchResponse *re
 {
     struct synod_task *task = &watch->task;
     char why[sizeof task->message];
-    if (response->compact_revision != 0 && watch->awaits_deletion) {
+    const char *moved = strstr(response->cancel_reason, GRPC_PREFIX_MOVED_HEAD);
+    if (moved != NULL) {
+        if (!route_follow(task))
+            task_refuse(task, GRPC_FAILED_PRECONDITION, moved);
+    } else if (response->compact_revision != 0 && watch->awaits_deletion) {
         task_ask(task, &existing, &watch->range.base);
     } else if (response->compact_revision != 0) {
         snprintf(why, sizeof why, "the history before revision %" PRId64 " has been compacted",

@@ -4,7 +4,7 @@ python3-etcd3's own stubs are of an old version of the API (no fragments, no pro
 chosen watch ids), so the schema stands here, one message a line, and becomes protobuf classes in a
 pool of its own. `Api(endpoint)` has one callable for each method.
 
-Field types: i i64, u u64, w u32, s string, b bytes, t bool, e enum (as i32), @Message, * repeated.
+Field types: i i64, f sfixed64, u u64, w u32, s string, b bytes, t bool, e enum (as i32), @Message, * repeated.
 """
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
@@ -12,6 +12,10 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 SCHEMA = """
 ResponseHeader: cluster_id=1u member_id=2u revision=3i raft_term=4u
 KeyValue: key=1b create_revision=2i mod_revision=3i version=4i value=5b lease=6i
+ShardRecord: phase=1e prefix=2b cluster=3u ticket=4b number=5u revision=6i endpoints=10s
+ShardResponse: header=1@ResponseHeader own=2@ShardRecord moves=3*@ShardRecord
+ShardLeases: ids=2*f ttls=3*i number=4u
+CopyRequest: after=1i upto=2i changes=4*@KeyValue
 Event: type=1e kv=2@KeyValue prev_kv=3@KeyValue
 RangeRequest: key=1b range_end=2b limit=3i revision=4i sort_order=5e sort_target=6e serializable=7t \
     keys_only=8t count_only=9t min_mod_revision=10i max_mod_revision=11i min_create_revision=12i \
@@ -195,7 +199,7 @@ for method, answer in (("AuthDisable", None), ("UserAdd", None), ("UserGet", "Au
     METHODS[method] = (f"etcdserverpb.Auth/{method}", f"{request}Request",
                        answer or "AuthEnableResponse", "unary_unary")
 
-TYPES = {"i": 3, "u": 4, "w": 13, "s": 9, "b": 12, "t": 8, "e": 5, "@": 11}
+TYPES = {"i": 3, "f": 16, "u": 4, "w": 13, "s": 9, "b": 12, "t": 8, "e": 5, "@": 11}
 
 
 def build_messages():

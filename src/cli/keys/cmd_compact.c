@@ -1,7 +1,8 @@
 /* synod compact: forgets the history before a revision.
  *
  * "now" is asked for first, by a read; what others write in between is newer and not affected. */
-#include "cli/cli.h"
+#include "cli/keys/keys.h"
+#include "service/shard/command.h"
 
 static const struct option flags[] = {
     {"physical", OPTION_BOOL, .group = "Flags",
@@ -29,7 +30,12 @@ static enum exit_code read_revision(struct session *session, int64_t *ret_revisi
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = (ProtobufCBinaryData){1, (uint8_t[]){0}};
     request.count_only = true;
-    enum exit_code code = session_call(session, &rpc_range, &request.base);
+    enum exit_code code = session_try(session, &rpc_range, &request.base);
+    if (strstr(session->rpc.status.message, "key outside this shard") != NULL) {
+        request.key = pb_text(SHARD_HEALTH_KEY);
+        code = session_try(session, &rpc_range, &request.base);
+    }
+    session_explain(session, &rpc_range, code);
     const Etcdserverpb__RangeResponse *response = session_response(session);
     if (code == EXIT_CODE_OK && response->header != NULL)
         *ret_revision = response->header->revision;

@@ -59,4 +59,4 @@ static enum exit_code del(struct session *session, const struct options *options
     return code;
 }
 
-const struct subcommand cmd_del = {&spec, .in_session = del};
+const struct subcommand cmd_del = {&spec, .in_session = del, .follows = true};

@@ -150,6 +150,17 @@ static enum exit_code print_answer(const struct session *session, const struct o
     return EXIT_CODE_NOTHING;
 }
 
+/* Only the cluster that has the keys can convert a time to their revision. The request that follows
+ * reports any failure. */
+static void find_owner(struct session *session, const struct range *range)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = range->key;
+    request.range_end = range->end;
+    request.count_only = true;
+    (void)session_try(session, &rpc_range, &request.base);
+}
+
 static enum exit_code get(struct session *session, const struct options *options)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -157,6 +168,8 @@ static enum exit_code get(struct session *session, const struct options *options
     enum exit_code code = range_read(options, &range);
     if (code == EXIT_CODE_OK)
         code = read_sort(options, &request);
+    if (code == EXIT_CODE_OK && options_given(options, "as-of"))
+        find_owner(session, &range);
     if (code == EXIT_CODE_OK)
         code = read_revision(session, options, &request.revision);
     if (code != EXIT_CODE_OK)
@@ -171,4 +184,4 @@ static enum exit_code get(struct session *session, const struct options *options
     return code == EXIT_CODE_OK ? print_answer(session, options) : code;
 }
 
-const struct subcommand cmd_get = {&spec, .in_session = get};
+const struct subcommand cmd_get = {&spec, .in_session = get, .follows = true};

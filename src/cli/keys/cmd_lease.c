@@ -184,4 +184,4 @@ static enum exit_code lease(struct session *session, const struct options *optio
     return ttl ? lease_ttl(session, options, id) : lease_keep_alive(session, options, id);
 }
 
-const struct subcommand cmd_lease = {&spec, .in_session = lease};
+const struct subcommand cmd_lease = {&spec, .in_session = lease, .follows = true};

@@ -90,4 +90,4 @@ static enum exit_code put(struct session *session, const struct options *options
     return code;
 }
 
-const struct subcommand cmd_put = {&spec, .in_session = put};
+const struct subcommand cmd_put = {&spec, .in_session = put, .follows = true};

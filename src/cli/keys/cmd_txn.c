@@ -134,4 +134,4 @@ static enum exit_code run_txn(struct session *session, const struct options *opt
                                                                     : EXIT_CODE_OK;
 }
 
-const struct subcommand cmd_txn = {&spec, .in_session = run_txn};
+const struct subcommand cmd_txn = {&spec, .in_session = run_txn, .follows = true};

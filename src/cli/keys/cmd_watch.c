@@ -141,4 +141,4 @@ static enum exit_code watch(struct session *session, const struct options *optio
     return watcher_run(session, &range, &wanted, print_events, &printer);
 }
 
-const struct subcommand cmd_watch = {&spec, .in_session = watch};
+const struct subcommand cmd_watch = {&spec, .in_session = watch, .follows = true};

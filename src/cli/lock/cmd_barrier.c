@@ -179,4 +179,4 @@ static enum exit_code run(struct session *session, const struct options *options
                        verb);
 }
 
-const struct subcommand cmd_barrier = {&spec, .in_session = run};
+const struct subcommand cmd_barrier = {&spec, .in_session = run, .follows = true};

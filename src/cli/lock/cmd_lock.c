@@ -138,7 +138,7 @@ static enum exit_code run_lock(struct session *session, const struct options *op
     return run(session, options, false, take_lock);
 }
 
-const struct subcommand cmd_lock = {&lock_spec, .in_session = run_lock};
+const struct subcommand cmd_lock = {&lock_spec, .in_session = run_lock, .follows = true};
 
 /* --- elect ----------------------------------------------------------------------------------- */
 
@@ -177,4 +177,4 @@ static enum exit_code run_elect(struct session *session, const struct options *o
     return run(session, options, true, campaign);
 }
 
-const struct subcommand cmd_elect = {&elect_spec, .in_session = run_elect};
+const struct subcommand cmd_elect = {&elect_spec, .in_session = run_elect, .follows = true};

@@ -165,6 +165,7 @@ enum exit_code session_open(struct session *session, const struct options *optio
     session->synod = client_of(session, options);
     if (session->synod == NULL)
         return EXIT_CODE_USAGE;
+    session->synod->follows = false;
     session->endpoints = session->synod->endpoints;
     session->endpoints_count = session->synod->endpoints_count;
     cli_host_init(&session->client, session->synod);
@@ -267,7 +268,7 @@ enum exit_code session_follow(struct session *session, struct synod_task *task, 
 
 enum exit_code session_login(struct session *session)
 {
-    if (session->login.name[0] == '\0' || session->synod->logged_in)
+    if (session->login.name[0] == '\0' || session->synod->home.logged_in)
         return EXIT_CODE_OK;
     struct synod_task *task = synod_connect(session->synod);
     enum exit_code code = session_note(session, session_wait(session, task));
@@ -285,7 +286,7 @@ struct synod_task *session_start(struct session *session, const struct rpc_metho
     flags |= method->find_out == NULL ? SYNOD_CALL_READS : 0;
     struct synod_task *task = synod_call(session->synod, method->path, bytes, flags);
     free(packed);
-    return task;
+    return client_send_to(task, session->cluster);
 }
 
 enum exit_code session_finish(struct session *session, const struct rpc_method *method,
@@ -298,6 +299,7 @@ enum exit_code session_finish(struct session *session, const struct rpc_method *
     const struct synod_reply *reply = session_wait(session, task);
     enum exit_code code = session_note(session, reply);
     if (code == EXIT_CODE_OK) {
+        session->cluster = client_cluster_of(task);
         on_rpc_message(&rpc->call, bytes_synod(reply->bytes));
         on_rpc_end(&rpc->call, &rpc->status);
         if (rpc->response == NULL)

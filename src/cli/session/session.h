@@ -80,11 +80,14 @@ struct session {
     uint64_t timeout_ms;
     bool json;
     struct login login;
+    /* The cluster that has answered last, where the next call begins: a revision means something
+     * only there. It is another than the configured one only if the command follows moves. */
+    struct synod_cluster *cluster;
     struct rpc rpc;
 };
 
-/* Makes the client. Returns EXIT_CODE_OK, or another after a message, with
- * nothing to release. */
+/* Makes the client, which does not follow moved prefixes. Returns EXIT_CODE_OK, or another after a
+ * message, with nothing to release. */
 enum exit_code session_open(struct session *session, const struct options *options);
 void session_release(struct session *session);
 /* Gets a token for connections of the command's own, if we say who we are. On failure the status is

@@ -62,7 +62,7 @@ static void feed_open(struct mover *m, int64_t revision)
     feed_init(&m->feed);
     grpc_call_begin(call);
     if (mover_good(m) && grpc_call_pack(call, &request.base))
-        (void)grpc_call_start(call, &m->source->synod->connection, rpc_watch_path, 0, true);
+        (void)grpc_call_start(call, &m->source->synod->home.connection, rpc_watch_path, 0, true);
 }
 
 static void request_progress(struct feed *feed)

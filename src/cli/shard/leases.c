@@ -138,11 +138,11 @@ size_t mover_copy_leases(struct mover *m)
         (void)copier_revision(&m->copier, m->source);
     if (!mover_good(m))
         return 0;
-    uint64_t epoch = m->source->synod->connection.epoch;
+    uint64_t epoch = m->source->synod->home.connection.epoch;
     struct synod_task *theirs = start_list(m->source, method);
     struct synod_task *ours = start_list(m->target, &rpc_shard_leases);
     const void *list = finish(m, m->source, method, theirs);
-    if (m->from_etcd && epoch != m->source->synod->connection.epoch)
+    if (m->from_etcd && epoch != m->source->synod->home.connection.epoch)
         mover_setback(m, m->source, EXIT_CODE_UNREACHABLE, "the connection was lost");
     if (finish(m, m->target, &rpc_shard_leases, ours) == NULL)
         return 0;

@@ -107,6 +107,19 @@ static ssize_t on_source_read(nghttp2_session *session, int32_t stream, uint8_t 
     return (ssize_t)size;
 }
 
+struct bytes grpc_call_request(const struct grpc_call *call)
+{
+    return bytes_from(bytes_of(call->out.data, call->out.size), GRPC_PREFIX_SIZE);
+}
+
+void grpc_call_swap_request(struct grpc_call *call, struct grpc_buffer *other)
+{
+    struct grpc_buffer request = call->out;
+    ensure(call->connection == NULL);
+    call->out = *other;
+    *other = request;
+}
+
 /* The value is copied: a path or a token may be gone before the frame leaves. */
 static nghttp2_nv field_of(const char *name, const char *value)
 {
@@ -120,7 +133,7 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
     ensure(call->connection == NULL);
     if (connection->state != GRPC_CONNECTING && connection->state != GRPC_READY)
         return false;
-    const char *token = connection->client->token;
+    const char *token = connection->token != NULL ? *connection->token : connection->client->token;
     const struct grpc_endpoint *endpoint = &connection->endpoints[connection->endpoint];
     nghttp2_nv fields[9 + GRPC_FIELDS_MAX] = {
         field_of(":method", "POST"),

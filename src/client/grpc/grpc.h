@@ -110,6 +110,7 @@ struct grpc_connection {
     /* For a proxy. A call with `on_bytes` opens its own window, and after GOAWAY the calls that the
      * server has accepted continue. */
     bool relays;
+    char **token; /* where this connection's token is; NULL: it uses the client's */
 
     /* Read by anyone. */
     struct grpc_client *client;
@@ -216,6 +217,10 @@ void grpc_call_begin(struct grpc_call *call);
  * is too large, or memory has run out. */
 uint8_t *grpc_call_message(struct grpc_call *call, size_t size);
 bool grpc_call_pack(struct grpc_call *call, const ProtobufCMessage *message);
+/* The message of a request that has exactly one; borrowed. */
+struct bytes grpc_call_request(const struct grpc_call *call);
+/* Exchanges the request with one that was put aside. Not while active. */
+void grpc_call_swap_request(struct grpc_call *call, struct grpc_buffer *other);
 /* Sends what was added, also for a second time. With `stream` the request stays open for more. A
  * timeout counts from now_ms; 0 is none. Returns false, and does nothing, if the connection is down
  * (neither CONNECTING nor READY). */

@@ -65,11 +65,11 @@ static void a_server_that_reads_no_more_raises_no_signal(void **state)
 static void a_silent_member_is_left(void **state)
 {
     (void)state;
-    s.client->connection.probe_ms = 10;
+    s.client->home.connection.probe_ms = 10;
     (void)synod_watch(s.client, synod_key("k"), NULL);
     server_accept(&s);
     server_accept(&s);
-    assert_non_null(strstr(s.client->connection.error, "is not responding"));
+    assert_non_null(strstr(s.client->home.connection.error, "is not responding"));
 }
 
 static void nonsense_leaves_the_outcome_open(void **state)
@@ -247,11 +247,11 @@ static void an_unread_job_is_extended_and_may_be_lost(void **state)
 static void a_member_is_not_blamed_for_a_user_who_looks_seldom(void **state)
 {
     (void)state;
-    s.client->connection.dial_timeout_ms = 1;
+    s.client->home.connection.dial_timeout_ms = 1;
     (void)synod_wait(put(), 0);
     (void)poll(NULL, 0, 2 * GRPC_TICK_MS);
     client_turn(s.client, 0); /* only now can it greet */
-    assert_int_equal(s.client->connection.failures, 0);
+    assert_int_equal(s.client->home.connection.failures, 0);
 }
 
 static uint64_t boot_ns(void)
@@ -276,7 +276,7 @@ static void no_request_times_out_early(void **state)
     (void)synod_connect(s.client);
     server_accept(&s);
     s.client->timeout_ms = GRPC_TICK_MS;
-    s.client->endpoints_count = 1; /* so that it keeps the connection */
+    s.client->home.connection.endpoints_count = 1; /* so that it keeps the connection */
     for (int i = 0; i < 10; i++) {
         uint64_t began = await_worst_start();
         struct synod_task *write = put();

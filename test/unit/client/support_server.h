@@ -41,7 +41,7 @@ static inline void server_open(struct server *s, const char *user)
     ensure(listen(s->listener, 8) == 0);
     s->client = synod_open(
         &(struct synod_config){.endpoints = endpoints, .user = user, .timeout_ms = 60000}, NULL);
-    s->client->connection.dial_timeout_ms = 60000;
+    s->client->home.connection.dial_timeout_ms = 60000;
 }
 
 static inline void server_close(struct server *s)
@@ -87,7 +87,7 @@ static inline void server_accept(struct server *s)
 /* Begins a message of this size, in answer to the newest call. */
 static inline void server_announce(struct server *s, size_t size)
 {
-    struct list *calls = &s->client->connection.calls;
+    struct list *calls = &s->client->home.connection.calls;
     uint8_t prefix[] = {0, (uint8_t)(size >> 24), (uint8_t)(size >> 16), (uint8_t)(size >> 8),
                         (uint8_t)size};
     if (!list_empty(calls) &&

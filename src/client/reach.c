@@ -1,0 +1,157 @@
+/* Finds the keys and leases in an encoded request, so that synod_call is routed like any task.
+ *
+ * A request's reach is the longest prefix that contains all its keys. It belongs to another cluster
+ * exactly if its reach begins with that cluster's prefix. */
+#include "client/task.h"
+
+#define DEPTH_MAX 32 /* 2 for each nested transaction */
+
+enum shape {
+    SHAPE_NONE,
+    SHAPE_RANGE,
+    SHAPE_PUT,
+    SHAPE_COMPARE,
+    SHAPE_LINE, /* a lock or an election: the keys that begin with its name and a slash */
+    SHAPE_BARRIER,
+    SHAPE_TXN,
+    SHAPE_OPERATION,
+    SHAPE_WATCH,
+};
+
+/* Field numbers; 0: the message has no such field. */
+static const struct {
+    uint8_t key, end, lease;
+    enum shape nested[5]; /* by field number */
+} shapes[] = {
+    [SHAPE_RANGE] = {1, 2, .lease = 0},
+    [SHAPE_PUT] = {1, .lease = 3},
+    [SHAPE_COMPARE] = {3, 64, .lease = 0},
+    [SHAPE_LINE] = {1, .lease = 2},
+    [SHAPE_BARRIER] = {1, .lease = 2},
+    [SHAPE_TXN] = {.nested = {[1] = SHAPE_COMPARE, SHAPE_OPERATION, SHAPE_OPERATION}},
+    [SHAPE_OPERATION] = {.nested = {[1] = SHAPE_RANGE, SHAPE_PUT, SHAPE_RANGE, SHAPE_TXN}},
+    [SHAPE_WATCH] = {.nested = {[1] = SHAPE_RANGE}},
+};
+
+static enum shape shape_of(const char *path)
+{
+    static const struct {
+        const char *path;
+        enum shape shape;
+    } methods[] = {
+        {"/etcdserverpb.KV/Range", SHAPE_RANGE},     {"/etcdserverpb.KV/Put", SHAPE_PUT},
+        {"/etcdserverpb.KV/Txn", SHAPE_TXN},         {"/etcdserverpb.KV/DeleteRange", SHAPE_RANGE},
+        {"/etcdserverpb.Watch/Watch", SHAPE_WATCH},  {"/synod.v1.Lock/Acquire", SHAPE_LINE},
+        {"/synod.v1.Barrier/Arrive", SHAPE_BARRIER}, {"/v3electionpb.Election/Observe", SHAPE_LINE},
+    };
+    for (size_t i = 0; path != NULL && i < COUNT_OF(methods); i++) {
+        if (strcmp(path, methods[i].path) == 0)
+            return methods[i].shape;
+    }
+    return SHAPE_NONE;
+}
+
+static size_t common_size(struct bytes a, struct bytes b)
+{
+    size_t size = 0;
+    while (size < a.size && size < b.size && a.data[size] == b.data[size])
+        size++;
+    return size;
+}
+
+void reach_add(struct reach *reach, struct bytes prefix)
+{
+    if (reach->known) {
+        reach->size = common_size(reach_bytes(reach), prefix);
+        return;
+    }
+    reach->known = true;
+    reach->size = min_u64(prefix.size, sizeof reach->prefix);
+    if (reach->size > 0)
+        memcpy(reach->prefix, prefix.data, reach->size);
+}
+
+void reach_add_line(struct reach *reach, struct bytes name)
+{
+    struct reach line = {0};
+    reach_add(&line, name);
+    if (line.size < sizeof line.prefix)
+        line.prefix[line.size++] = '/';
+    reach_add(reach, reach_bytes(&line));
+}
+
+/* The longest prefix of `key` that every key of the range begins with. */
+static struct bytes range_prefix(struct bytes key, struct bytes end)
+{
+    if (end.size == 0)
+        return key;
+    bool endless = end.size == 1 && end.data[0] == 0;
+    size_t size = endless ? 0 : common_size(key, end);
+    bool next =
+        !endless && size + 1 == end.size && size < key.size && key.data[size] + 1 == end.data[size];
+    size += next;
+    while ((next || endless) && size < key.size && key.data[size] == 0xff)
+        size++;
+    return bytes_of(key.data, size);
+}
+
+struct frame {
+    struct reader reader;
+    enum shape shape;
+    struct bytes key;
+    struct bytes end;
+    int64_t lease;
+};
+
+/* Reads one field. Returns its shape if it is a message that may contain keys. */
+static enum shape read_field(struct frame *frame, struct bytes *ret_body)
+{
+    struct reader *reader = &frame->reader;
+    uint64_t tag = read_varint(reader);
+    uint64_t number = tag / 8;
+    reader->failed |= number == 0;
+    if (tag % 8 == PROTOBUF_C_WIRE_TYPE_VARINT) {
+        uint64_t value = read_varint(reader);
+        if (number == shapes[frame->shape].lease)
+            frame->lease = (int64_t)value;
+        return SHAPE_NONE;
+    }
+    if (tag % 8 != PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED) {
+        (void)read_bytes(reader, tag % 8 == PROTOBUF_C_WIRE_TYPE_64BIT ? 8 : 4);
+        return SHAPE_NONE;
+    }
+    *ret_body = read_sized(reader);
+    if (number == shapes[frame->shape].key)
+        frame->key = *ret_body;
+    if (number == shapes[frame->shape].end)
+        frame->end = *ret_body;
+    return number < COUNT_OF(shapes[0].nested) ? shapes[frame->shape].nested[number] : SHAPE_NONE;
+}
+
+struct reach reach_of(const char *path, struct bytes request,
+                      void (*on_lease)(void *owner, int64_t id), void *owner)
+{
+    struct reach reach = {0};
+    struct frame frames[DEPTH_MAX];
+    frames[0] = (struct frame){reader_of(request), .shape = shape_of(path)};
+    for (size_t depth = frames[0].shape != SHAPE_NONE; depth > 0;) {
+        struct frame *frame = &frames[depth - 1];
+        struct bytes body = BYTES_EMPTY;
+        if (frame->reader.failed || depth == DEPTH_MAX)
+            return (struct reach){0};
+        if (reader_left(&frame->reader) > 0) {
+            enum shape shape = read_field(frame, &body);
+            if (shape != SHAPE_NONE)
+                frames[depth++] = (struct frame){reader_of(body), .shape = shape};
+            continue;
+        }
+        depth--;
+        if (frame->shape == SHAPE_LINE)
+            reach_add_line(&reach, frame->key);
+        else if (shapes[frame->shape].key != 0)
+            reach_add(&reach, range_prefix(frame->key, frame->end));
+        if (frame->lease != 0 && on_lease != NULL)
+            on_lease(owner, frame->lease);
+    }
+    return reach;
+}
