@@ -1,0 +1,177 @@
+#!/usr/bin/python3
+"""`synod import --live` from a real etcd, while clients work through `synod proxy --from-etcd`.
+
+No acknowledged write is lost, the history is linearizable, and etcd refuses direct writes afterwards. A killed mover is
+repaired by a rerun or by --abort. The pause is printed. --acceptance requires it to be below 1 s, and needs a quiet machine.
+"""
+import shutil
+import signal
+import sys
+import time
+
+import cluster
+import etcd_api as api
+import foreign
+import shards
+import verdict
+from clients import Client, Watcher
+from proxy_failover_test import Renewer
+from shards import OK, get, outcome, put
+
+from proxy import Proxy
+
+PREFIX = b"h/"  # of clients.Client
+ACTIVATE = 1  # of AlarmRequest.action
+
+
+def raises_alarm(request, _earlier):
+    return api.AlarmRequest.FromString(request).action == ACTIVATE
+
+
+# Which side's call stops the mover, and who accepts writes after it is killed there.
+STEPS = {
+    "while copying": ("target", ("after", "Copy"), ["etcd"]),
+    "before the alarm": ("etcd", ("before", "Alarm", raises_alarm), ["etcd"]),
+    "after the alarm": ("etcd", ("after", "Alarm", raises_alarm), []),
+    "before the takeover": ("target", ("before", "TakeOver"), []),
+    "after the takeover": ("target", ("after", "TakeOver"), ["target"]),
+}
+
+
+def etcd_command(run):
+    if run.arguments.current:
+        with cluster.exclusively("etcd"):
+            return foreign.etcd()
+    if not shutil.which("etcd"):
+        raise cluster.Unavailable("etcd is not installed: run `script/deps test`")
+    return ["etcd"]
+
+
+class Migration:
+    def __init__(self, run, server, size=1):
+        self.run, self.etcd, self.target = run, shards.start(run, size, server=server), shards.start(run, size)
+        self.old, self.new, self.front = self.etcd.members[0].api, self.target.members[0].api, self.proxy()
+
+    def proxy(self):
+        return Proxy(self.run, self.target.endpoints, "--from-etcd", ",".join(m.client_url for m in self.etcd.members)).start()
+
+    def start(self, *flags, etcd=None, target=None):
+        return shards.Mover(self.run, "import", shards.endpoints(etcd or self.etcd), "--live", *flags,
+                            "--endpoints", shards.endpoints(target or self.target))
+
+    def stop_at(self, step):
+        side, trap, _ = STEPS[step]
+        relay = shards.Relay(self.run, getattr(self, side), *trap)
+        return relay, relay.wait(self.start(**{side: relay}))
+
+    def owners(self):
+        return ["etcd" if made is self.etcd else "target" for made in shards.writable(PREFIX, self.etcd, self.target)]
+
+    def alarms(self):
+        return list(self.old.Alarm(api.AlarmRequest(), timeout=60).alarms)
+
+
+def under_load(run, check):
+    given, move = run.arguments, Migration(run, etcd_command(run), 3)
+    keys, rate = (100000, 1000) if given.acceptance else (2000, 100)
+    granted = [shards.grant(move.old) for _ in range(keys // 100)]
+    shards.fill(move.old, b"key/", keys, granted)
+    compacted = move.old.DeleteRange(api.DeleteRangeRequest(**shards.span(b"key/00000")), timeout=60).header.revision
+    move.old.Compact(api.CompactionRequest(revision=compacted), timeout=60)
+    renewer, load, stale = Renewer(move.front, 10), shards.Load(move.front, PREFIX, rate, 16), move.proxy()
+    renewer.start()
+    put(stale.api, b"fresh", b"old")
+    began, before = time.monotonic(), len(load.written())
+    time.sleep(2 if given.acceptance else 0.3)
+    usual = load.longest()
+    with stale.paused():
+        done = move.start().finish()
+        load.flows()
+        put(move.front.api, b"fresh", b"new")
+        read = stale.api.Range.future(api.RangeRequest(key=b"fresh"), timeout=60)
+    check.equal("a proxy that slept through the switch does not read from etcd", read.result().kvs[0].value, b"new")
+    check(f"etcd {move.etcd.members[0].status(60).version}, {keys} keys, {(len(load.written()) - before) / (time.monotonic() - began):.0f} "
+          f"writes/s: the longest write took {load.longest() * 1000:.0f} ms ({usual * 1000:.0f} ms before the import); "
+          f"the mover reports {done['pause_ms']} ms", load.longest() < (1 if given.acceptance else 20))
+    check.equal("no write failed or was lost, and the watcher saw no gap or repeat", load.problems(move.target), [])
+    everything = api.RangeRequest(**shards.span(b""), revision=done["revision"])
+    gap = shards.difference(*(one.Range(everything, timeout=120).kvs for one in (move.new, move.old))) or shards.difference(
+        *(shards.history(one, b"", compacted + 1, done["revision"]) for one in (move.new, move.old)))
+    check("both sides have the same keys, and the same history above the compaction revision", not gap, gap)
+    for member in move.etcd.members:
+        got = [outcome(member.api.Put, api.PutRequest(key=b"k")), outcome(member.api.DeleteRange, api.DeleteRangeRequest(key=b"fresh")),
+               outcome(member.api.LeaseGrant, api.LeaseGrantRequest(TTL=60))]
+        check(f"etcd's {member.name} refuses direct writes", OK not in got, got)
+    check("--abort is refused after the switch", move.start("--abort").wait() != 0 and move.owners() == ["target"])
+    move.etcd.stop()
+    cluster.wait_until("two renewals", lambda before=renewer.renewals: renewer.renewals > before + 1)
+    check("every lease has moved", not renewer.expired and shards.leases(move.front.api) >= {renewer.lease, *granted})
+    check.equal("a new proxy works without etcd", get(move.proxy().api, b"fresh"), b"new")
+
+
+def linearizable(run, check):
+    """The clients' history spans an aborted attempt and a successful one."""
+    move = Migration(run, etcd_command(run))
+    through = [(f"proxy {number}", front.endpoint) for number, front in enumerate((move.front, move.proxy()))]
+    clients = [Client(through, number, run.arguments.seed) for number in range(1, 5)]
+    watcher = Watcher(through, run.arguments.seed)
+    for thread in (*clients, watcher):
+        thread.start()
+    verdict.wait_acknowledged(clients, 50)
+    move.stop_at("before the takeover")[1].kill()
+    for flags, state in ((["--abort"], "aborted"), ([], "done")):
+        move.start(*flags).finish(state)
+        verdict.wait_acknowledged(clients, verdict.acknowledged(clients) + 50)
+    verdict.stop(clients)
+    events = verdict.conclude(run, move.target, clients, watcher)
+    check(f"the history through two proxies is linearizable, and the watcher saw each of its {events} events once", events >= 150)
+
+
+def kill_at(run, check, server, step, abort):
+    move = Migration(run, server)
+    load, what = shards.Load(move.front, PREFIX, 40), f"killed {step}"
+    relay, mover = move.stop_at(step)
+    mover.kill()
+    check.equal(f"{what}: writable at {STEPS[step][2] or 'neither side'}", move.owners(), STEPS[step][2])
+    check.equal(f"{what}: reads continue", get(move.front.api, PREFIX + b"first"), b"v")
+    if abort:
+        move.start("--abort").finish("aborted")
+        load.flows()
+        relay.release()
+        check.equal(f"{what}: after --abort, etcd serves, even if the dead mover's last call arrives late",
+                    (move.owners(), move.alarms()), (["etcd"], []))
+    move.start().finish()
+    check.equal(f"{what}: a rerun finishes, and no write failed or was lost", (load.problems(move.target), move.owners()), ([], ["target"]))
+
+
+def overtaken(run, check, server, step):
+    """The slow mover must not clear the alarm that now fences etcd."""
+    move = Migration(run, server)
+    load = shards.Load(move.front, PREFIX, 40)
+    relay, slow = move.stop_at(step)
+    slow.process.send_signal(signal.SIGSTOP)
+    move.start().finish()
+    slow.process.send_signal(signal.SIGCONT)
+    relay.release()
+    slow.wait()
+    check.equal(f"paused {step} and overtaken: one owner, and nothing lost", (load.problems(move.target), move.owners()), ([], ["target"]))
+
+
+def killed(run, check):
+    server = etcd_command(run)
+    cluster.side_by_side([lambda step=step: kill_at(run, check, server, step, False) for step in STEPS], 600)
+
+
+def aborted(run, check):
+    server, steps = etcd_command(run), ("after the alarm", "before the takeover")
+    cluster.side_by_side([*(lambda step=step: kill_at(run, check, server, step, True) for step in steps),
+                          *(lambda step=step: overtaken(run, check, server, step) for step in ("before the alarm", *steps))], 600)
+
+
+PARTS = {"load": under_load, "linearizable": linearizable, "killed": killed, "aborted": aborted}
+
+if __name__ == "__main__":
+    parser = shards.parser(__doc__, PARTS)
+    parser.add_argument("--current", action="store_true", help=f"use etcd {foreign.ETCD}, built with Go, instead of the one in PATH")
+    parser.add_argument("--acceptance", action="store_true", help="import 100,000 keys at 1,000 writes/s, and require a pause below 1 s")
+    shards.main(PARTS, parser.parse_args(sys.argv[1:]))
