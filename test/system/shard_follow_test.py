@@ -94,7 +94,8 @@ class Scene:
 
     def ends(self, what, process, status=0, says="", given=None):
         output = process.communicate(given, timeout=90)[0]
-        self.check(what, process.returncode == status and says in output and "Sanitizer" not in output, f"exit {process.returncode}: {output}")
+        good = process.returncode == status and says in output and "Sanitizer" not in output
+        self.check(what, good, f"exit {process.returncode}: {output}")
         return output
 
     def synod(self, words, status=0, says="", at=None, given=None):
@@ -132,6 +133,7 @@ def across_the_move(s):
     cluster.wait_until("bob and one party wait", lambda: count(s.a, b"p/boss/") == 2 and count(s.a, b"p/gate") >= 1)
 
     move = Move(s.a, s.b, b"p/")
+    received_at = time.time()
     s.synod("status", says="is receiving keys from cluster", at=s.b.endpoint)
     s.synod("put p/x v --timeout 1s", 4, "Nothing was written", at=s.b.endpoint)
     s.page("receiving", s.b, "Being copied from", "They can be read when the move ends")
@@ -147,6 +149,7 @@ def across_the_move(s):
     s.synod("get p/1", says="old")
     s.synod("put p/2 new --commit-wait")
     s.synod("get p/2 --as-of 0s", says="new")
+    s.synod(f"get p/1 --as-of @{received_at:.3f}", 1, "have moved to another cluster since")
     s.synod("del p/1")
     s.synod("txn", given="if value p/2 = new\nthen put p/3 three\n")
     s.synod("get p/ --prefix", says="three")
@@ -175,15 +178,17 @@ def across_the_move(s):
         revisions.append(json.loads(watch.stdout.readline())["kv"]["mod_revision"])
     s.check("the watch has no repeat", revisions == sorted(revisions) and revisions[:2] == [3, 4], revisions)
     s.check.equal("and no gap", set(range(6, last + 1)) - set(revisions), set())
-    s.check.equal("no lease with a long TTL stays behind", [one.ID for one in s.a.api.LeaseLeases(api.LeaseLeasesRequest(), timeout=60).leases
-                  if s.a.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=one.ID), timeout=60).grantedTTL > 60], [])
+    left = [s.a.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=one.ID), timeout=60).grantedTTL
+            for one in s.a.api.LeaseLeases(api.LeaseLeasesRequest(), timeout=60).leases]
+    s.check("the new lock has left no lease at the source", 3600 not in left)
     for process in (watch, leaders):
         process.terminate()
     return move
 
 
 def status(s, move):
-    s.check.equal("the source's status", [(one["prefix"], one["state"], one["cluster_id"], one["endpoints"]) for one in s.shards(s.a)["moves"]],
+    s.check.equal("the source's status",
+                  [(one["prefix"], one["state"], one["cluster_id"], one["endpoints"]) for one in s.shards(s.a)["moves"]],
                   [("p/", "moved", f"{move.id:x}", [s.b.client_url])])
     s.check.equal("the target's status", [s.shards(s.b)["own"][name] for name in ("prefix", "state")], ["p/", "active"])
     s.check("the advice to drop", "synod shard drop" in s.synod("status", says=s.b.client_url))

@@ -53,7 +53,8 @@ void shards_name(struct survey *survey, struct session *session)
     json_object_set_new(shards, "hidden", json_false());
 }
 
-static void add_row(struct table *table, const json_t *record, const char *direction)
+static void add_row(struct table *table, const json_t *record, const char *direction,
+                    bool addresses)
 {
     const json_t *endpoints = json_object_get(record, "endpoints");
     const char *prefix = json_string_value(json_object_get(record, "prefix"));
@@ -64,8 +65,9 @@ static void add_row(struct table *table, const json_t *record, const char *direc
                                    : prefix);
     table_cell(table, "%s", survey_text(record, "state"));
     table_cell(table, "%s %s", direction, survey_text(record, "cluster_id"));
-    table_cell(table, "%s%s", first != NULL ? first : "-",
-               json_array_size(endpoints) > 1 ? ",..." : "");
+    if (addresses)
+        table_cell(table, "%s%s", first != NULL ? first : "-",
+                   json_array_size(endpoints) > 1 ? ",..." : "");
 }
 
 void shards_print(const json_t *shards, size_t columns, FILE *out)
@@ -75,15 +77,15 @@ void shards_print(const json_t *shards, size_t columns, FILE *out)
     struct table table;
     if (shards == NULL)
         return;
-    table_init(&table, (const char *const[]){"PREFIX", "STATE", "CLUSTER", "ENDPOINTS", NULL});
-    if (json_is_object(own))
-        add_row(&table, own, "from");
-    for (size_t i = 0; i < json_array_size(moves); i++)
-        add_row(&table, json_array_get(moves, i), "to");
     bool hidden = json_is_true(json_object_get(shards, "hidden"));
-    if (hidden || json_array_size(moves) == 0)
-        table_hide(&table, "ENDPOINTS");
-    else if (table_width(&table) > columns)
+    bool addresses = !hidden && json_array_size(moves) > 0;
+    table_init(&table, (const char *const[]){"PREFIX", "STATE", "CLUSTER",
+                                             addresses ? "ENDPOINTS" : NULL, NULL});
+    if (json_is_object(own))
+        add_row(&table, own, "from", addresses);
+    for (size_t i = 0; i < json_array_size(moves); i++)
+        add_row(&table, json_array_get(moves, i), "to", addresses);
+    if (table_width(&table) > columns)
         table_hide(&table, "CLUSTER");
     table_print(&table, out);
     table_release(&table);
