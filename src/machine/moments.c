@@ -131,6 +131,16 @@ void moments_open(struct machine *machine, const struct batch_header *header)
     keyspace_put(runs, key_of(key, revision == 1 ? 0 : machine->moment_ms, revision), BYTES_EMPTY);
 }
 
+void moments_forget(struct machine *machine)
+{
+    struct keyspace *runs = machine->keyspaces[KEYSPACE_MOMENTS];
+    uint8_t key[KEY_SIZE];
+    for (struct row row; keyspace_seek(runs, BYTES_EMPTY, &row);)
+        keyspace_delete(runs, row.key);
+    keyspace_put(runs, key_of(key, machine->moment_ms, (uint64_t)store_revision(machine->store)),
+                 BYTES_EMPTY);
+}
+
 void moments_note(struct machine *machine, const struct batch_header *header, int64_t before)
 {
     struct moment moment = {store_revision(machine->store), machine->moment_ms, 0};

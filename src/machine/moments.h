@@ -29,6 +29,8 @@ uint64_t moments_closed(const struct machine *machine);
 /* Called before a batch is applied, so that its result callbacks already see earlier times as
  * closed. */
 void moments_open(struct machine *machine, const struct batch_header *header);
+/* The revisions so far were made elsewhere, so their timestamps are unknown. */
+void moments_forget(struct machine *machine);
 /* Called after the batch was applied. `before` is the store's revision before the batch. */
 void moments_note(struct machine *machine, const struct batch_header *header, int64_t before);
 

@@ -35,6 +35,7 @@ struct relay {
     size_t unread;             /* by the client, at the last sweep */
     uint32_t stalled;          /* sweeps since that has changed */
     bool confirming;
+    bool forgotten; /* a stream has sent a message, which it no longer has */
     bool repeatable;
     bool responding; /* a part of the response has been passed on */
     bool half_closed;
@@ -115,8 +116,8 @@ static void relay_resume(struct relay *relay)
              (now >= relay->deadline_ms || (ready && relay->refusal == REFUSAL_PREFIX_MOVED)))
         call_refuse(relay->call, relay->refusal);
     else if (now >= relay->deadline_ms)
-        relay_fail(relay, "the proxy cannot reach the cluster, and nothing was changed",
-                   problem != NULL ? problem : "no connection to a member");
+        relay_fail(relay, "the proxy got no answer from the cluster, and nothing was changed",
+                   problem != NULL ? problem : "the member is busy or not connected");
     else if (!ready)
         relay_wait(relay);
     else if (relay->confirming)
@@ -142,6 +143,7 @@ void relays_resume(struct proxy *proxy)
 static void on_sent(struct grpc_call *out)
 {
     struct relay *relay = out->owner;
+    relay->forgotten = true;
     if (relay->confirming)
         return;
     (void)call_hold_input(relay->call, 0, relay->held);
@@ -200,7 +202,7 @@ static bool member_stopped(const struct relay *relay, const struct grpc_status *
 
 static bool may_repeat(const struct relay *relay, const struct grpc_status *status)
 {
-    if (relay->responding || relay->confirming)
+    if (relay->responding || relay->forgotten)
         return false;
     if (status->answered)
         return relay->repeatable && member_stopped(relay, status);
@@ -212,7 +214,8 @@ static bool has_text(const struct grpc_status *status, const char *head)
     return status->answered && strncmp(status->message, head, strlen(head)) == 0;
 }
 
-/* A fence has refused the request, so it can be sent again. etcd's fence is its CORRUPT alarm. */
+/* A fence has refused the request, so it can be sent again. etcd's fence is its CORRUPT alarm. A
+ * login is held too, because all clients share the member's limit for one connection. */
 static bool hold_refused(struct relay *relay, const struct grpc_status *status)
 {
     struct route *route = &relay->proxy->route;
@@ -229,6 +232,9 @@ static bool hold_refused(struct relay *relay, const struct grpc_status *status)
         relay->refusal = corrupt ? REFUSAL_CORRUPT : REFUSAL_PREFIX_MOVING;
         relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
         route_hurry(route);
+    } else if (relay->method->forwarding == FORWARD_LOGIN &&
+               status->code == GRPC_RESOURCE_EXHAUSTED) {
+        relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
     } else {
         return false;
     }

@@ -89,6 +89,22 @@ static void follow(struct route *route, const Synod__V1__ShardRecord *move, stru
     (void)bytes_copy(route->activation.proof, bytes_of(move->proof.data, move->proof.len));
 }
 
+/* etcd's ID is unknown while it is down, or requires a user. */
+static bool has_taken_over(struct route *route, const Synod__V1__ShardRecord *own)
+{
+    uint64_t etcd = route->etcd->active->cluster;
+    if (own == NULL || own->phase != SYNOD__V1__SHARD_RECORD__PHASE__ACTIVE)
+        return false;
+    if (own->prefix.len == 0 && (etcd != 0 ? own->cluster == etcd : own->from_etcd))
+        return true;
+    if (!route->warned)
+        proxy_log(route->proxy, LOG_ERROR,
+                  "--endpoints has imported another cluster than --from-etcd; staying with etcd",
+                  "");
+    route->warned = true;
+    return false;
+}
+
 static void leave_etcd(struct route *route)
 {
     proxy_log(route->proxy, LOG_INFO, "the import has finished; leaving etcd", "");
@@ -123,9 +139,7 @@ static void handle_response(struct route *route)
         &arena, &synod__v1__shard_response__descriptor, buffer_bytes(&route->response));
     if (response == NULL) {
         route->retry_ms = proxy_now(route->proxy) + RETRY_MS;
-    } else if (route->etcd != NULL &&
-               (response->own == NULL ||
-                response->own->phase != SYNOD__V1__SHARD_RECORD__PHASE__ACTIVE)) {
+    } else if (route->etcd != NULL && !has_taken_over(route, response->own)) {
         route->rounds_done = route->rounds_begun;
     } else {
         if (route->etcd != NULL)
@@ -207,7 +221,8 @@ void route_maintain(struct route *route)
             upstream_close(upstream);
     }
     struct grpc_connection *lane = upstream_lane(route->cluster, LANE_CALLS);
-    if (lane != NULL && round_due(route))
+    bool identified = route->etcd == NULL || upstream_tried(route->etcd);
+    if (lane != NULL && identified && round_due(route))
         begin_round(route, lane);
 }
 

@@ -12,14 +12,16 @@
 /* A Range of the key "\0" that returns no data. */
 static const uint8_t range_request[] = {0x0a, 0x01, 0x00, 0x48, 0x01};
 
-/* etcd would write AuthStatus to its log. Synod refuses a Range without a user at once, whereas
- * etcd does that only after the linearizable read. */
+/* Locate also fails on a member that has a CORRUPT alarm. etcd would write AuthStatus to its log.
+ * Synod refuses a Range without a user at once, whereas etcd does that only after the linearizable
+ * read. */
 static const struct {
     const char *path;
     struct bytes request;
 } probes[] = {
     [SERVER_UNKNOWN] = {"/synod.Cluster/Agreement"},
-    [SERVER_SYNOD] = {"/etcdserverpb.Auth/AuthStatus"},
+    [SERVER_SYNOD] = {"/synod.v1.Shard/Locate"},
+    [SERVER_OLDER_SYNOD] = {"/etcdserverpb.Auth/AuthStatus"},
     [SERVER_ETCD] = {"/etcdserverpb.KV/Range", {range_request, sizeof range_request}},
 };
 
@@ -106,6 +108,9 @@ static void on_probe_end(struct grpc_call *probe, const struct grpc_status *stat
     if (backend->kind == SERVER_UNKNOWN && status->code != GRPC_UNAVAILABLE) {
         backend->kind = status->code == GRPC_UNIMPLEMENTED ? SERVER_ETCD : SERVER_SYNOD;
         backend->upstream->proxy->changed = true;
+        probe_send(backend);
+    } else if (backend->kind == SERVER_SYNOD && status->code == GRPC_UNIMPLEMENTED) {
+        backend->kind = SERVER_OLDER_SYNOD;
         probe_send(backend);
     } else if (probe_succeeded(backend, status->code)) {
         backend->answered_ms = now_of(backend);
@@ -226,6 +231,12 @@ struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane)
     return backend_usable(active) && lane_open(&active->lanes[lane]) ? &active->lanes[lane] : NULL;
 }
 
+bool upstream_tried(const struct upstream *upstream)
+{
+    const struct backend *active = upstream->active;
+    return active->answered_ms != 0 || backend_lost(active) || backend_late(active);
+}
+
 bool upstream_healthy(const struct upstream *upstream)
 {
     const struct backend *active = upstream->active;
@@ -241,7 +252,8 @@ const char *upstream_problem(const struct upstream *upstream)
     if (lane->draining)
         return "the member in use is shutting down";
     if (lane->state == GRPC_READY)
-        return "the member in use does not answer linearizable reads: it is frozen, or has no "
+        return "the member in use does not answer linearizable reads: it is frozen or corrupt, or "
+               "has no "
                "quorum";
     return lane->error[0] != '\0' ? lane->error : "no member has accepted a connection yet";
 }

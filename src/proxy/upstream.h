@@ -20,6 +20,7 @@ enum lane {
 enum server_kind {
     SERVER_UNKNOWN,
     SERVER_SYNOD,
+    SERVER_OLDER_SYNOD, /* without shards */
     SERVER_ETCD,
 };
 
@@ -68,6 +69,8 @@ void upstream_reconnect(struct upstream *upstream, const char *why);
 void upstream_maintain(struct upstream *upstream);
 /* The connection on which to start a call now; NULL: there is none. */
 struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane);
+/* Has the member in use answered a probe, or had its time to? */
+bool upstream_tried(const struct upstream *upstream);
 /* Has the member in use recently answered a linearizable read? */
 bool upstream_healthy(const struct upstream *upstream);
 /* Why it has not. */

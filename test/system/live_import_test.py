@@ -168,7 +168,16 @@ def aborted(run, check):
                           *(lambda step=step: overtaken(run, check, server, step) for step in ("before the alarm", *steps))], 600)
 
 
-PARTS = {"load": under_load, "linearizable": linearizable, "killed": killed, "aborted": aborted}
+def wrong_target(run, check):
+    done, waiting = Migration(run, etcd_command(run)), Migration(run, etcd_command(run))
+    check.equal("an import finishes", done.start().wait(), 0)
+    waiting.old.Put(api.PutRequest(key=b"stays", value=b"here"), timeout=60)
+    front = Proxy(run, done.target.endpoints, "--from-etcd", waiting.etcd.members[0].client_url).start()
+    check.equal("a proxy does not leave an etcd for the import of another",
+                front.api.Range(api.RangeRequest(key=b"stays"), timeout=60).count, 1)
+
+
+PARTS = {"load": under_load, "wrong-target": wrong_target, "linearizable": linearizable, "killed": killed, "aborted": aborted}
 
 if __name__ == "__main__":
     parser = shards.parser(__doc__, PARTS)

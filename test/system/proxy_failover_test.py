@@ -142,6 +142,14 @@ def faults(run, check, made, front):
     check(f"the history is linearizable, and the watcher saw each of its {events} events once", events > 50)
 
 
+def corrupt_member(check, made, front):
+    victim = next(member for member in made.members if member.far_endpoint == front.active())
+    identifier = victim.api.Status(api.StatusRequest(), timeout=30).header.member_id
+    victim.api.Alarm(api.AlarmRequest(action=1, memberID=identifier, alarm=2), timeout=30)
+    cluster.wait_until("a failover", lambda: front.active() != victim.far_endpoint)
+    check("it leaves a member that has a CORRUPT alarm", front.api.Range(api.RangeRequest(key=b"a"), timeout=30).header.member_id != identifier)
+
+
 def full_load(run, check, made, seconds):
     front = Proxy(run, made.endpoints).start()
     end, done, errors = time.monotonic() + seconds, 0, 0
@@ -162,6 +170,8 @@ def test(run):
     made = proxy_members.start(run, proxied=True)
     front = Proxy(run, [member.far_endpoint for member in made.members]).start()
     faults(run, check, made, front)
+    if run.arguments.members == "synod":
+        corrupt_member(check, made, front)
     front.stop()
     made.stop()
     if run.arguments.load_seconds:

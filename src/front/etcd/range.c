@@ -35,6 +35,7 @@ struct range {
     struct range_order *order; /* if it is sorted: what the pairs come from in place of a walk, */
     uint32_t at;               /* and the next of them */
     uint64_t size;             /* of the pairs in the message */
+    int64_t began;             /* the store's revision when the fence was checked */
     uint8_t keys[];
 };
 
@@ -110,7 +111,7 @@ static struct bytes range_edge(struct call *call, const struct range *range, boo
 {
     struct front *front = call->front;
     Etcdserverpb__RangeResponse reply = ETCDSERVERPB__RANGE_RESPONSE__INIT;
-    int64_t revision = range->query.revision <= 0 ? range->walk.query.revision : revision_now(call);
+    int64_t revision = range->query.revision <= 0 ? range->walk.query.revision : range->began;
     reply.more = count && range->walk.more;
     reply.count = count ? range->walk.count : 0;
     return message_pack(&front->slice,
@@ -243,6 +244,7 @@ static void call_range_over(struct call *call)
 
 static void range_walk(struct call *call, struct range *range)
 {
+    range->began = revision_now(call);
     struct front *front = call->front;
     struct store *store = front_store(front);
     enum refusal refusal;

@@ -71,6 +71,8 @@ static const struct failure shard_refusals[] = {
     SHARD(REFUSAL_SHARD_THAWED, "the freeze has ended before the move was committed: try again"),
     SHARD(REFUSAL_SHARD_NOT_MOVED, "this prefix has not moved: see `synod shard list`"),
     SHARD(REFUSAL_SHARD_TOO_MANY, "a cluster can move at most 64 prefixes"),
+    SHARD(REFUSAL_SHARD_INCOMPLETE, "the target lacks data of the move: restore it from a backup "
+                                    "that was taken after the move"),
     SHARD(REFUSAL_SHARD_NOT_RECEIVING,
           "this cluster is not receiving keys: see `synod shard list`"),
 };

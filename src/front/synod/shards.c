@@ -6,17 +6,19 @@
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 
-#define PROOF_SIZE 32U
+#define PROOF_SIZE 40U /* the revision of the freeze, and an HMAC */
 
 /* Anybody may read a proof and present it. So it must not reveal the ticket, and it covers
  * everything that ACTIVATE takes from the request. */
 static bool proof_of(struct bytes ticket, const struct shard *move, uint8_t proof[PROOF_SIZE])
 {
-    uint8_t claim[sizeof(uint64_t) + 1];
-    store_u64(claim, (uint64_t)move->revision);
-    claim[sizeof(uint64_t)] = move->has_compaction_key;
-    return HMAC(EVP_sha256(), ticket.data, (int)ticket.size, claim, sizeof claim, proof, NULL) !=
-           NULL;
+    uint8_t claim[2 * sizeof(uint64_t) + 1];
+    store_u64(proof, (uint64_t)move->last_revision);
+    store_u64(claim, (uint64_t)move->last_revision);
+    store_u64(claim + sizeof(uint64_t), (uint64_t)move->revision);
+    claim[2 * sizeof(uint64_t)] = move->has_compaction_key;
+    return HMAC(EVP_sha256(), ticket.data, (int)ticket.size, claim, sizeof claim,
+                proof + sizeof(uint64_t), NULL) != NULL;
 }
 
 /* --- Responses -------------------------------------------------------------------------------- */
@@ -187,6 +189,10 @@ static void activate(struct call *call, const Synod__V1__ShardRecord *request, b
     struct shard asked = {.number = request->number,
                           .revision = request->revision,
                           .has_compaction_key = request->has_compaction_key};
+    if (from_etcd)
+        asked.last_revision = request->revision;
+    else if (request->proof.len == PROOF_SIZE)
+        asked.last_revision = (int64_t)load_u64(request->proof.data);
     if (!shard_own(front_machine(call->front), &own)) {
         call_refuse(call, REFUSAL_SHARD_NOT_RECEIVING);
     } else if (own.from_etcd != from_etcd ||

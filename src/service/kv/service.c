@@ -184,6 +184,8 @@ static enum refusal apply_copy(struct machine *machine, const struct command *co
         store_commit(store);
     }
     store_leap(store, copy->upto);
+    if (copy->upto > copy->after)
+        moments_forget(machine);
     if (copy->without_past)
         store_compact(store, copy->upto);
     for (uint32_t i = 0; i < copy->leases_count; i++)

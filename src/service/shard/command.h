@@ -30,6 +30,7 @@
 #define REFUSAL_SHARD_NOT_MOVED SERVICE_REFUSAL(SERVICE_SHARD, 8)
 #define REFUSAL_SHARD_TOO_MANY SERVICE_REFUSAL(SERVICE_SHARD, 9)
 #define REFUSAL_SHARD_NOT_RECEIVING SERVICE_REFUSAL(SERVICE_SHARD, 10)
+#define REFUSAL_SHARD_INCOMPLETE SERVICE_REFUSAL(SERVICE_SHARD, 11)
 
 #define SHARD_MOVES_MAX 64U /* of one source */
 #define SHARD_LOCAL_KEYS_MAX 16U
@@ -66,6 +67,7 @@ struct shard {
     uint64_t number;     /* of the target's current attempt, or of the source's freeze */
     /* The source's revision at FREEZE, and later at COMMIT. The target continues from it. */
     int64_t revision;
+    int64_t last_revision;   /* the source's at FREEZE; the target must have copied up to it */
     bool has_compaction_key; /* at the source, at COMMIT */
     /* Only at a target. */
     bool from_etcd;          /* the source has no fence, so this cluster's log decides */
@@ -79,7 +81,7 @@ struct shard {
  *
  *     RECEIVE           prefix, cluster, ticket, from_etcd, local_keys
  *     LEASES            number
- *     ACTIVATE          ticket, revision, has_compaction_key; number if the source is an etcd
+ *     ACTIVATE          ticket, revision, last_revision, has_compaction_key; from etcd, number
  *     PREPARE           prefix
  *     FREEZE, REDIRECT  prefix, cluster, ticket, endpoints
  *     THAW, COMMIT      prefix, number

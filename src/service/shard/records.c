@@ -19,6 +19,7 @@ void code_shard(struct codec *c, struct shard *shard)
     code_sized(c, &shard->ticket);
     code_varint(c, &shard->number);
     code_signed(c, &shard->revision);
+    code_signed(c, &shard->last_revision);
     code_sized(c, &shard->local_keys);
     code_sized(c, &shard->endpoints);
     code_varint(c, &shard->thaw_ms);

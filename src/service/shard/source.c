@@ -60,6 +60,7 @@ enum refusal shard_apply_freeze(struct machine *machine, const struct command *c
                                          .ticket = asked->ticket,
                                          .number = ++machine->clock.tokens,
                                          .revision = store_revision(machine->store),
+                                         .last_revision = store_revision(machine->store),
                                          .endpoints = asked->endpoints,
                                          .thaw_ms = machine->clock.now + SHARD_FREEZE_MS});
     return REFUSAL_NONE;

@@ -91,6 +91,8 @@ enum refusal shard_apply_activate(struct machine *machine, const struct command 
         return REFUSAL_NONE;
     if (own.from_etcd && own.number != asked->number)
         return REFUSAL_SHARD_ATTEMPT;
+    if (store_revision(machine->store) < asked->last_revision)
+        return REFUSAL_SHARD_INCOMPLETE; /* it was restored to a state during the copy */
     own.phase = SHARD_ACTIVE;
     own.revision = asked->revision;
     shard_store(machine, &own);

@@ -1,4 +1,5 @@
 /* COPY in one machine. */
+#include "machine/moments.h"
 #include "service/support_machine.h"
 
 static enum refusal copy(struct feed *feed, struct command_copy fields)
@@ -31,6 +32,19 @@ static void a_key_keeps_its_past_and_its_lease(void **state)
     assert_int_equal(feed_put(&feed, "k", "w"), REFUSAL_NONE);
     assert_true(feed_get(&feed, "k", &kv));
     assert_true(kv.create_revision == 5 && kv.mod_revision == 21 && kv.version == 4);
+    feed_release(&feed);
+}
+
+static void copied_revisions_have_no_timestamps(void **state)
+{
+    (void)state;
+    struct feed feed;
+    struct moment moment;
+    feed_init(&feed);
+    assert_int_equal(copy(&feed, (struct command_copy){.after = 1, .upto = 20}), REFUSAL_NONE);
+    assert_int_equal(feed_put(&feed, "k", "v"), REFUSAL_NONE);
+    assert_false(moment_of(feed.machine, 10, &moment));
+    assert_true(moment_of(feed.machine, 21, &moment));
     feed_release(&feed);
 }
 
@@ -81,6 +95,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_key_keeps_its_past_and_its_lease),
+        cmocka_unit_test(copied_revisions_have_no_timestamps),
         cmocka_unit_test(whatever_is_accepted_makes_a_snapshot_that_loads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

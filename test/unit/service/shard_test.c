@@ -119,6 +119,7 @@ static void a_freeze_refuses_writes_and_a_commit_reads_too(void **state)
     assert_int_equal(reading(feed, "b/1", BYTES_EMPTY), NONE);
     assert_int_equal(end_freeze(feed, COMMAND_SHARD_COMMIT, "b/", number), NONE);
     assert_int_equal(record(feed, "b/").revision, 2); /* with the write outside the prefix */
+    assert_int_equal(record(feed, "b/").last_revision, 1);
     assert_int_equal(feed_put(feed, "b/", "v"), MOVED);
     assert_int_equal(reading(feed, "b/1", BYTES_EMPTY), MOVED);
     assert_int_equal(reading(feed, "a", bytes_text("b/")), NONE);
@@ -301,6 +302,9 @@ static void a_target_continues_from_the_commit_and_serves_only_its_keys(void **s
     struct shard activation = {.ticket = OTHER_TICKET, .revision = 30, .has_compaction_key = true};
     assert_int_equal(step(feed, COMMAND_SHARD_ACTIVATE, activation), REFUSAL_SHARD_TICKET);
     activation.ticket = TICKET;
+    activation.last_revision = 21;
+    assert_int_equal(step(feed, COMMAND_SHARD_ACTIVATE, activation), REFUSAL_SHARD_INCOMPLETE);
+    activation.last_revision = 20;
     assert_int_equal(step(feed, COMMAND_SHARD_ACTIVATE, activation), NONE);
     assert_int_equal(step(feed, COMMAND_SHARD_ACTIVATE, activation), NONE);
     assert_int_equal(store_compacted(store), 21);
