@@ -13,6 +13,7 @@ import cluster
 import etcd_api as api
 import grpc
 import tls_test
+import upgrade_test
 
 from proxy import Proxy
 
@@ -242,6 +243,62 @@ def interruptions(run):
     check("with the late write", (content(b), leases(b)) == before)
 
 
+def failures_in_the_pause(run):
+    a, b = fresh(run, 2)
+    put(a, PREFIX + b"k", lease=grant(a))
+    before = content(a), leases(a)
+    with held_before(run, splitting(a, b), FROZEN) as resume:
+        b.kill()
+        done = resume()
+    check("a target that dies in the pause", done.returncode in (4, 5) and "again to resume" in done.stderr, done)
+    check.equal("leaves the source writable", records(run, a)["moves"], [])
+    b.start()
+    b.cluster.wait_ready()
+    with held_before(run, splitting(a, b), FROZEN) as resume:
+        a.kill()
+        a.start()
+        a.cluster.wait_ready()
+        cluster.wait_until("the freeze times out", lambda: not records(run, a)["moves"])
+        done = resume()
+    check("after a restart of the source, the mover freezes again",
+          done.returncode == 0 and done.stdout.count('"freezing"') >= 2, done)
+    check("and the target has everything", (content(b), leases(b)) == before)
+
+
+def half_a_base(run):
+    (a,), (b,) = fresh(run, 1), fresh(run, 1, ["--max-request-bytes=400000"])
+    for i in range(12):
+        put(a, PREFIX + b"%d" % i, b"x" * (500000 if i == 8 else 100000))
+    compact(a, put(a, b"outside"))
+    ends("a value that the target refuses", synod(run, *splitting(a, b)), 1, "--max-request-bytes")
+    check.equal("leaves half a copy", records(run, b)["own"]["keys"], 8)
+    delete(a, PREFIX + b"1")
+    put(a, PREFIX + b"2")
+    compact(a, put(a, PREFIX + b"8"))
+    before = content(a)
+    ends("a rerun at a later compaction", synod(run, *splitting(a, b)), 0)
+    check("completes it", content(b) == before)
+
+
+def old_members(run):
+    release = [upgrade_test.release(), "serve"]
+    (new,), (old,), mixed = fresh(run, 1), fresh(run, 1, server=release), run.cluster(3, name="mixed")
+    for member, server in zip(mixed.members, (None, None, release)):
+        mixed.server = server
+        member.start()
+    upgraded = mixed.wait_ready().members[0]
+    ends("an old source", synod(run, *splitting(old, new)), 1, "upgrade")
+    ends("an old source of an import", synod(run, *importing(old, new)), 1, "upgrade")
+    ends("an old target", synod(run, *splitting(new, old)), 1, "upgrade")
+    ends("list at an old member", synod(run, "shard", "list", "--endpoints", old.endpoint), 1, "upgrade")
+    ends("an old member of the source", synod(run, *splitting(upgraded, new)), 1, "upgrade")
+    ends("an old member of the target", synod(run, *splitting(new, upgraded)), 1, "upgrade")
+    new.stop()
+    new.cluster.server = release
+    new.start()
+    check("the other cluster can still be rolled back", new.cluster.wait_ready())
+
+
 def compaction_overtakes(run):
     a, b = fresh(run, 2)
     big = [grant(a) for _ in range(2)]
@@ -363,7 +420,9 @@ def from_etcd(run):
 
 
 def test(run):
-    for part in (refusals, whole_move, interruptions, compaction_overtakes, large_revisions, security, from_etcd):
+    parts = (refusals, whole_move, interruptions, failures_in_the_pause, half_a_base, compaction_overtakes,
+             large_revisions, security, from_etcd)
+    for part in [old_members] if run.arguments.old else parts:
         cluster.say(part.__name__)
         part(run)
         for made in run.clusters:
@@ -374,4 +433,5 @@ def test(run):
 if __name__ == "__main__":
     options = cluster.parser(__doc__)
     options.add_argument("--etcd", help="the etcd to import from (default: the one in PATH)")
+    options.add_argument("--old", action="store_true", help="test only with members of the last release")
     cluster.main(test, options.parse_args())

@@ -1,12 +1,12 @@
 /* What the mover checks before it changes anything. These are reads, so a refused move raises
  * neither cluster's version. */
 #include "cli/shard/mover.h"
+#include "cli/status/survey.h"
+
+#include <stdlib.h>
 
 #define PROBE_MS 1000U /* for each endpoint; one that stays silent is not checked */
 
-/* Only the status of this call matters. */
-static const struct rpc_method rpc_health = {"/synod.Cluster/Health",
-                                             &synod__v1__copy_response__descriptor, NULL};
 static const struct rpc_method rpc_auth_status = {
     "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
 static const Synod__V1__ShardListRequest empty = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
@@ -16,11 +16,16 @@ static const char *name_of(const struct mover *m, const struct session *side)
     return side == m->source ? "source" : "target";
 }
 
+static bool is_proxy(const struct grpc_status *status)
+{
+    return strstr(status->message, "a proxy does not forward") != NULL;
+}
+
 const char *shard_unsupported(struct session *side, const struct grpc_status *status,
                               bool *ret_etcd)
 {
     *ret_etcd = false;
-    if (strstr(status->message, "a proxy does not forward") != NULL)
+    if (is_proxy(status))
         return "is a proxy: use the addresses of the cluster's members";
     (void)session_try(side, &rpc_health, &empty.base);
     *ret_etcd = side->rpc.status.code == GRPC_UNIMPLEMENTED;
@@ -95,6 +100,48 @@ void mover_identify(struct mover *m, bool etcd_allowed)
                     "the target, or create it with another --initial-cluster-token");
 }
 
+/* An advertised address may lead to something else, such as a proxy. */
+static bool is_old_member(struct session *side, const struct target *asked)
+{
+    if (asked->rpc.status.code != GRPC_UNIMPLEMENTED || is_proxy(&asked->rpc.status))
+        return false;
+    struct target *one = targets_call(side, &rpc_health, &empty.base, PROBE_MS, asked->endpoint, 1);
+    bool is_synod = one->rpc.response != NULL;
+    targets_free(side, one, 1);
+    return is_synod;
+}
+
+/* The target itself would refuse RECEIVE, but only after PREPARE has raised the source's version.
+ */
+static void check_target_members(struct mover *m)
+{
+    const Etcdserverpb__MemberListResponse *list =
+        copier_ask(&m->copier, m->target, &rpc_member_list, &empty.base);
+    if (list == NULL || list->n_members < 2)
+        return;
+    struct grpc_endpoint *endpoints = allocated(calloc(list->n_members, sizeof *endpoints));
+    size_t count = 0;
+    for (size_t i = 0; i < list->n_members; i++) {
+        char error[256];
+        count += list->members[i]->n_clienturls > 0 &&
+                 grpc_endpoint_parse(list->members[i]->clienturls[0], false, &endpoints[count],
+                                     error, sizeof error);
+    }
+    if (count > 0) {
+        struct target *all =
+            targets_call(m->target, &rpc_shard_locate, &empty.base, PROBE_MS, endpoints, count);
+        for (size_t i = 0; i < count; i++) {
+            if (is_old_member(m->target, &all[i]))
+                import_fail(&m->import, EXIT_CODE_FAILED,
+                            "the target's member at %s runs an older version of Synod: upgrade all "
+                            "members first",
+                            endpoints[i].text);
+        }
+        targets_free(m->target, all, count);
+    }
+    free(endpoints);
+}
+
 static bool authenticates(struct mover *m, struct session *side)
 {
     if (!mover_good(m))
@@ -136,6 +183,8 @@ void mover_check_target(struct mover *m)
         import_fail(&m->import, EXIT_CODE_FAILED,
                     "the target is not empty: it has had keys or leases, and two histories cannot "
                     "be merged. Use a new cluster");
+    else
+        check_target_members(m);
     if (authenticates(m, m->source) && !authenticates(m, m->target))
         import_fail(&m->import, EXIT_CODE_FAILED,
                     "authentication is enabled only at the source, so the move would expose the "

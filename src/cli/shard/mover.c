@@ -23,6 +23,18 @@ static void on_signal(int number)
     interrupted = 1;
 }
 
+/* A second signal kills the process. A lost terminal must not leave etcd read-only either. */
+static void catch_signals(void)
+{
+    const struct sigaction action = {.sa_handler = on_signal,
+                                     .sa_flags = (int)(SA_RESTART | SA_RESETHAND)};
+    struct sigaction hangup;
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) /* as by nohup */
+        (void)sigaction(SIGHUP, &action, NULL);
+}
+
 /* Proxies dial these URLs, and cannot guess whether to use TLS. */
 static void describe_target(struct mover *m)
 {
@@ -196,7 +208,9 @@ static void run_rounds(struct mover *m)
             return;
         bool decided = end_pause(m);
         bool compacted = c->failed_at != NULL && c->failure.code == GRPC_OUT_OF_RANGE;
-        bool refused_at_start = m->attempt == 0 && m->import.code == EXIT_CODE_FAILED;
+        /* The first refusal may only mean that another mover has just finished. */
+        bool refused_at_start =
+            m->attempt == 0 && m->import.code == EXIT_CODE_FAILED && setbacks > 0;
         if (uv_hrtime() - began > LONG_ROUND_NS)
             setbacks = 0;
         compactions += compacted;
@@ -230,13 +244,9 @@ static void advise_after_failure(const struct mover *m)
 
 enum exit_code mover_run(struct mover *m, const char *advice)
 {
-    /* A second signal kills the process. */
-    const struct sigaction action = {.sa_handler = on_signal,
-                                     .sa_flags = (int)(SA_RESTART | SA_RESETHAND)};
     if (!mover_good(m))
         return mover_explain(m);
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
+    catch_signals();
     m->copier.stop = &interrupted;
     run_rounds(m);
     enum exit_code code = mover_explain(m);

@@ -140,13 +140,13 @@ static void split_round(struct mover *m)
     if (m->attempt == 0)
         begin(m);
     const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
-    if (target != NULL)
-        mover_check_attempt(m, target->own);
     if (target != NULL && target->own != NULL && target->own->phase == PHASE(ACTIVE))
         mover_setback(m, m->target, EXIT_CODE_FAILED,
                       "it already serves the prefix, but the source has no record of the move. If "
                       "the source was restored from an older backup, keep its clients away from "
                       "the prefix");
+    if (target != NULL)
+        mover_check_attempt(m, target->own);
     mover_approach(m);
     switch_over(m);
 }

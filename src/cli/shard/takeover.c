@@ -90,6 +90,22 @@ static int64_t count_keys(struct mover *m, struct session *side, const struct rp
     return response != NULL ? response->count : 0;
 }
 
+/* Another server that speaks etcd's API may accept the alarm and go on writing. The probe is the
+ * deletion of an empty range, which changes nothing either way. */
+static void check_writes_refused(struct mover *m)
+{
+    Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    request.key = request.range_end = pb_text("synod import: is this etcd read-only?");
+    if (!mover_good(m))
+        return;
+    enum exit_code code = session_try(m->source, &rpc_delete_range, &request.base);
+    if (code == EXIT_CODE_OK)
+        mover_setback(m, m->source, EXIT_CODE_FAILED,
+                      "it accepts writes despite the CORRUPT alarm: import without --live");
+    else if (strstr(m->source->rpc.status.message, "corrupt cluster") == NULL)
+        copier_note(&m->copier, m->source, &rpc_delete_range, code);
+}
+
 /* Anybody can disarm the alarm. And older versions of etcd can drop a deletion from a slow watch
  * when they compact. */
 static void check_frozen(struct mover *m, int64_t revision)
@@ -103,6 +119,7 @@ static void check_frozen(struct mover *m, int64_t revision)
         copier_revision(&m->copier, m->source) != revision)
         mover_setback(m, m->source, EXIT_CODE_FAILED,
                       "the CORRUPT alarm was disarmed during the switch: stop whatever disarms it");
+    check_writes_refused(m);
 }
 
 static void switch_over(struct mover *m)
