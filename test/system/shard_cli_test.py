@@ -419,10 +419,12 @@ def from_etcd(run):
     check.equal("etcd stays fenced", len(alarms(etcd)), 1)
 
 
+USUAL = (refusals, whole_move, interruptions, half_a_base, compaction_overtakes, large_revisions, security, from_etcd)
+PARTS = {part.__name__: part for part in (*USUAL, failures_in_the_pause, old_members)}
+
+
 def test(run):
-    parts = (refusals, whole_move, interruptions, failures_in_the_pause, half_a_base, compaction_overtakes,
-             large_revisions, security, from_etcd)
-    for part in [old_members] if run.arguments.old else parts:
+    for part in [PARTS[name] for name in run.arguments.part] or USUAL:
         cluster.say(part.__name__)
         part(run)
         for made in run.clusters:
@@ -433,5 +435,6 @@ def test(run):
 if __name__ == "__main__":
     options = cluster.parser(__doc__)
     options.add_argument("--etcd", help="the etcd to import from (default: the one in PATH)")
-    options.add_argument("--old", action="store_true", help="test only with members of the last release")
+    options.add_argument("--part", action="append", default=[], choices=PARTS,
+                         help="run only these parts (default: all but failures_in_the_pause and old_members)")
     cluster.main(test, options.parse_args())

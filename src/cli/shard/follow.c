@@ -225,6 +225,9 @@ static void compare(struct mover *m)
 void mover_approach(struct mover *m)
 {
     struct copier *c = &m->copier;
+    /* Applied late, that request could bring back a revoked lease. A new attempt voids it. */
+    if (m->leases_in_doubt)
+        (void)mover_receive(m, m->source_id);
     copier_seek(c, copier_revision(c, m->target));
     import_report(&m->import, "copying", "");
     watch_from(m, c->request.upto);

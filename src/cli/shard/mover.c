@@ -134,6 +134,7 @@ const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id)
         return NULL;
     }
     m->attempt = response->own->number;
+    m->leases_in_doubt = false;
     memcpy(m->ticket, response->own->ticket.data, sizeof m->ticket);
     return response->own;
 }

@@ -46,6 +46,7 @@ struct mover {
 
     uint64_t attempt; /* 0: none has begun */
     uint8_t ticket[SHARD_TICKET_SIZE];
+    bool leases_in_doubt; /* a SetLeases of this attempt may still be applied */
     struct feed feed;
     bool compared;
     unsigned freezes;   /* that were requested */
