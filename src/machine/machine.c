@@ -310,6 +310,8 @@ bool machine_entry_is_slow(struct machine *machine, struct bytes entry)
         if (command_decode(encoded, &machine->scratch, &command) == STATUS_OK) {
             const struct command *op = command_operation(&command, &storage);
             keys += keys_covered(machine->store, op, op != NULL);
+            if (command_type(command.kind)->visits != NULL)
+                keys += command_type(command.kind)->visits(machine->store, &command);
         }
         arena_reset(&machine->scratch);
     }

@@ -28,6 +28,8 @@ struct command_type {
     /* The most bytes that the command can add. With NULL or 0, it is accepted even when the quota
      * is used up. */
     uint64_t (*cost)(const struct command *command);
+    /* About how many keys it visits besides its operation (machine_entry_is_slow). NULL: few. */
+    uint64_t (*visits)(const struct store *store, const struct command *command);
     /* Executes the command and fills in machine->result, or returns a refusal and changes nothing.
      * NULL: the kind is valid only inside another command. */
     enum refusal (*apply)(struct machine *machine, const struct command *command);

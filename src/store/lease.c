@@ -201,6 +201,12 @@ struct bytes *store_lease_keys(const struct store *store, int64_t id, struct are
     return keys;
 }
 
+uint64_t store_lease_keys_count(const struct store *store, int64_t id)
+{
+    const struct lease *lease = lease_find(store, id);
+    return lease != NULL ? lease->keys.count : 0;
+}
+
 bool store_lease_first_key(const struct store *store, int64_t id, struct bytes *ret_key)
 {
     const struct lease *lease = lease_find(store, id);

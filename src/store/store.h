@@ -173,6 +173,7 @@ struct lease_info *store_lease_list(const struct store *store, struct arena *are
 /* The keys of a lease in key order, in the arena. */
 struct bytes *store_lease_keys(const struct store *store, int64_t id, struct arena *arena,
                                uint32_t *ret_count);
+uint64_t store_lease_keys_count(const struct store *store, int64_t id);
 /* The first of those keys, borrowed. False: there is none. */
 bool store_lease_first_key(const struct store *store, int64_t id, struct bytes *ret_key);
 /* Shows the keys that hang on leases, lease by lease. False: it stopped after `visits_max` leases

@@ -107,6 +107,16 @@ static enum refusal apply_expire(struct machine *machine, const struct command *
     return REFUSAL_NONE;
 }
 
+static uint64_t visits(const struct store *store, const struct command *command)
+{
+    if (command->kind == COMMAND_LEASE_REVOKE)
+        return store_lease_keys_count(store, LEASE_COMMAND(command)->id);
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < EXPIRE_COMMAND(command)->count; i++)
+        keys += store_lease_keys_count(store, EXPIRE_COMMAND(command)->ids[i]);
+    return keys;
+}
+
 static void code_checkpoint(struct codec *c, struct command *command)
 {
     struct command_expire *expire = EXPIRE_COMMAND(command);
@@ -160,10 +170,14 @@ static const struct command_type types[] = {
                                         .data = true,
                                         .code = code_lease,
                                         .authorize = authorize_revoke,
+                                        .visits = visits,
                                         .footprint = footprint,
                                         .apply = apply_lease,
                                         .describe = describe},
-    [INDEX_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1, .code = code_expire, .apply = apply_expire},
+    [INDEX_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1,
+                                        .code = code_expire,
+                                        .visits = visits,
+                                        .apply = apply_expire},
     [INDEX_OF(COMMAND_LEASE_CHECKPOINT)] = {.level = ERA_LEVEL_LEASE_CHECKPOINTS,
                                             .code = code_checkpoint,
                                             .apply = apply_checkpoint},

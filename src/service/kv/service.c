@@ -148,6 +148,20 @@ static uint64_t cost_copy(const struct command *command)
     return cost;
 }
 
+static uint64_t visits_copy(const struct store *store, const struct command *command)
+{
+    const struct command_copy *copy = COPY_COMMAND(command);
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < copy->changes_count; i++) {
+        const struct kv *kv = &copy->changes[i];
+        if (kv->version == 0 && kv->lease != 0)
+            keys += store_lease_keys_count(store, kv->lease);
+        else if (kv->version == 0 && kv->key.size > 0 && kv->value.size > 0)
+            keys += store_count(store, &(struct key_range){kv->key, kv->value});
+    }
+    return keys;
+}
+
 static void copy_change(struct store *store, const struct kv *kv, bool without_past, bool receiving)
 {
     if (kv->version == 0 && kv->lease != 0) {
@@ -217,6 +231,7 @@ static const struct command_type types[] = {
                                 .check = check_copy,
                                 .footprint = footprint_history,
                                 .cost = cost_copy,
+                                .visits = visits_copy,
                                 .apply = apply_copy,
                                 .describe = describe_copy},
 };

@@ -46,6 +46,13 @@ static uint64_t cost_leases(const struct command *command)
     return (uint64_t)SHARD_COMMAND(command)->leases_count * LEASE_COST;
 }
 
+/* The search for a lease with keys on both sides. */
+static uint64_t visits_leased(const struct store *store, const struct command *command)
+{
+    (void)command;
+    return store_leases(store) > 0 ? store_keys(store) : 0;
+}
+
 static void describe(struct text *fields, const struct command *command)
 {
     const struct shard *shard = &SHARD_COMMAND(command)->shard;
@@ -63,8 +70,10 @@ static const struct command_type types[] = {
     [INDEX_OF(COMMAND_SHARD_LEASES)] = {SHARD, .cost = cost_leases, .apply = shard_apply_leases},
     [INDEX_OF(COMMAND_SHARD_ACTIVATE)] = {SHARD, .authorize = authorize_anybody,
                                           .apply = shard_apply_activate},
-    [INDEX_OF(COMMAND_SHARD_PREPARE)] = {SHARD, .apply = shard_apply_prepare},
-    [INDEX_OF(COMMAND_SHARD_FREEZE)] = {SHARD, .timed = true, .apply = shard_apply_freeze},
+    [INDEX_OF(COMMAND_SHARD_PREPARE)] = {SHARD, .visits = visits_leased,
+                                         .apply = shard_apply_prepare},
+    [INDEX_OF(COMMAND_SHARD_FREEZE)] = {SHARD, .timed = true, .visits = visits_leased,
+                                        .apply = shard_apply_freeze},
     [INDEX_OF(COMMAND_SHARD_THAW)] = {SHARD, .apply = shard_apply_thaw},
     [INDEX_OF(COMMAND_SHARD_COMMIT)] = {SHARD, .apply = shard_apply_commit},
     [INDEX_OF(COMMAND_SHARD_REDIRECT)] = {SHARD, .apply = shard_apply_redirect},

@@ -46,8 +46,36 @@ static void only_ranges_over_many_keys_are_slow(void **state)
     feed_release(&feed);
 }
 
+static void ending_a_lease_with_many_keys_is_slow(void **state)
+{
+    (void)state;
+    struct feed feed;
+    struct command lease = {COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(7, 10)};
+    struct kv deletion = {.key = bytes_text("k"), .lease = 7};
+    feed_init(&feed);
+    assert_int_equal(feed_apply(&feed, &lease)->refusal, REFUSAL_NONE);
+    for (uint32_t i = 0; i < MACHINE_SLOW_KEYS; i++) {
+        struct command put = {COMMAND_PUT, .put = {.key = bytes_of(&i, sizeof i), .lease = 7}};
+        assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_NONE);
+    }
+    assert_false(is_slow(&feed, &lease, 0));
+    lease.kind = COMMAND_LEASE_REVOKE;
+    assert_true(is_slow(&feed, &lease, 0));
+    struct command expire = {COMMAND_LEASE_EXPIRE,
+                             .payload = EXPIRE_PAYLOAD(.ids = (int64_t[]){7},
+                                                       .generations = (uint64_t[]){1}, .count = 1)};
+    assert_true(is_slow(&feed, &expire, 0));
+    struct command copy = {COMMAND_COPY,
+                           .payload = COPY_PAYLOAD(.changes = &deletion, .changes_count = 1)};
+    assert_true(is_slow(&feed, &copy, 0));
+    LEASE_COMMAND(&lease)->id = 8;
+    assert_false(is_slow(&feed, &lease, 0));
+    feed_release(&feed);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(only_ranges_over_many_keys_are_slow)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(only_ranges_over_many_keys_are_slow),
+                                       cmocka_unit_test(ending_a_lease_with_many_keys_is_slow)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
