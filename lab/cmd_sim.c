@@ -30,6 +30,8 @@ static const struct option flags[] = {
     {"engine", OPTION_STRING, .group = "Simulation", .preset = "all", .hint = "NAME",
      .choice = sim_engine_choice,
      .help = "consensus algorithm; all runs each seed on every engine"},
+    {"move", OPTION_STRING, .preset = "none", .hint = "KIND", .choice = sim_move_name,
+     .help = "also move data in from a second cluster or from etcd; the seed picks the engines"},
     {"seeds", OPTION_NUMBER, .hint = "N", .preset = "100", .minimum = 1,
      .maximum = INT64_C(1) << 40, .help = "number of seeds to run"},
     {"first", OPTION_NUMBER, .hint = "S", .preset = "1", .maximum = INT64_C(1) << 50,
@@ -69,6 +71,7 @@ static const struct options_spec spec = {
         "Exit codes: 0 all seeds passed, 1 a seed failed, 2 usage error.\n",
     .examples = "  synod sim --seeds 1000\n"
                 "  synod sim --engine multipaxos --minutes 10 --jobs 2\n"
+                "  synod sim --move split --seeds 1000\n"
                 "  synod sim --engine raft --seed 4711 --columns | less\n"
                 "  synod sim --engine raft --seed 4711 --shrink\n"
                 "  synod sim --engine raft --seed 4711 --learn\n"
@@ -89,6 +92,7 @@ struct totals {
     uint64_t changed[CHANGES]; /* runs that changed their engine, quorums, members, an address */
     struct workload_counts workload;
     struct oracle_counts oracle;
+    struct move_counts move;
 };
 
 struct failure {
@@ -100,6 +104,8 @@ struct campaign {
     const struct options *flags;
     const struct engine_ops *engines[ENGINES_MAX];
     uint64_t engines_count;
+    uint64_t runs_per_seed;
+    enum sim_move move;
     uint64_t first;
     uint64_t tasks;
     const char *without;
@@ -147,8 +153,10 @@ static bool apply_sets(const struct options *flags_given, struct sim_options *op
 
 static void draw(const struct campaign *c, uint64_t task, struct sim_options *options)
 {
-    const struct engine_ops *engine = c->engines[task % c->engines_count];
-    sim_options_draw(options, engine->id, c->first + task / c->engines_count);
+    uint64_t seed = c->first + task / c->runs_per_seed;
+    uint64_t engine = (c->move == MOVE_NONE ? task : seed) % c->engines_count;
+    sim_options_draw(options, c->engines[engine]->id, seed);
+    sim_options_move(options, c->move);
     options->without = c->without;
     apply_sets(c->flags, options);
 }
@@ -177,6 +185,15 @@ static bool choose_engines(struct campaign *c)
     for (size_t i = 0; engines_all[i] != NULL && i < ENGINES_MAX; i++)
         c->engines[c->engines_count++] = engines_all[i];
     return true;
+}
+
+static void choose_move(struct campaign *c)
+{
+    for (size_t i = 0; sim_move_name(i) != NULL; i++) {
+        if (strcmp(sim_move_name(i), options_string(c->flags, "move")) == 0)
+            c->move = (enum sim_move)i;
+    }
+    c->runs_per_seed = c->move == MOVE_NONE ? c->engines_count : 1;
 }
 
 static bool parse_seed(const char *text, uint64_t *ret_seed)
@@ -237,6 +254,11 @@ static void add(struct totals *t, const struct sim_result *r)
     t->oracle.leader_changes += r->oracle_counts.leader_changes;
     t->oracle.digests += r->oracle_counts.digests;
     t->oracle.releases += r->oracle_counts.releases;
+    t->move.completed += r->move.completed;
+    t->move.freezes += r->move.freezes;
+    t->move.movers_killed += r->move.movers_killed;
+    t->move.late_commands += r->move.late_commands;
+    t->move.proxy_activations += r->move.proxy_activations;
 }
 
 static double seconds_of(const struct campaign *c)
@@ -293,6 +315,11 @@ static void print_summary(const struct campaign *c)
     printf("histories   %" PRIu64 " operations by revisions, %" PRIu64
            " histories without them (%" PRIu64 " undecided)\n",
            t->workload.history, t->workload.general, t->workload.general_unknown);
+    if (c->move != MOVE_NONE)
+        printf("moves       %" PRIu64 " completed, %" PRIu64 " freezes, %" PRIu64
+               " movers killed, %" PRIu64 " late calls, %" PRIu64 " ACTIVATEs from proxies\n",
+               t->move.completed, t->move.freezes, t->move.movers_killed, t->move.late_commands,
+               t->move.proxy_activations);
     printf("%" PRIu64 " passed, %" PRIu64 " failed\n", t->passed, t->failed);
 }
 
@@ -345,6 +372,7 @@ static void print_json(const struct campaign *c)
     json_u64(&json, "history_operations", t->workload.history);
     json_u64(&json, "general_histories", t->workload.general);
     json_u64(&json, "general_undecided", t->workload.general_unknown);
+    json_u64(&json, "moves", t->move.completed);
     json_failures(&json, c);
     json_object_end(&json);
     json_line(&json);
@@ -396,7 +424,7 @@ static int run_many(struct campaign *c)
         workers = 1; /* hashes come in order */
     c->begun_ns = sim_jobs_clock_ns();
     struct sim_jobs jobs = {.workers = (uint32_t)workers,
-                            .tasks = minutes > 0 ? UINT64_MAX : seeds * c->engines_count,
+                            .tasks = minutes > 0 ? UINT64_MAX : seeds * c->runs_per_seed,
                             .deadline_ns =
                                 minutes > 0 ? c->begun_ns + minutes * UINT64_C(60000000000) : 0,
                             .hang_ns = HANG_NS,
@@ -438,6 +466,8 @@ static int play(const struct campaign *c, const struct sim_options *options, boo
 /* NULL, or what is wrong with the flags about stories. */
 static const char *judge_learning(const struct options *given)
 {
+    if (options_bool(given, "learn") && strcmp(options_string(given, "move"), "none") != 0)
+        return "--learn cannot show a run with --move; use --columns";
     if (options_bool(given, "learn"))
         return options_given(given, "seed") ? NULL
                                             : "--learn replays a single run and requires --seed";
@@ -457,7 +487,7 @@ static int run_one(struct campaign *c, const char *text)
         return 2;
     }
     bool failed = false;
-    for (uint64_t i = 0; i < c->engines_count; i++) {
+    for (uint64_t i = 0; i < c->runs_per_seed; i++) {
         draw(c, i, &options);
         options.columns = options_bool(c->flags, "columns");
         c->begun_ns = sim_jobs_clock_ns();
@@ -490,6 +520,12 @@ static int run_one(struct campaign *c, const char *text)
     return failed;
 }
 
+static int run(struct campaign *c, const char *seed)
+{
+    choose_move(c);
+    return seed[0] != '\0' ? run_one(c, seed) : run_many(c);
+}
+
 int cmd_sim(int argc, char **argv)
 {
     static struct campaign campaign;
@@ -516,7 +552,7 @@ int cmd_sim(int argc, char **argv)
     else if (judge_learning(&options) != NULL)
         options_complain(&spec, "%s", judge_learning(&options));
     else if (choose_oracle(c) && apply_sets(&options, &probe))
-        code = seed[0] != '\0' ? run_one(c, seed) : run_many(c);
+        code = run(c, seed);
     options_release(&options);
     return code;
 }

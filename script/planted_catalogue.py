@@ -20,7 +20,7 @@ import re
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FOLDER = "test/planted"
 HEAD = re.compile(r"([A-Z][A-Z0-9_]+)  (B\d\d(?: B\d\d)*)  ((?:sim|explore|ctest|system)\b.*)")
-PLACE = re.compile(r"@@ (src/\S+\.c) (\w+)")
+PLACE = re.compile(r"@@ ((?:src|lab)/\S+\.c) (\w+)")
 
 
 class Wrong(Exception):

@@ -160,11 +160,15 @@ static void move_on(struct sim *sim, uint64_t time)
     }
 }
 
+static struct event_key first_event(const struct sim *sim)
+{
+    return sim->events.count > 0 ? sim->events.heap[0]
+                                 : (struct event_key){TIME_NEVER, UINT64_MAX, 0};
+}
+
 static void run_one(struct sim *sim)
 {
-    struct event_key key = {TIME_NEVER, UINT64_MAX, 0};
-    if (sim->events.count > 0)
-        key = sim->events.heap[0];
+    struct event_key key = first_event(sim);
     bool turn = false;
     struct sim_member *m = next_of_members(sim, &key, &turn);
     if (m == NULL && sim->events.count == 0) {
@@ -183,16 +187,55 @@ static void run_one(struct sim *sim)
     }
 }
 
+static void on_crash(struct sim *sim)
+{
+    struct sim_member *m = sim->running;
+    sim->running = NULL;
+    member_die(m, sim->crash_as);
+    member_boot_later(m, draw_exponential(&sim->streams[STREAM_PROCESS], sim->options.down_ns));
+}
+
 void loop_run(struct sim *sim)
 {
-    if (setjmp(sim->crash) != 0) {
-        struct sim_member *m = sim->running;
-        sim->running = NULL;
-        member_die(m, sim->crash_as);
-        member_boot_later(m, draw_exponential(&sim->streams[STREAM_PROCESS], sim->options.down_ns));
-    }
+    if (setjmp(sim->crash) != 0)
+        on_crash(sim);
     while (!sim->over && !sim->violated)
         run_one(sim);
+}
+
+static uint64_t next_time(struct sim *sim)
+{
+    struct event_key key = first_event(sim);
+    (void)next_of_members(sim, &key, &(bool){false});
+    return sim->over ? TIME_NEVER : key.time;
+}
+
+/* Either cluster's event may schedule one in the other, so both clocks advance first. */
+static void run_earlier(struct sim *a, struct sim *b)
+{
+    uint64_t at_a = next_time(a);
+    uint64_t at_b = next_time(b);
+    uint64_t time = min_u64(at_a, at_b);
+    if (time > a->now) {
+        a->now = b->now = time;
+        a->moment_events = b->moment_events = 0;
+    }
+    run_one(at_a <= at_b ? a : b);
+}
+
+static bool gave_up(const struct sim *sim)
+{
+    return sim->violated || (sim->over && !sim->judged);
+}
+
+void loop_run_both(struct sim *a, struct sim *b)
+{
+    if (setjmp(a->crash) != 0)
+        on_crash(a);
+    if (setjmp(b->crash) != 0)
+        on_crash(b);
+    while (!(a->over && b->over) && !gave_up(a) && !gave_up(b))
+        run_earlier(a, b);
 }
 
 void loop_init(struct sim *sim)
@@ -296,7 +339,7 @@ static const char *const oracles[] = {
     "model",     "monotone", "panic",      "prefix", "proposal",   "stale",        "vacuous",
     "watch",     "job",      "held",       "again",  "order",      "once",         "moment",
     "holder",    "turn",     "leader",     "phase",  "tree",       "line",         "zxid",
-    "event",     "session",  "divergence", "consul", "exclusion",  "blocking",     NULL,
+    "event",     "session",  "divergence", "consul", "exclusion",  "blocking",     "owner", NULL,
 };
 
 const char *sim_oracle(size_t i)
@@ -324,7 +367,7 @@ bool sim_oracle_on(const struct sim *sim, const char *oracle)
 void sim_violation(struct sim *sim, const char *oracle, const char *format, ...)
 {
     struct sim_result *result = sim->result;
-    if (sim->violated || !sim_oracle_on(sim, oracle))
+    if (result->failed || !sim_oracle_on(sim, oracle))
         return;
     sim->violated = true;
     result->failed = true;

@@ -197,6 +197,8 @@ struct sim {
     struct workload *workload;
     struct oracle *oracle;
     struct divergence *divergence; /* NULL: members send no reports */
+    struct move *move;             /* NULL: this run has none */
+    const char *label;             /* in the trace of a run with two clusters; else NULL */
     uint64_t hash;
     struct sim_member *running; /* whose product code is on the stack */
     bool over;
@@ -253,6 +255,8 @@ void loop_init(struct sim *sim);
 void event_push(struct sim *sim, uint64_t time, const struct sim_event *event);
 /* Runs until sim->over. */
 void loop_run(struct sim *sim);
+/* Runs two clusters on one clock, until both are over. */
+void loop_run_both(struct sim *a, struct sim *b);
 
 /* member.c */
 void member_init(struct sim *sim, uint32_t place);

@@ -174,6 +174,8 @@ static void front_turn(struct sim_member *m)
 {
     m->in_turn = true; /* what they look at is no new input */
     workload_turn(m->sim->workload, m->place);
+    if (m->sim->move != NULL)
+        move_turn(m->sim, m->place);
     m->in_turn = false;
 }
 

@@ -647,7 +647,7 @@ static bool settled(struct sim *sim)
         n->quiet_slot = slot;
         n->quiet_since = sim->now;
     }
-    return sim->now - n->quiet_since >= QUIET_NS;
+    return sim->now - n->quiet_since >= QUIET_NS && (sim->move == NULL || move_over(sim->move));
 }
 
 /* Too much is damaged: nothing can be asked for but the truth. */

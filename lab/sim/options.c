@@ -132,6 +132,13 @@ static const struct field fields[] = {
     NUMBER(weight_era, 0, 1000),
     RATE(direct_acks),
     NUMBER(weight_member, 0, 1000),
+    NUMBER(move_clients, 0, 100),
+    NUMBER(movers, 0, 2),
+    RATE(mover_kill),
+    RATE(mover_pause),
+    RATE(mover_late),
+    RATE(proxy_pause),
+    RATE(answer_loss),
 };
 
 #define FIELDS_COUNT (sizeof fields / sizeof fields[0])
@@ -200,8 +207,13 @@ void sim_options_command(const struct sim_options *options, struct text *text)
     struct sim_options drawn;
     const struct engine_ops *engine = engine_by_id(options->engine);
     sim_options_draw(&drawn, options->engine, options->seed);
+    sim_options_move(&drawn, options->move);
     text_add(text, "synod sim --engine ");
     text_add(text, engine == NULL ? "?" : engine->name);
+    if (options->move != MOVE_NONE) {
+        text_add(text, " --move ");
+        text_add(text, sim_move_name(options->move));
+    }
     text_add(text, " --seed ");
     text_u64(text, options->seed);
     for (size_t i = 0; i < FIELDS_COUNT; i++) {
@@ -515,4 +527,60 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_adaptive(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
+}
+
+/* --- Runs with a move ------------------------------------------------------------------------ */
+
+const char *sim_move_name(size_t i)
+{
+    static const char *const names[] = {"none", "split", "etcd"};
+    return i < COUNT_OF(names) ? names[i] : NULL;
+}
+
+/* Some runs make no revisions, so that two freezes can have the same one. */
+static void draw_move_workload(struct prng *prng, struct sim_options *o)
+{
+    o->move_clients = (uint32_t)draw_between(prng, 3, 6);
+    o->think_ns = draw_logarithmic(prng, 40 * MS, 300 * MS);
+    o->timeout_ns = 40 * (o->delay_ns + o->disk_ns) + draw_logarithmic(prng, 200 * MS, SECONDS);
+    o->timeout_ns = min_u64(o->timeout_ns, 2 * SECONDS);
+    o->weight_lease = (uint32_t)draw_between(prng, 20, 150);
+    if (draw_percent(prng, 15))
+        o->weight_put = o->weight_delete = o->weight_txn = 0;
+}
+
+/* The move's clients replace all others, and the membership stays as it is. */
+void sim_options_move(struct sim_options *o, enum sim_move move)
+{
+    static const uint8_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 5};
+    struct prng prng = draw_stream(o->seed, 60);
+    if (move == MOVE_NONE)
+        return;
+    o->move = move;
+    o->members = sizes[prng_below(&prng, sizeof sizes)];
+    o->founders = o->ranks = o->regions = o->slow_links = o->old = o->diverge = 0;
+    o->clients = o->watchers = o->lockers = 0;
+    o->stream_clients = o->znode_clients = o->consul_clients = 0;
+    o->damage_all_copies = false;
+    o->quota_bytes = UINT64_MAX;
+    o->safety_ns += 2 * SECONDS;
+    draw_move_workload(&prng, o);
+    o->movers = draw_percent(&prng, 60) ? 2 : 1;
+    o->mover_kill = (uint32_t)draw_logarithmic(&prng, 20000, 400000);
+    o->mover_pause = rate(&prng, 70, 500000);
+    o->mover_late = draw_percent(&prng, 75) ? (uint32_t)draw_between(&prng, 50000, 400000) : 0;
+    o->proxy_pause = rate(&prng, 60, 100000);
+    o->answer_loss = rate(&prng, 50, 100000);
+}
+
+struct sim_options sim_options_source(const struct sim_options *target)
+{
+    struct sim_options source = *target;
+    struct prng prng = draw_stream(target->seed, 62);
+    uint32_t engines = 0;
+    while (engines_all[engines] != NULL)
+        engines++;
+    source.engine = engines_all[prng_below(&prng, engines)]->id;
+    source.seed = prng_next(&prng);
+    return source;
 }

@@ -11,6 +11,13 @@
 #define SIM_MEMBERS_MAX 7
 #define SIM_MILLION UINT32_C(1000000)
 
+/* Where the cluster's data comes from during the run (move/README.md). */
+enum sim_move {
+    MOVE_NONE,
+    MOVE_SPLIT, /* a prefix of a second simulated cluster */
+    MOVE_ETCD,  /* all keys of a model of etcd */
+};
+
 struct sim_options {
     uint64_t seed;
     uint32_t members; /* 1-7 machines */
@@ -113,6 +120,16 @@ struct sim_options {
     uint32_t weight_era;    /* the cluster goes on with another engine, or other quorums */
     uint32_t direct_acks;   /* of such changes: to Multi-Paxos with direct acknowledgements */
 
+    /* Only in a run with a move. */
+    enum sim_move move;
+    uint32_t move_clients;
+    uint32_t movers;
+    uint32_t mover_kill; /* per step */
+    uint32_t mover_pause;
+    uint32_t mover_late;  /* its command arrives up to 4 s late */
+    uint32_t proxy_pause; /* per call */
+    uint32_t answer_loss;
+
     /* Of the above, what is there or not. */
     bool partition_one_way;
     bool hints;             /* members hear of broken and new connections, as over TCP */
@@ -127,6 +144,12 @@ struct sim_options {
 
 /* Draws everything from the seed. */
 void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t seed);
+/* Turns drawn options into those of a run with a move. MOVE_NONE changes nothing. */
+void sim_options_move(struct sim_options *o, enum sim_move move);
+/* The source cluster of a split: the same faults, but its own seed and engine. */
+struct sim_options sim_options_source(const struct sim_options *target);
+/* The value of --move for the i-th kind; NULL after the last. */
+const char *sim_move_name(size_t i);
 /* Switches off the random faults of network, disks and processes. */
 void sim_options_calm(struct sim_options *o);
 /* Changes one by name ("members", "3"). False: there is none of that name, or it takes no such

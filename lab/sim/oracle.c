@@ -4,6 +4,7 @@
  * Invariant: the first member that delivers a slot defines it; nobody changes it later. */
 #include "sim/consul/oracle.h"
 #include "sim/lock/lock.h"
+#include "sim/move/move.h"
 #include "sim/oracle_internal.h"
 
 #include "replica/message.h"
@@ -54,10 +55,13 @@ static void on_deliver(struct member_watch *watch, const struct effect *effect)
     struct bytes entry = blob_bytes(effect->entry);
     check_prefix(watch, effect->slot);
     o->counts.deliveries++;
-    if (effect->slot == t->slot + 1)
+    if (effect->slot == t->slot + 1) {
         truth_apply(t, effect->slot, entry, sim_now(o->sim));
-    else if (effect->slot <= t->slot)
+        if (t->opaque)
+            move_chosen(o->sim, effect->slot, entry);
+    } else if (effect->slot <= t->slot) {
         check_agreement(watch, effect->slot, oracle_entry_hash(entry));
+    }
     watch->delivered = effect->slot;
     watch->log = hash_fold(watch->log, oracle_entry_hash(entry));
 }
@@ -103,7 +107,7 @@ static void check_model(struct member_watch *watch, uint64_t slot, struct store 
     if (truth->revision == store_revision(store) && truth->compacted == store_compacted(store) &&
         truth->keys == store_keys(store) && truth->leases == store_leases(store))
         return;
-    if (truth->log == watch->log && sim_oracle_on(o->sim, "model"))
+    if (truth->log == watch->log && !o->truth->opaque && sim_oracle_on(o->sim, "model"))
         sim_violation(o->sim, "model",
                       "member %u has revision %lld, compacted %lld, %llu keys, %llu leases behind "
                       "slot %llu; should be %lld, %lld, %u, %u",
@@ -201,6 +205,7 @@ struct oracle *oracle_new(struct sim *sim)
     o->mem = mem;
     o->members = sim_members(sim);
     o->truth = truth_new(mem);
+    o->truth->opaque = sim_options(sim)->move != MOVE_NONE;
     arena_init(&o->arena, mem);
     arena_init(&o->scratch, mem);
     for (uint32_t i = 0; i < o->members; i++) {
@@ -297,8 +302,11 @@ uint64_t oracle_complete_at(const struct oracle *o, uint64_t ns)
     return 0;
 }
 
-void oracle_counts(const struct oracle *o, struct oracle_counts *ret_counts)
+void oracle_counts(const struct oracle *o, struct oracle_counts *sum)
 {
-    *ret_counts = o->counts;
-    ret_counts->slots = o->truth->slot;
+    sum->deliveries += o->counts.deliveries;
+    sum->slots += o->truth->slot;
+    sum->leader_changes += o->counts.leader_changes;
+    sum->digests += o->counts.digests;
+    sum->releases += o->counts.releases;
 }

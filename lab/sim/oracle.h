@@ -50,6 +50,7 @@ struct oracle_counts {
     uint64_t digests;
     uint64_t releases; /* held messages whose claim was checked */
 };
-void oracle_counts(const struct oracle *oracle, struct oracle_counts *ret_counts);
+/* Adds its counts to `sum`. */
+void oracle_counts(const struct oracle *oracle, struct oracle_counts *sum);
 
 #endif

@@ -84,7 +84,7 @@ static void compare_leases(struct oracle *o, uint32_t place, struct store *store
 void state_compare(struct oracle *o, uint32_t place, struct machine *machine)
 {
     uint64_t slot = machine_slot(machine);
-    if (slot > o->truth->slot)
+    if (slot > o->truth->slot || o->truth->opaque)
         return;
     const struct truth_slot *truth = truth_at_slot(o->truth, slot);
     struct store *store = machine_store(machine);

@@ -415,7 +415,7 @@ void truth_apply(struct truth *t, uint64_t slot, struct bytes entry, uint64_t no
 {
     ensure(slot == t->slot + 1);
     t->now = now;
-    if (entry.size > 0)
+    if (entry.size > 0 && !t->opaque)
         apply_batch(t, entry);
     t->slots = sim_grow(t->mem, t->slots, &t->slots_capacity, (uint32_t)slot + 1, sizeof *t->slots);
     uint64_t hash = oracle_entry_hash(entry);

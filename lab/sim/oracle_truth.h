@@ -85,6 +85,7 @@ struct truth {
     uint32_t leases_capacity;
     struct map leases_by_id; /* the newest of each id */
 
+    bool opaque; /* in a run with a move: it records entries, and move/ledger.c judges them */
     uint64_t slot;
     int64_t revision;
     int64_t compacted;

@@ -18,7 +18,16 @@ static void on_panic(const char *file, int line, const char *what)
     longjmp(sim->exit, 1);
 }
 
-static void run(struct sim *sim)
+static void cluster_init(struct sim *sim, const struct sim_options *options,
+                         struct sim_result *result)
+{
+    memset(sim, 0, sizeof *sim);
+    sim->options = *options;
+    sim->result = result;
+    pool_init(&sim->pool);
+}
+
+static void cluster_start(struct sim *sim)
 {
     trace_begin(sim);
     sim->oracle = oracle_new(sim);
@@ -27,40 +36,59 @@ static void run(struct sim *sim)
     nemesis_start(sim);
     divergence_start(sim);
     workload_start(sim->workload);
-    loop_run(sim);
+}
+
+static void run(struct sim *sim, struct sim *source)
+{
+    cluster_start(sim);
+    if (source != NULL)
+        cluster_start(source);
+    if (sim->options.move != MOVE_NONE)
+        move_start(source, sim);
+    if (source != NULL)
+        loop_run_both(source, sim);
+    else
+        loop_run(sim);
     if (!sim->judged && !sim->violated)
         workload_judge(sim->workload); /* nobody is left, but what clients heard must be true */
 }
 
-static void count(struct sim *sim)
+/* Adds the cluster's figures to the result, and frees its memory. */
+static void cluster_end(struct sim *sim)
 {
     struct sim_result *result = sim->result;
-    result->hash = sim->hash;
+    result->hash ^= sim->hash;
     result->simulated_ns = sim->now;
-    result->events = sim->events_done;
-    for (uint32_t i = 0; i < sim->options.members; i++)
-        result->faults += sim->members[i].disk.faults_struck;
-    if (sim->workload != NULL)
+    result->events += sim->events_done;
+    if (sim->workload != NULL && sim->options.move == MOVE_NONE)
         workload_counts(sim->workload, &result->workload);
     if (sim->oracle != NULL)
         oracle_counts(sim->oracle, &result->oracle_counts);
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        result->faults += sim->members[i].disk.faults_struck;
+        pool_release(&sim->members[i].pool);
+    }
+    pool_release(&sim->pool);
 }
 
 void sim_run(const struct sim_options *options, struct sim_result *ret_result)
 {
     static struct sim sim;
-    memset(&sim, 0, sizeof sim);
+    static struct sim source;
     memset(ret_result, 0, sizeof *ret_result);
-    sim.options = *options;
-    sim.result = ret_result;
-    pool_init(&sim.pool);
+    cluster_init(&sim, options, ret_result);
+    if (options->move == MOVE_SPLIT) {
+        struct sim_options source_options = sim_options_source(options);
+        cluster_init(&source, &source_options, ret_result);
+        source.label = "source";
+        sim.label = "target";
+    }
     current = &sim;
     panic_set_hook(on_panic);
     if (setjmp(sim.exit) == 0)
-        run(&sim);
+        run(&sim, options->move == MOVE_SPLIT ? &source : NULL);
     panic_set_hook(NULL);
-    count(&sim);
-    for (uint32_t i = 0; i < sim.options.members; i++)
-        pool_release(&sim.members[i].pool);
-    pool_release(&sim.pool);
+    if (options->move == MOVE_SPLIT)
+        cluster_end(&source);
+    cluster_end(&sim);
 }

@@ -2,6 +2,7 @@
 #ifndef SYNOD_SIM_RUN_H
 #define SYNOD_SIM_RUN_H
 
+#include "sim/move/move.h"
 #include "sim/options.h"
 #include "sim/oracle.h"
 #include "sim/workload.h"
@@ -28,6 +29,7 @@ struct sim_result {
     uint64_t halted;  /* members that found their disk damaged, and said so */
     struct workload_counts workload;
     struct oracle_counts oracle_counts;
+    struct move_counts move;
 };
 
 /* Runs a seed. Frees all that it used: a process runs as many as it likes, one after the other.

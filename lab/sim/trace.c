@@ -50,6 +50,8 @@ static void print_member(const struct sim_member *m, bool acts)
 
 static void line_begin(struct sim *sim, uint32_t place)
 {
+    if (sim->label != NULL)
+        printf("%s ", sim->label);
     printf("%6" PRIu64 ".%06" PRIu64 " ", sim->now / MS, sim->now % MS);
     for (uint32_t i = 0; i < sim->options.members; i++) {
         printf("|");
@@ -62,6 +64,8 @@ void trace_begin(struct sim *sim)
 {
     if (!sim->options.columns)
         return;
+    if (sim->label != NULL)
+        printf("%s ", sim->label);
     printf("%13s ", "milliseconds");
     for (uint32_t i = 0; i < sim->options.members; i++)
         printf("| m%-7u", i + 1);
