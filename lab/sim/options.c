@@ -541,7 +541,7 @@ const char *sim_move_name(size_t i)
 static void draw_move_workload(struct prng *prng, struct sim_options *o)
 {
     o->move_clients = (uint32_t)draw_between(prng, 3, 6);
-    o->think_ns = draw_logarithmic(prng, 40 * MS, 300 * MS);
+    o->think_ns = draw_logarithmic(prng, 60 * MS, 300 * MS);
     o->timeout_ns = 40 * (o->delay_ns + o->disk_ns) + draw_logarithmic(prng, 200 * MS, SECONDS);
     o->timeout_ns = min_u64(o->timeout_ns, 2 * SECONDS);
     o->weight_lease = (uint32_t)draw_between(prng, 20, 150);
@@ -552,7 +552,7 @@ static void draw_move_workload(struct prng *prng, struct sim_options *o)
 /* The move's clients replace all others, and the membership stays as it is. */
 void sim_options_move(struct sim_options *o, enum sim_move move)
 {
-    static const uint8_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 5};
+    static const uint8_t sizes[] = {1, 1, 1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5};
     struct prng prng = draw_stream(o->seed, 60);
     if (move == MOVE_NONE)
         return;
@@ -563,7 +563,6 @@ void sim_options_move(struct sim_options *o, enum sim_move move)
     o->stream_clients = o->znode_clients = o->consul_clients = 0;
     o->damage_all_copies = false;
     o->quota_bytes = UINT64_MAX;
-    o->safety_ns += 2 * SECONDS;
     draw_move_workload(&prng, o);
     o->movers = draw_percent(&prng, 60) ? 2 : 1;
     o->mover_kill = (uint32_t)draw_logarithmic(&prng, 20000, 400000);
