@@ -9,6 +9,7 @@ enum step {
     STEP_LOCATE,
     STEP_PREPARE,
     STEP_RECEIVE,
+    STEP_RESUME, /* another round of the same attempt */
     STEP_FETCH,
     STEP_BASE,
     STEP_COPY,
@@ -20,8 +21,8 @@ enum step {
     STEP_ACTIVATE,
     STEP_DROP,
     STEP_THAW,
-    /* Undoing a move from etcd. */
-    STEP_VOID,
+    /* Voiding earlier attempts at an etcd. */
+    STEP_VOID, /* of an abort */
     STEP_ALARMS,
     STEP_CLEAR,
 };
@@ -142,6 +143,8 @@ static struct call call_for(struct mover *mover)
     case STEP_RECEIVE:
     case STEP_VOID:
         return receive_call(mover);
+    case STEP_RESUME:
+        return (struct call){CALL_LOCATE, .side = TARGET};
     case STEP_FETCH:
         return (struct call){CALL_WATCH, SOURCE, .area = INSIDE, .from = mover->copied + 1,
                              .limit = draw_percent(prng, 30) ? 3 : 1000};
@@ -198,7 +201,17 @@ static void on_received(struct mover *mover, const struct answer *answer)
     if (mover->own.phase == SHARD_ACTIVE)
         on_active(mover);
     else
-        mover_step(mover, mover->aborts ? STEP_ALARMS : STEP_FETCH);
+        mover_step(mover, from_etcd(mover->move) ? STEP_ALARMS : STEP_FETCH);
+}
+
+static void on_resumed(struct mover *mover, const struct answer *answer)
+{
+    mover->copied = answer->revision;
+    mover->freeze = (struct shard){0};
+    if (answer->record.phase == SHARD_RECEIVING && answer->record.number == mover->own.number)
+        mover_step(mover, STEP_FETCH);
+    else
+        mover_restart(mover);
 }
 
 static void on_copied(struct mover *mover)
@@ -254,21 +267,30 @@ static void on_base(struct mover *mover, const struct answer *answer)
     mover_step(mover, STEP_COPY);
 }
 
-/* Sets every lease of the source, and revokes those that only the target has. */
+/* 0: the list lacks it. */
+static int64_t ttl_in(const struct answer *list, int64_t id)
+{
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (list->leases[i].id == id)
+            return list->leases[i].ttl;
+    }
+    return 0;
+}
+
+/* Sends the difference, even if it is empty, because LEASES also checks the attempt. */
 static void on_source_leases(struct mover *mover, const struct answer *source)
 {
     const struct answer *target = &mover->listed;
     struct lease_info *leases =
         arena_alloc(&mover->move->arena, (source->count + target->count) * sizeof *leases);
     uint32_t count = 0;
-    for (; count < source->count; count++)
-        leases[count] = source->leases[count];
-    for (uint32_t i = 0, at = 0; i < target->count; i++) {
-        int64_t id = target->leases[i].id;
-        while (at < source->count && source->leases[at].id < id)
-            at++;
-        if (at == source->count || source->leases[at].id != id)
-            leases[count++] = (struct lease_info){.id = id};
+    for (uint32_t i = 0; i < source->count; i++) {
+        if (ttl_in(target, source->leases[i].id) != source->leases[i].ttl)
+            leases[count++] = source->leases[i];
+    }
+    for (uint32_t i = 0; i < target->count; i++) {
+        if (ttl_in(source, target->leases[i].id) == 0)
+            leases[count++] = (struct lease_info){.id = target->leases[i].id};
     }
     mover->listed = (struct answer){.leases = leases, .count = count};
     mover_step(mover, STEP_LEASES);
@@ -293,7 +315,10 @@ static void clear_next(struct mover *mover)
             return;
         }
     }
-    mover_restart(mover);
+    if (mover->aborts)
+        mover_restart(mover);
+    else
+        mover_step(mover, STEP_FETCH);
 }
 
 static void on_success(struct mover *mover, const struct answer *answer)
@@ -311,6 +336,9 @@ static void on_success(struct mover *mover, const struct answer *answer)
     case STEP_RECEIVE:
     case STEP_VOID:
         on_received(mover, answer);
+        break;
+    case STEP_RESUME:
+        on_resumed(mover, answer);
         break;
     case STEP_FETCH:
         on_fetched(mover, answer);
@@ -341,7 +369,7 @@ static void on_success(struct mover *mover, const struct answer *answer)
     case STEP_DROP:
         break;
     case STEP_THAW:
-        mover_restart(mover);
+        mover_step(mover, STEP_RESUME);
         break;
     case STEP_ALARMS:
         mover->listed = *answer;
@@ -367,6 +395,8 @@ static void on_answer(struct call *call)
         mover_step(mover, mover->step);
     else if (mover->freeze.phase == SHARD_FROZEN && mover->step != STEP_THAW)
         mover_step(mover, STEP_THAW);
+    else if (!frozen(mover) && mover->step >= STEP_FETCH && mover->step <= STEP_LEASES && answer->refusal != REFUSAL_PREFIX_MOVED)
+        mover_step(mover, STEP_RESUME);
     else
         mover_restart(mover);
 }
