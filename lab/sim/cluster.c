@@ -339,7 +339,8 @@ static const char *const oracles[] = {
     "model",     "monotone", "panic",      "prefix", "proposal",   "stale",        "vacuous",
     "watch",     "job",      "held",       "again",  "order",      "once",         "moment",
     "holder",    "turn",     "leader",     "phase",  "tree",       "line",         "zxid",
-    "event",     "session",  "divergence", "consul", "exclusion",  "blocking",     "owner", NULL,
+    "event",     "session",  "divergence", "consul", "exclusion",  "blocking",     "owner",
+    NULL,
 };
 
 const char *sim_oracle(size_t i)

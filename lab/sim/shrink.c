@@ -103,7 +103,12 @@ static bool drop_kinds(struct shrink *s)
                                         "weight_lease",
                                         "weight_transfer",
                                         "weight_era",
-                                        "weight_member", "mover_kill", "mover_pause", "mover_late", "proxy_pause", "answer_loss"};
+                                        "weight_member",
+                                        "mover_kill",
+                                        "mover_pause",
+                                        "mover_late",
+                                        "proxy_pause",
+                                        "answer_loss"};
     bool any = false;
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
         any |= attempt_set(s, kinds[i], 0);

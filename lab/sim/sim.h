@@ -18,6 +18,7 @@
  *     stream/      clients, model and oracles of time and streams
  *     znode/       the same of ZooKeeper's tree
  *     consul/      the same of the Consul service
+ *     move/        a prefix that moves in from a second cluster, or from a model of etcd
  *     run.c        one seed from beginning to end
  *     shrink.c     smaller options that fail alike
  *

@@ -184,9 +184,9 @@ static void draw_call(struct client *client, struct call *call)
     const struct sim_options *o = move->options;
     /* etcd goes on answering direct reads and renewals, which is a documented limit. */
     bool writes_only = client->direct && from_etcd(move);
-    int64_t lot = (int64_t)prng_below(&move->prng, 1 + o->weight_put + o->weight_delete +
-                                                       o->weight_txn + o->weight_compact +
-                                                       o->weight_lease + o->weight_get);
+    int64_t lot =
+        (int64_t)prng_below(&move->prng, 1 + o->weight_put + o->weight_delete + o->weight_txn +
+                                             o->weight_compact + o->weight_lease + o->weight_get);
     if (falls(&lot, o->weight_put) || (move->stage == STAGE_ORPHANED && !client->direct))
         call->command = draw_put(client);
     else if (falls(&lot, o->weight_txn))

@@ -194,7 +194,7 @@ enum area key_area(struct bytes key);
 uint32_t key_index(struct bytes key);
 /* The answer to a WATCH. */
 void events_read(struct move *move, struct store *store, const struct call *watch,
-                  struct answer *ret_answer);
+                 struct answer *ret_answer);
 /* Revision 0 is the current one. */
 void keys_read(struct move *move, const struct store *store, enum area area, int64_t revision,
                struct answer *ret_answer);

@@ -52,7 +52,7 @@ static void on_ready(void *owner, struct watcher *watcher)
 }
 
 void events_read(struct move *move, struct store *store, const struct call *watch,
-                  struct answer *ret_answer)
+                 struct answer *ret_answer)
 {
     const struct watch_spec spec = {.range = area_range(watch->area),
                                     .start_revision = watch->from,

@@ -31,6 +31,7 @@ struct mover {
     struct move *move;
     uint64_t life; /* answers to an earlier one are ignored */
     bool aborts;
+    bool leases_in_doubt; /* a LEASES may still be applied, unless a new attempt voids it */
     enum step step;
     struct shard own;    /* the target's record, with this mover's attempt */
     struct shard freeze; /* the source's record; its phase is NONE before the freeze */
@@ -63,11 +64,20 @@ static void mover_restart(struct mover *mover)
     sim_at(move->sim, move_now(move) + delay, mover_boot, mover, ++mover->life);
 }
 
+/* Begins another round after a failed call. */
+static void mover_resume(struct mover *mover)
+{
+    if (mover->leases_in_doubt)
+        mover_restart(mover);
+    else
+        mover_step(mover, STEP_RESUME);
+}
+
 void movers_start(struct move *move)
 {
     move->movers = arena_zero(&move->arena, MOVERS_MAX * sizeof *move->movers);
-    uint64_t first = draw_between(&move->prng, move->options->safety_ns / 8,
-                                  move->options->safety_ns / 2);
+    uint64_t first =
+        draw_between(&move->prng, move->options->safety_ns / 8, move->options->safety_ns / 2);
     for (uint32_t i = 0; i < MOVERS_MAX; i++) {
         uint64_t start = first + draw_logarithmic(&move->prng, MS, 2 * SECONDS);
         move->movers[i].move = move;
@@ -369,7 +379,7 @@ static void on_success(struct mover *mover, const struct answer *answer)
     case STEP_DROP:
         break;
     case STEP_THAW:
-        mover_step(mover, STEP_RESUME);
+        mover_resume(mover);
         break;
     case STEP_ALARMS:
         mover->listed = *answer;
@@ -385,8 +395,10 @@ static void on_answer(struct call *call)
 {
     struct mover *mover = call->owner;
     const struct answer *answer = &call->answer;
+    bool copying = mover->step >= STEP_FETCH && mover->step <= STEP_LEASES;
     if (call->token != mover->life)
         return;
+    mover->leases_in_doubt |= mover->step == STEP_LEASES && answer->outcome == OUTCOME_UNKNOWN;
     if (answer->outcome == OUTCOME_OK)
         on_success(mover, answer);
     else if (mover->step == STEP_FETCH && answer->refusal == REFUSAL_COMPACTED)
@@ -395,8 +407,8 @@ static void on_answer(struct call *call)
         mover_step(mover, mover->step);
     else if (mover->freeze.phase == SHARD_FROZEN && mover->step != STEP_THAW)
         mover_step(mover, STEP_THAW);
-    else if (!frozen(mover) && mover->step >= STEP_FETCH && mover->step <= STEP_LEASES && answer->refusal != REFUSAL_PREFIX_MOVED)
-        mover_step(mover, STEP_RESUME);
+    else if (!frozen(mover) && copying && answer->refusal != REFUSAL_PREFIX_MOVED)
+        mover_resume(mover);
     else
         mover_restart(mover);
 }
@@ -420,6 +432,10 @@ static void mover_step(struct mover *mover, enum step step)
     call.late = strikes(mover, move->options->mover_late);
     if (strikes(mover, move->options->mover_pause))
         call.pause_ns = draw_logarithmic(&move->prng, 50 * MS, 4 * SECONDS);
+    /* Between its last look at the source and the decision, whatever the fence lets through is
+     * lost. So that gap is often long. */
+    if (step == STEP_LEASES && frozen(mover) && strikes(mover, SIM_MILLION / 2))
+        call.pause_ns = prng_below(&move->prng, SHARD_FREEZE_MS * MS);
     sim_trace(move->sim, 0, "mover", (uint64_t)(mover - move->movers), step);
     call_dispatch(move, &call);
     if (!strikes(mover, move->options->mover_kill))

@@ -149,8 +149,8 @@ void judge_backup(struct move *move, enum side side)
         buffer_release(&backup);
     }
     bool serves = fence_scope(restored, move->prefix, true) == REFUSAL_NONE;
-    demand(move, loaded && (!serves || owns(move, side, INSIDE)), "owner",
-           "a backup of the %s %s", side_names[side],
+    demand(move, loaded && (!serves || owns(move, side, INSIDE)), "owner", "a backup of the %s %s",
+           side_names[side],
            loaded ? "would serve a prefix that it does not own" : "cannot be restored");
     machine_free(restored);
 }
