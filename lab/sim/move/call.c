@@ -93,11 +93,11 @@ void calls_resume(struct move *move, enum side side, uint32_t place)
     }
 }
 
-void calls_release(struct move *move, uint32_t percent)
+void calls_release(struct move *move, enum cue cue)
 {
     for (uint32_t i = 0; i < HELD_MAX; i++) {
         struct call *call = move->held[i];
-        if (call == NULL || !draw_percent(&move->prng, percent))
+        if (call == NULL || (cue != CUE_ALL && cue != call->cue))
             continue;
         move->held[i] = NULL;
         sim_at(sim_of(call), move_now(move), on_arrival, call, 0);
@@ -113,7 +113,8 @@ void call_dispatch(struct move *move, const struct call *model)
     if (call->late) {
         move->result->move.late_commands++;
         move->held[prng_below(&move->prng, HELD_MAX)] = call;
-        arrival += prng_below(&move->prng, LATE_MAX_NS);
+        call->cue = (enum cue)prng_below(&move->prng, CUE_ALL);
+        arrival += draw_between(&move->prng, LATE_MAX_NS / 8, LATE_MAX_NS);
     }
     sim_at(sim_of(call), arrival, on_arrival, call, 0);
     sim_at(move->sim, move_now(move) + move->options->timeout_ns, on_timeout, call, 0);

@@ -85,7 +85,7 @@ static void serve_alarms(struct call *call)
     if (call->kind == CALL_RAISE) {
         etcd->alarms[etcd->alarms_count++] = (struct alarm){call->alarm_id, call->alarm};
         move->result->move.freezes++;
-        calls_release(move, 40);
+        calls_release(move, CUE_FREEZE);
     }
     call->answer.count = etcd->alarms_count;
     call->answer.alarms = arena_alloc(&move->arena, etcd->alarms_count * sizeof(uint64_t));

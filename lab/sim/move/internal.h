@@ -49,6 +49,14 @@ enum call_kind {
     CALL_CLEAR,  /* alarm_id */
 };
 
+/* A late call does the most harm right after one of these steps, so it waits for one. */
+enum cue {
+    CUE_FREEZE,
+    CUE_LEASES, /* during a freeze */
+    CUE_COMMIT,
+    CUE_ALL,
+};
+
 enum outcome {
     OUTCOME_OK,
     OUTCOME_REFUSED,
@@ -94,6 +102,7 @@ struct call {
     struct request request;
     struct list link; /* while its member is paused */
     uint32_t place;
+    enum cue cue;
     bool arrived;
     bool answered;
     bool scope_logged;
@@ -206,8 +215,8 @@ void call_dispatch(struct move *move, const struct call *call);
 void call_answer(struct call *call, enum outcome outcome);
 /* Answers with OK or REFUSED. */
 void call_reply(struct call *call, enum refusal refusal);
-/* Lets each late call arrive now, with that probability. */
-void calls_release(struct move *move, uint32_t percent);
+/* Lets the late calls arrive that wait for this cue. */
+void calls_release(struct move *move, enum cue cue);
 void calls_resume(struct move *move, enum side side, uint32_t place);
 
 /* front.c */
@@ -246,6 +255,7 @@ void mover_run(struct move *move, bool abort);
 void judge_applied(struct move *move, enum side side, const struct command *command,
                    const struct result *result);
 void judge_backup(struct move *move, enum side side);
+void judge_snapshot(struct move *move, enum side side);
 
 /* ledger.c */
 /* A value that no other write has. */

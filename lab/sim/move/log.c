@@ -28,6 +28,7 @@ enum refusal log_apply(struct move *move, enum side side, uint64_t slot, struct 
     struct batch batch = {.move = move, .side = side};
     struct batch_header header = {0};
     uint64_t fence = fence_digest(machine);
+    int64_t compacted = store_compacted(machine_store(machine));
     if (batch_header_load(entry, &header) == STATUS_OK)
         batch.commands = reader_of(bytes_from(entry, BATCH_HEADER_SIZE));
     arena_init(&batch.arena, move->mem);
@@ -40,5 +41,7 @@ enum refusal log_apply(struct move *move, enum side side, uint64_t slot, struct 
     arena_release(&batch.arena);
     if (fence_digest(machine) != fence)
         judge_backup(move, side);
+    if (side == TARGET && store_compacted(machine_store(machine)) != compacted)
+        judge_snapshot(move, side);
     return batch.refusal;
 }

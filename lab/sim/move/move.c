@@ -60,7 +60,7 @@ static void stage_next(struct move *move)
     move->probed = false;
     sim_trace(move->sim, 0, "stage of the move", move->stage, 0);
     movers_kill(move);
-    calls_release(move, 100);
+    calls_release(move, CUE_ALL);
     /* An etcd stays read-only until an operator aborts the move or repeats it. */
     if (move->stage == STAGE_FINISH || (move->stage == STAGE_ORPHANED && from_etcd(move)))
         mover_run(move, move->stage == STAGE_ORPHANED);

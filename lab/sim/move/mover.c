@@ -432,10 +432,9 @@ static void mover_step(struct mover *mover, enum step step)
     call.late = strikes(mover, move->options->mover_late);
     if (strikes(mover, move->options->mover_pause))
         call.pause_ns = draw_logarithmic(&move->prng, 50 * MS, 4 * SECONDS);
-    /* Between its last look at the source and the decision, whatever the fence lets through is
-     * lost. So that gap is often long. */
-    if (step == STEP_LEASES && frozen(mover) && strikes(mover, SIM_MILLION / 2))
-        call.pause_ns = prng_below(&move->prng, SHARD_FREEZE_MS * MS);
+    /* What changes after the mover has listed the leases is the easiest to lose. */
+    if (step == STEP_LEASES && strikes(mover, SIM_MILLION / 2))
+        call.pause_ns = prng_below(&move->prng, (frozen(mover) ? SHARD_FREEZE_MS : 500) * MS);
     sim_trace(move->sim, 0, "mover", (uint64_t)(mover - move->movers), step);
     call_dispatch(move, &call);
     if (!strikes(mover, move->options->mover_kill))

@@ -106,16 +106,18 @@ static void on_accepted(struct move *move, enum side side, const struct command 
     } else if (kind == COMMAND_SHARD_FREEZE) {
         move->frozen_step = move->step;
         move->result->move.freezes++;
+        calls_release(move, CUE_FREEZE);
+    } else if (kind == COMMAND_SHARD_LEASES) {
+        if (fence_stands(move->machines[SOURCE]) || move->etcd.alarms_count > 0)
+            calls_release(move, CUE_LEASES);
     } else if (kind == COMMAND_SHARD_COMMIT) {
         on_decided(move);
+        calls_release(move, CUE_COMMIT);
     } else if (kind == COMMAND_SHARD_ACTIVATE) {
         on_activated(move);
     }
-    /* A late command does the most harm right after another step of the protocol. */
-    if (SERVICE_OF(kind) == SERVICE_SHARD) {
+    if (SERVICE_OF(kind) == SERVICE_SHARD)
         sim_trace(move->sim, 0, "step of the move", INDEX_OF(kind), (uint64_t)revision);
-        calls_release(move, kind == COMMAND_SHARD_FREEZE || kind == COMMAND_SHARD_LEASES ? 40 : 5);
-    }
 }
 
 void judge_applied(struct move *move, enum side side, const struct command *command,
@@ -131,26 +133,38 @@ void judge_applied(struct move *move, enum side side, const struct command *comm
     move->revisions[side] = result->revision;
 }
 
+/* Ends both the saver and the loader. */
+static bool transfer(struct move *move, struct machine_saver *saver, struct machine_loader *loader)
+{
+    struct buffer saved;
+    buffer_init(&saved, move->mem, UINT32_MAX);
+    while (machine_save_next(saver, &saved))
+        continue;
+    machine_save_end(saver);
+    bool loaded = machine_load_piece(loader, buffer_bytes(&saved)) == STATUS_OK;
+    buffer_release(&saved);
+    return machine_load_end(loader) == STATUS_OK && loaded;
+}
+
 /* A cluster that is restored from a backup must refuse what the original refused. */
 void judge_backup(struct move *move, enum side side)
 {
     struct machine *restored = machine_new(move->mem, &(struct era){.number = 1, .level = 1});
     struct machine_saver *saver = machine_save_extras(move->machines[side], &(uint64_t){0});
-    bool loaded = true;
-    if (saver != NULL) {
-        struct buffer backup;
-        buffer_init(&backup, move->mem, UINT32_MAX);
-        while (machine_save_next(saver, &backup))
-            continue;
-        machine_save_end(saver);
-        struct machine_loader *loader = machine_load_extras(restored);
-        loaded = machine_load_piece(loader, buffer_bytes(&backup)) == STATUS_OK;
-        loaded &= machine_load_end(loader) == STATUS_OK;
-        buffer_release(&backup);
-    }
+    bool loaded = saver == NULL || transfer(move, saver, machine_load_extras(restored));
     bool serves = fence_scope(restored, move->prefix, true) == REFUSAL_NONE;
     demand(move, loaded && (!serves || owns(move, side, INSIDE)), "owner", "a backup of the %s %s",
            side_names[side],
            loaded ? "would serve a prefix that it does not own" : "cannot be restored");
     machine_free(restored);
+}
+
+/* A copy can make a history that no writes could. Members rarely restart just then. */
+void judge_snapshot(struct move *move, enum side side)
+{
+    struct machine *machine = move->machines[side];
+    struct machine *loaded = machine_new(move->mem, machine_era(machine));
+    demand(move, transfer(move, machine_save(machine), machine_load(loaded, ERA_LEVEL)), "boot",
+           "the %s cannot load its own snapshot", side_names[side]);
+    machine_free(loaded);
 }

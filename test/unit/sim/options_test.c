@@ -24,12 +24,13 @@ static void seeds_draw_of_everything(void **state)
 {
     (void)state;
     uint32_t sizes[SIM_MEMBERS_MAX + 1] = {0};
-    uint32_t present[100] = {0};
+    uint32_t present[128] = {0};
     uint32_t fields = 0;
     const uint32_t seeds = 2000;
     for (uint64_t seed = 0; seed < seeds; seed++) {
         struct sim_options options;
         sim_options_draw(&options, 1, seed);
+        sim_options_move(&options, seed % 10 == 0 ? MOVE_SPLIT : MOVE_NONE);
         struct sim_options copy = options;
         assert_in_range(options.members, 1, SIM_MEMBERS_MAX);
         assert_true(options.segment_bytes % 4096 == 0);
