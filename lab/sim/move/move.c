@@ -68,14 +68,14 @@ static void stage_next(struct move *move)
 
 static void tick(void *owner, uint64_t argument)
 {
-    static const char *const failures[STAGE_OVER] = {
+    static const char *const failures[STAGE_OVER + 1] = {
         [STAGE_ORPHANED] = "no cluster accepts writes to the prefix after the movers have died",
         [STAGE_FINISH] = "a mover without faults does not complete the move",
         [STAGE_DRAIN] = "after the move, a watcher does not catch up or a lease does not expire"};
     struct move *move = owner;
     uint64_t limit_ns = move->stage == STAGE_ORPHANED ? ORPHANED_NS : STAGE_NS;
     (void)argument;
-    if (move->stage == STAGE_OVER)
+    if (move->stage >= STAGE_OVER)
         return;
     sim_at(move->sim, move_now(move) + TICK_NS, tick, move, 0);
     if (from_etcd(move))

@@ -104,7 +104,8 @@ static struct call shard_call(const struct mover *mover, enum side side, enum co
                               struct shard shard)
 {
     shard.prefix = mover->move->prefix;
-    return (struct call){CALL_WRITE, side, .command = {kind, .payload = SHARD_PAYLOAD(shard)}};
+    return (struct call){CALL_WRITE, side,
+                         .command = {kind, .payload = SHARD_PAYLOAD(.shard = shard)}};
 }
 
 static struct call receive_call(const struct mover *mover)
