@@ -170,14 +170,51 @@ def aborted(run, check):
 
 def wrong_target(run, check):
     done, waiting = Migration(run, etcd_command(run)), Migration(run, etcd_command(run))
-    check.equal("an import finishes", done.start().wait(), 0)
+    done.start().finish()
     waiting.old.Put(api.PutRequest(key=b"stays", value=b"here"), timeout=60)
     front = Proxy(run, done.target.endpoints, "--from-etcd", waiting.etcd.members[0].client_url).start()
     check.equal("a proxy does not leave an etcd for the import of another",
                 front.api.Range(api.RangeRequest(key=b"stays"), timeout=60).count, 1)
 
 
-PARTS = {"load": under_load, "wrong-target": wrong_target, "linearizable": linearizable, "killed": killed, "aborted": aborted}
+def two_targets(run, check):
+    move, other = Migration(run, etcd_command(run)), shards.start(run, 1)
+    relay, slow = move.stop_at("before the alarm")
+    move.start(target=other).finish()
+    relay.release()
+    check.equal("of two imports from one etcd, the slower one fails", (slow.wait(), move.owners()), (1, []))
+
+
+def disarmed(run, check):
+    move = Migration(run, etcd_command(run))
+    move.start().finish()
+    for writes in (False, True):
+        move.old.Alarm(api.AlarmRequest(action=2, memberID=move.alarms()[0].memberID, alarm=2), timeout=60)
+        if writes:
+            put(move.old, PREFIX + b"late")
+        check.equal(f"a rerun raises a disarmed alarm again, and {'reports the write' if writes else 'succeeds'}",
+                    (move.start().wait(), move.owners()), (int(writes), ["target"]))
+
+
+def lease_granted_again(run, check):
+    move = Migration(run, etcd_command(run))
+    for call in [move.old.LeaseGrant.future(api.LeaseGrantRequest(ID=n, TTL=600), timeout=60) for n in range(1, 1100)]:
+        call.result()
+    relay, mover = move.stop_at("before the alarm")
+    move.old.LeaseRevoke(api.LeaseRevokeRequest(ID=7), timeout=60)
+    move.old.LeaseGrant(api.LeaseGrantRequest(ID=7, TTL=3600), timeout=60)
+    put(move.old, PREFIX + b"leased", b"v", 7)
+    relay.release()
+    mover.finish()
+    check.equal("a lease that is granted again during the import has its new TTL",
+                move.new.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=7), timeout=60).grantedTTL, 3600)
+
+
+def mistakes(run, check):
+    cluster.side_by_side([lambda one=one: one(run, check) for one in (wrong_target, two_targets, disarmed, lease_granted_again)], 600)
+
+
+PARTS = {"load": under_load, "mistakes": mistakes, "linearizable": linearizable, "killed": killed, "aborted": aborted}
 
 if __name__ == "__main__":
     parser = shards.parser(__doc__, PARTS)

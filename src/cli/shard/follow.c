@@ -133,6 +133,8 @@ static void copy_events(struct mover *m, const Etcdserverpb__WatchResponse *resp
         const Mvccpb__KeyValue *kv = response->events[i]->kv;
         if (kv == NULL || kv->mod_revision <= m->copier.request.upto)
             continue;
+        if (m->from_etcd && kv->lease != 0)
+            buffer_append(&m->named_leases, bytes_of(&kv->lease, sizeof kv->lease));
         pairs[count++] = (struct synod_pair){.key = from_wire(kv->key),
                                              .value = from_wire(kv->value),
                                              .create_revision = kv->create_revision,
@@ -165,6 +167,7 @@ static void watch_from(struct mover *m, int64_t revision)
 /* The watch is opened first, and collects the events that follow while the keys are copied. */
 static void skip_compacted(struct mover *m, int64_t revision)
 {
+    m->ttls_queried = false;
     if (m->frozen_ns != 0 || revision <= m->copier.request.upto) {
         mover_setback(m, m->source, EXIT_CODE_FAILED, "compaction has cancelled the watch");
         return;

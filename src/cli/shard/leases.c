@@ -4,7 +4,8 @@
 
 #include <stdlib.h>
 
-#define QUERIES_MAX 64U /* for TTLs, in flight at an etcd */
+#define QUERIES_MAX 64U     /* for TTLs, in flight at an etcd */
+#define QUERY_ALL_MAX 1024U /* so few leases are all queried in every pass */
 
 static const struct rpc_method rpc_set_leases = SHARD_STEP("SetLeases");
 static const Synod__V1__ShardListRequest empty = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
@@ -63,7 +64,20 @@ static void query_ttls(struct mover *m, Synod__V1__ShardLeases *leases)
     }
 }
 
-/* Takes the TTLs that the target already has. COPY grants an unknown lease for LEASE_TTL_MAX. */
+/* A client may have revoked such a lease, and granted its ID again with another TTL. */
+static void forget_named_ttls(struct mover *m, Synod__V1__ShardLeases *leases)
+{
+    const int64_t *named = (const void *)m->named_leases.data;
+    for (size_t i = 0; i < m->named_leases.size / sizeof *named; i++) {
+        const int64_t *id = bsearch(&named[i], leases->ids, leases->n_ids, sizeof *id, by_id);
+        if (id != NULL)
+            leases->ttls[id - leases->ids] = 0;
+    }
+    buffer_clear(&m->named_leases);
+}
+
+/* Takes the TTLs that an earlier pass has written to the target, except for placeholders: COPY
+ * grants an unknown lease for LEASE_TTL_MAX. */
 static Synod__V1__ShardLeases leases_of_etcd(struct mover *m, struct arena *arena,
                                              const Etcdserverpb__LeaseLeasesResponse *list,
                                              const Synod__V1__ShardLeases *held)
@@ -75,12 +89,15 @@ static Synod__V1__ShardLeases leases_of_etcd(struct mover *m, struct arena *aren
     for (size_t i = 0; i < leases.n_ids; i++)
         leases.ids[i] = list->leases[i]->id;
     qsort(leases.ids, leases.n_ids, sizeof *leases.ids, by_id);
-    for (size_t i = 0, k = 0; i < leases.n_ids; i++) {
+    bool trusted = m->ttls_queried && !m->named_leases.failed && leases.n_ids > QUERY_ALL_MAX;
+    for (size_t i = 0, k = 0; trusted && i < leases.n_ids; i++) {
         while (k < held->n_ids && held->ids[k] < leases.ids[i])
             k++;
-        if (k < held->n_ids && held->ids[k] == leases.ids[i] && held->ttls[k] != LEASE_TTL_MAX)
+        if (k < held->n_ids && held->ids[k] == leases.ids[i] && held->ttls[k] > 1 &&
+            held->ttls[k] != LEASE_TTL_MAX)
             leases.ttls[i] = held->ttls[k];
     }
+    forget_named_ttls(m, &leases);
     query_ttls(m, &leases);
     return leases;
 }
@@ -158,6 +175,7 @@ size_t mover_copy_leases(struct mover *m)
             m->leases_in_doubt = m->import.code != EXIT_CODE_OK;
         }
     }
+    m->ttls_queried = mover_good(m);
     arena_release(&arena);
     synod__v1__shard_leases__free_unpacked(held, NULL);
     return differing;

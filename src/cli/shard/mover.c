@@ -5,6 +5,7 @@
 #define SETBACKS_MAX 8U     /* failed rounds in a row */
 #define COMPACTIONS_MAX 20U /* rounds that the source's compaction ended */
 #define FREEZES_MAX 4U
+#define NAMED_LEASES_MAX ((size_t)1 << 20) /* with more, all TTLs are queried again */
 #define LONG_ROUND_NS (30 * SECOND) /* after such a round, earlier setbacks no longer count */
 #define BACKOFF_MS 50U
 #define BACKOFF_MS_MAX 2000U
@@ -72,12 +73,14 @@ void mover_init(struct mover *m, const struct options *options, struct session *
     m->copier.moving = true;
     m->copier.source_range = m->copier.target_range = &rpc_shard_range;
     feed_init(&m->feed);
+    buffer_init(&m->named_leases, cli_mem(), NAMED_LEASES_MAX * sizeof(int64_t));
     describe_target(m);
 }
 
 void mover_release(struct mover *m)
 {
     feed_release(&m->feed);
+    buffer_release(&m->named_leases);
     copier_release(&m->copier);
     arena_release(&m->import.arena);
 }
@@ -232,9 +235,10 @@ static void advise_after_failure(const struct mover *m)
         (void)fputs("The source compacts its history faster than the keys can be read. Compact it "
                     "less often during the move.\n",
                     stderr);
-    if (m->frozen_ns != 0 && m->from_etcd)
+    if (m->alarm_in_doubt || (m->frozen_ns != 0 && m->from_etcd))
         (void)fputs("etcd may still be read-only. Run the command again now: with --abort to keep "
-                    "etcd, or without it to finish.\n",
+                    "etcd, or without it to finish.\nIf the new cluster is gone for good, run "
+                    "`etcdctl alarm disarm` instead.\n",
                     stderr);
     else if (m->frozen_ns != 0)
         (void)fputs("The move may have been committed. Run the command again to finish it.\n",
@@ -261,7 +265,7 @@ enum exit_code mover_run(struct mover *m, const char *advice)
     if (interrupted)
         (void)fprintf(stderr, "synod %s: interrupted\n", m->import.options->spec->command);
     advise_after_failure(m);
-    if (interrupted && m->frozen_ns == 0) {
+    if (interrupted && m->frozen_ns == 0 && !m->alarm_in_doubt) {
         forget_failure(m);
         import_report(&m->import, "aborted", "");
     }

@@ -46,7 +46,11 @@ struct mover {
 
     uint64_t attempt; /* 0: none has begun */
     uint8_t ticket[SHARD_TICKET_SIZE];
-    bool leases_in_doubt; /* a SetLeases of this attempt may still be applied */
+    bool alarm_in_doubt; /* a request to raise etcd's alarm may still be applied */
+    /* etcd's TTLs are queried once, and again for the leases that changes have named since. */
+    bool ttls_queried;
+    struct buffer named_leases; /* int64_t */
+    bool leases_in_doubt;       /* a SetLeases of this attempt may still be applied */
     struct feed feed;
     bool compared;
     unsigned freezes;   /* that were requested */

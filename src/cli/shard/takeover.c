@@ -61,7 +61,8 @@ static void refuse_foreign(struct mover *m, struct alarms alarms)
         import_fail(&m->import, EXIT_CODE_FAILED,
                     "etcd has a CORRUPT alarm for member %" PRIx64
                     " that no import into this cluster raised: repair that member, or abort the "
-                    "import into the other cluster",
+                    "import into the other cluster. If that cluster is gone and has never served "
+                    "clients, run `etcdctl alarm disarm`",
                     alarms.foreign);
 }
 
@@ -115,8 +116,9 @@ static void check_frozen(struct mover *m, int64_t revision)
         mover_setback(m, m->source, EXIT_CODE_FAILED,
                       "its number of keys differs from the target's");
     }
-    if (!read_alarms(m, m->attempt).has_current ||
-        copier_revision(&m->copier, m->source) != revision)
+    struct alarms alarms = read_alarms(m, m->attempt);
+    refuse_foreign(m, alarms); /* an import into another cluster may have overtaken this one */
+    if (!alarms.has_current || copier_revision(&m->copier, m->source) != revision)
         mover_setback(m, m->source, EXIT_CODE_FAILED,
                       "the CORRUPT alarm was disarmed during the switch: stop whatever disarms it");
     check_writes_refused(m);
@@ -133,6 +135,7 @@ static void switch_over(struct mover *m)
     m->freeze = request.number = m->attempt;
     m->frozen_ns = uv_hrtime();
     set_alarm(m, m->attempt, true);
+    m->alarm_in_doubt |= m->import.code != EXIT_CODE_OK;
     request.revision = copier_revision(&m->copier, m->source);
     import_report(&m->import, "frozen", "");
     mover_drain(m, request.revision);
@@ -145,6 +148,8 @@ static void switch_over(struct mover *m)
 static bool etcd_unfreeze(struct mover *m)
 {
     const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
+    if (target != NULL && target->own == NULL)
+        mover_setback(m, m->target, EXIT_CODE_FAILED, "it has lost its record of the import");
     if (target == NULL || target->own == NULL)
         return false;
     if (target->own->phase == PHASE(ACTIVE))
@@ -153,6 +158,21 @@ static bool etcd_unfreeze(struct mover *m)
         return begin_attempt(m);
     set_alarm(m, m->freeze, false); /* it is void already; a new attempt would stop another mover */
     return false;
+}
+
+/* The target is active, so etcd must stay read-only, even if somebody has disarmed the alarm. */
+static void confirm_switch(struct mover *m, uint64_t attempt, int64_t revision)
+{
+    if (!read_alarms(m, attempt).has_current)
+        set_alarm(m, attempt, true);
+    if (copier_revision(&m->copier, m->source) > revision)
+        import_fail(
+            &m->import, EXIT_CODE_FAILED,
+            "etcd has accepted writes since the switch at revision %" PRId64
+            ", which this cluster lacks. Stop etcd's clients, and copy those writes by hand",
+            revision);
+    if (mover_good(m))
+        mover_switched(m, revision);
 }
 
 static void etcd_round(struct mover *m)
@@ -166,7 +186,7 @@ static void etcd_round(struct mover *m)
         return;
     const Synod__V1__ShardRecord *own = target->own;
     if (own != NULL && own->phase == PHASE(ACTIVE)) {
-        mover_switched(m, own->revision);
+        confirm_switch(m, own->number, own->revision);
         return;
     }
     mover_check_attempt(m, own);
