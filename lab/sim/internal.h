@@ -129,6 +129,7 @@ struct sim_member {
     uint64_t timer_local; /* what it armed; sim->timers has the same as true time */
     uint64_t turns;
     uint64_t disk_slow_until;
+    uint64_t disk_stalled_until; /* the last job that began in that time ends */
     uint64_t disk_full_until;
     uint32_t disk_hangs; /* a bit for each queue: its jobs are not done */
 };

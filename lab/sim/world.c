@@ -170,6 +170,8 @@ static void queue_start(struct sim_member *m, uint64_t queue)
 {
     struct disk_job *job = container_of(m->queues[queue].next, struct disk_job, link);
     job->took_ns = disk_time(m, job);
+    if (m->sim->now < m->disk_slow_until)
+        m->disk_stalled_until = max_u64(m->disk_stalled_until, m->sim->now + job->took_ns);
     struct sim_event event = {
         .kind = EVENT_DISK, .place = m->place, .argument = m->life << 1 | queue};
     event_push(m->sim, m->sim->now + job->took_ns, &event);

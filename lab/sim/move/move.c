@@ -28,17 +28,21 @@ bool move_over(const struct move *move)
     return move->stage == STAGE_OVER;
 }
 
-static bool recovered(const struct move *move)
+/* A disk job that began while the disk was slow can last for many seconds after it is healed. */
+static bool recovered(const struct sim *sim)
 {
-    return move->sims[TARGET]->nemesis.phase >= PHASE_QUIET &&
-           (from_etcd(move) || move->sims[SOURCE]->nemesis.phase >= PHASE_QUIET);
+    for (uint32_t i = 0; i < sim_members(sim); i++) {
+        if (sim->members[i].disk_stalled_until > sim->now)
+            return false;
+    }
+    return sim->nemesis.phase >= PHASE_QUIET;
 }
 
 static bool stage_done(const struct move *move)
 {
     switch (move->stage) {
     case STAGE_FAULTS:
-        return recovered(move);
+        return recovered(move->sims[TARGET]) && (from_etcd(move) || recovered(move->sims[SOURCE]));
     case STAGE_ORPHANED:
         return move->probed;
     case STAGE_FINISH:
