@@ -83,6 +83,8 @@ static void on_answer(struct call *call)
         lease_answered(move, client->lease, call->scoped, client->sent_ns, answer->ttl);
         client->lease = answer->ttl > 0 ? client->lease : NULL;
     }
+    if (answer->refusal == REFUSAL_LEASE_NOT_FOUND)
+        client->lease = NULL;
     counts->operations += answer->outcome == OUTCOME_OK;
     if (client->lease != NULL && (!client->lease->acknowledged || client->lease->revoking))
         client->lease = NULL;
