@@ -82,12 +82,17 @@ static void print_commands(FILE *out)
         "The verification tools are in synod-lab: see synod help sim, explore or check.\n");
 }
 
+static bool is_etcd_proxy(const char *command)
+{
+    return strcmp(command, "grpc-proxy") == 0 || strcmp(command, "gateway") == 0;
+}
+
 static int complain_unknown(const char *typed)
 {
     const char *names[COUNT_OF(commands)];
     for (size_t i = 0; i < COUNT_OF(commands); i++)
         names[i] = commands[i]->spec->command;
-    const char *near = nearest_name(typed, names, COUNT_OF(names));
+    const char *near = is_etcd_proxy(typed) ? "proxy" : nearest_name(typed, names, COUNT_OF(names));
     fprintf(stderr, "synod: unknown command \"%.*s\"", (int)strcspn(typed, "="), typed);
     if (typed[0] == '-')
         fprintf(stderr, " (flags come after the command: synod COMMAND [flags])");
@@ -119,8 +124,7 @@ static int help(int argc, char **argv)
 int main(int argc, char **argv)
 {
     cli_arguments = argv;
-    if (serve_runs_as_etcd() && argc > 1 &&
-        (strcmp(argv[1], "grpc-proxy") == 0 || strcmp(argv[1], "gateway") == 0)) {
+    if (serve_runs_as_etcd() && argc > 1 && is_etcd_proxy(argv[1])) {
         fprintf(stderr,
                 "etcd: this is Synod, which does not implement %s; use `synod proxy` instead "
                 "(see synod help proxy)\n",

@@ -112,8 +112,11 @@ static void relay_resume(struct relay *relay)
     const char *problem = route_problem(route);
     if (moved && streaming)
         relay_fail(relay, "the keys have moved to another cluster", "call again");
-    else if (!moved && relay->refusal != REFUSAL_NONE &&
-             (now >= relay->deadline_ms || (ready && relay->refusal == REFUSAL_PREFIX_MOVED)))
+    else if (!moved && ready && relay->refusal == REFUSAL_PREFIX_MOVED)
+        call_fail_text(relay->call, GRPC_FAILED_PRECONDITION,
+                       GRPC_PREFIX_MOVED_HEAD ": this proxy does not follow it; use a proxy whose "
+                                              "--prefix is the moved prefix in `synod shard list`");
+    else if (!moved && relay->refusal != REFUSAL_NONE && now >= relay->deadline_ms)
         call_refuse(relay->call, relay->refusal);
     else if (now >= relay->deadline_ms)
         relay_fail(relay, "the proxy got no answer from the cluster, and nothing was changed",

@@ -26,8 +26,15 @@ void route_hurry(struct route *route)
     route->hurry_ms = proxy_now(route->proxy) + HURRY_MS;
 }
 
+static bool flags_swapped(const struct route *route)
+{
+    return route->etcd != NULL && route->cluster->active->kind == SERVER_ETCD;
+}
+
 const char *route_problem(const struct route *route)
 {
+    if (flags_swapped(route))
+        return "--endpoints is an etcd: list the new Synod cluster there, and etcd in --from-etcd";
     if (!upstream_healthy(route->cluster))
         return upstream_problem(route->cluster);
     if (route->etcd != NULL && !upstream_healthy(route->etcd))
@@ -222,7 +229,11 @@ void route_maintain(struct route *route)
     }
     struct grpc_connection *lane = upstream_lane(route->cluster, LANE_CALLS);
     bool identified = route->etcd == NULL || upstream_tried(route->etcd);
-    if (lane != NULL && identified && round_due(route))
+    if (flags_swapped(route) && !route->warned) {
+        route->warned = true;
+        proxy_log(route->proxy, LOG_ERROR, route_problem(route), "");
+    }
+    if (lane != NULL && identified && !flags_swapped(route) && round_due(route))
         begin_round(route, lane);
 }
 

@@ -72,6 +72,41 @@ static void probe_send(struct backend *backend)
                           false);
 }
 
+/* A restore gives the same members a new ID. */
+static bool was_restored(const struct backend *backend)
+{
+    const struct upstream *upstream = backend->upstream;
+    bool restored = !upstream->named && backend->was_member;
+    for (size_t i = 0; i < upstream->backends_count; i++)
+        restored &= upstream->backends[i].cluster != upstream->cluster;
+    return restored;
+}
+
+static void note_cluster(struct backend *backend)
+{
+    struct upstream *upstream = backend->upstream;
+    if (upstream->cluster == 0 && backend == upstream->active) {
+        upstream->cluster = backend->cluster;
+    } else if (backend_foreign(backend) && was_restored(backend)) {
+        backend_log(backend, LOG_WARN, "the cluster has a new ID, as after a restore", NULL);
+        upstream->cluster = backend->cluster;
+        upstream->proxy->changed = true;
+    }
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        struct backend *one = &upstream->backends[i];
+        one->was_member |= one->cluster != 0 && one->cluster == upstream->cluster;
+        if (backend_foreign(one) && !one->reported_foreign)
+            backend_log(one, LOG_ERROR,
+                        upstream->named
+                            ? "this member is not in the cluster to which the prefix has moved; "
+                              "correct the endpoints with synod shard split"
+                            : "this member belongs to another cluster, and is not used; list only "
+                              "the members of one cluster",
+                        NULL);
+        one->reported_foreign = backend_foreign(one);
+    }
+}
+
 /* The header is the first field of every response, and the cluster's ID is the first of that. */
 static void on_probe_message(struct grpc_call *probe, struct bytes message)
 {
@@ -81,15 +116,11 @@ static void on_probe_message(struct grpc_call *probe, struct bytes message)
     if (backend->kind == SERVER_UNKNOWN || !field_next(&response, &field) || field.number != 1)
         return;
     struct reader header = reader_of(field.content);
-    if (!field_next(&header, &field) || field.number != 1 || field.value == backend->cluster)
+    if (!field_next(&header, &field) || field.number != 1)
         return;
+    backend->upstream->proxy->changed |= backend->cluster != field.value;
     backend->cluster = field.value;
-    backend->upstream->proxy->changed = true;
-    if (backend_foreign(backend))
-        backend_log(backend, LOG_ERROR,
-                    "this member is not in the cluster to which the prefix has moved; correct the "
-                    "endpoints with synod shard split",
-                    NULL);
+    note_cluster(backend);
 }
 
 static bool probe_succeeded(const struct backend *backend, int code)
@@ -150,9 +181,9 @@ static void on_lane_state(struct grpc_connection *lane)
 
 static bool backend_usable(const struct backend *backend)
 {
-    uint64_t expected = backend->upstream->cluster;
-    return backend->kind != SERVER_UNKNOWN && (expected == 0 || backend->cluster == expected) &&
-           lane_open(&backend->lanes[LANE_PROBES]);
+    bool belongs =
+        !backend_foreign(backend) && (backend->cluster != 0 || !backend->upstream->named);
+    return backend->kind != SERVER_UNKNOWN && belongs && lane_open(&backend->lanes[LANE_PROBES]);
 }
 
 static bool backend_lost(const struct backend *backend)
@@ -181,6 +212,7 @@ static void fail_over(struct upstream *upstream, struct backend *next)
     const char *why = upstream_problem(upstream);
     backend_log(next, LOG_WARN, "failing over to another member", why);
     upstream->active = next;
+    note_cluster(next);
     upstream->proxy->changed = true;
     upstream->proxy->counts.failovers++;
     for (size_t i = 0; i < upstream->backends_count; i++)
@@ -343,6 +375,7 @@ struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints,
     struct upstream *upstream = mem_zero(proxy->mem, sizeof *upstream);
     list_init(&upstream->link);
     upstream->cluster = cluster;
+    upstream->named = cluster != 0;
     upstream->proxy = proxy;
     upstream->backends = mem_zero(proxy->mem, endpoints.count * sizeof *upstream->backends);
     upstream->active = upstream->backends;

@@ -32,7 +32,9 @@ struct backend {
     struct grpc_connection lanes[LANES];
     enum server_kind kind;
     uint64_t cluster; /* the ID in its last answer; 0: none on this connection */
+    bool was_member;  /* it has had the upstream's ID */
     bool reported_down;
+    bool reported_foreign;
 
     struct grpc_call probe;
     uint64_t probed_ms;     /* when the last probe was sent */
@@ -47,7 +49,8 @@ struct upstream {
     size_t backends_count;
     size_t backends_allocated;
     struct backend *active;
-    uint64_t cluster; /* the ID that its members must have; 0: any */
+    uint64_t cluster; /* the ID that its members must have; 0: not known yet */
+    bool named; /* a source has named that ID; otherwise the first member in use has shown it */
     struct list link;
     uint64_t retired_ms; /* when the route left it; 0: it is in use */
 };

@@ -177,6 +177,13 @@ def wrong_target(run, check):
                 front.api.Range(api.RangeRequest(key=b"stays"), timeout=60).count, 1)
 
 
+def swapped(run, check):
+    move = Migration(run, etcd_command(run))
+    front = Proxy(run, move.etcd.endpoints, "--from-etcd", move.target.members[0].client_url).launch()
+    cluster.wait_until("an error in the log", lambda: "--endpoints is an etcd" in front.log())
+    check.equal("a proxy with the two clusters swapped is not ready", cluster.http_get(front.client_url + "/readyz")[0], 503)
+
+
 def two_targets(run, check):
     move, other = Migration(run, etcd_command(run)), shards.start(run, 1)
     relay, slow = move.stop_at("before the alarm")
@@ -211,7 +218,7 @@ def lease_granted_again(run, check):
 
 
 def mistakes(run, check):
-    cluster.side_by_side([lambda one=one: one(run, check) for one in (wrong_target, two_targets, disarmed, lease_granted_again)], 600)
+    cluster.side_by_side([lambda one=one: one(run, check) for one in (wrong_target, swapped, two_targets, disarmed, lease_granted_again)], 600)
 
 
 PARTS = {"load": under_load, "mistakes": mistakes, "linearizable": linearizable, "killed": killed, "aborted": aborted}

@@ -8,6 +8,7 @@ import difflib
 import json
 import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -20,6 +21,7 @@ import gateway_transports_test as transports
 import grpc
 import grpc_semantics as semantics
 import proxy_members
+import shards
 
 from proxy import Proxy
 
@@ -206,6 +208,23 @@ def bad_flags(run, check, made, front):
         check(f"{flags} is refused", status in (1, 2) and named in text, f"exit code {status}: {text}")
 
 
+def wrong_clusters(run, check):
+    one, other = shards.start(run, 1), shards.start(run, 1)
+    front = Proxy(run, one.endpoints + other.endpoints).start()
+    one.members[0].kill()
+    check.equal("it does not fail over to another cluster", outcome(front.api, "Put", api.PutRequest(key=b"k"))[0], "UNAVAILABLE")
+    check("and logs why", "belongs to another cluster" in front.log(), front.log())
+    front.stop()
+    member = one.members[0]
+    member.start()
+    front = Proxy(run, one.endpoints).start()
+    member.kill()
+    shutil.rmtree(member.data)
+    member.start("--initial-cluster-token=restored")
+    cluster.wait_until("a write", lambda: outcome(front.api, "Put", api.PutRequest(key=b"k"))[0] == "OK")
+    check("it accepts a new cluster ID from the same members", "the cluster has a new ID" in front.log(), front.log())
+
+
 def without_members(check, made, front):
     watch = proxy_members.watch(front.api, b"k")
     next(watch)
@@ -240,6 +259,7 @@ def test(run):
     pages(run, check, made, front)
     if run.arguments.members == "synod":
         bad_flags(run, check, made, front)
+        wrong_clusters(run, check)
     without_members(check, made, front)
     check.finish()
 

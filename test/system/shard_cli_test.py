@@ -357,8 +357,8 @@ def security(run):
         members.append(made.wait_ready().members[0])
     a, b = members
 
-    def enable(member, password):
-        for name in ("root", "bob"):
+    def enable(member, password, names=("root", "bob")):
+        for name in names:
             member.api.UserAdd(api.AuthUserAddRequest(name=name, password=password), timeout=30)
         member.api.UserGrantRole(api.AuthUserGrantRoleRequest(user="root", role="root"), timeout=30)
         member.api.AuthEnable(api.AuthEnableRequest(), timeout=30)
@@ -374,7 +374,9 @@ def security(run):
     ends("no user", synod(run, *split), 1, "root role")
     ends("a user without the root role", synod(run, *split, "--user", f"bob:{PASSWORD}"), 1, "root role")
     ends("authentication only at the source", synod(run, *split, *root), 1, "only at the source")
-    enable(b, PASSWORD + "b")
+    enable(b, PASSWORD + "b", ["root"])
+    ends("a user is missing at the target", synod(run, *split, *root, "--to-password", PASSWORD + "b"), 1, 'user "bob"')
+    ends("adding it", synod(run, "user", "add", "bob:x", "--endpoints", b.endpoint, "--user", f"root:{PASSWORD}b"), 0)
     ends("the source's password at the target", synod(run, *split, *root), 1, "the target")
     ends("TLS and users on both sides", synod(run, *split, *root, "--to-password", PASSWORD + "b"), 0, "Writes paused")
     ends("the record says https", synod(run, "shard", "list", *both, *root), 0, tls_test.https(b))

@@ -68,6 +68,10 @@ static const struct options_spec spec = {
         "never\n"
         "sends a write twice. It stores nothing, and replaces etcd gateway and etcd grpc-proxy.\n"
         "\n"
+        "Their --listen-addr is --listen-client-urls here, --advertise-client-url is\n"
+        "--advertise-client-urls, and --metrics-addr is --listen-metrics-urls. There is no\n"
+        "--namespace or --discovery-srv.\n"
+        "\n"
         "Exit codes: 0 after SIGTERM or SIGINT, 1 cannot start, 2 usage.\n",
     .examples = "  synod proxy --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n"
                 "  synod proxy --endpoints 10.0.0.1:2379 --prefix /registry/events/ \\\n"

@@ -9,11 +9,20 @@
 
 static const struct rpc_method rpc_auth_status = {
     "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
+static const struct rpc_method rpc_users = {
+    "/etcdserverpb.Auth/UserList", &etcdserverpb__auth_user_list_response__descriptor, NULL};
 static const Synod__V1__ShardListRequest empty = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
 
 static const char *name_of(const struct mover *m, const struct session *side)
 {
     return side == m->source ? "source" : "target";
+}
+
+static const char *user_flag(const struct mover *m, const struct session *side)
+{
+    if (options_flag(m->import.options, "source-user") != NULL)
+        return side == m->source ? "--source-user" : "--user";
+    return side == m->source ? "--user" : "--to-user";
 }
 
 static bool is_proxy(const struct grpc_status *status)
@@ -48,6 +57,9 @@ static void check_endpoints(struct mover *m, struct session *side, uint64_t id)
                       "upgrade all of them first";
         else if (response != NULL && response->header != NULL && response->header->cluster_id != id)
             problem = "belongs to another cluster than the others: list the members of one cluster";
+        if (response == NULL && problem == NULL && side == m->target)
+            print_safely(stderr, "warning: the target's endpoint %s does not answer: %s\n",
+                         side->endpoints[i].text, all[i].rpc.status.message);
         if (problem != NULL)
             import_fail(&m->import, EXIT_CODE_FAILED, "the %s's endpoint %s %s", name_of(m, side),
                         side->endpoints[i].text, problem);
@@ -79,8 +91,8 @@ static uint64_t identify(struct mover *m, struct session *side, bool etcd_allowe
     if (side->rpc.status.code == GRPC_PERMISSION_DENIED ||
         strstr(side->rpc.status.message, "user name is empty") != NULL)
         import_fail(&m->import, code,
-                    "the %s says \"%s\": log in there as a user with the root role",
-                    name_of(m, side), side->rpc.status.message);
+                    "the %s says \"%s\": log in there as a user with the root role (%s)",
+                    name_of(m, side), side->rpc.status.message, user_flag(m, side));
     else
         copier_note(&m->copier, side, &rpc_shard_range, code);
     const Etcdserverpb__RangeResponse *response = session_response(side);
@@ -154,6 +166,25 @@ static bool authenticates(struct mover *m, struct session *side)
     return status != NULL && status->enabled;
 }
 
+/* A client whose user is missing would lose its locks at the switch. */
+static void check_users(struct mover *m)
+{
+    const Etcdserverpb__AuthUserListResponse *wanted =
+        copier_ask(&m->copier, m->source, &rpc_users, &empty.base);
+    const Etcdserverpb__AuthUserListResponse *found =
+        copier_ask(&m->copier, m->target, &rpc_users, &empty.base);
+    for (size_t i = 0; wanted != NULL && found != NULL && i < wanted->n_users; i++) {
+        size_t k = 0;
+        while (k < found->n_users && strcmp(found->users[k], wanted->users[i]) != 0)
+            k++;
+        if (k == found->n_users)
+            import_fail(&m->import, EXIT_CODE_FAILED,
+                        "the target lacks the source's user \"%s\": create all users there, with "
+                        "the same passwords, and with the roles that they need for these keys",
+                        wanted->users[i]);
+    }
+}
+
 static void check_same_move(struct mover *m, const Synod__V1__ShardRecord *own)
 {
     if (own->cluster == m->source_id && (own->from_etcd != 0) == m->from_etcd &&
@@ -185,7 +216,11 @@ void mover_check_target(struct mover *m)
                     "be merged. Use a new cluster");
     else
         check_target_members(m);
-    if (authenticates(m, m->source) && !authenticates(m, m->target))
+    if (!authenticates(m, m->source))
+        return;
+    if (authenticates(m, m->target))
+        check_users(m);
+    else
         import_fail(&m->import, EXIT_CODE_FAILED,
                     "authentication is enabled only at the source, so the move would expose the "
                     "keys: create the users and roles at the target, and run `synod auth enable` "
