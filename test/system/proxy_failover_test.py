@@ -147,7 +147,8 @@ def corrupt_member(check, made, front):
     identifier = victim.api.Status(api.StatusRequest(), timeout=30).header.member_id
     victim.api.Alarm(api.AlarmRequest(action=1, memberID=identifier, alarm=2), timeout=30)
     cluster.wait_until("a failover", lambda: front.active() != victim.far_endpoint)
-    check("it leaves a member that has a CORRUPT alarm", front.api.Range(api.RangeRequest(key=b"a"), timeout=30).header.member_id != identifier)
+    check("it leaves a member that has a CORRUPT alarm",
+          front.api.Range(api.RangeRequest(key=b"a"), timeout=30).header.member_id != identifier)
 
 
 def full_load(run, check, made, seconds):
