@@ -261,7 +261,8 @@ static void on_end(struct grpc_call *out, const struct grpc_status *status)
     } else if (status->answered && status->code == GRPC_OK) {
         call_finish(call);
     } else if (status->answered) {
-        call_fail(call, identity_failure(call, (struct failure){status->code, status->message}));
+        call_fail(call, identity_failure(
+                            call, (struct failure){(enum grpc_code)status->code, status->message}));
     } else if (relay->repeatable || call_method(call)->stream) {
         relay_fail(relay, "the proxy lost its member; call again", status->message);
     } else {
