@@ -19,9 +19,9 @@ static const struct {
     const char *path;
     struct bytes request;
 } probes[] = {
-    [SERVER_UNKNOWN] = {"/synod.Cluster/Agreement"},
-    [SERVER_SYNOD] = {"/synod.v1.Shard/Locate"},
-    [SERVER_OLDER_SYNOD] = {"/etcdserverpb.Auth/AuthStatus"},
+    [SERVER_UNKNOWN] = {.path = "/synod.Cluster/Agreement"},
+    [SERVER_SYNOD] = {.path = "/synod.v1.Shard/Locate"},
+    [SERVER_OLDER_SYNOD] = {.path = "/etcdserverpb.Auth/AuthStatus"},
     [SERVER_ETCD] = {"/etcdserverpb.KV/Range", {range_request, sizeof range_request}},
 };
 

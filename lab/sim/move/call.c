@@ -45,7 +45,7 @@ void call_answer(struct call *call, enum outcome outcome)
     sim_at(move->sim, after_delay(move) + call->pause_ns, on_answer, call, 0);
 }
 
-void call_reply(struct call *call, enum refusal refusal)
+void call_conclude(struct call *call, enum refusal refusal)
 {
     call->answer.refusal = refusal;
     call_answer(call, refusal == REFUSAL_NONE ? OUTCOME_OK : OUTCOME_REFUSED);

@@ -55,7 +55,7 @@ static void serve_write(struct call *call)
     if (refusal == REFUSAL_NONE && command->kind == COMMAND_LEASE_GRANT)
         timer_restart(move, LEASE_COMMAND(command)->id, LEASE_COMMAND(command)->ttl);
     call->answer.revision = store_revision(machine_store(move->machines[SOURCE]));
-    call_reply(call, refusal);
+    call_conclude(call, refusal);
 }
 
 /* The renewal of a lease that is overdue waits for its revocation. */
@@ -69,7 +69,7 @@ static void serve_renewal(struct call *call)
         timer_restart(move, lease.id, lease.ttl);
         call->answer.ttl = lease.ttl;
     }
-    call_reply(call, REFUSAL_NONE);
+    call_conclude(call, REFUSAL_NONE);
 }
 
 static void serve_alarms(struct call *call)
@@ -92,7 +92,7 @@ static void serve_alarms(struct call *call)
     for (uint32_t i = 0; i < etcd->alarms_count; i++)
         call->answer.alarms[i] = etcd->alarms[i].member;
     call->answer.revision = store_revision(machine_store(move->machines[SOURCE]));
-    call_reply(call, REFUSAL_NONE);
+    call_conclude(call, REFUSAL_NONE);
 }
 
 void etcd_serve(struct call *call)

@@ -30,7 +30,7 @@ static enum refusal read_fence(const struct call *call)
 static bool passes(struct call *call, enum refusal refusal)
 {
     if (refusal != REFUSAL_NONE)
-        call_reply(call, refusal);
+        call_conclude(call, refusal);
     return refusal == REFUSAL_NONE;
 }
 
@@ -79,7 +79,7 @@ static void read_state(struct call *call, struct machine *machine)
 void front_read(struct call *call, struct machine *machine)
 {
     read_state(call, machine);
-    call_reply(call, call->answer.refusal);
+    call_conclude(call, call->answer.refusal);
 }
 
 static void on_fresh(struct request *request, enum status status, const struct result *result)
@@ -110,7 +110,7 @@ static void on_renewed(struct request *request, enum status status, const struct
     if (call->scoped)
         read_when_fresh(call);
     else
-        call_reply(call, REFUSAL_NONE);
+        call_conclude(call, REFUSAL_NONE);
 }
 
 /* --- Writes ---------------------------------------------------------------------------------- */
@@ -128,7 +128,7 @@ static void on_applied(struct request *request, enum status status, const struct
     }
     if (SERVICE_OF(call->command.kind) == SERVICE_SHARD)
         show_record(call, machine_of(call));
-    call_reply(call, result->refusal);
+    call_conclude(call, result->refusal);
 }
 
 static void submit(struct call *call)

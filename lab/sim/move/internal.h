@@ -214,7 +214,7 @@ void call_dispatch(struct move *move, const struct call *call);
 /* Sends call->answer back. */
 void call_answer(struct call *call, enum outcome outcome);
 /* Answers with OK or REFUSED. */
-void call_reply(struct call *call, enum refusal refusal);
+void call_conclude(struct call *call, enum refusal refusal);
 /* Lets the late calls arrive that wait for this cue. */
 void calls_release(struct move *move, enum cue cue);
 void calls_resume(struct move *move, enum side side, uint32_t place);

@@ -13,7 +13,7 @@ static bool is_slow(struct feed *feed, const struct command *command, size_t cut
 
 static struct command delete_of(const char *key, const char *end)
 {
-    return (struct command){COMMAND_DELETE, .delete = {{bytes_text(key), bytes_text(end)}}};
+    return (struct command){COMMAND_DELETE, .delete.range = {bytes_text(key), bytes_text(end)}};
 }
 
 static struct command txn_of(const struct command *failure)
