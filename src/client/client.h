@@ -67,8 +67,6 @@ void client_turn(struct synod *client, uint64_t until_ms);
 struct synod_cluster *client_cluster_of(const struct synod_task *task);
 /* Makes a task that has not run yet begin at this cluster, unless either is NULL. Returns it. */
 struct synod_task *client_send_to(struct synod_task *task, struct synod_cluster *cluster);
-/* The revision at which the cluster took over its prefix; 0 for the configured cluster, or NULL. */
-int64_t client_moved_at(const struct synod_cluster *cluster);
 /* May protobuf-c be given this? It would follow messages in messages until the stack is full. */
 bool parcel_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message);
 

@@ -90,13 +90,6 @@ struct synod_task *client_send_to(struct synod_task *task, struct synod_cluster 
     return task;
 }
 
-int64_t client_moved_at(const struct synod_cluster *cluster)
-{
-    if (cluster == NULL || cluster == &cluster->client->home)
-        return 0;
-    return container_of(cluster, const struct target, cluster)->revision;
-}
-
 void route_release(struct synod *client)
 {
     while (client->home.next != NULL) {

@@ -22,6 +22,7 @@ enum forwarding {
 
 struct forwarded_method {
     enum forwarding forwarding;
+    bool writes_keys; /* unless it is a read */
     char path[FORWARD_PATH_MAX];
 };
 

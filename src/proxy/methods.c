@@ -91,6 +91,7 @@ static void add_method(struct front *front, const struct grpc_service *service,
         grpc_add_method(front, &(struct grpc_service){.type = service->type}, &relayed);
     struct forwarded_method *entry = &proxy_of(front)->methods[method->number];
     entry->forwarding = forwarding;
+    entry->writes_keys = strcmp(method->service, "etcdserverpb.KV") == 0;
     (void)snprintf(entry->path, sizeof entry->path, "/%s/%s", method->service, method->name);
 }
 

@@ -21,6 +21,7 @@ struct relay {
     struct call *call;
     struct proxy *proxy;
     struct grpc_call out;
+    struct backend *backend; /* while `out` is active */
     struct list waiting;
     struct list blocked;
     const struct forwarded_method *method;
@@ -77,6 +78,7 @@ static void relay_start(struct relay *relay)
         relay_wait(relay);
         return;
     }
+    relay->backend = upstream->active;
     relay->changes = proxy->route.changes;
     relay->refusal = REFUSAL_NONE;
 }
@@ -259,6 +261,9 @@ static void on_end(struct grpc_call *out, const struct grpc_status *status)
         relay->proxy->counts.retries += status->sent;
         relay_wait(relay);
     } else if (status->answered && status->code == GRPC_OK) {
+        /* A probe can wait long behind large writes, on a member that works. */
+        if (!relay->repeatable && relay->method->writes_keys)
+            backend_answered(relay->backend);
         call_finish(call);
     } else if (status->answered) {
         call_fail(call, identity_failure(

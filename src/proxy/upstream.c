@@ -131,6 +131,17 @@ static bool probe_succeeded(const struct backend *backend, int code)
            (backend->kind == SERVER_ETCD && no_user);
 }
 
+void backend_answered(struct backend *backend)
+{
+    struct upstream *upstream = backend->upstream;
+    backend->answered_ms = now_of(backend);
+    backend->unanswered_ms = grpc_call_active(&backend->probe) ? backend->answered_ms : 0;
+    if (backend->standby_ms == 0)
+        backend->standby_ms = backend->answered_ms;
+    for (size_t i = 0; backend == upstream->active && i < upstream->backends_count; i++)
+        upstream->backends[i].standby_ms = 0;
+}
+
 static void on_probe_end(struct grpc_call *probe, const struct grpc_status *status)
 {
     struct backend *backend = probe->owner;
@@ -144,13 +155,7 @@ static void on_probe_end(struct grpc_call *probe, const struct grpc_status *stat
         backend->kind = SERVER_OLDER_SYNOD;
         probe_send(backend);
     } else if (probe_succeeded(backend, status->code)) {
-        backend->answered_ms = now_of(backend);
-        backend->unanswered_ms = 0;
-        if (backend->standby_ms == 0)
-            backend->standby_ms = backend->answered_ms;
-        for (size_t i = 0;
-             backend == backend->upstream->active && i < backend->upstream->backends_count; i++)
-            backend->upstream->backends[i].standby_ms = 0;
+        backend_answered(backend);
     } else {
         backend->standby_ms = 0;
     }

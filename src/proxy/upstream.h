@@ -70,6 +70,8 @@ void upstream_close(struct upstream *upstream);
 void upstream_reconnect(struct upstream *upstream, const char *why);
 /* Sends the probes that are due, and changes the member in use if necessary. */
 void upstream_maintain(struct upstream *upstream);
+/* The member has shown that it has a quorum: by a probe, or by a client's write. */
+void backend_answered(struct backend *backend);
 /* The connection on which to start a call now; NULL: there is none. */
 struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane);
 /* Has the member in use answered a probe, or had its time to? */

@@ -56,8 +56,10 @@ class Site:
         self.serving = ["--cert-file", self.ca.file("server"), "--key-file", self.ca.file("server", "key")]
         self.verifying = ["--trusted-ca-file", self.ca.path, "--client-cert-auth"]
         self.made = run.cluster(extra=[*self.serving, *self.verifying, "--bcrypt-cost=4"], server=proxy_members.server(run))
-        for member in self.made.members:
-            member.start("--listen-client-urls", f"{member.client_url},{tls_test.https(member)}")
+        # etcd 3.4 cannot serve gRPC both with and without TLS on one port.
+        self.secure = {member: f"127.0.0.1:{run.take_ports(1)[0]}" for member in self.made.members}
+        for member, endpoint in self.secure.items():
+            member.start("--listen-client-urls", f"{member.client_url},https://{endpoint}")
         one = self.made.wait_ready().members[0].api
         for name in ("root", "app", "bob"):
             one.UserAdd(api.AuthUserAddRequest(name=name, password=PASSWORD), timeout=30)
@@ -69,7 +71,7 @@ class Site:
         one.AuthEnable(api.AuthEnableRequest(), timeout=30)
 
     def proxy(self, certificate, *flags, scheme="http", ca=None):
-        return Proxy(self.run, [tls_test.https(member) for member in self.made.members], "--cacert", ca or self.ca.path,
+        return Proxy(self.run, [f"https://{endpoint}" for endpoint in self.secure.values()], "--cacert", ca or self.ca.path,
                      *self.certificates[certificate], "--log-level=debug", *flags, scheme=scheme)
 
     def client(self, front, name=None):
@@ -157,7 +159,7 @@ def tokens(site, check):
     check.equal("and WebSockets", [one.message()["result"].get("canceled") for one in sockets], [None, True])
     check.equal("root manages users", list(front.api.UserList(api.AuthUserListRequest(), timeout=30, metadata=root).users),
                 ["app", "bob", "root"])
-    next(member for member in site.made.members if member.endpoint == front.active()).kill()
+    next(member for member, endpoint in site.secure.items() if endpoint == front.active()).kill()
     cluster.wait_until("a read after the failover", lambda: status(front.api.Range, SECRET, root) == "OK")
     check.equal("tokens keep their meaning after a failover", [status(front.api.Range, SECRET, metadata) for metadata in (bob, ())],
                 ["PERMISSION_DENIED", "INVALID_ARGUMENT"])

@@ -149,7 +149,7 @@ def across_the_move(s):
     s.synod("get p/1", says="old")
     s.synod("put p/2 new --commit-wait")
     s.synod("get p/2 --as-of 0s", says="new")
-    s.synod(f"get p/1 --as-of @{received_at:.3f}", 1, "have moved to another cluster since")
+    s.synod(f"get p/1 --as-of @{received_at:.3f}", 1, "not kept that far back")
     s.synod("del p/1")
     s.synod("txn", given="if value p/2 = new\nthen put p/3 three\n")
     s.synod("get p/ --prefix", says="three")

@@ -74,14 +74,7 @@ static enum exit_code read_revision(struct session *session, const struct option
         return EXIT_CODE_OK;
     if (*ret_revision != 0)
         return usage_error(options, "--rev cannot be combined with --as-of");
-    enum exit_code code = revision_as_of(session, options, ret_revision);
-    if (code != EXIT_CODE_OK || *ret_revision >= client_moved_at(session->cluster))
-        return code;
-    /* A target's earlier timestamps say when a revision was copied, not when it was written. */
-    fputs("synod get: these keys have moved to another cluster since that time; find the revision "
-          "with `synod moment --as-of` at the source, and pass it with --rev\n",
-          stderr);
-    return EXIT_CODE_FAILED;
+    return revision_as_of(session, options, ret_revision);
 }
 
 static void print_json(const Etcdserverpb__RangeResponse *response, bool with_values)

@@ -8,9 +8,9 @@ struct question {
     uint64_t as_of_ms;
 };
 
-static const char not_kept[] =
-    "synod: commit timestamps are not kept that far back (because of compaction, a restore, or a "
-    "restart before their first use): request a later time or revision";
+static const char not_kept[] = "synod: commit timestamps are not kept that far back (because of "
+                               "compaction, a restore, an import, a move, or a "
+                               "restart before their first use): request a later time or revision";
 static const char to_come[] =
     "synod: that time is in the future on this member: retry later, or check the clocks";
 
