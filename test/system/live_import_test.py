@@ -14,7 +14,7 @@ import etcd_api as api
 import foreign
 import shards
 import verdict
-from clients import Client, Watcher
+from clients import Client, Leaseholder, Watcher
 from proxy_failover_test import Renewer
 from shards import OK, get, outcome, put
 
@@ -78,7 +78,7 @@ def under_load(run, check):
     shards.fill(move.old, b"key/", keys, granted)
     compacted = move.old.DeleteRange(api.DeleteRangeRequest(**shards.span(b"key/00000")), timeout=60).header.revision
     move.old.Compact(api.CompactionRequest(revision=compacted), timeout=60)
-    renewer, load, stale = Renewer(move.front, 10), shards.Load(move.front, PREFIX, rate, 16), move.proxy()
+    renewer, load, stale = Renewer(move.front, 10), shards.Load(move.front, PREFIX, rate, rate // 25), move.proxy()
     renewer.start()
     put(stale.api, b"fresh", b"old")
     began, before = time.monotonic(), len(load.written())
@@ -110,15 +110,19 @@ def under_load(run, check):
 
 
 def linearizable(run, check):
-    """The clients' history spans an aborted attempt and a successful one."""
+    """The clients' history spans an attempt that is aborted after etcd has restarted, and a successful one."""
     move = Migration(run, etcd_command(run))
     through = [(f"proxy {number}", front.endpoint) for number, front in enumerate((move.front, move.proxy()))]
-    clients = [Client(through, number, run.arguments.seed) for number in range(1, 5)]
+    clients = [Client(through, number, run.arguments.seed) for number in range(1, 5)] + [Leaseholder(through, 5, run.arguments.seed)]
     watcher = Watcher(through, run.arguments.seed)
     for thread in (*clients, watcher):
         thread.start()
     verdict.wait_acknowledged(clients, 50)
     move.stop_at("before the takeover")[1].kill()
+    move.etcd.stop()
+    move.etcd.members[0].start()
+    cluster.wait_until("etcd to restart", lambda: move.etcd.leader_now())
+    check.equal("a restarted etcd is still frozen", move.owners(), [])
     for flags, state in ((["--abort"], "aborted"), ([], "done")):
         move.start(*flags).finish(state)
         verdict.wait_acknowledged(clients, verdict.acknowledged(clients) + 50)
@@ -221,7 +225,24 @@ def mistakes(run, check):
     cluster.side_by_side([lambda one=one: one(run, check) for one in (wrong_target, swapped, two_targets, disarmed, lease_granted_again)], 600)
 
 
-PARTS = {"load": under_load, "mistakes": mistakes, "linearizable": linearizable, "killed": killed, "aborted": aborted}
+def authenticated(run, check):
+    move, root = Migration(run, [*etcd_command(run), "--bcrypt-cost=4"]), ["--source-user=root:one", "--user=root:two"]
+    shards.enable_users(move.etcd, PREFIX, "one")
+    shards.enable_users(move.target, PREFIX, "two")
+    front = move.proxy()
+    writer = shards.Writer(api.Api(front.endpoint), PREFIX, 100, login=lambda: shards.login(front.api))
+    cluster.wait_until("a write", lambda: writer.written or writer.failures)
+    done = move.start(*root).finish()
+    cluster.wait_until("a write at the target", lambda: writer.failures or writer.written[-1][0] > done["revision"])
+    writer.running = False
+    writer.join()
+    check.equal("with authentication, a client logs in again and no write fails", writer.failures[:3], [])
+    token, last = shards.login(move.new), {key: value for _, key, value in writer.written}
+    check.equal("every write is at the target", {key: get(move.new, key, metadata=token) for key in last}, last)
+
+
+PARTS = {"load": under_load, "authenticated": authenticated, "mistakes": mistakes, "linearizable": linearizable, "killed": killed,
+         "aborted": aborted}
 
 if __name__ == "__main__":
     parser = shards.parser(__doc__, PARTS)

@@ -15,7 +15,7 @@ import etcd_api as api
 import shards
 import verdict
 from backup_test import restore, tool
-from clients import Client, Watcher
+from clients import Client, Leaseholder, Watcher
 from shards import get, put
 
 from proxy import Proxy
@@ -122,13 +122,14 @@ def late_commit(run, check):
     check.equal("the lease granted between the freezes has moved", shards.renew(move.front.api, lease), 3600)
 
 
-def compacted_meanwhile(run, check):
-    move = Move(run)
-    relay, mover = move.stop_at("before FREEZE")
-    mover.kill()
-    relay.release(deliver=False)
-    old = move.source.members[0].api
-    old.DeleteRange(api.DeleteRangeRequest(**shards.span(PREFIX + b"key/0001")), timeout=60)
+def half_copied(run, check):
+    move = Move(run, keys=4000)
+    old, relay = move.source.members[0].api, shards.Relay(run, move.target, "after", "Copy")
+    old.Compact(api.CompactionRequest(revision=put(old, PREFIX + b"old")), timeout=60)
+    relay.wait(shards.split(run, PREFIX, move.source, relay)).kill()
+    check("killed during the first copy", 0 < len(shards.stored(move.target.members[0].api, PREFIX)) < 4000)
+    for part in (b"key/0001", b"key/0039"):
+        old.DeleteRange(api.DeleteRangeRequest(**shards.span(PREFIX + part)), timeout=60)
     shards.fill(old, PREFIX + b"key/", 50)
     old.Compact(api.CompactionRequest(revision=put(old, PREFIX + b"new")), timeout=60)
     load = shards.Load(move.front, PREFIX, 40)
@@ -152,7 +153,7 @@ def without_proxy(run, check):
 def overtaken(run, check):
     cases = [(step, other) for step in ("before FREEZE", "before COMMIT") for other in (False, True)] + [("after RECEIVE", False)]
     cluster.side_by_side([*(lambda case=case: overtake_at(run, check, *case) for case in cases),
-                          *(lambda story=story: story(run, check) for story in (late_commit, compacted_meanwhile, without_proxy))], 600)
+                          *(lambda story=story: story(run, check) for story in (late_commit, half_copied, without_proxy))], 600)
 
 
 def strike(run, check, step, side, whole):
@@ -160,6 +161,8 @@ def strike(run, check, step, side, whole):
     move = Move(run, 3, keys=0)
     through, made = [("proxy", move.front.endpoint)], getattr(move, side)
     clients = [Client(through, number, run.arguments.seed, pause=0.03) for number in range(1, 4)]
+    if run.arguments.all_cases:  # waiting for its leases to expire takes seconds
+        clients.append(Leaseholder(through, 4, run.arguments.seed))
     watcher = Watcher(through, run.arguments.seed)
     for thread in (*clients, watcher):
         thread.start()

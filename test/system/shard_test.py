@@ -99,7 +99,7 @@ def under_load(run, check):
     granted, compacted = populate(old, given)
     direct = shards.Follower(source.members[2].endpoint, PREFIX, compacted + 1)
     watcher, watched = etcdctl(run, front, "watch", "watch", "--prefix", "app/", f"--rev={compacted + 1}", "-w", "json")
-    locks, load = Locks(run, front), shards.Load(front, PREFIX, given.rate, 8)
+    locks, load = Locks(run, front), shards.Load(front, PREFIX, given.rate, max(2, given.rate // 25))
     neighbour = shards.Writer(old, b"other/", 20)
     began, before = time.monotonic(), len(load.written())
     time.sleep(2 if given.acceptance else 0.3)
@@ -341,16 +341,6 @@ def everything(run, check):
     check.equal("and only the target serves", shards.writable(b"", source, target), [target])
 
 
-def enable_users(made, password):
-    one = made.members[0].api
-    for name in ("root", "app"):
-        one.UserAdd(api.AuthUserAddRequest(name=name, password=password if name == "root" else "secret"), timeout=60)
-        one.RoleAdd(api.AuthRoleAddRequest(name=name), timeout=60)
-        one.UserGrantRole(api.AuthUserGrantRoleRequest(user=name, role=name), timeout=60)
-    one.RoleGrantPermission(api.AuthRoleGrantPermissionRequest(name="app", perm={"permType": 2, **span(PREFIX)}), timeout=60)
-    one.AuthEnable(api.AuthEnableRequest(), timeout=60)
-
-
 def secured(run, check):
     """Each cluster has its own CA and root password. The proxy trusts both."""
     sides, authorities = [], [tls_test.Authority(run.folder, name) for name in ("ca-source", "ca-target")]
@@ -364,22 +354,19 @@ def secured(run, check):
     both = pathlib.Path(run.folder, "both.pem")
     both.write_bytes(b"".join(pathlib.Path(ca.path).read_bytes() for ca in authorities))
     trust, root = ["--cacert", authorities[0].path, "--to-cacert", authorities[1].path], ["--user=root", "--password=one"]
-    enable_users(sides[0], "one")
+    shards.enable_users(sides[0], PREFIX, "one")
     check_refused(check, "a target without authentication", shards.split(run, PREFIX, source, target, *trust, *root), "authentication")
-    enable_users(sides[1], "two")
+    shards.enable_users(sides[1], PREFIX, "two")
     check_refused(check, "a user other than root", shards.split(run, PREFIX, source, target, *trust, "--user=app:secret"), "permission")
     front = Proxy(run, [source], "--prefix=app/", "--cacert", str(both)).start()
-
-    def login():
-        return [("token", front.api.Authenticate(api.AuthenticateRequest(name="app", password="secret"), timeout=60).token)]
-    writer = shards.Writer(api.Api(front.endpoint), PREFIX, 100, login=login)
+    writer = shards.Writer(api.Api(front.endpoint), PREFIX, 100, login=lambda: shards.login(front.api))
     cluster.wait_until("a write", lambda: writer.written)
     done = shards.split(run, PREFIX, source, target, *trust, *root, "--to-user=root", "--to-password=two").finish()
     cluster.wait_until("a write at the target", lambda: writer.written[-1][0] > done["revision"] or writer.failures)
     writer.running = False
     writer.join()
     check.equal("with TLS and authentication, a client logs in again and no write fails", writer.failures[:3], [])
-    token = login()
+    token = shards.login(front.api)
     check("every write is at the target", all(get(front.api, key, metadata=token) == value
                                               for key, value in {key: value for _, key, value in writer.written}.items()))
     check.equal("a call without a token is still refused", outcome(front.api.Range, api.RangeRequest(key=b"app/0"))[0], "INVALID_ARGUMENT")

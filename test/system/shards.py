@@ -76,6 +76,21 @@ def stored(one, prefix, revision=0):
     return list(call(api.RangeRequest(**span(prefix), revision=revision), timeout=120).kvs)
 
 
+def enable_users(made, prefix, password):
+    """Adds root with this password, and app, which may write the prefix."""
+    one = made.members[0].api
+    for name in ("root", "app"):
+        one.UserAdd(api.AuthUserAddRequest(name=name, password=password if name == "root" else "secret"), timeout=60)
+        one.RoleAdd(api.AuthRoleAddRequest(name=name), timeout=60)
+        one.UserGrantRole(api.AuthUserGrantRoleRequest(user=name, role=name), timeout=60)
+    one.RoleGrantPermission(api.AuthRoleGrantPermissionRequest(name="app", perm={"permType": 2, **span(prefix)}), timeout=60)
+    one.AuthEnable(api.AuthEnableRequest(), timeout=60)
+
+
+def login(one):
+    return [("token", one.Authenticate(api.AuthenticateRequest(name="app", password="secret"), timeout=60).token)]
+
+
 def verdict_of(error):
     """The status code, and the text up to its second colon."""
     return error.code().name, ":".join((error.details() or "").split(":")[:2])
