@@ -113,6 +113,7 @@ def split_events(run, check, folder, name, *flags):
     compactions(ledger, main)
     log_path = os.path.join(run.folder, "kube-apiserver.log")
     logged, listed = os.path.getsize(log_path), lists(kube)
+    check.equal("events have a watch cache only if it was requested", any('"events' in line for line in listed), bool(flags))
     done = shards.split(run, PREFIX, urls(main), urls(events), "--local=/registry/events", "--local=/registry/health", *ROOT).finish()
     cluster.say(f"  split at revision {done['revision']}, pause {done['pause_ms']} ms")
     compactions(ledger, main, events)

@@ -187,6 +187,8 @@ def while_frozen(run, check, source, target, front, lease):
     old = source.members[0].api
 
     def probe():
+        spare = grant(old)
+        put(old, b"app/spare", lease=spare)
         relay = shards.Relay(run, source, "after", "Freeze")
         relay.wait(shards.split(run, PREFIX, relay, target, "--local=app", "--local=local/key")).kill()
         held = front.api.Put.future(api.PutRequest(key=b"app/held"), timeout=60)
@@ -196,8 +198,6 @@ def while_frozen(run, check, source, target, front, lease):
         state = shards.states(run, source, target)
         held.result()
         return state == (["frozen"], "receiving") and got
-    spare = grant(old)
-    put(old, b"app/spare", lease=spare)
     check.equal("during a freeze, direct writes are refused and a proxy holds them; reads, renewals and other keys continue",
                 cluster.wait_until("probes within one freeze", probe), [MOVING, MOVING, OK, OK, OK, 3600, False])
     new = target.members[0].api
@@ -376,6 +376,13 @@ def secured(run, check):
     check("root may", status == 0, text)
 
 
+def start_mixed(made):
+    for member in made.members:
+        made.server = [upgrade_test.release(), "serve"] if member is made.members[0] else None
+        member.start()
+    return made.wait_ready()
+
+
 def cluster_versions(made):
     """As each member writes it into its next snapshot."""
     def written(member, slot):
@@ -384,16 +391,16 @@ def cluster_versions(made):
     for member in made.members:
         applied = member.status(60).raftAppliedIndex
         cluster.wait_until("a new snapshot", lambda one=member, slot=applied: written(one, slot))
-    return [fixture.formats(member)["cluster version"] for member in made.members]
+    made.stop()
+    versions = [fixture.formats(member)["cluster version"] for member in made.members]
+    start_mixed(made)
+    return versions
 
 
 def old_member(run, check):
     mixed = run.cluster(name="mixed", extra=["--snapshot-count=20", *(["--engine", run.engine] if run.engine else [])])
     other = shards.start(run)
-    for member in mixed.members:
-        mixed.server = [upgrade_test.release(), "serve"] if member is mixed.members[0] else None
-        member.start()
-    one = mixed.wait_ready().members[0].api
+    one = start_mixed(mixed).members[0].api
     check_refused(check, "a target with an old member", shards.split(run, PREFIX, other, mixed.endpoints[1]), "upgrade")
     check.equal("neither side has a record", shards.states(run, other, mixed.endpoints[1]), ([], None))
     one.Lock(api.LockRequest(name=b"first", lease=grant(one)), timeout=60)  # raises the cluster version, as in the last release
