@@ -9,6 +9,7 @@
 #define WAIT_MS 5000  /* for a member, or for the end of a move */
 #define REFUSED_MS 50 /* until a write is offered to the same cluster again */
 #define UNSENT_HIGH ((size_t)32 * 1024)
+#define CONSUME_MIN ((size_t)16 * 1024) /* most responses end before their window needs opening */
 #define TOKEN_BYTES_MAX ((size_t)16 * 1024)
 #define AGE_DIGITS_MAX 20
 /* A member bounds its unread output per connection, and all relays share that connection. So a few
@@ -162,7 +163,7 @@ static void on_sent(struct grpc_call *out)
 void relay_woken(struct call *call)
 {
     struct relay *relay = call->state;
-    if (relay->unconsumed == 0 || call->finished)
+    if (relay->unconsumed < CONSUME_MIN || call->finished)
         return;
     if (!call_has_room(call)) {
         if (list_empty(&relay->blocked))

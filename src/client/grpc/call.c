@@ -141,10 +141,11 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
         field_of(":path", path),
         field_of(":authority", endpoint->url.local ? "localhost" : endpoint->text),
         field_of("content-type", "application/grpc"),
-        field_of("user-agent", "synod/" SYNOD_VERSION),
         field_of("te", "trailers"),
     };
-    size_t fields_count = 7;
+    size_t fields_count = 6;
+    if (!connection->relays) /* each header costs both sides a table lookup in every call */
+        fields[fields_count++] = field_of("user-agent", "synod/" SYNOD_VERSION);
     if (token != NULL)
         fields[fields_count++] = field_of("token", token);
     if (call->needs_leader)
