@@ -185,6 +185,7 @@ static const char *learn(struct synod_cluster *source, const Synod__V1__ShardRes
     struct synod_cluster *known = next_hop(source, keys);
     if (known == NULL)
         return add_target(source, move);
+    target_of(known)->id = move->cluster; /* a restore changes it */
     if (strcmp(target_of(known)->endpoints_text, move->endpoints) == 0)
         return NULL;
     return set_endpoints(target_of(known), move->endpoints);

@@ -132,7 +132,8 @@ static void arrive(struct route *route, const Synod__V1__ShardRecord *own)
         proxy_log(
             route->proxy, LOG_ERROR,
             "the cluster to which the prefix has moved does not have it; restore that cluster "
-            "from a backup that was taken after the move",
+            "from a backup that was taken after the move, run synod shard split again, and restart "
+            "this proxy",
             "");
     route->warned = true;
     route->retry_ms = proxy_now(route->proxy) + POLL_MS;

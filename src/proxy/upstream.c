@@ -95,11 +95,13 @@ static void note_cluster(struct backend *backend)
     for (size_t i = 0; i < upstream->backends_count; i++) {
         struct backend *one = &upstream->backends[i];
         one->was_member |= one->cluster != 0 && one->cluster == upstream->cluster;
+        if (backend_foreign(one) && upstream_healthy(upstream))
+            one->was_member = false; /* another cluster has taken over its address */
         if (backend_foreign(one) && !one->reported_foreign)
             backend_log(one, LOG_ERROR,
                         upstream->named
                             ? "this member is not in the cluster to which the prefix has moved; "
-                              "correct the endpoints with synod shard split"
+                              "correct the endpoints with synod shard split, and restart this proxy"
                             : "this member belongs to another cluster, and is not used; list only "
                               "the members of one cluster",
                         NULL);

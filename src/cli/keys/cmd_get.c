@@ -152,9 +152,10 @@ static enum exit_code print_answer(const struct session *session, const struct o
 
 /* Only the cluster that has the keys can convert a time to their revision. The request that follows
  * reports any failure. */
-static void find_owner(struct session *session, const struct range *range)
+static void find_owner(struct session *session, const struct range *range, bool serializable)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.serializable = serializable;
     request.key = range->key;
     request.range_end = range->end;
     request.count_only = true;
@@ -169,7 +170,7 @@ static enum exit_code get(struct session *session, const struct options *options
     if (code == EXIT_CODE_OK)
         code = read_sort(options, &request);
     if (code == EXIT_CODE_OK && options_given(options, "as-of"))
-        find_owner(session, &range);
+        find_owner(session, &range, options_bool(options, "serializable"));
     if (code == EXIT_CODE_OK)
         code = read_revision(session, options, &request.revision);
     if (code != EXIT_CODE_OK)

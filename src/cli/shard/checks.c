@@ -140,6 +140,9 @@ static void check_target_members(struct mover *m)
                                      error, sizeof error);
     }
     if (count > 0) {
+        /* Advertised addresses may lack TLS, or lead to another machine, so they get no token. */
+        char *token = m->target->synod->grpc.token;
+        m->target->synod->grpc.token = NULL;
         struct target *all =
             targets_call(m->target, &rpc_shard_locate, &empty.base, PROBE_MS, endpoints, count);
         for (size_t i = 0; i < count; i++) {
@@ -150,6 +153,8 @@ static void check_target_members(struct mover *m)
                             endpoints[i].text);
         }
         targets_free(m->target, all, count);
+        free(m->target->synod->grpc.token);
+        m->target->synod->grpc.token = token;
     }
     free(endpoints);
 }

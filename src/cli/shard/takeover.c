@@ -160,17 +160,22 @@ static bool etcd_unfreeze(struct mover *m)
     return false;
 }
 
-/* The target is active, so etcd must stay read-only, even if somebody has disarmed the alarm. */
+/* The target is active, so etcd must stay read-only, even if somebody has disarmed the alarm. But
+ * if etcd is in use again, the operator has rolled back. */
 static void confirm_switch(struct mover *m, uint64_t attempt, int64_t revision)
 {
-    if (!read_alarms(m, attempt).has_current)
+    bool written = copier_revision(&m->copier, m->source) > revision;
+    if (!written && !read_alarms(m, attempt).has_current) {
         set_alarm(m, attempt, true);
-    if (copier_revision(&m->copier, m->source) > revision)
-        import_fail(
-            &m->import, EXIT_CODE_FAILED,
-            "etcd has accepted writes since the switch at revision %" PRId64
-            ", which this cluster lacks. Stop etcd's clients, and copy those writes by hand",
-            revision);
+        (void)fputs("etcd's CORRUPT alarm was disarmed; raising it again.\n", stderr);
+        written = copier_revision(&m->copier, m->source) > revision;
+    }
+    if (written)
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "etcd has accepted writes since the switch at revision %" PRId64
+                    ", which this cluster lacks. Keep only one of the two. To keep etcd, make sure "
+                    "that `etcdctl alarm list` is empty, and import into a new cluster",
+                    revision);
     if (mover_good(m))
         mover_switched(m, revision);
 }
