@@ -203,7 +203,7 @@ def disarmed(run, check):
         move.old.Alarm(api.AlarmRequest(action=2, memberID=move.alarms()[0].memberID, alarm=2), timeout=60)
         if writes:
             put(move.old, PREFIX + b"late")
-        check.equal("a rerun fails, and leaves alone an etcd that is in use again" if writes else "a rerun raises a disarmed alarm again",
+        check.equal("a rerun fails, and spares an etcd that is in use again" if writes else "a rerun raises a disarmed alarm again",
                     (move.start().wait(), move.owners()), (1, ["etcd", "target"]) if writes else (0, ["target"]))
 
 
