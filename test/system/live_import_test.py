@@ -222,7 +222,8 @@ def lease_granted_again(run, check):
 
 
 def mistakes(run, check):
-    cluster.side_by_side([lambda one=one: one(run, check) for one in (wrong_target, swapped, two_targets, disarmed, lease_granted_again)], 600)
+    cases = (wrong_target, swapped, two_targets, disarmed, lease_granted_again)
+    cluster.side_by_side([lambda case=case: case(run, check) for case in cases], 600)
 
 
 def authenticated(run, check):
