@@ -44,6 +44,7 @@ pkg_check_modules(SSL REQUIRED IMPORTED_TARGET libssl)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
+pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(GSASL REQUIRED IMPORTED_TARGET libgsasl)
 list(APPEND GSASL_STATIC_LIBRARIES gssglue) # missing from Debian's libgsasl.pc
 pkg_check_modules(SNAPPY REQUIRED snappy)

@@ -50,6 +50,8 @@ foreach(module ${modules})
     endforeach()
 endforeach()
 
+target_link_libraries(cli_values_test PRIVATE PkgConfig::ZSTD)
+
 # The example service of src/service/README.md.
 file(GLOB_RECURSE counter CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/service/counter/*.c)
 target_sources(replica_counter_test PRIVATE ${counter})

@@ -9,6 +9,7 @@
 #define SYNOD_CLI_BENCH_H
 
 #include "cli/bench/histogram.h"
+#include "cli/bench/values.h"
 #include "cli/demo/demo.h"
 #include "terminal/terminal.h"
 
@@ -20,6 +21,12 @@ enum bench_kind {
     BENCH_WATCH,
     BENCH_LEASE_GRANT,
     BENCH_LEASE_KEEP_ALIVE,
+};
+
+enum bench_values {
+    VALUES_LETTERS,
+    VALUES_RANDOM,
+    VALUES_PODS,
 };
 
 enum bench_phase {
@@ -53,6 +60,7 @@ struct bench_config {
     uint64_t keys;
     size_t key_size;
     size_t value_size;
+    enum bench_values values;
     const char *prefix;
     bool sequential;
     bool serializable;
@@ -101,7 +109,8 @@ struct bench {
     struct arena message; /* an answer while it is looked at */
     struct prng prng;
     uint64_t next_key;
-    uint8_t *value;  /* random bytes, value_size and some more to begin anywhere in */
+    uint64_t puts;   /* started, in all phases */
+    uint8_t *value;  /* value_size + VALUES_SLACK bytes: random letters, or the last value */
     uv_timer_t pace; /* wakes waiting workers, ends phases */
     uv_signal_t interrupt;
     bool interrupted;
@@ -131,6 +140,10 @@ struct bench {
     uint64_t events_expected;
     uint64_t event_last_ns; /* when a watcher last heard something that counts */
 };
+
+/* cmd_bench.c */
+/* The name of an enum bench_values; NULL after the last. */
+const char *bench_values_name(size_t values);
 
 /* run.c */
 /* Runs all phases; false after a message if it cannot connect. */

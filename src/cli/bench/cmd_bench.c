@@ -7,6 +7,12 @@
 
 #define MILLION INT64_C(1000000)
 
+const char *bench_values_name(size_t values)
+{
+    static const char *const names[] = {"letters", "random", "pods"};
+    return values < sizeof names / sizeof *names ? names[values] : NULL;
+}
+
 static const struct option load_flags[] = {
     {"connections", OPTION_NUMBER, .group = "Load", .preset = "1", .minimum = 1, .maximum = 20000,
      .help = "number of connections, spread over the endpoints"},
@@ -33,6 +39,8 @@ static const struct option key_flags[] = {
      .help = "key size in bytes"},
     {"value-size", OPTION_NUMBER, .preset = "256", .maximum = 1 << 20,
      .help = "value size in bytes"},
+    {"values", OPTION_STRING, .preset = "letters", .choice = bench_values_name,
+     .help = "value contents (random is incompressible; pods imitates Kubernetes)"},
     {"prefix", OPTION_STRING, .preset = "bench/", .help = "prefix of every key"},
     {"sequential", OPTION_BOOL, .help = "use keys in sequence instead of at random"},
     {.name = NULL},
@@ -79,6 +87,7 @@ static const struct options_spec spec = {
         "Exit codes: 0 success, 1 every request failed, 2 usage error, 4 cannot connect.\n",
     .examples =
         "  synod bench put --connections 100 --streams 10 --total 100000\n"
+        "  synod bench put --values pods --value-size 10240 --streams 64 --total 100000\n"
         "  synod bench get --fill --connections 50 --consistency serializable --duration 5s\n"
         "  synod bench mixed --reads 80 --rate 5000 --connections 16 --histogram\n"
         "  synod bench watch --watchers 10000 --keys 100 --rate 500 --connections 10\n"
@@ -135,6 +144,8 @@ static enum exit_code read_config(const struct options *options, struct bench_co
         strcmp(consistency, "linearizable") != 0)
         return usage_error(options, "--consistency takes linearizable or serializable, not \"%s\"",
                            consistency);
+    while (strcmp(bench_values_name(config->values), options_string(options, "values")) != 0)
+        config->values++;
     config->connections = (size_t)options_number(options, "connections");
     config->streams = (size_t)options_number(options, "streams");
     config->total = (uint64_t)options_number(options, "total");

@@ -80,6 +80,8 @@ static void print_setting(const struct bench *bench)
     if (config->kind != BENCH_LEASE_GRANT && config->kind != BENCH_LEASE_KEEP_ALIVE)
         printf(", %" PRIu64 " key%s of %zu B, values of %zu B", config->keys,
                config->keys == 1 ? "" : "s", config->key_size, config->value_size);
+    if (config->values != VALUES_LETTERS)
+        printf(" (%s)", bench_values_name(config->values));
     if (config->kind == BENCH_GET || config->kind == BENCH_RANGE || config->kind == BENCH_MIXED)
         printf(", %s", config->serializable ? "serializable" : "linearizable");
     if (config->rate != 0)
@@ -155,6 +157,7 @@ static void json_setting(struct json *json, const struct bench *bench)
     json_u64(json, "keys", config->keys);
     json_u64(json, "key_size", config->key_size);
     json_u64(json, "value_size", config->value_size);
+    json_text(json, "values", bench_values_name(config->values));
     json_u64(json, "rate", config->rate);
     json_u64(json, "seed", config->seed);
     json_bool(json, "sequential", config->sequential);

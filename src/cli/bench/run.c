@@ -252,7 +252,7 @@ static void run_phases(struct bench *bench)
 bool bench_run(struct bench *bench)
 {
     uint64_t pace_ms = bench->config.rate != 0 ? 1 : 10;
-    size_t size = bench->config.value_size + 1024;
+    size_t size = bench->config.value_size + VALUES_SLACK;
     arena_init(&bench->memory, cli_mem());
     arena_init(&bench->message, cli_mem());
     bench->prng = prng_seed(bench->config.seed);

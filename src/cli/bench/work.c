@@ -1,7 +1,7 @@
 /* Bench work: which request a worker makes next.
  *
- * Keys are the prefix and a number padded with zeros to the wanted size; values are a window into
- * one run of random letters, so that making a request costs no randomness worth mentioning. A put
+ * Keys are the prefix and a number padded with zeros to the wanted size; by default, values are a
+ * window into one run of random letters, which costs nothing per request. A put
  * of the watch load begins its value with the time, from which the event's latency is told. */
 #include "cli/bench/bench.h"
 
@@ -64,12 +64,26 @@ static bool start(struct bench_worker *worker, enum bench_series series,
                            worker->lane->bench->config.timeout_ms, false);
 }
 
+/* Valid until the next call. */
+static uint8_t *next_value(struct bench *bench, uint64_t index)
+{
+    const struct bench_config *config = &bench->config;
+    if (config->values == VALUES_LETTERS)
+        return bench->value + prng_below(&bench->prng, VALUES_SLACK);
+    if (config->values == VALUES_RANDOM)
+        values_random(&bench->prng, bench->value, config->value_size);
+    else
+        values_pod(config->seed, index, ++bench->puts, bench->value, config->value_size);
+    return bench->value;
+}
+
 static bool start_put(struct bench *bench, struct bench_worker *worker)
 {
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     uint8_t key[BENCH_KEY_MAX];
-    request.key = key_of(bench, next_index(bench), key);
-    request.value.data = bench->value + prng_below(&bench->prng, 1024);
+    uint64_t index = next_index(bench);
+    request.key = key_of(bench, index, key);
+    request.value.data = next_value(bench, index);
     request.value.len = bench->config.value_size;
     if (bench->config.kind == BENCH_WATCH)
         store_u64(request.value.data, worker->started_ns);
