@@ -173,6 +173,7 @@ static enum status do_create(struct sim_disk *disk, struct disk_job *job)
     struct disk_file *file = file_new(disk);
     name_point(disk, &name_make(disk, job->name)->live, file);
     file->size = job->size;
+    file->allocated = job->allocate;
     job->file = handle_new(disk, file);
     job->origin = (struct file_origin){.birth_ns = file->birth};
     return STATUS_OK;

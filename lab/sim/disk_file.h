@@ -21,6 +21,9 @@ struct disk_file {
     uint64_t birth;      /* as struct file_origin reports it */
     uint64_t size;
     uint64_t media_size;
+    /* Created without writing its zeros. A write whose extent is not marked as written before a
+     * power cut reads as zeros, which the loss of unsynced sectors already covers. */
+    bool allocated;
     struct disk_page *pages;
     uint64_t pages_count;
     struct disk_sector *unsynced;

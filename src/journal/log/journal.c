@@ -148,6 +148,8 @@ static void note_batch(struct journal *journal, const struct batch *batch)
     }
     segment->used += batch->size;
     journal->lsn_durable = segment->lsn_last;
+    journal->spare.batches++;
+    journal->spare.bytes += batch->size;
     journal->stats.records += batch->count;
     journal->stats.bytes += batch->size;
     if (batch->count > journal->stats.batch_records_max)

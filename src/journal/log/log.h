@@ -84,6 +84,9 @@ enum spare_state {
 
 struct spare {
     uint64_t size_min; /* for the batch that waits for it; 0: none does */
+    uint64_t batches;  /* written since the log last moved to a new segment */
+    uint64_t bytes;    /* of those batches */
+    bool allocate;     /* the previous segment's batches were large: no zeros are written */
     enum spare_state state;
     struct segment segment;
     struct disk_job job;

@@ -5,6 +5,12 @@
  * in the directory are durable before the first record is written to it. */
 #include "journal/log/log.h"
 
+/* Written zeros save each later sync a metadata update, but every byte is written twice. From this
+ * mean batch size on, they cost more than they save (../README.md). */
+#define LARGE_BATCH_BYTES (64u << 10)
+/* Batches also count as large if so few fill a segment. */
+#define LARGE_BATCHES_PER_SEGMENT 4u
+
 void spare_plan(struct journal *journal, uint64_t number, uint64_t size)
 {
     struct spare *spare = &journal->spare;
@@ -95,6 +101,7 @@ void spare_prepare(struct journal *journal)
         return;
     uint64_t number = journal_active(journal)->number + 1;
     spare_plan(journal, number, max_u64(journal->config.segment_size, spare->size_min));
+    spare->job.allocate = spare->allocate;
     spare->state = SPARE_CREATING;
     disk_start(journal->config.world, &spare->job, DISK_CREATE, on_step);
 }
@@ -109,6 +116,16 @@ void spare_give_up(struct journal *journal)
     name_copy(spare->job.name, spare->job.to);
     spare->state = SPARE_REMOVING;
     disk_start(journal->config.world, &spare->job, DISK_REMOVE, on_cleaned);
+}
+
+/* The segment that was just filled predicts the batches of the next spare. */
+static void choose_filling(struct journal *journal)
+{
+    struct spare *spare = &journal->spare;
+    uint64_t large =
+        min_u64(LARGE_BATCH_BYTES, journal->config.segment_size / LARGE_BATCHES_PER_SEGMENT);
+    spare->allocate = spare->batches > 0 && spare->bytes / spare->batches >= large;
+    spare->batches = spare->bytes = 0;
 }
 
 bool spare_room_for(struct journal *journal, uint64_t size)
@@ -129,6 +146,7 @@ bool spare_room_for(struct journal *journal, uint64_t size)
         journal_segment_add(journal, &spare->segment);
         spare->state = SPARE_NONE;
         spare->size_min = 0;
+        choose_filling(journal);
     }
     if (!journal->stats.full) /* never while a spare is ready */
         spare_prepare(journal);

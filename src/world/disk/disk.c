@@ -106,8 +106,9 @@ static int disk_do_create(const struct disk *disk, struct disk_job *job)
     int file = openat(disk->root, job->name, O_RDWR | O_CREAT | O_EXCL | DISK_FLAGS, 0600);
     if (file < 0)
         return errno;
-    int error = job->size > 0 && disk_copies_on_write(file) ? disk_reserve_zeros(file, job->size)
-                                                            : disk_fill_zeros(file, job->size);
+    int error = job->size > 0 && disk_copies_on_write(file)
+                    ? disk_reserve_zeros(file, job->size)
+                    : disk_fill_zeros(file, job->size, job->allocate);
     if (error != 0) {
         /* Half a file would only be in the way of the next attempt. */
         close(file);

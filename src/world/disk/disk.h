@@ -40,7 +40,8 @@ struct disk_direct {
  * `direct` it goes through the cache. Zeros are synced. */
 int disk_write(int root, struct disk_direct *direct, struct disk_job *job);
 int disk_read(struct disk_job *job);
-int disk_fill_zeros(int file, uint64_t size);
+/* With `allocate`, zeros are written only if fallocate fails. */
+int disk_fill_zeros(int file, uint64_t size, bool allocate);
 int disk_sync(int file);
 /* Does the file system of this file take new blocks for every overwrite (btrfs, ZFS, bcachefs)? */
 bool disk_copies_on_write(int file);

@@ -170,12 +170,14 @@ static int write_zeros(int file, uint64_t *at, uint64_t end)
     return 0;
 }
 
-int disk_fill_zeros(int file, uint64_t size)
+int disk_fill_zeros(int file, uint64_t size, bool allocate)
 {
     /* A full disk says so here, before it was given anything to do. */
-    if (size > 0 && fallocate(file, 0, 0, (off_t)size) != 0 &&
-        disk_status(errno) == STATUS_NO_SPACE)
+    bool allocated = size == 0 || fallocate(file, 0, 0, (off_t)size) == 0;
+    if (!allocated && disk_status(errno) == STATUS_NO_SPACE)
         return errno;
+    if (allocated && allocate)
+        return disk_sync(file);
     uint64_t at = 0;
     int flags;
     int error = 0;

@@ -79,6 +79,24 @@ static void creating_what_exists_fails(void **state)
     assert_int_equal(job.error, EEXIST);
 }
 
+static void an_allocated_file_reads_as_zeros_and_has_its_space(void **state)
+{
+    (void)state;
+    static uint8_t found[256 * 1024];
+    static const uint8_t zeros[sizeof found];
+    struct disk_job job = job_of(DISK_CREATE, "a");
+    job.size = sizeof found;
+    job.allocate = true;
+    assert_int_equal(run(&job), STATUS_OK);
+    memset(found, 1, sizeof found);
+    assert_int_equal(pread(job.file, found, sizeof found, 0), sizeof found);
+    assert_memory_equal(found, zeros, sizeof found);
+    struct stat about;
+    assert_int_equal(fstat(job.file, &about), 0);
+    assert_true(disk_copies_on_write(job.file) || about.st_blocks * 512 >= (off_t)sizeof found);
+    shut(job.file);
+}
+
 static void opening_what_is_missing_fails(void **state)
 {
     (void)state;
@@ -498,6 +516,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         DISK_TEST(a_created_file_is_zeros_of_the_wanted_size_and_private),
         DISK_TEST(creating_what_exists_fails),
+        DISK_TEST(an_allocated_file_reads_as_zeros_and_has_its_space),
         DISK_TEST(opening_what_is_missing_fails),
         DISK_TEST(parts_are_written_one_after_the_other),
         DISK_TEST(an_opened_file_tells_its_size),
