@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Compares Synod with etcd, ZooKeeper, Redis, Consul and a bare HTTP/2 server on this machine.
 
-  script/bench                          every suite
+  script/bench                          every suite except large-store and large-catch-up
   script/bench load watch               only these
   script/bench --quick                  one short round each, to check the setup
   script/bench puts --etcd current      the three put loads, compared with a current etcd
@@ -22,12 +22,14 @@ import systems
 import cluster
 import consul_suite
 import foreign
+import large_suite
 import proxy_suite
 import services
 import suites
 from table import write_into
 
 SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
+SUITES.update(large_suite.SUITES)
 
 
 def parse():
@@ -37,10 +39,12 @@ def parse():
     parser.add_argument("--rounds", type=int, default=3, help="repetitions of each measurement (3)")
     parser.add_argument("--seconds", type=int, default=4, help="duration of each measurement (4)")
     parser.add_argument("--keys", type=int, default=1000000, help="keys in the memory and stall suites (1000000)")
+    parser.add_argument("--megabytes", type=int, metavar="MB",
+                        help="data in large-store (30000), large-catch-up (3221), large-puts (1000) and large-gets (200)")
     parser.add_argument("--peers", default="etcd,zookeeper", help="systems to compare with: etcd,zookeeper, or none")
     parser.add_argument("--etcd", default="etcd", metavar="FILE",
                         help=f"the etcd server to compare with (etcd in PATH); current: build {foreign.ETCD} with Go")
-    parser.add_argument("--quick", action="store_true", help="one round of 1 s with 50,000 keys")
+    parser.add_argument("--quick", action="store_true", help="one round of 1 s with 50,000 keys or 100 MB")
     parser.add_argument("--binary", help="path of synod (build/release/synod)")
     parser.add_argument("--engine", help="synod's consensus engine")
     parser.add_argument("--set", action="append", default=[], metavar="FLAG=VALUE",
@@ -52,6 +56,8 @@ def parse():
     unknown = [name for name in options.suites if name not in SUITES]
     if unknown:
         parser.error(f"unknown suite {unknown[0]}; valid suites: {', '.join(SUITES)}")
+    if options.megabytes is not None and options.megabytes < 1:
+        parser.error("--megabytes must be at least 1")
     if options.etcd == "current":
         try:
             [options.etcd] = foreign.etcd()
@@ -63,8 +69,9 @@ def parse():
         options.etcd = os.path.abspath(shutil.which(options.etcd))
     if options.quick:
         options.rounds, options.seconds, options.keys = 1, 1, 50000
+        options.megabytes = options.megabytes or 100
     options.peers = [name for name in options.peers.split(",") if name not in ("", "none")]
-    options.suites = options.suites or list(SUITES)
+    options.suites = options.suites or [name for name in SUITES if name not in large_suite.ONLY_BY_NAME]
     options.system, options.seed, options.keep = "synod", 1, False
     return options
 

@@ -59,6 +59,9 @@ class EtcdLike(System):
         run.systems_started += 1
         self.cluster = run.cluster(size=size, extra=extra, server=server,
                                    name=f"{name}-{run.systems_started}")
+        self.launch()
+
+    def launch(self):
         self.cluster.start()
 
     @property

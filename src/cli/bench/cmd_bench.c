@@ -87,7 +87,7 @@ static const struct options_spec spec = {
         "Exit codes: 0 success, 1 every request failed, 2 usage error, 4 cannot connect.\n",
     .examples =
         "  synod bench put --connections 100 --streams 10 --total 100000\n"
-        "  synod bench put --values pods --value-size 10240 --streams 64 --total 100000\n"
+        "  synod bench put --values pods --value-size 10000 --streams 64 --total 100000\n"
         "  synod bench get --fill --connections 50 --consistency serializable --duration 5s\n"
         "  synod bench mixed --reads 80 --rate 5000 --connections 16 --histogram\n"
         "  synod bench watch --watchers 10000 --keys 100 --rate 500 --connections 10\n"

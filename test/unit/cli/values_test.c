@@ -10,7 +10,7 @@
 #include <time.h>
 #include <zstd.h>
 
-#define SIZE 10240
+#define SIZE 10000
 #define SAMPLES 500
 
 static uint8_t value[SIZE + VALUES_SLACK];
