@@ -110,6 +110,7 @@ synod_module(consensus src/consensus synod_quorum synod_base)
 synod_module(plan src/plan synod_consensus)
 target_link_libraries(synod_plan PUBLIC m)
 synod_module(store src/store synod_base)
+synod_module(compress src/compress synod_base PkgConfig::ZSTD)
 synod_module(machine src/machine synod_store synod_quorum synod_base)
 synod_module(service src/service synod_machine)
 target_link_libraries(synod_machine PUBLIC synod_service) # only for the table, src/service/table.c
@@ -141,7 +142,7 @@ if(SYNOD_KERBEROS AND GSSAPI_FOUND) # only the headers: the library is loaded at
 endif()
 synod_module(front_consul src/front/consul synod_front_grpc)
 target_link_libraries(synod_front_consul PUBLIC resolv)
-synod_module(member src/member synod_front_consul synod_front_zookeeper synod_front_redis synod_front_synod synod_world)
+synod_module(member src/member synod_front_consul synod_front_zookeeper synod_front_redis synod_front_synod synod_compress synod_world)
 synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/
 target_include_directories(synod_client PUBLIC include)
 

@@ -142,7 +142,7 @@ static void bench_ranges(struct machine *machine, struct mem *mem)
     struct kv kv;
     for (uint64_t i = 0; i < KEYS; i++) {
         char key[40];
-        if (!store_get(machine_store(machine), bench_key(key, i * 40503u % KEYS), &kv))
+        if (!store_get(machine_store(machine), bench_key(key, i * 40503u % KEYS), NULL, &kv))
             abort();
     }
     report("get of random keys", from, KEYS);

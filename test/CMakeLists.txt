@@ -24,6 +24,9 @@ foreach(module ${modules})
     if(module MATCHES "^front_(etcd|http)$") # behind the whole API
         target_link_libraries(test_${module} INTERFACE synod_front_synod)
     endif()
+    if(module STREQUAL store)
+        target_link_libraries(test_${module} INTERFACE synod_compress)
+    endif()
     if(module STREQUAL consensus) # in the host that transcripts have, too
         target_link_libraries(test_${module} INTERFACE synod_transcript)
     endif()

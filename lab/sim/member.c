@@ -8,6 +8,7 @@
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/state.h"
 #include "service/local/part.h"
+#include "sim/compressor.h"
 
 #include <stdio.h>
 
@@ -368,6 +369,9 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .staleness_ns = o->staleness_ns,
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,
+                                    .compressor = sim_compressor(),
+                                    .compression = sim_compression_mode(o, m->place),
+                                    .compression_backlog_bytes = o->compression_backlog_bytes,
                                     .snapshot_bytes = o->snapshot_bytes,
                                     .snapshot_slots = o->snapshot_slots,
                                     .segment_bytes = o->segment_bytes,

@@ -110,6 +110,7 @@ static const struct field fields[] = {
     WIDE(pending_bytes, 0, UINT64_MAX),
     WIDE(log_keep_bytes, 0, UINT64_MAX),
     WIDE(quota_bytes, 0, UINT64_MAX),
+    WIDE(compression_backlog_bytes, 0, UINT64_MAX),
     NUMBER(clients, 0, 1000),
     NUMBER(stream_clients, 0, 12),
     NUMBER(znode_clients, 0, 12),
@@ -309,6 +310,8 @@ static void draw_limits(struct prng *prng, struct sim_options *o)
     o->pending_bytes = draw_percent(prng, 50) ? 0 : draw_logarithmic(prng, 20000, 400000);
     o->log_keep_bytes = draw_logarithmic(prng, 1, 500000);
     o->quota_bytes = draw_percent(prng, 85) ? UINT64_MAX : draw_logarithmic(prng, 20000, 400000);
+    struct prng own = draw_stream(o->seed, 71);
+    o->compression_backlog_bytes = draw_percent(&own, 20) ? 0 : draw_logarithmic(&own, 1, 20000);
 }
 
 static void draw_workload(struct prng *prng, struct sim_options *o)
@@ -320,7 +323,7 @@ static void draw_workload(struct prng *prng, struct sim_options *o)
         o->clients += 20;
     }
     o->keys = (uint32_t)draw_logarithmic(prng, 2, 100);
-    o->value_bytes = (uint32_t)draw_logarithmic(prng, 16, 1000);
+    o->value_bytes = (uint32_t)draw_logarithmic(prng, 100, 1000);
     o->think_ns = o->safety_ns * o->clients / (o->operations + o->operations / 4);
     /* A client that waits for less than a few round trips never hears anything. */
     uint64_t patience = 200 * MS + 40 * (o->delay_ns + o->disk_ns);

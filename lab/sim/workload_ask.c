@@ -30,9 +30,10 @@ struct bytes workload_value(struct workload *w)
     char raw[24];
     size_t size = (size_t)snprintf(raw, sizeof raw, "v%llu", (unsigned long long)++w->value_next);
     size_t most = w->options->value_bytes;
-    size_t more = most > size && draw_percent(w->prng, 30) ? prng_below(w->prng, most - size) : 0;
+    size_t more = most > size && draw_percent(w->prng, 60) ? prng_below(w->prng, most - size) : 0;
     uint8_t *value = arena_alloc(&w->arena, size + more);
-    memset(value, '.', size + more);
+    for (size_t i = size; i < size + more; i++) /* compresses to half, and better as a delta */
+        value[i] = (uint8_t)(i == size ? '.' : 'a' + i / 4 % 26);
     memcpy(value, raw, size);
     return bytes_of(value, size + more);
 }

@@ -328,6 +328,13 @@ struct store *machine_store(struct machine *machine)
     return machine->store;
 }
 
+void machine_enable_compression(struct machine *machine)
+{
+    ensure(machine->slot == 0);
+    store_enable_compression(machine->store);
+    machine->era.level = (uint16_t)max_u64(machine->era.level, ERA_LEVEL_COMPRESSION);
+}
+
 struct keyspace *machine_keyspace(const struct machine *machine, unsigned id)
 {
     ensure(id < machine->keyspaces_count);

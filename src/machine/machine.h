@@ -44,6 +44,7 @@ enum status batch_header_load(struct bytes entry, struct batch_header *ret_heade
 struct result {
     enum command_kind kind; /* of the command that it answers */
     enum refusal refusal;
+    bool incomplete;  /* the command was executed, but its result was too large to be built */
     int64_t revision; /* for the response header; in a transaction, the revision it saw */
     union {
         struct {
@@ -165,6 +166,8 @@ const struct users *machine_users(const struct machine *machine);
  * version to USERS_LEVEL. The caller builds `users` with users_apply, and may then set their
  * revision. Returns TOO_LARGE, or INVALID if no sequence of changes produces them. */
 enum status machine_take_users(struct machine *machine, const struct users *users) MUST_CHECK;
+/* Before a backup is loaded: enables compression in the store, and raises the cluster version. */
+void machine_enable_compression(struct machine *machine);
 /* When a cluster is forced to go on without a quorum, acknowledged writes may be lost. This calls
  * `propose` with each command that a service needs to have applied in that case. */
 void machine_force_recovery(const struct machine *machine,

@@ -246,7 +246,10 @@ enum status machine_load_end(struct machine_loader *loader)
     struct machine *machine = loader->machine;
     enum status end = loader->store != NULL ? store_load_end(loader->store) : STATUS_OK;
     enum status status = loader->status;
-    if (status == STATUS_OK && (end != STATUS_OK || !loader->begun || loader->rows > 0))
+    bool premature = loader->store != NULL && store_compression_enabled(machine->store) &&
+                     machine->era.level < ERA_LEVEL_COMPRESSION;
+    if (status == STATUS_OK &&
+        (end != STATUS_OK || !loader->begun || loader->rows > 0 || premature))
         status = STATUS_INVALID;
     services_each (i) {
         if (status == STATUS_OK && services[i]->loaded != NULL)

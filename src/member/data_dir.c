@@ -118,7 +118,10 @@ static bool import(struct local_member *m)
     char stamp[RECORD_SIZE_MAX];
     char line[512];
     struct text why = text_of(line, sizeof line);
-    struct database_change change = {.lease_checkpoints = m->config.checkpoint_ns > 0};
+    /* The size of etcd's file differs between members, so it must not decide. */
+    bool plain = compression_mode_of(m->config.compression) == COMPRESSION_OFF;
+    struct database_change change = {.lease_checkpoints = m->config.checkpoint_ns > 0,
+                                     .compression = plain ? "off" : "on"};
     struct database database;
     struct bytes bytes;
     stamp_database(m->config.directory, stamp);

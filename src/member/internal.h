@@ -172,6 +172,9 @@ struct offline {
 bool offline_open(struct offline *offline, const char *directory, struct text *error);
 void offline_close(struct offline *offline);
 
+/* compression.c. NULL means auto. */
+enum compression_mode compression_mode_of(const char *name);
+
 /* offline/restore.c: restore_directory for a directory that may hold other files, but no member. */
 bool restore_in_place(const struct database *database, const struct database_change *change,
                       const char *directory, struct identity *identity, struct text *error,

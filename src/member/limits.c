@@ -3,10 +3,11 @@
 #include "member/internal.h"
 
 #define MIB (UINT64_C(1024) * 1024)
-/* etcd's default, given 4 times as much memory: installing a snapshot builds a second store, and
- * requests in progress need memory too. */
+/* etcd's default, given 4 times as much memory. */
 #define QUOTA_DEFAULT (2048 * MIB)
 #define QUOTA_PART 4
+/* A member needs up to 1.3 times its quota, and about this much for requests in progress. */
+#define REQUESTS_BYTES (1024 * MIB)
 #define QUOTA_OFF (65536 * MIB)
 #define INPUT_BYTES_MAX (256 * MIB) /* of requests that are still arriving */
 #define INPUT_PART 8
@@ -41,10 +42,9 @@ void limits_choose(struct local_member *m)
     log_field_u64(&fields, "quota-backend-bytes", m->quota_bytes);
     log_field_u64(&fields, "descriptors", descriptors);
     log_field_u64(&fields, "connections", m->connections);
-    if (m->quota_bytes > memory / QUOTA_PART)
-        warning =
-            "the quota is more than a quarter of the memory: with a full store, this member may "
-            "run out of memory and fail to restart; lower --quota-backend-bytes or add RAM";
+    if (m->quota_bytes / 2 * 3 + min_u64(REQUESTS_BYTES, memory / 2) > memory)
+        warning = "the quota is too large for the memory: with a full store, this member may "
+                  "run out of memory and fail to restart; lower --quota-backend-bytes or add RAM";
     else if (m->connections < CONNECTIONS_MAX / 16)
         warning = "the limit on open files is low and the log reserves most of them, so few "
                   "clients can connect; raise it (ulimit -n, or LimitNOFILE in systemd)";

@@ -4,6 +4,7 @@
  * a part that is still open could call it. */
 #include "member/internal.h"
 
+#include "compress/compress.h"
 #include "monitor/monitor.h"
 #include "service/local/part.h"
 
@@ -202,6 +203,8 @@ static bool open_replica(struct local_member *m)
         .uncertainty_ms = c->uncertainty_ms,
         .learners_max = c->learners_max,
         .quota_bytes = m->quota_bytes,
+        .compressor = compressor_zstd(),
+        .compression = compression_mode_of(c->compression),
         .absent = m->absent,
         .moved = c->directory_moved,
         .seeds = m->seeds,

@@ -113,6 +113,7 @@ struct member_config {
     uint16_t uncertainty_ms;
     uint32_t learners_max;
     uint64_t snapshot_slots;
+    const char *compression;   /* auto, on or off; NULL: auto */
     int64_t quota_bytes;       /* 0: a quarter of the memory, at most 2 GiB; negative: 64 GiB */
     int64_t history_revisions; /* automatic compaction keeps this many revisions, */
     uint64_t history_ms;       /* or this much time; both 0: it is off */
@@ -184,5 +185,8 @@ enum url_match {
 /* They match if scheme and port are equal, and the hosts are equal or share an IP address. May
  * block for DNS. */
 enum url_match peer_address_match(const struct net_address *a, const struct net_address *b);
+
+/* The values of --value-compression, from 0; NULL after the last. */
+const char *compression_mode_name(size_t mode);
 
 #endif

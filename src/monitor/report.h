@@ -31,6 +31,7 @@ struct report {
     uint64_t state_digest;      /* slot_digests.state at `slot`; 0: not told */
     uint64_t checkpoint_digest; /* the same at the last multiple of MACHINE_DIGEST_INTERVAL */
     uint64_t differing_peers;   /* bit i: the state of peers[i] differs from the reporter's */
+    uint64_t logical_bytes;     /* store_bytes without compression; 0: not told */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

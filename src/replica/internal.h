@@ -82,6 +82,7 @@ struct replica {
     struct disks *disks;
     struct snapshots *snapshots;
     struct compaction *compaction;
+    struct compression_pace *compression;
     struct source *source;
     struct retention *retention;
     struct download *download;

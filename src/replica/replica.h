@@ -34,6 +34,12 @@ struct replica_observer {
     void (*on_installed)(void *owner, uint64_t slot, const struct machine *machine);
 };
 
+enum compression_mode {
+    COMPRESSION_AUTO, /* a new cluster takes the cluster version that compression needs */
+    COMPRESSION_ON,   /* an existing one does too */
+    COMPRESSION_OFF,  /* this member compresses nothing, but reads what is compressed */
+};
+
 /* Everything that it points to must outlive the replica. */
 struct replica_config {
     struct world *world;
@@ -60,7 +66,10 @@ struct replica_config {
     uint16_t uncertainty_ms; /* of the wall clock; 0: the world's estimate */
     uint32_t learners_max;   /* not counting those that await promotion; 0: one */
     uint64_t quota_bytes;
-    uint64_t snapshot_bytes; /* take a snapshot after so many bytes of log, */
+    struct compressor *compressor; /* NULL, in tests only: values stay plain */
+    enum compression_mode compression;
+    uint64_t compression_backlog_bytes; /* may stay uncompressed under load; 0: default */
+    uint64_t snapshot_bytes;            /* take a snapshot after so many bytes of log, */
     uint64_t snapshot_slots; /* or after so many slots, whichever comes first; 0: default */
     uint64_t segment_bytes;  /* of a log segment; 0: default */
     uint64_t record_bytes;   /* the maximum size of a log record; 0: default */

@@ -244,6 +244,8 @@ struct replica_status {
     uint64_t leaderless_ns; /* how long no leader has been known; 0: there is one */
     uint64_t disk_wait_ns;  /* how long records have waited without any becoming durable */
     uint64_t quota_bytes;
+    bool compresses;              /* this member compresses values */
+    uint64_t compression_backlog; /* bytes that it has yet to compress */
     struct journal_stats journal;
     struct replica_counts counts;
     bool receives_snapshot;

@@ -17,6 +17,7 @@ static void compaction_free(struct store *store, struct version *v)
     if (v->prev == NULL && v->key->newest == NULL)
         key_free(&store->mem, v->key);
     store->garbage -= version_cost(v);
+    store->compression.saved -= version_saving(v);
     version_free(&store->mem, v);
     store->counts.compacted++;
 }

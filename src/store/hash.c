@@ -2,7 +2,8 @@
  * (src/bolt/README.md): its place, then its pair as a protocol buffer. */
 #include "store/store_internal.h"
 
-#define LINK_COST 32u /* of a step along the versions of a key */
+#define LINK_COST 32u  /* of a step along the versions of a key */
+#define EXPAND_COST 4U /* of a byte that must be decompressed */
 
 static void rewind_to_front(struct store_hasher *h, int64_t living_at)
 {
@@ -63,11 +64,10 @@ static void hash_add(struct store_hasher *h, const struct writer *w, struct byte
         h->crc = crc32c(h->crc, following);
 }
 
-static void hash_version(struct store_hasher *h, const struct version *v)
+static void hash_version(struct store_hasher *h, const struct version *v, struct kv kv)
 {
     uint8_t room[48];
     uint8_t place[18] = {[8] = '_', [17] = 't'};
-    struct kv kv = version_kv(v);
     struct writer w = writer_of(room, sizeof room);
     store_be64(place, (uint64_t)v->mod);
     store_be64(place + 9, v->sub);
@@ -89,7 +89,8 @@ static void hash_version(struct store_hasher *h, const struct version *v)
 
 /* Whether a version counts does not depend on how far this member has come in giving memory back.
  * Returns what the visit has cost. */
-static uint64_t hash_visit(struct store_hasher *h, const struct version *v)
+static uint64_t hash_visit(const struct store *store, struct store_hasher *h,
+                           const struct version *v, struct arena *arena)
 {
     uint64_t cost = READ_KEY_COST;
     if (v->mod <= h->compacted) {
@@ -102,18 +103,21 @@ static uint64_t hash_visit(struct store_hasher *h, const struct version *v)
         h->living -= !version_tombstone(v->prev);
     }
     h->living += !version_tombstone(v);
-    hash_version(h, v);
-    return cost + v->key->size + v->size;
+    hash_version(h, v, store_kv(store, v, arena));
+    arena_reset(arena);
+    return cost + v->key->size + version_value_size(v) * (v->form == VALUE_PLAIN ? 1 : EXPAND_COST);
 }
 
 void hash_slice(const struct store *store, struct store_hasher *h, uint64_t budget)
 {
     ensure(store->compaction.target <= h->compacted);
     struct history_place place = history_seek(&store->history, h->mod, h->sub);
+    struct arena arena;
+    arena_init(&arena, store->mem.parent);
     for (uint64_t spent = 0; spent < budget && !h->done;) {
         const struct version *v = history_next(&store->history, &place);
         if (v != NULL && v->mod <= h->revision) {
-            spent += hash_visit(h, v);
+            spent += hash_visit(store, h, v, &arena);
             h->mod = v->mod;
             h->sub = v->sub + 1;
         } else if (h->living == 0 && h->compacted > 0 && h->living_at > h->compacted) {
@@ -124,6 +128,7 @@ void hash_slice(const struct store *store, struct store_hasher *h, uint64_t budg
             h->done = true;
         }
     }
+    arena_release(&arena);
 }
 
 enum refusal store_hash_next(const struct store *store, struct store_hasher *h, uint64_t budget)

@@ -93,6 +93,14 @@ struct version *history_prev(const struct history *history, struct history_place
     return history->chunks[place->chunk]->versions[--place->index];
 }
 
+void history_replace(struct history *history, const struct version *old, struct version *version)
+{
+    struct history_place place = history_seek(history, old->mod, old->sub);
+    const struct version *found = history_next(history, &place);
+    ensure(found == old);
+    history->chunks[place.chunk]->versions[place.index - 1] = version;
+}
+
 void history_remove(struct history *history, const struct history_place *place)
 {
     struct history_chunk *chunk = history->chunks[place->chunk];

@@ -38,6 +38,8 @@ struct history_place history_seek(const struct history *history, int64_t mod, ui
 struct version *history_next(const struct history *history, struct history_place *place);
 /* The version before the place, which then moves before it; NULL at the front. */
 struct version *history_prev(const struct history *history, struct history_place *place);
+/* Puts a version with the same revision and sub-revision in the place of `old`. */
+void history_replace(struct history *history, const struct version *old, struct version *version);
 /* Takes out the version behind the place. */
 void history_remove(struct history *history, const struct history_place *place);
 /* Frees the chunk if it is empty, or joins it with the next if both are thin. True if there is now

@@ -1,5 +1,7 @@
 /* The store's values: keys with their versions, ranges over them, events. Plain structs that borrow
- * their bytes from the store; they are valid until the next command is applied. */
+ * their bytes from the store until the next command is applied or the loop iteration ends. A value
+ * that had to be decompressed lies in the reader's arena. A reader that asks only for sizes gets
+ * values whose `data` is NULL. */
 #ifndef SYNOD_STORE_KV_H
 #define SYNOD_STORE_KV_H
 
@@ -16,11 +18,25 @@ struct kv {
     int64_t lease; /* 0: none */
 };
 
+enum value_form {
+    VALUE_PLAIN,
+    VALUE_COMPRESSED,
+    VALUE_DELTA, /* compressed against the value of the key's next version */
+};
+
+/* How a value is stored. The other fields are 0 for a plain one. */
+struct stored_form {
+    enum value_form form;
+    uint32_t size;     /* of the logical value */
+    uint32_t checksum; /* CRC-32C of the key and the logical value */
+};
+
 /* A version with its place in the history. */
 struct store_change {
     struct kv kv; /* of a deletion: its key and its revision */
     uint32_t sub; /* order within the revision */
     bool deletion;
+    struct stored_form stored; /* of kv.value; always plain outside the store */
 };
 
 /* Which keys: as etcd says it. end empty: exactly `key`. end = "\0": every key >= key. Otherwise
@@ -64,6 +80,7 @@ struct range_query {
     enum sort_target target;
     bool keys_only;
     bool count_only;
+    bool sizes_only;   /* of values, for measuring an answer; not part of a command */
     bool serializable; /* may be answered without asking the other members; used by fronts only */
     int64_t min_mod_revision; /* 0: no bound; bounds are inclusive */
     int64_t max_mod_revision;

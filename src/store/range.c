@@ -120,8 +120,15 @@ static bool walk_enough(const struct range_walk *walk)
            (walk->more || walk->query.count_only || walk->given == (uint64_t)walk->count);
 }
 
+static struct bytes query_value(const struct store *store, const struct range_query *query,
+                                const struct version *v, struct arena *arena)
+{
+    return query->keys_only ? BYTES_EMPTY : store_value(store, v, query->sizes_only ? NULL : arena);
+}
+
 /* One key of the range; true if its pair is to be given. */
-static bool walk_visit(struct range_walk *walk, const struct key *key, struct kv *ret_kv)
+static bool walk_visit(const struct store *store, struct range_walk *walk, const struct key *key,
+                       struct arena *arena, struct kv *ret_kv)
 {
     const struct range_query *query = &walk->query;
     const struct version *v = version_at(key->newest, query->revision);
@@ -133,11 +140,12 @@ static bool walk_visit(struct range_walk *walk, const struct key *key, struct kv
     *ret_kv = version_kv(v);
     if (query->count_only || !range_passes(query, ret_kv))
         return false;
-    if (query->keys_only)
-        ret_kv->value = BYTES_EMPTY;
     walk->more = query->limit > 0 && walk->given == (uint64_t)query->limit;
-    walk->given += !walk->more;
-    return !walk->more;
+    if (walk->more)
+        return false;
+    walk->given++;
+    ret_kv->value = query_value(store, query, v, arena);
+    return true;
 }
 
 /* Where it goes on. One that goes backward, for the last few of many keys, has only one slice. */
@@ -176,7 +184,7 @@ static void walk_slice(const struct store *store, struct range_walk *walk, struc
             slice_cost(slice) > slice->budget)
             return;
         slice->keys++;
-        if (!walk_visit(walk, tree_key(&at), &kv))
+        if (!walk_visit(store, walk, tree_key(&at), slice->arena, &kv))
             continue;
         if (room == 0)
             slice->kvs = arena_more(slice->arena, slice->kvs, slice->count, sizeof kv);
@@ -201,6 +209,9 @@ enum refusal range_walk_next(const struct store *store, struct range_walk *walk,
 
 /* --- Orders ----------------------------------------------------------------------------------- */
 
+/* A step of sorting by value ends when it has decompressed so many bytes. */
+#define ORDER_EXPANDED_MAX ((uint64_t)2 * 1024 * 1024)
+
 /* A heap of the best pairs so far, the last of them on top, so that a limit bounds it; sorted in
  * place when all keys were seen. An item points to its key: what a revision shows stays as long as
  * that can be read. */
@@ -220,11 +231,13 @@ enum refusal range_order_begin(const struct store *store, const struct range_que
     all.order = SORT_NONE;
     all.target = SORT_KEY;
     all.keys_only &= query->target != SORT_VALUE;
+    all.sizes_only = query->target != SORT_VALUE;
     /* Told what to sort by, but not how, etcd sorts only the first keys: one more than the limit.
      */
     bool cut_first = query->order == SORT_NONE && !range_filters(query);
     all.limit = cut_first && query->limit > 0 && query->limit < INT64_MAX ? query->limit + 1 : 0;
-    *ret_order = (struct range_order){.query = *query, .mem = mem, .generation = store->generation};
+    *ret_order = (struct range_order){
+        .query = *query, .store = store, .mem = mem, .generation = store->generation};
     buffer_init(&ret_order->from, mem, SIZE_MAX / 2);
     walk_begin(store, &all, &ret_order->walk);
     ret_order->query.revision = ret_order->walk.query.revision;
@@ -259,18 +272,30 @@ static struct ordered ordered_of(const struct range_order *order, const struct k
                             container_of(kv->key.data, struct key, bytes)};
 }
 
-static struct kv item_kv(const struct range_order *order, const struct ordered *item)
+static const struct version *item_version(const struct range_order *order,
+                                          const struct ordered *item)
 {
-    return version_kv(version_at(item->key->newest, order->query.revision));
+    return version_at(item->key->newest, order->query.revision);
 }
 
-static bool is_before(const struct range_order *order, const struct ordered *a,
-                      const struct ordered *b)
+static int compare_values(struct range_order *order, const struct version *a,
+                          const struct version *b)
+{
+    struct arena arena;
+    arena_init(&arena, order->mem);
+    int values =
+        bytes_compare(store_value(order->store, a, &arena), store_value(order->store, b, &arena));
+    order->expanded += arena.used;
+    arena_release(&arena);
+    return values;
+}
+
+static bool is_before(struct range_order *order, const struct ordered *a, const struct ordered *b)
 {
     if (a->rank != b->rank)
         return a->rank < b->rank;
     if (order->query.target == SORT_VALUE) {
-        int values = bytes_compare(item_kv(order, a).value, item_kv(order, b).value);
+        int values = compare_values(order, item_version(order, a), item_version(order, b));
         if (values != 0)
             return (values < 0) == (order->query.order != SORT_DESCEND);
     }
@@ -324,23 +349,37 @@ static enum refusal order_check(const struct store *store, const struct range_or
                                                   : range_check(store, &order->query);
 }
 
+/* Adds the next keys to the heap. By value, it takes them one at a time, since each may be slow. */
+static void order_collect(struct range_order *order, struct arena *arena, uint32_t keys_max)
+{
+    uint32_t step = order->query.target == SORT_VALUE ? 1 : keys_max;
+    for (uint32_t keys = 0;
+         keys < keys_max && !order->walk.done && order->expanded < ORDER_EXPANDED_MAX;
+         keys += step) {
+        struct slice slice = {arena, step, .bytes_max = UINT64_MAX, .budget = UINT64_MAX};
+        walk_slice(order->store, &order->walk, &slice);
+        order->expanded += order->query.target == SORT_VALUE ? slice.bytes : 0;
+        for (uint32_t i = 0; i < slice.count; i++)
+            order_add(order, &slice.kvs[i]);
+    }
+}
+
 enum refusal range_order_go_on(const struct store *store, struct range_order *order,
                                struct arena *arena, uint32_t keys_max)
 {
     enum refusal refusal = order_check(store, order);
     if (refusal != REFUSAL_NONE)
         return refusal;
+    order->expanded = 0;
     if (!order->walk.done) {
-        struct slice slice = {arena, keys_max, .bytes_max = UINT64_MAX, .budget = UINT64_MAX};
-        walk_slice(store, &order->walk, &slice);
-        for (uint32_t i = 0; i < slice.count; i++)
-            order_add(order, &slice.kvs[i]);
+        order_collect(order, arena, keys_max);
         buffer_clear(&order->from);
         buffer_append(&order->from, order->walk.from);
         order->walk.from = buffer_bytes(&order->from);
         return REFUSAL_NONE;
     }
-    for (uint32_t i = 0; i < keys_max && order->unsorted > 0; i++) {
+    for (uint32_t i = 0;
+         i < keys_max && order->unsorted > 0 && order->expanded < ORDER_EXPANDED_MAX; i++) {
         struct ordered last = order->items[0];
         struct ordered moved = order->items[--order->unsorted];
         heap_down(order, order->unsorted, moved);
@@ -363,9 +402,9 @@ enum refusal range_order_next(const struct store *store, const struct range_orde
     *ret_count = 0;
     *ret_kvs = arena_alloc(arena, most * sizeof **ret_kvs);
     while (*ret_count < most && bytes < bytes_max) {
-        struct kv kv = item_kv(order, &order->items[(*at)++]);
-        if (order->query.keys_only)
-            kv.value = BYTES_EMPTY;
+        const struct version *v = item_version(order, &order->items[(*at)++]);
+        struct kv kv = version_kv(v);
+        kv.value = query_value(store, &order->query, v, arena);
         bytes += kv.key.size + kv.value.size;
         (*ret_kvs)[(*ret_count)++] = kv;
     }
@@ -404,7 +443,8 @@ static bool order_whole(const struct store *store, const struct range_query *que
         return false;
     for (uint32_t i = 0; i < slice->count; i++)
         order_add(&order, &slice->kvs[i]);
-    (void)range_order_go_on(store, &order, slice->arena, UINT32_MAX);
+    while (!order.ready)
+        (void)range_order_go_on(store, &order, slice->arena, UINT32_MAX);
     (void)range_order_next(store, &order, &(uint32_t){0}, slice->arena, UINT32_MAX, UINT64_MAX,
                            &ret_result->kvs, &ret_result->kvs_count);
     ret_result->more = order.more;

@@ -43,7 +43,9 @@ struct range_order {
     struct range_walk walk;   /* over all of the range, in the order of keys */
     struct buffer from;       /* the walk's place */
     struct mem *mem;
-    uint64_t generation; /* of the store */
+    const struct store *store; /* valid while its generation is this one: */
+    uint64_t generation;
+    uint64_t expanded; /* bytes of values that the current step has read or decompressed */
     struct ordered *items;
     uint32_t capacity;
     uint32_t count;    /* while it is found out: a heap with the last one on top; */

@@ -8,6 +8,9 @@
 #include "store/store_internal.h"
 
 #define STORE_FORMAT 2
+#define STORE_FORMAT_COMPRESSED 3
+#define FORM_SHIFT 4 /* in a version's flags */
+#define LOAD_BACKLOG_MAX ((uint64_t)64 * 1024 * 1024)
 #define RECORD_MAX (VERSION_VALUE_MAX * 2) /* more than a key and a value can be */
 #define SLICE_BYTES ((size_t)128 * 1024)
 #define COMPACTION_SLICE 16384u
@@ -19,11 +22,18 @@ enum record_kind {
     RECORD_END = 4,
 };
 
+struct header {
+    struct store_begin begin;
+    bool compressed; /* values may be; then the cursor of compression is before this place: */
+    int64_t mod;
+    uint32_t sub;
+};
+
 struct record {
     enum record_kind kind;
     union {
         struct store_change change;
-        struct store_begin header;
+        struct header header;
         struct lease_info lease;
         uint64_t versions; /* END */
     };
@@ -32,8 +42,12 @@ struct record {
 static void code_change(struct codec *c, struct store_change *change)
 {
     struct kv *kv = &change->kv;
-    uint8_t flags = version_flags(change);
-    code_u8(c, &flags);
+    struct stored_form *stored = &change->stored;
+    uint8_t first = (uint8_t)(version_flags(change) | stored->form << FORM_SHIFT);
+    code_u8(c, &first);
+    uint8_t flags = first & ((1 << FORM_SHIFT) - 1);
+    code_check(c, first >> FORM_SHIFT <= VALUE_DELTA);
+    stored->form = (enum value_form)(first >> FORM_SHIFT);
     code_signed(c, &kv->mod_revision);
     code_varint32(c, &change->sub, UINT32_MAX);
     if (flags & VERSION_REWRITE) {
@@ -45,25 +59,39 @@ static void code_change(struct codec *c, struct store_change *change)
     }
     if (flags & VERSION_LEASED)
         code_u64(c, (uint64_t *)&kv->lease);
+    if (stored->form != VALUE_PLAIN) {
+        code_varint32(c, &stored->size, COMPRESSED_VALUE_MAX);
+        code_u32(c, &stored->checksum);
+    }
     code_sized(c, &kv->key);
     code_rest(c, &kv->value);
     change->deletion = flags & VERSION_TOMBSTONE;
     code_check(c, flags == version_flags(change));
 }
 
+static void code_header(struct codec *c, struct header *header)
+{
+    uint16_t format = header->compressed ? STORE_FORMAT_COMPRESSED : STORE_FORMAT;
+    code_u16(c, &format);
+    header->compressed = format == STORE_FORMAT_COMPRESSED;
+    code_check(c, format == STORE_FORMAT || header->compressed);
+    code_u64(c, (uint64_t *)&header->begin.revision);
+    code_u64(c, (uint64_t *)&header->begin.compacted);
+    code_u64(c, (uint64_t *)&header->begin.floor);
+    code_u64(c, &header->begin.digest);
+    code_u64(c, &header->begin.leases);
+    if (header->compressed) {
+        code_u64(c, (uint64_t *)&header->mod);
+        code_u32(c, &header->sub);
+    }
+}
+
 static void code_record(struct codec *c, struct record *record)
 {
-    uint16_t format = STORE_FORMAT;
     code_byte(c, &record->kind, RECORD_END);
     switch (record->kind) {
     case RECORD_HEADER:
-        code_u16(c, &format);
-        code_check(c, format == STORE_FORMAT);
-        code_u64(c, (uint64_t *)&record->header.revision);
-        code_u64(c, (uint64_t *)&record->header.compacted);
-        code_u64(c, (uint64_t *)&record->header.floor);
-        code_u64(c, &record->header.digest);
-        code_u64(c, &record->header.leases);
+        code_header(c, &record->header);
         break;
     case RECORD_LEASE:
         code_u64(c, (uint64_t *)&record->lease.id);
@@ -90,7 +118,8 @@ struct store_saver {
     struct list link;
     struct mem *mem;
     struct store *store; /* NULL: it is gone */
-    struct store_begin header;
+    struct header header;
+    struct arena values; /* of the last change */
     struct lease_info *leases;
     uint64_t leases_count;
     bool ready;     /* the pass that was under way at its start is over */
@@ -99,7 +128,8 @@ struct store_saver {
     bool rewinds;   /* it will go back to the first change */
     bool cancelled; /* `store` is NULL for that reason */
     uint64_t versions;
-    int64_t mod; /* the walk goes on at this place */
+    uint64_t expanded; /* bytes that were decompressed for the current slice */
+    int64_t mod;       /* the walk goes on at this place */
     uint32_t sub;
 };
 
@@ -109,12 +139,18 @@ struct store_saver *store_save(struct store *store)
     struct store_saver *saver = mem_zero(store->mem.parent, sizeof *saver);
     saver->mem = store->mem.parent;
     saver->store = store;
-    saver->header = (struct store_begin){
+    saver->header.begin = (struct store_begin){
         .revision = store->revision,
         .compacted = store->compacted,
         .digest = store->digest,
         .leases = store->leases_granted,
     };
+    saver->header.compressed = store->compression.enabled;
+    if (store->compression.backlog > 0) {
+        saver->header.mod = store->compression.mod;
+        saver->header.sub = store->compression.sub;
+    }
+    arena_init(&saver->values, saver->mem);
     /* Leases are copied: they are few and small, and unlike versions they do go away. */
     saver->leases = mem_alloc(store->mem.parent, store->leases.count * sizeof *saver->leases);
     list_each (at, &store->leases_list)
@@ -176,16 +212,35 @@ bool store_save_ready(struct store_saver *saver)
     return saver->ready;
 }
 
+/* Values keep their stored form, unless the reader could not use it. Returns the bytes that had to
+ * be decompressed for that. */
+static size_t saver_describe(struct store_saver *saver, const struct version *v,
+                             struct store_change *ret_change)
+{
+    *ret_change = version_change(v);
+    if (v->form == VALUE_PLAIN)
+        return 0;
+    arena_reset(&saver->values);
+    if (saver->backup || !saver->header.compressed) {
+        ret_change->kv.value = store_value(saver->store, v, saver->rewinds ? NULL : &saver->values);
+        ret_change->stored = (struct stored_form){.form = VALUE_PLAIN};
+    } else if (v->form == VALUE_DELTA && version_base(v)->mod > saver->header.begin.revision) {
+        (void)compression_encode(saver->store, v, NULL, compression_capacity(version_value_size(v)),
+                                 &saver->values, ret_change);
+    }
+    return saver->values.used;
+}
+
 static bool saver_next(struct store_saver *saver, struct history_place *place,
                        struct store_change *ret_change)
 {
     const struct version *v = history_next(&saver->store->history, place);
-    if (v == NULL || v->mod > saver->header.revision)
+    if (v == NULL || v->mod > saver->header.begin.revision)
         return false;
     saver->versions++;
     saver->mod = v->mod;
-    saver->sub = v->sub + 1;
-    *ret_change = (struct store_change){version_kv(v), v->sub, version_tombstone(v)};
+    saver->sub = v->sub + 1U;
+    saver->expanded += saver_describe(saver, v, ret_change);
     return true;
 }
 
@@ -204,7 +259,7 @@ bool store_save_next(struct store_saver *saver, struct buffer *slice)
     if (!store_save_ready(saver))
         return true;
     if (!saver->begun) {
-        saver->header.floor = saver->store->compaction.floor;
+        saver->header.begin.floor = saver->store->compaction.floor;
         save_record(slice, &(struct record){RECORD_HEADER, .header = saver->header});
         for (uint64_t i = 0; i < saver->leases_count; i++)
             save_record(slice, &(struct record){RECORD_LEASE, .lease = saver->leases[i]});
@@ -212,7 +267,9 @@ bool store_save_next(struct store_saver *saver, struct buffer *slice)
     }
     struct history_place place = history_seek(&saver->store->history, saver->mod, saver->sub);
     struct record record = {.kind = RECORD_VERSION};
-    for (size_t end = slice->size + SLICE_BYTES; slice->size < end && !slice->failed;) {
+    saver->expanded = 0;
+    for (size_t end = slice->size + SLICE_BYTES;
+         slice->size + saver->expanded < end && !slice->failed;) {
         if (!saver_next(saver, &place, &record.change)) {
             save_record(slice, &(struct record){RECORD_END, .versions = saver->versions});
             return false;
@@ -229,8 +286,8 @@ bool store_save_lost(const struct store_saver *saver)
 
 int64_t store_save_revision(const struct store_saver *saver, int64_t *ret_compacted)
 {
-    *ret_compacted = saver->header.compacted;
-    return saver->header.revision;
+    *ret_compacted = saver->header.begin.compacted;
+    return saver->header.begin.revision;
 }
 
 const struct lease_info *store_save_leases(const struct store_saver *saver, uint64_t *ret_count)
@@ -267,6 +324,7 @@ void store_save_end(struct store_saver *saver)
 {
     struct mem *mem = saver->mem;
     list_remove(&saver->link);
+    arena_release(&saver->values);
     mem_free(mem, saver->leases, saver->leases_count * sizeof *saver->leases);
     mem_free(mem, saver, sizeof *saver);
 }
@@ -281,7 +339,9 @@ struct store_loader {
     uint64_t generation;   /* of the last lease */
     int64_t torn; /* up to here a compaction of others may have gone: versions may be missing */
     uint64_t versions;
-    int64_t mod; /* of the last version */
+    bool compressed;   /* the header allows compressed values */
+    uint64_t baseless; /* deltas whose base has not come yet */
+    int64_t mod;       /* of the last version */
     uint32_t sub;
 };
 
@@ -307,6 +367,21 @@ static bool load_header(struct store *store, const struct store_begin *header)
     return true;
 }
 
+static bool load_cursor(struct store_loader *loader, const struct header *header)
+{
+    struct compression *compression = &loader->store->compression;
+    if (!header->compressed)
+        return true;
+    if (compression->host.algorithm == NULL || header->mod < 0 ||
+        header->mod > header->begin.revision)
+        return false;
+    loader->compressed = compression->enabled = true;
+    compression->backlog = header->mod != 0;
+    compression->mod = header->mod != 0 ? header->mod : header->begin.revision;
+    compression->sub = header->mod != 0 ? header->sub : UINT32_MAX;
+    return true;
+}
+
 static bool load_lease(struct store_loader *loader, const struct lease_info *info)
 {
     if (info->id == 0 || info->ttl > LEASE_TTL_MAX || lease_find(loader->store, info->id) != NULL ||
@@ -324,7 +399,7 @@ static bool change_valid(const struct store_change *change)
     bool first = kv->create_revision == kv->mod_revision && kv->version == 1;
     bool later =
         kv->create_revision > 1 && kv->create_revision <= kv->mod_revision && kv->version > 1;
-    return kv->mod_revision > 1 && change->sub < UINT32_MAX && kv->key.size > 0 &&
+    return kv->mod_revision > 1 && change->sub < VERSION_SUB_MAX && kv->key.size > 0 &&
            kv->key.size < UINT32_MAX && kv->value.size < VERSION_VALUE_MAX &&
            (change->deletion ? kv->lease == 0 && kv->value.size == 0 : first || later);
 }
@@ -351,6 +426,24 @@ static bool change_fits(const struct store_loader *loader, const struct version 
     return kv->create_revision == last.create_revision && kv->version - 1 == last.version;
 }
 
+/* The content of a compressed value is checked when it is read, since a delta precedes its base. */
+static bool form_fits(struct store_loader *loader, const struct version *before,
+                      const struct store_change *change)
+{
+    const struct stored_form *stored = &change->stored;
+    size_t size = stored->form == VALUE_PLAIN ? change->kv.value.size : stored->size;
+    if (before != NULL && before->form == VALUE_DELTA) {
+        if (change->deletion || size > COMPRESSED_VALUE_MAX ||
+            !version_may_be_delta(before, &change->kv))
+            return false;
+        loader->baseless--;
+    }
+    loader->baseless += stored->form == VALUE_DELTA;
+    return stored->form == VALUE_PLAIN ||
+           (loader->compressed && change->kv.value.size > 0 &&
+            change->kv.value.size + VERSION_COMPRESSED_OVERHEAD <= size);
+}
+
 static bool load_change(struct store_loader *loader, const struct store_change *change)
 {
     struct store *store = loader->store;
@@ -360,7 +453,8 @@ static bool load_change(struct store_loader *loader, const struct store_change *
         return false;
     struct tree_path path;
     struct key *key = tree_find(&store->keys, change->kv.key, &path);
-    if (!change_fits(loader, key == NULL ? NULL : key->newest, change))
+    const struct version *before = key == NULL ? NULL : key->newest;
+    if (!change_fits(loader, before, change) || !form_fits(loader, before, change))
         return false;
     store_append(store, key, &path, change);
     loader->versions++;
@@ -390,13 +484,15 @@ static bool load_record(struct store_loader *loader, const struct record *record
     bool sound = !loader->failed && loader->last != RECORD_END && record->kind >= loader->last &&
                  (record->kind == RECORD_HEADER) == (loader->last == 0);
     if (record->kind == RECORD_HEADER)
-        sound = sound && load_header(loader->store, &record->header);
+        sound = sound && load_header(loader->store, &record->header.begin) &&
+                load_cursor(loader, &record->header);
     else if (record->kind == RECORD_LEASE)
         sound = sound && load_lease(loader, &record->lease);
     else if (record->kind == RECORD_VERSION)
         sound = sound && load_change(loader, &record->change);
     else
-        sound = sound && record->versions == loader->versions && load_attach(loader->store);
+        sound = sound && record->versions == loader->versions && loader->baseless == 0 &&
+                load_attach(loader->store);
     loader->last = record->kind;
     loader->failed = !sound;
     return sound;
@@ -439,7 +535,7 @@ enum status store_load_piece(struct store_loader *loader, struct bytes piece)
 bool store_load_begin(struct store_loader *loader, const struct store_begin *begin)
 {
     loader->torn = begin->compacted;
-    return load_record(loader, &(struct record){RECORD_HEADER, .header = *begin});
+    return load_record(loader, &(struct record){RECORD_HEADER, .header.begin = *begin});
 }
 
 bool store_load_lease(struct store_loader *loader, int64_t id, int64_t ttl)
@@ -457,7 +553,11 @@ void store_load_checkpoint(struct store_loader *loader, int64_t id, int64_t rema
 
 bool store_load_change(struct store_loader *loader, const struct store_change *change)
 {
-    return load_record(loader, &(struct record){RECORD_VERSION, .change = *change});
+    if (!load_record(loader, &(struct record){RECORD_VERSION, .change = *change}))
+        return false;
+    while (store_compression_backlog(loader->store) > LOAD_BACKLOG_MAX)
+        (void)store_compress(loader->store, SLICE_BYTES);
+    return true;
 }
 
 bool store_load_whole(struct store_loader *loader)

@@ -17,6 +17,7 @@ struct store *store_new(struct mem *mem)
     list_init(&store->leases_list);
     list_init(&store->savers);
     store->watches.mem = mem;
+    arena_init(&store->compression.scratch, mem);
     return store;
 }
 
@@ -44,6 +45,7 @@ void store_free(struct store *store)
     history_release(&store->history);
     tree_release(&store->keys);
     watch_index_release(&store->watches);
+    arena_release(&store->compression.scratch);
     ensure(store->mem.used == 0);
     mem_free(store->mem.parent, store, sizeof *store);
 }
@@ -126,13 +128,13 @@ static void store_fold(struct store *store, const struct version *v)
     uint64_t digest = hash_fold(store->digest, (uint64_t)v->mod);
     digest = hash_fold(digest, version_tombstone(v) ? UINT64_MAX : (uint64_t)version_lease(v));
     digest = hash_bytes(digest, key_bytes(v->key));
-    store->digest = hash_bytes(digest, version_value(v));
+    store->digest = hash_bytes(digest, version_stored(v)); /* a new version is plain */
 }
 
-static uint64_t content_hash(struct kv kv)
+static uint64_t content_hash(const struct version *v)
 {
-    uint64_t hash = hash_fold((uint64_t)kv.mod_revision, (uint64_t)kv.lease);
-    return hash_fold(hash, (uint64_t)kv.key.size << 32 | crc32c(crc32c(0, kv.key), kv.value));
+    uint64_t hash = hash_fold((uint64_t)v->mod, (uint64_t)version_lease(v));
+    return hash_fold(hash, (uint64_t)v->key->size << 32 | version_checksum(v));
 }
 
 const struct version *store_append(struct store *store, struct key *key, struct tree_path *path,
@@ -141,9 +143,7 @@ const struct version *store_append(struct store *store, struct key *key, struct 
     struct version *before = key == NULL ? NULL : key->newest;
     bool lived = version_lives(before);
     if (lived)
-        store->content -= content_hash(version_kv(before));
-    if (!change->deletion)
-        store->content += content_hash(change->kv);
+        store->content -= content_hash(before);
     if (key == NULL) {
         key = key_new(&store->mem, change->kv.key);
         tree_insert(&store->keys, path, key, !change->deletion);
@@ -154,6 +154,11 @@ const struct version *store_append(struct store *store, struct key *key, struct 
     version->prev = before;
     key->newest = version;
     history_append(&store->history, version);
+    compression_on_append(store, version);
+    if (!change->deletion)
+        store->content += content_hash(version);
+    if (lived && before->form == VALUE_DELTA) /* only while a snapshot is loaded */
+        version_set_base(before, version);
     if (lived) {
         store->garbage += version_cost(before);
     } else if (before != NULL) {
@@ -172,11 +177,11 @@ const struct version *store_living(const struct store *store, struct bytes key)
     return found != NULL && version_lives(found->newest) ? found->newest : NULL;
 }
 
-bool store_get(const struct store *store, struct bytes key, struct kv *ret_kv)
+bool store_get(const struct store *store, struct bytes key, struct arena *arena, struct kv *ret_kv)
 {
     const struct version *v = store_living(store, key);
     if (v != NULL)
-        *ret_kv = version_kv(v);
+        *ret_kv = store_kv(store, v, arena);
     return v != NULL;
 }
 
@@ -189,15 +194,16 @@ enum refusal store_put_check(const struct store *store, const struct put *put)
     return REFUSAL_NONE;
 }
 
-bool store_put(struct store *store, const struct put *put, struct kv *ret_previous)
+void store_put(struct store *store, const struct put *put)
 {
     ensure(store->open);
     struct tree_path path;
     struct key *key = tree_find(&store->keys, put->key, &path);
     bool lived = key != NULL && version_lives(key->newest);
     int64_t revision = store->revision + 1;
+    struct arena *scratch = put->ignore_value ? &store->compression.scratch : NULL;
     const struct kv before =
-        lived ? version_kv(key->newest) : (struct kv){.create_revision = revision};
+        lived ? store_kv(store, key->newest, scratch) : (struct kv){.create_revision = revision};
     const struct kv *past = lived && !put->past_replaces ? NULL : put->past;
     const struct kv kv = {.key = put->key,
                           .value = put->ignore_value ? before.value : put->value,
@@ -207,7 +213,7 @@ bool store_put(struct store *store, const struct put *put, struct kv *ret_previo
                           .version = past != NULL ? past->version : before.version + 1,
                           .lease = put->ignore_lease ? before.lease : put->lease};
     const struct version *v =
-        store_append(store, key, &path, &(struct store_change){kv, store->sub++, false});
+        store_append(store, key, &path, &(struct store_change){.kv = kv, .sub = store->sub++});
     if (kv.lease != before.lease) {
         lease_detach(store, before.lease, v->key);
         lease_attach(store, kv.lease, v->key);
@@ -215,39 +221,32 @@ bool store_put(struct store *store, const struct put *put, struct kv *ret_previo
     store_fold(store, v);
     store->counts.puts++;
     store->counts.put_bytes += put->key.size + put->value.size;
-    if (lived && ret_previous != NULL)
-        *ret_previous = before;
-    return lived;
+    if (scratch != NULL)
+        arena_reset(scratch);
 }
 
 void store_delete_key(struct store *store, struct key *key, bool keep_lease)
 {
-    struct tree_path path;
-    const struct key *found = tree_find(&store->keys, key_bytes(key), &path);
+    const struct key *found = tree_find_near(&store->keys, key_bytes(key), &store->deleted);
     ensure(store->open && found == key && !version_tombstone(key->newest));
     if (!keep_lease)
         lease_detach(store, version_lease(key->newest), key);
     const struct store_change deletion = {
-        {.mod_revision = store->revision + 1}, store->sub++, true};
-    const struct version *v = store_append(store, key, &path, &deletion);
+        .kv.mod_revision = store->revision + 1, .sub = store->sub++, .deletion = true};
+    const struct version *v = store_append(store, key, &store->deleted.path, &deletion);
     store_fold(store, v);
     store->counts.deletes++;
 }
 
-int64_t store_delete(struct store *store, const struct key_range *range, struct arena *arena,
-                     struct kv **ret_previous)
+int64_t store_delete(struct store *store, const struct key_range *range)
 {
     /* No key comes or goes: deletions only change what lives, and the cursor stays valid. */
     struct tree_cursor at = tree_seek(&store->keys, range->key);
     if (at.node == NULL || !key_range_contains(range, key_bytes(tree_key(&at))))
         return 0;
     uint64_t count = key_range_single(range) ? tree_live(&at) : store_count(store, range);
-    if (ret_previous != NULL)
-        *ret_previous = arena_alloc(arena, count * sizeof **ret_previous);
     for (uint64_t i = 0; i < count; i++, tree_next(&at)) {
         at = tree_seek_live(&store->keys, at);
-        if (ret_previous != NULL)
-            (*ret_previous)[i] = version_kv(tree_key(&at)->newest);
         store_delete_key(store, tree_key(&at), false);
     }
     return (int64_t)count;

@@ -11,6 +11,7 @@
 #ifndef SYNOD_STORE_STORE_H
 #define SYNOD_STORE_STORE_H
 
+#include "store/compression.h"
 #include "store/keyspace.h"
 #include "store/range.h"
 #include "store/watch.h"
@@ -39,8 +40,9 @@ enum refusal store_range_within(const struct store *store, const struct range_qu
                                 struct range_result *ret_result);
 /* Keys that live in the range now, in logarithmic time. */
 uint64_t store_count(const struct store *store, const struct key_range *range);
-/* The current version of one key; false if it does not exist. */
-bool store_get(const struct store *store, struct bytes key, struct kv *ret_kv);
+/* The current version of one key; false if it does not exist. Without an arena, the value has only
+ * its size. */
+bool store_get(const struct store *store, struct bytes key, struct arena *arena, struct kv *ret_kv);
 /* Memory that keys, versions, leases and index take, in bytes, and what the deletion of every
  * living key would add: what the quota counts. So deletions always fit, and compaction gives back
  * more than they took. */
@@ -112,7 +114,7 @@ struct put {
     int64_t lease;
     bool ignore_value;
     bool ignore_lease;
-    bool want_previous; /* for the caller; store_put always tells */
+    bool want_previous; /* for the caller, who reads it before the put */
     /* NULL; or a key that is new here has this create_revision and version from elsewhere. The
      * caller then compacts, since the history does not lead to them. */
     const struct kv *past;
@@ -120,13 +122,10 @@ struct put {
 };
 /* Would this put be refused? KEY_NOT_FOUND (ignore_* on a missing key), LEASE_NOT_FOUND. */
 enum refusal store_put_check(const struct store *store, const struct put *put);
-/* The put must have passed the check. `ret_previous` gets the version before; false: there was
- * none. */
-bool store_put(struct store *store, const struct put *put, struct kv *ret_previous);
-/* Deletes the range, and returns how many keys that were. If there were any, `ret_previous`, unless
- * NULL, gets their versions in key order, in the arena. */
-int64_t store_delete(struct store *store, const struct key_range *range, struct arena *arena,
-                     struct kv **ret_previous);
+/* The put must have passed the check. */
+void store_put(struct store *store, const struct put *put);
+/* Deletes the range, and returns how many keys that were. */
+int64_t store_delete(struct store *store, const struct key_range *range);
 /* COMPACTED if not above the last compaction, FUTURE_REVISION if above the current one. Takes
  * effect for readers at once; memory is given back by store_work. */
 enum refusal store_compact(struct store *store, int64_t revision);
@@ -219,7 +218,8 @@ int64_t store_save_revision(const struct store_saver *saver, int64_t *ret_compac
 const struct lease_info *store_save_leases(const struct store_saver *saver, uint64_t *ret_count);
 /* To be called until it is true: a compaction that had begun is finished first, in slices. */
 bool store_save_ready(struct store_saver *saver);
-/* The next change, borrowed until the next command is applied; false at the end. */
+/* The next change, borrowed until the next call or command; false at the end. In a backup's first
+ * walk, values have only their size. */
 bool store_save_change(struct store_saver *saver, struct store_change *ret_change);
 /* Goes back to the first change: once, and only for a backup. */
 void store_save_again(struct store_saver *saver);
@@ -235,7 +235,8 @@ enum status store_load_piece(struct store_loader *loader, struct bytes piece) MU
 
 /* The same from formats of others: the beginning, leases, changes in order, and that it was all.
  * False: no store could have grown like that; then nothing more helps. What is compacted may still
- * be there, in part or whole: it goes before anything is saved (store_work). */
+ * be there, in part or whole: it goes before anything is saved (store_work). If compression is
+ * enabled, at most 64 MiB of values are left for store_compress. */
 struct store_begin {
     int64_t revision;
     int64_t compacted;

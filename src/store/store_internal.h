@@ -29,6 +29,16 @@ struct compaction {
     struct store_hasher hashes[COMPACTION_HASHES]; /* the newest first, which may be under way */
 };
 
+struct compression {
+    struct store_compressor host; /* all zero: none */
+    bool enabled;
+    int64_t mod; /* the cursor is before this place */
+    uint32_t sub;
+    uint64_t backlog;     /* kept also while it is not enabled */
+    uint64_t saved;       /* the sum of version_saving */
+    struct arena scratch; /* empty between calls */
+};
+
 struct store {
     struct mem mem; /* counts what the store takes */
     struct tree keys;
@@ -46,7 +56,9 @@ struct store {
     uint64_t leases_granted;
     struct lease_events lease_events;
     struct compaction compaction;
-    struct list savers; /* walks over it that are under way */
+    struct compression compression;
+    struct tree_finger deleted; /* where the last key was deleted */
+    struct list savers;         /* walks over it that are under way */
     struct watch_index watches;
     struct store_counts counts;
 };
@@ -62,6 +74,21 @@ void store_delete_key(struct store *store, struct key *key, bool keep_lease);
 /* Bytes of a version that compaction may free, its place in the history included. */
 uint64_t version_cost(const struct version *version);
 uint64_t key_cost(const struct key *key);
+
+/* The logical value: borrowed from the version, or in the arena. Without an arena, only its size.
+ */
+struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena);
+/* version_kv with store_value. */
+struct kv store_kv(const struct store *store, const struct version *v, struct arena *arena);
+
+void compression_on_append(struct store *store, const struct version *v);
+/* The largest output for which it is worth replacing so many stored bytes; 0: none. */
+size_t compression_capacity(size_t size);
+/* Describes the version with a compressed value in the arena, as a delta if `base` is not NULL. If
+ * that exceeds `capacity`, returns false and describes it with its plain value. */
+bool compression_encode(const struct store *store, const struct version *v,
+                        const struct version *base, size_t capacity, struct arena *arena,
+                        struct store_change *ret_change);
 
 struct lease *lease_find(const struct store *store, int64_t id);
 void lease_attach(struct store *store, int64_t id, struct key *key);

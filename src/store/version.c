@@ -7,6 +7,12 @@ static size_t version_words(uint32_t flags)
            (flags & VERSION_LEASED ? 1u : 0u);
 }
 
+/* The words of the form follow those of the flags. */
+static size_t all_words(uint32_t flags, uint32_t form)
+{
+    return version_words(flags) + (form == VALUE_DELTA ? 2U : form == VALUE_COMPRESSED ? 1U : 0U);
+}
+
 uint8_t version_flags(const struct store_change *change)
 {
     const struct kv *kv = &change->kv;
@@ -19,11 +25,14 @@ uint8_t version_flags(const struct store_change *change)
 struct version *version_new(struct mem *mem, struct key *key, const struct store_change *change)
 {
     const struct kv *kv = &change->kv;
-    ensure(kv->value.size < VERSION_VALUE_MAX);
+    const struct stored_form *stored = &change->stored;
+    ensure(kv->value.size < VERSION_VALUE_MAX && change->sub < VERSION_SUB_MAX);
     uint32_t flags = version_flags(change);
-    size_t words = version_words(flags);
+    size_t words = all_words(flags, stored->form);
     struct version *v = mem_alloc(mem, sizeof *v + words * sizeof v->words[0] + kv->value.size);
-    *v = (struct version){.key = key, .mod = kv->mod_revision, .sub = change->sub};
+    *v = (struct version){.key = key, .mod = kv->mod_revision};
+    v->sub = change->sub & (VERSION_SUB_MAX - 1);
+    v->form = stored->form & 3U;
     v->flags = flags & 0xf;
     v->size = (uint32_t)kv->value.size & (VERSION_VALUE_MAX - 1);
     uint64_t *word = v->words;
@@ -35,6 +44,10 @@ struct version *version_new(struct mem *mem, struct key *key, const struct store
     }
     if (flags & VERSION_LEASED)
         *word++ = (uint64_t)kv->lease;
+    if (stored->form != VALUE_PLAIN)
+        *word++ = (uint64_t)stored->checksum << 32 | stored->size;
+    if (stored->form == VALUE_DELTA)
+        *word++ = 0;
     if (kv->value.size > 0)
         memcpy(word, kv->value.data, kv->value.size);
     return v;
@@ -42,7 +55,7 @@ struct version *version_new(struct mem *mem, struct key *key, const struct store
 
 size_t version_size(const struct version *version)
 {
-    return sizeof *version + version_words(version->flags) * sizeof version->words[0] +
+    return sizeof *version + all_words(version->flags, version->form) * sizeof version->words[0] +
            version->size;
 }
 
@@ -58,9 +71,34 @@ int64_t version_lease(const struct version *version)
     return (int64_t)version->words[version_words(version->flags) - 1];
 }
 
-struct bytes version_value(const struct version *version)
+struct bytes version_stored(const struct version *version)
 {
-    return bytes_of(version->words + version_words(version->flags), version->size);
+    return bytes_of(version->words + all_words(version->flags, version->form), version->size);
+}
+
+size_t version_value_size(const struct version *version)
+{
+    if (version->form == VALUE_PLAIN)
+        return version->size;
+    return (uint32_t)version->words[version_words(version->flags)];
+}
+
+size_t version_saving(const struct version *version)
+{
+    size_t words = all_words(0, version->form) * sizeof version->words[0];
+    return version_value_size(version) - version->size - words;
+}
+
+uint32_t pair_checksum(struct bytes key, struct bytes value)
+{
+    return crc32c(crc32c(0, key), value);
+}
+
+uint32_t version_checksum(const struct version *version)
+{
+    if (version->form == VALUE_PLAIN)
+        return pair_checksum(key_bytes(version->key), version_stored(version));
+    return (uint32_t)(version->words[version_words(version->flags)] >> 32);
 }
 
 struct kv version_kv(const struct version *version)
@@ -69,11 +107,41 @@ struct kv version_kv(const struct version *version)
     if (version_tombstone(version))
         return kv;
     bool rewrite = version->flags & VERSION_REWRITE;
-    kv.value = version_value(version);
     kv.create_revision = rewrite ? (int64_t)version->words[0] : version->mod;
     kv.version = rewrite ? (int64_t)version->words[1] : 1;
     kv.lease = version_lease(version);
     return kv;
+}
+
+struct store_change version_change(const struct version *version)
+{
+    struct store_change change = {
+        .kv = version_kv(version), .sub = version->sub, .deletion = version_tombstone(version)};
+    change.kv.value = version_stored(version);
+    if (version->form != VALUE_PLAIN)
+        change.stored = (struct stored_form){.form = (enum value_form)version->form,
+                                             .size = (uint32_t)version_value_size(version),
+                                             .checksum = version_checksum(version)};
+    return change;
+}
+
+bool version_may_be_delta(const struct version *version, const struct kv *next)
+{
+    const struct kv kv = version_kv(version);
+    return kv.version % VERSIONS_PER_FULL_VALUE != 0 && next->version - 1 == kv.version &&
+           next->mod_revision > kv.mod_revision;
+}
+
+const struct version *version_base(const struct version *delta)
+{
+    ensure(delta->form == VALUE_DELTA);
+    return (const struct version *)(uintptr_t)delta->words[version_words(delta->flags) + 1];
+}
+
+void version_set_base(struct version *delta, const struct version *base)
+{
+    ensure(delta->form == VALUE_DELTA);
+    delta->words[version_words(delta->flags) + 1] = (uint64_t)(uintptr_t)base;
 }
 
 struct version *version_successor(const struct version *tombstone)

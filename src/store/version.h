@@ -1,9 +1,10 @@
 /* Versions and keys as they lie in memory: one allocation each, sized so that a million keys cost
  * little more than their bytes.
  *
- * A version is immutable but for three links that compaction and the next write own: `prev`, a
- * tombstone's successor, and the garbage mark. What most versions do not have (a creation
- * revision other than their own, a lease) is not stored: flags say which words follow. */
+ * A version is immutable but for its links (`prev`, a tombstone's successor, a delta's base) and
+ * the garbage mark. Compression replaces it with a smaller one of the same content. What most
+ * versions do not have (a creation revision other than their own, a lease) is not stored: flags say
+ * which words follow. */
 #ifndef SYNOD_STORE_VERSION_H
 #define SYNOD_STORE_VERSION_H
 
@@ -34,16 +35,22 @@ struct version {
     struct version *prev; /* the one before of the same key, NULL if there is none any more */
     struct key *key;
     int64_t mod;
-    uint32_t sub; /* order within the revision */
+    uint32_t sub : 30; /* order within the revision */
+    uint32_t
+        form : 2; /* enum value_form. Not plain: a word for size and checksum; a delta: its base */
     uint32_t flags : 4;
-    uint32_t size : 28; /* of the value */
-    uint64_t words[];   /* as the flags say; the value follows */
+    uint32_t size : 28; /* of the value as it is stored */
+    uint64_t words[];   /* as the flags and then the form say; the value follows */
 };
 
 _Static_assert(sizeof(struct version) == 32,
                "the price of a version is counted in src/store/README.md");
 
 #define VERSION_VALUE_MAX ((size_t)1 << 28)
+#define VERSION_SUB_MAX ((uint32_t)1 << 30)
+#define VERSION_COMPRESSED_OVERHEAD (2 * sizeof(uint64_t)) /* at most */
+/* Of so many versions of a key, one is not a delta. That bounds the cost of reading an old one. */
+#define VERSIONS_PER_FULL_VALUE 16
 
 /* Which words a version of it needs. */
 uint8_t version_flags(const struct store_change *change);
@@ -60,8 +67,25 @@ static inline bool version_lives(const struct version *version)
     return version != NULL && !version_tombstone(version);
 }
 int64_t version_lease(const struct version *version);
-struct bytes version_value(const struct version *version);
+/* The bytes in memory. store_value gives the logical ones. */
+struct bytes version_stored(const struct version *version);
+/* The size of the logical value. */
+size_t version_value_size(const struct version *version);
+/* How much larger the version would be with a plain value. */
+size_t version_saving(const struct version *version);
+uint32_t pair_checksum(struct bytes key, struct bytes value);
+/* pair_checksum of its key and logical value. Reads the value only if that is plain. */
+uint32_t version_checksum(const struct version *version);
+/* Everything but the value, which is empty. */
 struct kv version_kv(const struct version *version);
+/* The version as it is stored. */
+struct store_change version_change(const struct version *version);
+/* Whether the version may be a delta against the next one of its key. Compaction can never free
+ * such a base while the delta is still readable. */
+bool version_may_be_delta(const struct version *version, const struct kv *next);
+/* NULL only while a snapshot is loaded, until the base has been read. */
+const struct version *version_base(const struct version *delta);
+void version_set_base(struct version *delta, const struct version *base);
 /* The first version of the key's next life, which a tombstone points to; NULL if none. */
 struct version *version_successor(const struct version *tombstone);
 void version_set_successor(struct version *tombstone, struct version *successor);

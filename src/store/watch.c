@@ -116,8 +116,10 @@ static bool watch_overtaken(const struct store *store, const struct watcher *wat
 
 /* The events of one pull, as they are found. */
 struct watch_pull {
+    const struct store *store;
     const struct watcher *watcher;
     struct arena *arena;
+    bool sizes_only;
     struct event *events;
     uint32_t count;
     uint64_t bytes;
@@ -131,12 +133,13 @@ static void pull_add(struct watch_pull *pull, const struct version *v)
 {
     pull->events = arena_more(pull->arena, pull->events, pull->count, sizeof *pull->events);
     struct event *event = &pull->events[pull->count++];
+    struct arena *values = pull->sizes_only ? NULL : pull->arena;
     const struct version *before = v->prev;
     *event = (struct event){.kind = version_tombstone(v) ? EVENT_DELETE : EVENT_PUT,
                             .has_previous = pull->watcher->previous && version_lives(before),
-                            .kv = version_kv(v)};
+                            .kv = store_kv(pull->store, v, values)};
     if (event->has_previous)
-        event->previous = version_kv(before);
+        event->previous = store_kv(pull->store, before, values);
     pull->bytes += event->kv.key.size + event->kv.value.size;
     pull->bytes += event->previous.key.size + event->previous.value.size;
 }
@@ -228,8 +231,11 @@ enum watch_state watch_next(const struct store *store, struct watcher *watcher, 
         *ret_batch = (struct watch_batch){.compacted = store->compacted};
         return WATCH_COMPACTED;
     }
-    struct watch_pull pull = {
-        .watcher = watcher, .arena = arena, .bytes_max = bytes_max, .revisions_max = revisions_max};
+    struct watch_pull pull = {.store = store,
+                              .watcher = watcher,
+                              .arena = arena,
+                              .bytes_max = bytes_max,
+                              .revisions_max = revisions_max};
     bool large = false;
     int64_t next = watcher->end_size == 0 ? pull_key(&pull, store) : 0;
     watcher->next = next != 0 ? next : pull_history(&pull, store, &large);
@@ -260,7 +266,8 @@ enum watch_state watch_part(const struct store *store, const struct watcher *wat
     *ret_batch = (struct watch_batch){.revision = place->revision};
     if (watch_overtaken(store, watcher))
         return WATCH_COMPACTED;
-    struct watch_pull pull = {.watcher = watcher, .arena = arena};
+    struct watch_pull pull = {
+        .store = store, .watcher = watcher, .arena = arena, .sizes_only = place->sizes_only};
     struct history_place at = history_seek(&store->history, place->revision, place->sub);
     pull_revision(&pull, &store->history, &at, place, bytes_max);
     ret_batch->events = pull.events;

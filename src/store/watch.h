@@ -64,7 +64,8 @@ enum watch_state watch_next(const struct store *store, struct watcher *watcher, 
 struct watch_place {
     int64_t revision;
     uint32_t sub;
-    bool done; /* there is nothing behind it */
+    bool done;       /* there is nothing behind it */
+    bool sizes_only; /* of values, for measuring a response */
 };
 
 /* The next events of a large revision: about `bytes_max` of keys and values, found among a few

@@ -200,7 +200,7 @@ static void reset_barrier(struct locker *locker, uint32_t place)
     struct workload *w = locker->all->w;
     struct bytes name = bytes_text(LOCK_NAME);
     struct kv kv;
-    if (store_get(workload_store(w, place), name, &kv))
+    if (store_get(workload_store(w, place), name, NULL, &kv))
         send(locker, place, lock_release(&w->arena, name, kv.create_revision), 0);
 }
 

@@ -165,7 +165,8 @@ void judge_phase(struct oracle *oracle, uint64_t slot, const struct store *store
     int64_t revision = truth_at_slot(oracle->truth, slot)->revision;
     const struct truth_version *v = model_key(oracle->truth, name, revision);
     struct kv kv;
-    if (store_get(store, name, &kv) != (v != NULL) || (v != NULL && !oracle_kv_equal(&kv, v)))
+    if (store_get(store, name, &oracle->scratch, &kv) != (v != NULL) ||
+        (v != NULL && !oracle_kv_equal(&kv, v)))
         sim_violation(oracle->sim, "phase",
                       "a phase does not open with its last arrival, at slot %llu",
                       (unsigned long long)slot);

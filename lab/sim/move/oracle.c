@@ -2,6 +2,8 @@
  * the ledger's keys and history. */
 #include "sim/move/internal.h"
 
+#include "sim/compressor.h"
+
 static const char *const side_names[SIDES] = {"source", "target"};
 
 static struct store *store_of(const struct move *move, enum side side)
@@ -164,6 +166,8 @@ void judge_snapshot(struct move *move, enum side side)
 {
     struct machine *machine = move->machines[side];
     struct machine *loaded = machine_new(move->mem, machine_era(machine));
+    store_use_compressor(machine_store(loaded),
+                         &(struct store_compressor){.algorithm = sim_compressor()});
     demand(move, transfer(move, machine_save(machine), machine_load(loaded, ERA_LEVEL)), "boot",
            "the %s cannot load its own snapshot", side_names[side]);
     machine_free(loaded);

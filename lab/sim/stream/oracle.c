@@ -7,6 +7,7 @@
 struct stream_oracle *stream_oracle_new(struct oracle *oracle)
 {
     struct stream_oracle *o = mem_zero(oracle->mem, sizeof *o);
+    o->mem = oracle->mem;
     o->sim = oracle->sim;
     o->model = stream_model_new(oracle->truth);
     for (uint32_t i = 0; i < STREAMS; i++) {
@@ -294,8 +295,11 @@ void stream_oracle_settled(struct stream_oracle *o, struct machine *machine,
     const struct put *put = &settle->txn->success[0].put;
     struct stream_id id = settle->items[0].id;
     struct kv kv;
-    bool written =
-        store_get(machine_store(machine), put->key, &kv) && bytes_equal(kv.value, put->value);
+    struct arena arena;
+    arena_init(&arena, o->mem);
+    bool written = store_get(machine_store(machine), put->key, &arena, &kv) &&
+                   bytes_equal(kv.value, put->value);
+    arena_release(&arena);
     demand(o, written == (done && STREAM_RESULT(result)->count == 1), "once", "a result is %s",
            written ? "written, and its job not settled" : "missing");
     demand(o, !written || !fact_set(o->model, FACT(FACT_RESULT, id.ms, id.seq), 1), "once",

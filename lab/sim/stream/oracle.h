@@ -26,6 +26,7 @@ struct published {
 
 struct stream_oracle {
     struct sim *sim;
+    struct mem *mem;
     struct stream_model *model;
     uint64_t slot;                        /* that was looked at last, */
     struct stream_state *states[STREAMS]; /* what a member had behind it, */

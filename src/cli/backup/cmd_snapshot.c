@@ -23,6 +23,11 @@ static const struct option flags[] = {
     {"lease-checkpoints", OPTION_BOOL,
      .help = "keep the remaining time of leases instead of their full TTL; rules out a rollback to "
              "0.2.0"},
+    {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
+     .choice = compression_mode_name,
+     .help = "compress values while restoring, which needs less memory and rules out a rollback to "
+             "0.3. "
+             "auto: if the file has at least 256 MiB. Use the same mode for all members"},
     {"skip-hash-check", OPTION_BOOL, .help = "accept a file whose checksum is wrong or missing"},
     {.name = NULL},
 };
@@ -211,7 +216,8 @@ static enum exit_code restore(const struct database *database, const struct opti
     struct database_change change = {.bump = options_number(options, "bump-revision"),
                                      .mark_compacted = options_bool(options, "mark-compacted"),
                                      .lease_checkpoints =
-                                         options_bool(options, "lease-checkpoints")};
+                                         options_bool(options, "lease-checkpoints"),
+                                     .compression = options_string(options, "value-compression")};
     snprintf(named, sizeof named, "%s.etcd", options_string(options, "name"));
     if (directory[0] == '\0')
         directory = named;

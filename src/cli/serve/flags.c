@@ -61,8 +61,15 @@ const struct option serve_flags[] = {
      .help = "take a snapshot after N log entries, once the log has also grown by half of the last "
              "snapshot's size (0: 100000 entries)"},
     {"quota-backend-bytes", OPTION_NUMBER, .preset = "0", .hint = "BYTES", .rules = OPTION_UNITS,
-     .help = "reject writes when the store exceeds this size (0: a quarter of the memory, at most "
+     .help = "reject writes when the store, after compression, exceeds this size (0: a quarter of "
+             "the memory, at most "
              "2 GiB; negative: 64 GiB)"},
+    {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
+     .choice = compression_mode_name,
+     .help =
+         "compress values of 1 KiB to 4 MiB and their history, which rules out a rollback to 0.3. "
+         "auto: in a new cluster, and in one that already does. on: also in an existing cluster. "
+         "off: not on this member"},
 
     {"initial-cluster", OPTION_STRING, .group = "Bootstrap", .hint = "NAME=URL,...",
      .help = "peer URLs of all initial members (default NAME=<initial-advertise-peer-urls>). An "

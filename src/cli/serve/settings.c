@@ -94,6 +94,7 @@ static void read_replica(struct serve *s)
     if (serve_lease_checkpoints(s))
         c->checkpoint_ns = (uint64_t)options_duration_ns(o, "lease-checkpoint-interval");
     c->checkpoint_consent = options_given(o, "lease-checkpoint-interval");
+    c->compression = options_string(o, "value-compression");
     c->staleness_ns = (uint64_t)options_duration_ns(o, "max-staleness");
     c->uncertainty_ms =
         (uint16_t)((options_duration_ns(o, "clock-uncertainty") + 999999) / 1000000);

@@ -10,6 +10,7 @@
 
 #define COLUMNS 80
 #define NAME_COLUMNS 24
+#define SIZE_SHOWN_MAX 1e18
 
 /* Lines break at spaces, but not within a command between backticks. */
 static void print_wrapped(FILE *out, const char *first, const char *message)
@@ -141,6 +142,26 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
     fputc('\n', out);
 }
 
+/* Of the member that has compressed the most; nothing if none has. */
+static void print_compression(const json_t *members, FILE *out)
+{
+    double stored = 1;
+    double logical = 1;
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *report = json_object_get(json_array_get(members, i), "report");
+        double its_stored = figure(report, "store_bytes");
+        double its_logical = figure(report, "logical_bytes");
+        if (its_stored >= 1 && its_logical < SIZE_SHOWN_MAX &&
+            its_logical / its_stored > logical / stored) {
+            stored = its_stored;
+            logical = its_logical;
+        }
+    }
+    if (logical > stored)
+        fprintf(out, "Data: %s, compressed to %s (%.1fx)\n", format_size((uint64_t)logical).text,
+                format_size((uint64_t)stored).text, logical / stored);
+}
+
 /* That a member does not answer here is news only if the others hear it. */
 static bool is_explained(const json_t *members, const char *endpoint)
 {
@@ -248,6 +269,7 @@ void survey_print(struct survey *survey, FILE *out)
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
     if (members != NULL)
         print_members(members, survey->answers, out);
+    print_compression(members, out);
     shards_print(shards, COLUMNS, out);
     print_findings(json_object_get(shards, "findings"), out);
     print_consul(survey, out);

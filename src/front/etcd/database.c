@@ -211,6 +211,7 @@ static enum status finish_restore(struct store *store, struct store_loader *load
     if (store_load_end(loader) == STATUS_OK && sound) {
         while (store_work(store, COMPACTION_SLICE))
             continue;
+        (void)store_compress(store, UINT64_MAX);
         return STATUS_OK;
     }
     text_add(error, "is damaged: its revision history is inconsistent");

@@ -45,7 +45,8 @@ enum status database_status(const struct database *database, struct text *error,
 struct database_change {
     int64_t bump;        /* the revision goes up by so much, */
     bool mark_compacted; /* and all before it counts as compacted: who watches has to read anew */
-    bool lease_checkpoints; /* load RemainingTTL, which needs cluster version 4 */
+    bool lease_checkpoints;  /* load RemainingTTL, which needs cluster version 4 */
+    const char *compression; /* auto, on or off; NULL: auto */
 };
 /* The whole history into an empty store. */
 enum status database_restore(const struct database *database, const struct database_change *change,

@@ -67,6 +67,8 @@ static enum refusal slice_take(struct front *front, struct range *range, uint64_
     struct store *store = front_store(front);
     enum refusal refusal;
     arena_reset(&front->slice);
+    struct range_query *query = range->order == NULL ? &range->walk.query : &range->order->query;
+    query->sizes_only = range->phase == RANGE_MEASURING;
     if (range->order == NULL) {
         refusal = range_walk_next(store, &range->walk, &front->slice, SLICE_KEYS, bytes_max,
                                   &ret_slice->kvs, &ret_slice->count);

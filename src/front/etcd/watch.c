@@ -175,6 +175,7 @@ static void large_go_on(struct call *call, struct watch_large *large)
     struct watch_batch batch;
     uint64_t bytes_max = large->measured ? ANSWER_PIECE : UINT64_MAX;
     arena_reset(&front->slice);
+    large->place.sizes_only = !large->measured;
     if (watch_part(front_store(front), watcher_of(large->watch), &large->place, &front->slice,
                    bytes_max, &batch) == WATCH_COMPACTED) {
         call_fail(call, failure_not_taken); /* in the middle of a message; the client asks again */

@@ -40,7 +40,6 @@ void grpc_metrics_write(const struct front *front, struct buffer *out);
 /* --- Messages (message.c) ----------------------------------------------------------------------*/
 
 /* The write was applied, but its response is too large to send. */
-extern const struct failure failure_answer_lost;
 
 static inline const ProtobufCMethodDescriptor *method_types(const struct method *method)
 {

@@ -1,11 +1,6 @@
 /* Protobuf messages of a call, on the core thread: decoding requests and framing responses. */
 #include "front/grpc/http2.h"
 
-const struct failure failure_answer_lost = {
-    GRPC_RESOURCE_EXHAUSTED,
-    "grpc: trying to send message larger than max; the request was applied, but its response is "
-    "too large to send: read the data separately, with a limit"};
-
 /* --- Requests ---------------------------------------------------------------------------------*/
 
 bool rpc_decompress(struct call *call, struct bytes compressed, struct buffer *message)

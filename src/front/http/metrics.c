@@ -34,6 +34,10 @@ static void write_server(const struct replica_status *status, struct buffer *out
                    status->counts.proposals_failed);
     metric_gauge(out, "etcd_server_quota_backend_bytes", "The memory quota of the store.",
                  status->quota_bytes);
+    metric_gauge(out, "synod_store_compression_enabled", "1 if this member compresses values.",
+                 status->compresses);
+    metric_gauge(out, "synod_store_compression_backlog_bytes",
+                 "Values that wait to be compressed, in bytes.", status->compression_backlog);
 }
 
 static void write_versions(const char *api, struct buffer *out)
@@ -167,6 +171,9 @@ static void write_state(struct machine *machine, struct buffer *out)
                  size);
     metric_gauge(out, "synod_store_history_bytes", "Memory that a compaction would free, in bytes.",
                  store_size(store) - store_size_in_use(store));
+    metric_gauge(out, "synod_store_logical_bytes",
+                 "Size of the store without compression, in bytes.",
+                 store_logical_size(store) + machine_keyspaces_size(machine));
     metric_counter(out, "etcd_mvcc_put_total", "Keys written.", counts.puts);
     metric_counter(out, "etcd_mvcc_delete_total", "Keys deleted.", counts.deletes);
     metric_gauge(out, "etcd_debugging_mvcc_total_put_size_in_bytes",

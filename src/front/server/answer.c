@@ -8,6 +8,11 @@
 #define SHARE_MAX ((uint64_t)4 * 1024 * 1024)
 #define WOKEN_AT_ONCE 16U
 
+const struct failure failure_answer_lost = {
+    GRPC_RESOURCE_EXHAUSTED,
+    "grpc: trying to send message larger than max; the request was applied, but its response is "
+    "too large to send: read the data separately, with a limit"};
+
 struct answer {
     struct buffer bytes;
     size_t sent;

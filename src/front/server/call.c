@@ -443,6 +443,8 @@ static void on_done(struct request *request, enum status status, const struct re
         call->then(call);
     else if (applied_behind_fence(call, result))
         call_fail(call, call_failure(call, STATUS_TIMEOUT, REFUSAL_NONE));
+    else if (result->incomplete)
+        call_fail(call, failure_answer_lost);
     else if (call_passes(call, result->refusal))
         call->applied(call, result);
     handler_leave(front);

@@ -75,6 +75,8 @@ void decompress_cancel(struct call *call);
 /* Once per loop iteration: renews the allowance and spends it on waiting messages first. */
 void decompress_resume(struct front *front);
 
+/* For a write that was applied, but whose response is too large. */
+extern const struct failure failure_answer_lost;
 /* Wakes calls that wait for capacity on this call's connection. */
 void answer_make_way(struct call *call);
 /* Sends as much of call->answer as there is capacity for, and then the end of a finished call. */

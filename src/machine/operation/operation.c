@@ -263,7 +263,8 @@ uint64_t operation_copies(const struct store *store, const struct command *comma
                    operation_copies(store, c->txn.failure, c->txn.failure_count);
         else if (SERVICE_OF(c->kind) != SERVICE_KV)
             sum += carried_copies(store, c);
-        else if (c->kind == COMMAND_PUT && c->put.ignore_value && store_get(store, c->put.key, &kv))
+        else if (c->kind == COMMAND_PUT && c->put.ignore_value &&
+                 store_get(store, c->put.key, NULL, &kv))
             sum += kv.value.size;
     }
     return sum;

@@ -4,6 +4,10 @@
 #include "machine/state.h"
 
 #define COMPARE_SLICE 64u
+#define COMPARE_SLICE_BYTES ((uint64_t)1024 * 1024)
+/* Bounds what is read and decompressed for the result of a write. Fronts refuse a write whose
+ * answer would be half as large, but the state can change before it is applied. */
+#define RESULT_BUDGET (UINT64_C(128) * 1024 * 1024)
 
 struct txn_run {
     struct store *store;
@@ -11,7 +15,7 @@ struct txn_run {
     bool results;
     bool reading;    /* writes are skipped */
     uint64_t budget; /* for what is read */
-    bool exhausted;
+    bool exhausted;  /* then a run that only reads stops; one that writes goes on without results */
     bool *path;
     uint32_t at; /* the index of the next decision in `path` */
 };
@@ -60,6 +64,8 @@ static bool compare_holds(const struct compare *compare, const struct kv *kv)
 /* Deducts the cost from the budget. Returns false if the budget is exhausted. */
 static bool charge_budget(struct txn_run *run, uint64_t cost)
 {
+    if (!run->reading)
+        return true; /* the outcome of a write depends on every comparison */
     run->exhausted = run->exhausted || cost > run->budget;
     run->budget -= run->exhausted ? 0 : cost;
     return !run->exhausted;
@@ -69,7 +75,8 @@ static bool charge_budget(struct txn_run *run, uint64_t cost)
  * range is empty. Stops at the first key for which it fails. */
 static bool compare_keys(struct txn_run *run, const struct compare *compare)
 {
-    struct range_query query = {.range = compare->range};
+    struct range_query query = {.range = compare->range,
+                                .keys_only = compare->target != COMPARE_VALUE};
     struct range_walk walk;
     struct arena slice;
     enum refusal refusal = range_walk_begin(run->store, &query, &walk);
@@ -79,8 +86,8 @@ static bool compare_keys(struct txn_run *run, const struct compare *compare)
         struct kv *kvs;
         uint32_t count;
         arena_reset(&slice);
-        refusal =
-            range_walk_next(run->store, &walk, &slice, COMPARE_SLICE, UINT64_MAX, &kvs, &count);
+        refusal = range_walk_next(run->store, &walk, &slice, COMPARE_SLICE, COMPARE_SLICE_BYTES,
+                                  &kvs, &count);
         ensure(refusal == REFUSAL_NONE);
         for (uint32_t i = 0; i < count && holds; i++)
             holds = compare_holds(compare, &kvs[i]);
@@ -93,11 +100,15 @@ static bool compare_keys(struct txn_run *run, const struct compare *compare)
 static bool compare_range(struct txn_run *run, const struct compare *compare)
 {
     struct kv kv;
-    if (key_range_single(&compare->range)) {
-        bool found = store_get(run->store, compare->range.key, &kv);
-        return compare_holds(compare, found ? &kv : NULL);
-    }
-    return compare_keys(run, compare);
+    struct arena value;
+    if (!key_range_single(&compare->range))
+        return compare_keys(run, compare);
+    arena_init(&value, run->arena->mem);
+    bool found = store_get(run->store, compare->range.key,
+                           compare->target == COMPARE_VALUE ? &value : NULL, &kv);
+    bool holds = compare_holds(compare, found ? &kv : NULL);
+    arena_release(&value);
+    return holds;
 }
 
 static void txn_decide(struct txn_run *run, const struct txn *txn)
@@ -150,9 +161,11 @@ static enum refusal txn_check(struct txn_run *run, const struct txn *txn)
 static void txn_range(struct txn_run *run, const struct range_query *query,
                       struct range_result *ret_range)
 {
+    if (run->exhausted)
+        return;
     enum refusal refusal =
         store_range_within(run->store, query, run->arena, &run->budget, ret_range);
-    run->exhausted = run->exhausted || refusal == REFUSAL_READS_TOO_MUCH;
+    run->exhausted = refusal == REFUSAL_READS_TOO_MUCH;
     ensure(refusal == REFUSAL_NONE || run->exhausted);
 }
 
@@ -161,19 +174,28 @@ static void txn_write(struct txn_run *run, const struct command *command, struct
     bool puts = command->kind == COMMAND_PUT;
     bool previous =
         run->results && (puts ? command->put.want_previous : command->delete.want_previous);
-    if (run->reading) { /* read only the previous values */
-        struct key_range range =
-            puts ? (struct key_range){.key = command->put.key} : command->delete.range;
-        if (previous)
-            txn_range(run, &(struct range_query){.range = range}, &(struct range_result){0});
-    } else if (puts) {
-        bool had = store_put(run->store, &command->put, previous ? &result->put.previous : NULL);
-        result->put.has_previous = previous && had;
+    struct key_range range =
+        puts ? (struct key_range){.key = command->put.key} : command->delete.range;
+    struct range_result before = {0};
+    if (previous)
+        txn_range(run, &(struct range_query){.range = range}, &before);
+    if (run->reading)
+        return;
+    if (puts) {
+        store_put(run->store, &command->put);
+        result->put.has_previous = before.kvs_count > 0;
+        if (result->put.has_previous)
+            result->put.previous = before.kvs[0];
     } else {
-        result->delete.deleted = store_delete(run->store, &command->delete.range, run->arena,
-                                              previous ? &result->delete.previous : NULL);
-        result->delete.previous_count = previous ? (uint32_t)result->delete.deleted : 0;
+        result->delete.deleted = store_delete(run->store, &range);
+        result->delete.previous = before.kvs;
+        result->delete.previous_count = before.kvs_count;
     }
+}
+
+static bool stopped(const struct txn_run *run)
+{
+    return run->reading && run->exhausted;
 }
 
 /* `result` must be zeroed. */
@@ -184,7 +206,7 @@ static void txn_execute(struct txn_run *run, const struct command *command, stru
         const struct command *commands =
             txn_branch(&command->txn, result->txn.succeeded, &result->txn.count);
         struct result *operations = arena_zero(run->arena, result->txn.count * sizeof *operations);
-        for (uint32_t i = 0; i < result->txn.count && !run->exhausted; i++)
+        for (uint32_t i = 0; i < result->txn.count && !stopped(run); i++)
             txn_execute(run, &commands[i], &operations[i]);
         result->txn.operations = operations;
     } else if (command->kind != COMMAND_RANGE) {
@@ -206,20 +228,20 @@ static inline enum refusal run_operation(struct txn_run *run, const struct comma
         refusal = txn_check(run, &command->txn);
         run->at = 0;
     }
-    if (refusal == REFUSAL_NONE && !run->exhausted)
+    if (refusal == REFUSAL_NONE && !stopped(run))
         txn_execute(run, command, result);
-    return run->exhausted ? REFUSAL_READS_TOO_MUCH : refusal;
+    return stopped(run) ? REFUSAL_READS_TOO_MUCH : refusal;
 }
 
 enum refusal operation_apply(struct machine *machine, const struct command *command,
                              struct result *result)
 {
     struct txn_run run = {machine->store, &machine->scratch, machine->answers,
-                          .budget = UINT64_MAX};
+                          .budget = RESULT_BUDGET};
     store_begin(machine->store);
     result->refusal = run_operation(&run, command, result);
     result->revision = store_commit(machine->store);
-    ensure(!run.exhausted);
+    machine->result.incomplete |= run.exhausted;
     return result->refusal;
 }
 

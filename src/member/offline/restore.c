@@ -5,6 +5,7 @@
  * Invariant: the identity is written last, and no member starts without it (target.h). */
 #include "member/internal.h"
 
+#include "compress/compress.h"
 #include "journal/journal.h"
 #include "member/offline/target.h"
 #include "service/consul/read.h"
@@ -12,6 +13,8 @@
 #include "service/znode/read.h"
 
 #define FIRST_SLOT 1u
+/* A smaller backup is restored as earlier releases do, and the new cluster compresses it itself. */
+#define COMPRESSED_FROM_BYTES (UINT64_C(256) * 1024 * 1024)
 
 struct writing {
     struct offline offline;
@@ -24,6 +27,14 @@ static bool fail(struct text *error, const char *what, const char *why)
     return text_fail(error, "%s: %s", what, why);
 }
 
+static bool compresses(const struct database *database, const struct database_change *change)
+{
+    enum compression_mode mode = compression_mode_of(change->compression);
+    return mode == COMPRESSION_ON ||
+           (mode == COMPRESSION_AUTO &&
+            database->file.pages * database->file.page_size >= COMPRESSED_FROM_BYTES);
+}
+
 /* The state machine at FIRST_SLOT; NULL on failure. */
 static struct machine *machine_of(const struct database *database,
                                   const struct database_change *change, const struct era *era,
@@ -32,6 +43,10 @@ static struct machine *machine_of(const struct database *database,
     struct machine *machine = machine_new(mem_system(), era);
     struct users users;
     users_init(&users, mem_system());
+    store_use_compressor(machine_store(machine),
+                         &(struct store_compressor){.algorithm = compressor_zstd()});
+    if (compresses(database, change))
+        machine_enable_compression(machine);
     bool good = database_restore(database, change, machine_store(machine), error) == STATUS_OK &&
                 database_extras(database, machine, error) == STATUS_OK &&
                 database_users(database, &users, error) == STATUS_OK;
@@ -101,8 +116,8 @@ bool restore_try(const struct database *database, struct text *error, struct res
     return true;
 }
 
-/* Members link only if their generations are equal. Without lease checkpoints, both the state and
- * the generation are those that earlier releases restore. */
+/* Members link only if their generations are equal. Without lease checkpoints and compression, both
+ * the state and the generation are those that earlier releases restore. */
 static uint64_t generation_of(const struct database *database, const struct database_change *change,
                               const struct store *store)
 {
@@ -111,6 +126,8 @@ static uint64_t generation_of(const struct database *database, const struct data
     generation = hash_fold(generation, change->mark_compacted);
     if (store_has_lease_checkpoints(store))
         generation = hash_fold(generation, ERA_LEVEL_LEASE_CHECKPOINTS);
+    if (store_compression_enabled(store))
+        generation = hash_fold(generation, ERA_LEVEL_COMPRESSION);
     return generation | 1;
 }
 

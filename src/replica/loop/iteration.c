@@ -108,6 +108,7 @@ static void maintain_storage(struct replica *r, uint64_t now)
     compaction_prioritize(r);
     disks_tick(r, now);
     compaction_tick(r);
+    compression_tick(r);
     if (!download_active(r))
         snapshots_start_if_due(r, install_on_written);
 }
@@ -128,6 +129,7 @@ static void arm(struct replica *r)
     wake = min_u64(wake, disks_wake(r));
     wake = min_u64(wake, handover_wake(r));
     wake = min_u64(wake, compaction_wake(r));
+    wake = min_u64(wake, compression_wake(r));
     if (r->loop->stop_deadline != 0)
         wake = min_u64(wake, r->loop->stop_deadline);
     if (wake != r->loop->armed) {

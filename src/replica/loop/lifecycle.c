@@ -139,6 +139,7 @@ static void init_parts(struct replica *r)
     disks_init(r);
     snapshots_init(r);
     compaction_init(r);
+    compression_init(r);
     source_init(r);
     retention_init(r);
     download_init(r);
@@ -239,7 +240,9 @@ static void on_published(struct request *request, enum status status, const stru
 {
     struct replica *r = container_of(request, struct loop, publish)->replica;
     (void)result;
-    if (status == STATUS_OK && !r->ready_told) {
+    if (status == STATUS_OK && version_raise_for_compression(r)) {
+        publish(r); /* so that the reconfiguration is over before clients come */
+    } else if (status == STATUS_OK && !r->ready_told) {
         r->ready_told = true;
         (void)admission_has_space(r, 1); /* raises the alarm at once if the quota was lowered */
         r->config.on_ready(r->config.owner);

@@ -12,6 +12,7 @@
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/recovery.h"
+#include "replica/storage/storage.h"
 
 #define WALL_MS_MAX (UINT64_C(1) << 52)
 
@@ -112,6 +113,8 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .leaderless_ns = led ? 0 : replica_now(r) - r->leaderless_since,
         .disk_wait_ns = handover_disk_wait(r),
         .quota_bytes = r->config.quota_bytes,
+        .compresses = compression_active(r),
+        .compression_backlog = compression_backlog(r),
         .counts = r->counts,
         .receives_snapshot = download_active(r),
     };

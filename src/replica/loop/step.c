@@ -121,6 +121,7 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     }
     snapshots_on_applied(r, entry.size);
     compaction_on_applied(r);
+    compression_on_applied(r, entry.size);
     if (fx->slot % MACHINE_DIGEST_INTERVAL == 0 && !fetch_active(r)) {
         uint64_t slot;
         uint64_t digest;

@@ -12,7 +12,8 @@
 
 struct cluster_version {
     uint64_t warn_ns;
-    uint16_t lowest; /* of the members that this incarnation has met; 0: none */
+    uint64_t raise_ns; /* of the next attempt for compression */
+    uint16_t lowest;   /* of the members that this incarnation has met; 0: none */
 };
 
 void version_init(struct replica *r)
@@ -84,13 +85,37 @@ bool replica_born_with(const struct replica *r, uint16_t level)
     return voter_bootstrapped(r) && (r->version->lowest == 0 || r->version->lowest >= level);
 }
 
-void version_tick(struct replica *r)
+static void note_lowest(struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         uint16_t told = metadata_of(r, r->era.configuration.members[i].node).level;
         if (told != 0 && (r->version->lowest == 0 || told < r->version->lowest))
             r->version->lowest = told;
     }
+}
+
+bool version_raise_for_compression(struct replica *r)
+{
+    char line[512];
+    struct text why = text_of(line, sizeof line);
+    enum compression_mode mode = r->config.compression;
+    uint16_t level = ERA_LEVEL_COMPRESSION;
+    if (r->config.compressor == NULL || mode == COMPRESSION_OFF || r->config.level < level ||
+        machine_era(r->machine)->level >= level)
+        return false;
+    note_lowest(r);
+    if (mode == COMPRESSION_AUTO &&
+        !(replica_born_with(r, level) && version_supported(r, level, &why)))
+        return false;
+    return time_for(&r->version->raise_ns, replica_now(r), r->request_timeout_ns) &&
+           replica_raise_level(r, level) == STATUS_OK;
+}
+
+void version_tick(struct replica *r)
+{
+    note_lowest(r);
+    if (r->ready_told && !r->stopping)
+        (void)version_raise_for_compression(r);
 }
 
 bool version_exceeded(struct replica *r)

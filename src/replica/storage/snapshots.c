@@ -36,7 +36,9 @@ void snapshots_init(struct replica *r)
 static struct machine *snapshots_machine(struct replica *r)
 {
     struct era first = identity_era(r->config.identity);
-    return machine_new(r->mem, &first);
+    struct machine *machine = machine_new(r->mem, &first);
+    compression_attach(r, machine_store(machine));
+    return machine;
 }
 
 void snapshots_load_begin(void *owner, uint64_t slot)

@@ -1,4 +1,5 @@
-/* This member's own storage: the memory quota, free disk space, snapshots and compaction. */
+/* This member's own storage: the memory quota, free disk space, snapshots, compaction and
+ * compression. */
 #ifndef SYNOD_REPLICA_STORAGE_H
 #define SYNOD_REPLICA_STORAGE_H
 
@@ -80,5 +81,19 @@ void compaction_prioritize(struct replica *r);
 /* Runs one slice, if there is work. */
 void compaction_tick(struct replica *r);
 uint64_t compaction_wake(const struct replica *r);
+
+/* --- compression.c: compressing values in the background -------------------------------------- */
+
+void compression_init(struct replica *r);
+/* Call on every new, empty store. */
+void compression_attach(struct replica *r, struct store *store);
+/* Do the flag and the cluster version let this member compress? */
+bool compression_active(const struct replica *r);
+/* Bytes that it has yet to compress; 0 if it is not active. */
+uint64_t compression_backlog(const struct replica *r);
+void compression_on_applied(struct replica *r, size_t size);
+/* Runs one slice, if that is due. */
+void compression_tick(struct replica *r);
+uint64_t compression_wake(const struct replica *r);
 
 #endif

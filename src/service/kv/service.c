@@ -167,7 +167,7 @@ static void copy_change(struct store *store, const struct kv *kv, bool without_p
     if (kv->version == 0 && kv->lease != 0) {
         store_lease_revoke(store, kv->lease);
     } else if (kv->version == 0) {
-        store_delete(store, &(struct key_range){kv->key, kv->value}, NULL, NULL);
+        store_delete(store, &(struct key_range){kv->key, kv->value});
     } else {
         struct put put = {.key = kv->key,
                           .value = kv->value,
@@ -176,7 +176,7 @@ static void copy_change(struct store *store, const struct kv *kv, bool without_p
                           .past_replaces = receiving};
         if (kv->lease != 0)
             store_lease_grant(store, kv->lease, LEASE_TTL_MAX);
-        store_put(store, &put, NULL);
+        store_put(store, &put);
     }
 }
 

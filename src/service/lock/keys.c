@@ -130,7 +130,7 @@ enum refusal lock_leader(const struct store *store, struct bytes name, struct ar
         if (oldest == NULL || line.kvs[i].create_revision < oldest->create_revision)
             oldest = &line.kvs[i];
     }
-    bool found = oldest != NULL && store_get(store, oldest->key, ret_leader);
+    bool found = oldest != NULL && store_get(store, oldest->key, arena, ret_leader);
     return found ? REFUSAL_NONE : REFUSAL_KEY_NOT_FOUND;
 }
 

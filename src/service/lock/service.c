@@ -73,7 +73,7 @@ static enum refusal apply_lock(struct machine *machine, const struct command *co
     struct arena *arena = &machine->scratch;
     struct put put = {.key = lock_key(arena, lock), .value = lock->value, .lease = lock->lease};
     struct kv before;
-    bool again = store_get(store, put.key, &before);
+    bool again = store_get(store, put.key, NULL, &before);
     uint64_t all = count_of(store, lock_line(arena, lock->name));
     if (store_put_check(store, &put) != REFUSAL_NONE)
         return REFUSAL_LEASE_NOT_FOUND;
@@ -89,7 +89,7 @@ static enum refusal apply_lock(struct machine *machine, const struct command *co
     /* Also a key that is there: its new mod revision disarms a WITHDRAW. */
     put.ignore_value = again && !lock->has_value;
     store_begin(store);
-    (void)store_put(store, &put, NULL);
+    store_put(store, &put);
     int64_t revision = store_commit(store);
     result->token = again ? before.create_revision : revision;
     return REFUSAL_NONE;
@@ -116,11 +116,11 @@ static enum refusal apply_withdraw(struct machine *machine, const struct command
     const struct command_withdraw *withdraw = WITHDRAW_COMMAND(command);
     struct key_range place = {.key = withdraw->key};
     struct kv kv;
-    if (!store_get(machine->store, place.key, &kv) || kv.mod_revision != withdraw->token)
+    if (!store_get(machine->store, place.key, NULL, &kv) || kv.mod_revision != withdraw->token)
         return REFUSAL_NONE;
     LOCK_RESULT(&machine->result)->withdrawn = true;
     store_begin(machine->store);
-    (void)store_delete(machine->store, &place, &machine->scratch, NULL);
+    (void)store_delete(machine->store, &place);
     store_commit(machine->store);
     return REFUSAL_NONE;
 }
@@ -172,8 +172,8 @@ static void delete_others(struct machine *machine, struct key_range arrivals, st
 {
     struct key_range before = {arrivals.key, own};
     struct key_range behind = {bytes_of(own.data, own.size + 1), arrivals.end};
-    (void)store_delete(machine->store, &before, &machine->scratch, NULL);
-    (void)store_delete(machine->store, &behind, &machine->scratch, NULL);
+    (void)store_delete(machine->store, &before);
+    (void)store_delete(machine->store, &behind);
 }
 
 /* In the phase that the barrier is in. The first to arrive deletes what an earlier run has left
@@ -193,26 +193,27 @@ static enum refusal join_phase(struct machine *machine, const struct command_arr
     struct kv before;
     struct kv barrier;
     (void)store_range(store, &query, arena, &others);
-    bool runs = store_get(store, arrive->name, &barrier);
+    bool runs = store_get(store, arrive->name, NULL, &barrier);
     bool first =
         others.kvs_count == 0 || !runs || others.kvs[0].mod_revision < barrier.mod_revision;
     if (!first && !bytes_equal(others.kvs[0].value, put.value))
         return REFUSAL_BARRIER_PARTIES;
     if (store_put_check(store, &put) != REFUSAL_NONE)
         return REFUSAL_LEASE_NOT_FOUND;
-    bool last = (first ? 1 : others.count + !store_get(store, put.key, &before)) >= arrive->parties;
+    bool last =
+        (first ? 1 : others.count + !store_get(store, put.key, NULL, &before)) >= arrive->parties;
     store_begin(store);
     if (last) {
-        (void)store_delete(store, &query.range, arena, NULL);
+        (void)store_delete(store, &query.range);
     } else {
         if (first)
             delete_others(machine, query.range, put.key);
-        (void)store_put(store, &put, NULL);
+        store_put(store, &put);
     }
     put =
         (struct put){.key = arrive->name, .value = barrier_phase_text(arena, arrive->phase + last)};
     if (last || !runs)
-        (void)store_put(store, &put, NULL);
+        store_put(store, &put);
     store_commit(store);
     return REFUSAL_NONE;
 }

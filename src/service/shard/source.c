@@ -99,8 +99,9 @@ enum refusal shard_apply_commit(struct machine *machine, const struct command *c
     move.phase = SHARD_MOVED;
     move.thaw_ms = 0;
     move.revision = store_revision(machine->store); /* readers have seen it in response headers */
-    move.has_compaction_key = store_get(machine->store, bytes_text(SHARD_COMPACTION_KEY), &kv) &&
-                              !bytes_begin(kv.key, move.prefix);
+    move.has_compaction_key =
+        store_get(machine->store, bytes_text(SHARD_COMPACTION_KEY), NULL, &kv) &&
+        !bytes_begin(kv.key, move.prefix);
     shard_store(machine, &move);
     return REFUSAL_NONE;
 }
@@ -158,7 +159,7 @@ enum refusal shard_apply_redirect(struct machine *machine, const struct command 
 static void drop_key(struct machine *machine, const struct kv *kv)
 {
     struct bytes other;
-    (void)store_delete(machine->store, &(struct key_range){.key = kv->key}, NULL, NULL);
+    (void)store_delete(machine->store, &(struct key_range){.key = kv->key});
     if (kv->lease != 0 && !store_lease_first_key(machine->store, kv->lease, &other))
         (void)store_lease_revoke(machine->store, kv->lease);
 }
@@ -171,7 +172,8 @@ enum refusal shard_apply_drop(struct machine *machine, const struct command *com
     struct range_result found;
     if (!find_moved(machine, prefix, &move))
         return REFUSAL_SHARD_NOT_MOVED;
-    const struct range_query query = {.range = shard_range(prefix, room), .limit = SHARD_DROP_KEYS};
+    const struct range_query query = {
+        .range = shard_range(prefix, room), .limit = SHARD_DROP_KEYS, .keys_only = true};
     enum refusal refusal = store_range(machine->store, &query, &machine->scratch, &found);
     if (refusal != REFUSAL_NONE)
         return refusal;

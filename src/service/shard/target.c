@@ -72,10 +72,10 @@ static void create_compaction_key(struct store *store)
 {
     const struct put put = {.key = bytes_text(SHARD_COMPACTION_KEY), .value = bytes_text("0")};
     struct kv existing;
-    if (store_get(store, put.key, &existing))
+    if (store_get(store, put.key, NULL, &existing))
         return;
     store_begin(store);
-    (void)store_put(store, &put, NULL);
+    store_put(store, &put);
     (void)store_commit(store);
 }
 

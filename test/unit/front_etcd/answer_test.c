@@ -92,7 +92,7 @@ static size_t waiting(const struct rig *rig)
 static bool written(const struct rig *rig)
 {
     struct kv kv;
-    return store_get(machine_store(rig->replica->machine), bytes_text("written"), &kv);
+    return store_get(machine_store(rig->replica->machine), bytes_text("written"), NULL, &kv);
 }
 
 static void a_range_that_is_not_read_is_not_made(void **state)

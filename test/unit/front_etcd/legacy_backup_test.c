@@ -65,9 +65,9 @@ static void keys_revisions_and_leases_are_restored(void **state)
     assert_int_equal(store_revision(store), 5);
     assert_int_equal(store_compacted(store), 3);
     assert_int_equal(store_keys(store), 3);
-    assert_true(store_get(store, bytes_text("a"), &kv));
+    assert_true(store_get(store, bytes_text("a"), NULL, &kv));
     assert_true(kv.create_revision == 2 && kv.mod_revision == 3 && kv.version == 2);
-    assert_true(store_get(store, bytes_text("b"), &kv) && kv.lease == 9);
+    assert_true(store_get(store, bytes_text("b"), NULL, &kv) && kv.lease == 9);
     assert_true(store_lease_get(store, 9, &lease) && lease.ttl == 60);
     store_free(store);
 

@@ -64,7 +64,7 @@ static void give_up(struct exchange *call)
 static bool exists(const char *key)
 {
     struct kv kv;
-    return store_get(front_store(rig->front), bytes_text(key), &kv);
+    return store_get(front_store(rig->front), bytes_text(key), NULL, &kv);
 }
 
 static struct exchange *ask(const char *path, int64_t lease, uint32_t shared_by, int64_t wait_ms)

@@ -358,7 +358,7 @@ static void a_copy_can_skip_history(void **state)
         assert_int_equal(copy(feed, (struct command_copy){after, after + 10, true, .changes = &sent,
                                                           .changes_count = 1}),
                          NONE);
-        assert_true(store_get(machine_store(feed->machine), sent.key, &kv));
+        assert_true(store_get(machine_store(feed->machine), sent.key, NULL, &kv));
         assert_true(kv.create_revision == sent.create_revision && kv.version == sent.version);
         assert_snapshot_loads(feed);
     }

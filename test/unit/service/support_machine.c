@@ -325,7 +325,7 @@ enum refusal feed_put(struct feed *feed, const char *key, const char *value)
 
 bool feed_get(struct feed *feed, const char *key, struct kv *ret_kv)
 {
-    return store_get(machine_store(feed->machine), bytes_text(key), ret_kv);
+    return store_get(machine_store(feed->machine), bytes_text(key), &feed->arena, ret_kv);
 }
 
 struct machine *machine_copy(struct machine *machine, struct mem *mem, const struct era *era,

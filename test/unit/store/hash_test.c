@@ -26,13 +26,11 @@ static void go_on(struct busy *b)
         store_work(b->store, 10); /* just enough to keep up */
         return;
     }
-    struct kv before;
     store_begin(b->store);
     if (kind < 8)
-        store_delete(b->store, &(struct key_range){.key = bytes_of(&key, 1)}, NULL, NULL);
+        store_delete(b->store, &(struct key_range){.key = bytes_of(&key, 1)});
     else
-        store_put(b->store, &(struct put){.key = bytes_of(&key, 1), .value = bytes_text("value")},
-                  &before);
+        store_put(b->store, &(struct put){.key = bytes_of(&key, 1), .value = bytes_text("value")});
     store_commit(b->store);
 }
 

@@ -9,8 +9,7 @@ static struct store *store_half_compacted(struct mem *mem)
     for (uint32_t i = 0; i < 1000; i++) {
         store_begin(store);
         store_put(store,
-                  &(struct put){.key = model_key(i % 10), .value = bytes_of(value, sizeof value)},
-                  NULL);
+                  &(struct put){.key = model_key(i % 10), .value = bytes_of(value, sizeof value)});
         store_commit(store);
     }
     assert_int_equal(store_compact(store, 500), REFUSAL_NONE);

@@ -22,7 +22,9 @@ static void fixture_init(struct fixture *f, uint64_t seed)
 {
     test_mem_init(&f->mem);
     arena_init(&f->arena, &f->mem);
-    f->store = store_new(&f->mem);
+    f->store = test_store_new(&f->mem);
+    if (seed % 4 != 0)
+        store_enable_compression(f->store);
     model_init(&f->model);
     f->prng = prng_seed(seed);
     if (seed > 0)
@@ -54,14 +56,13 @@ static int64_t random_lease(struct fixture *f)
 /* A put, and the same for the model; with the ignore flags as they come. */
 static void random_put(struct fixture *f)
 {
-    uint8_t value[80];
-    memset(value, (int)prng_below(&f->prng, 256), sizeof value);
+    uint8_t value[TEST_VALUE_MAX];
     uint32_t key = (uint32_t)prng_below(&f->prng, MODEL_KEYS);
     int64_t open = f->model.revision + 1;
     const struct model_event *before = model_at(&f->model, key, open);
     struct put put = {
         .key = model_key(key),
-        .value = bytes_of(value, (size_t)prng_below(&f->prng, sizeof value)),
+        .value = test_value(value, key, &f->prng),
         .lease = random_lease(f),
         .ignore_value = prng_below(&f->prng, 8) == 0,
         .ignore_lease = prng_below(&f->prng, 8) == 0,
@@ -72,9 +73,10 @@ static void random_put(struct fixture *f)
     if (expected != REFUSAL_NONE)
         return;
     struct kv previous;
-    assert_int_equal(store_put(f->store, &put, &previous), before != NULL);
+    assert_int_equal(store_get(f->store, put.key, &f->arena, &previous), before != NULL);
     if (before != NULL)
         assert_bytes_equal(previous.value, before->value);
+    store_put(f->store, &put);
     model_put(&f->model, key, put.ignore_value ? before->value : put.value,
               put.ignore_lease ? before->lease : put.lease);
 }
@@ -93,8 +95,12 @@ static void random_delete(struct fixture *f)
         values[count] = event->value;
         doomed[count++] = key;
     }
-    struct kv *previous;
-    assert_int_equal(store_delete(f->store, &range, &f->arena, &previous), count);
+    struct range_result before;
+    assert_int_equal(
+        store_range(f->store, &(struct range_query){.range = range}, &f->arena, &before),
+        REFUSAL_NONE);
+    const struct kv *previous = before.kvs;
+    assert_int_equal(store_delete(f->store, &range), count);
     for (int64_t i = 0; i < count; i++) {
         assert_bytes_equal(previous[i].key, model_key(doomed[i]));
         assert_bytes_equal(previous[i].value, values[i]);
@@ -173,6 +179,8 @@ static void random_step(struct fixture *f)
         random_compact(f);
     } else if (kind < 80) {
         store_work(f->store, (uint32_t)prng_below(&f->prng, 12));
+    } else if (kind < 87) {
+        store_compress(f->store, prng_below(&f->prng, 8000));
     } else {
         random_read(f);
     }
@@ -222,7 +230,7 @@ static void a_snapshot_taken_while_commands_go_on_is_the_state_of_its_beginning(
             more = store_save_next(saver, &buffer);
         store_save_end(saver);
 
-        struct store *copy = store_new(&f.mem);
+        struct store *copy = test_store_new(&f.mem);
         struct store_loader *loader = store_load(copy);
         assert_int_equal(store_load_piece(loader, buffer_bytes(&buffer)), STATUS_OK);
         assert_int_equal(store_load_end(loader), STATUS_OK);
@@ -282,7 +290,7 @@ static int64_t put_text(struct store *store, const char *key, const char *value)
 {
     struct put put = {.key = bytes_text(key), .value = bytes_text(value)};
     store_begin(store);
-    store_put(store, &put, NULL);
+    store_put(store, &put);
     return store_commit(store);
 }
 
@@ -290,7 +298,7 @@ static int64_t delete_text(struct store *store, const char *key)
 {
     struct key_range range = {.key = bytes_text(key)};
     store_begin(store);
-    store_delete(store, &range, NULL, NULL);
+    store_delete(store, &range);
     return store_commit(store);
 }
 
@@ -306,9 +314,9 @@ static void the_first_write_makes_revision_two_and_nothing_makes_none(void **sta
     assert_int_equal(delete_text(f.store, "a"), 4);
     assert_int_equal(delete_text(f.store, "a"), 4);
     struct kv kv;
-    assert_false(store_get(f.store, bytes_text("a"), &kv));
+    assert_false(store_get(f.store, bytes_text("a"), NULL, &kv));
     assert_int_equal(put_text(f.store, "a", "2"), 5);
-    assert_true(store_get(f.store, bytes_text("a"), &kv));
+    assert_true(store_get(f.store, bytes_text("a"), NULL, &kv));
     assert_int_equal(kv.create_revision, 5);
     assert_int_equal(kv.version, 1);
     fixture_release(&f);
@@ -322,7 +330,7 @@ static void an_open_transaction_sees_its_own_writes(void **state)
     struct put put = {.key = bytes_text("a"), .value = bytes_text("1")};
     store_begin(f.store);
     assert_int_equal(store_revision(f.store), 1);
-    store_put(f.store, &put, NULL);
+    store_put(f.store, &put);
     assert_int_equal(store_revision(f.store), 2);
     struct range_query query = {.range = {.key = bytes_text("a")}};
     struct range_result result;
@@ -472,12 +480,12 @@ static void a_full_store_gets_room_by_deleting_all_and_compacting_there(void **s
             char key[16];
             snprintf(key, sizeof key, "%d", i);
             struct put put = {.key = bytes_text(key), .value = bytes_of(bytes, value)};
-            store_put(f.store, &put, NULL);
+            store_put(f.store, &put);
         }
         store_commit(f.store);
         uint64_t full = store_size(f.store);
         store_begin(f.store);
-        assert_int_equal(store_delete(f.store, &all, NULL, NULL), 5000);
+        assert_int_equal(store_delete(f.store, &all), 5000);
         store_commit(f.store);
         assert_true(store_size(f.store) <= full + 8 * 1024);
         assert_int_equal(store_compact(f.store, store_revision(f.store)), REFUSAL_NONE);

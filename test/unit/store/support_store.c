@@ -1,5 +1,7 @@
 /* The model: every question is answered by looking at every event. */
 #include "store/support_store.h"
+
+#include "compress/compress.h"
 #include "libc_mem.h"
 
 #include <stdio.h>
@@ -293,6 +295,25 @@ void assert_store_is_model(const struct store *store, const struct model *model)
     arena_release(&arena);
 }
 
+struct store *test_store_new(struct mem *mem)
+{
+    static struct compressor eager;
+    struct store *store = store_new(mem);
+    eager = *compressor_zstd();
+    eager.size_min = 40;
+    store_use_compressor(store, &(struct store_compressor){.algorithm = &eager});
+    return store;
+}
+
+struct bytes test_value(uint8_t room[TEST_VALUE_MAX], uint32_t key, struct prng *prng)
+{
+    struct prng own = prng_seed(key % 4);
+    for (size_t i = 0; i < TEST_VALUE_MAX; i++)
+        room[i] = (uint8_t)prng_below(&own, 4);
+    room[prng_below(prng, 40)] = (uint8_t)prng_below(prng, 256);
+    return bytes_of(room, (size_t)prng_below(prng, TEST_VALUE_MAX));
+}
+
 struct store *store_copy(struct store *store, struct mem *mem, struct prng *prng)
 {
     struct buffer buffer;
@@ -301,7 +322,7 @@ struct store *store_copy(struct store *store, struct mem *mem, struct prng *prng
     while (store_save_next(saver, &buffer))
         continue;
     store_save_end(saver);
-    struct store *copy = store_new(mem);
+    struct store *copy = test_store_new(mem);
     struct store_loader *loader = store_load(copy);
     size_t at = 0;
     while (at < buffer.size) {

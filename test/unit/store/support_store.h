@@ -55,6 +55,11 @@ struct key_range random_range(struct prng *prng);
 struct range_query random_query(struct prng *prng, const struct model *model);
 /* Compares everything that can be read of the store with the model. */
 void assert_store_is_model(const struct store *store, const struct model *model);
+/* An empty store that can compress even the short values of test_value. */
+struct store *test_store_new(struct mem *mem);
+#define TEST_VALUE_MAX 300
+/* A compressible value that resembles the others of its key. */
+struct bytes test_value(uint8_t room[TEST_VALUE_MAX], uint32_t key, struct prng *prng);
 /* A store from the snapshot of another, in pieces of random sizes. */
 struct store *store_copy(struct store *store, struct mem *mem, struct prng *prng);
 

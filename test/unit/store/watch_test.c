@@ -36,7 +36,8 @@ static void fixture_init(struct fixture *f, uint64_t seed)
     memset(f, 0, sizeof *f);
     test_mem_init(&f->mem);
     arena_init(&f->arena, &f->mem);
-    f->store = store_new(&f->mem);
+    f->store = test_store_new(&f->mem);
+    store_enable_compression(f->store);
     model_init(&f->model);
     f->prng = prng_seed(seed);
     if (seed > 0)
@@ -185,11 +186,12 @@ static void random_write(struct fixture *f)
         used[key] = true;
         if (prng_below(&f->prng, 3) == 0) {
             struct key_range range = {.key = model_key(key)};
-            if (store_delete(f->store, &range, NULL, NULL) > 0)
+            if (store_delete(f->store, &range) > 0)
                 model_delete(&f->model, key);
         } else {
-            struct put put = {.key = model_key(key), .value = bytes_text("some value")};
-            store_put(f->store, &put, NULL);
+            uint8_t value[TEST_VALUE_MAX];
+            struct put put = {.key = model_key(key), .value = test_value(value, key, &f->prng)};
+            store_put(f->store, &put);
             model_put(&f->model, key, put.value, 0);
         }
     }
@@ -232,6 +234,7 @@ static void random_step(struct fixture *f)
         }
     } else if (kind < 97) {
         store_work(f->store, (uint32_t)prng_below(&f->prng, 10));
+        store_compress(f->store, prng_below(&f->prng, 8000));
     } else if (w->watcher != NULL) {
         watch_close(f->store, w->watcher);
         w->watcher = NULL;
@@ -290,7 +293,7 @@ static int64_t put_text(struct store *store, const char *key, const char *value)
 {
     struct put put = {.key = bytes_text(key), .value = bytes_text(value)};
     store_begin(store);
-    store_put(store, &put, NULL);
+    store_put(store, &put);
     return store_commit(store);
 }
 
@@ -302,7 +305,7 @@ static void a_watch_at_the_compacted_revision_still_sees_its_delete(void **state
     put_text(f.store, "a", "1");
     struct key_range range = {.key = bytes_text("a")};
     store_begin(f.store);
-    store_delete(f.store, &range, NULL, NULL);
+    store_delete(f.store, &range);
     assert_int_equal(store_commit(f.store), 3);
     put_text(f.store, "b", "1");
     assert_int_equal(store_compact(f.store, 3), REFUSAL_NONE);
@@ -404,11 +407,10 @@ static int64_t change_many(struct fixture *f, uint32_t count, bool delete)
     store_begin(store);
     for (uint32_t i = 0; i < count && !delete; i++) {
         snprintf(key, sizeof key, "many%06u", i);
-        store_put(store, &(struct put){.key = bytes_text(key)}, NULL);
+        store_put(store, &(struct put){.key = bytes_text(key)});
     }
     if (delete)
-        store_delete(store, &(struct key_range){bytes_text("many"), bytes_text("many~")}, &f->arena,
-                     NULL);
+        store_delete(store, &(struct key_range){bytes_text("many"), bytes_text("many~")});
     return store_commit(store);
 }
 

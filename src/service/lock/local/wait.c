@@ -244,7 +244,7 @@ static void wait_for_others(struct wait *wait, uint64_t now)
 static bool has_key(const struct wait *wait)
 {
     struct kv kv;
-    return store_get(locks_store(wait->task.locks), wait->state.key, &kv) &&
+    return store_get(locks_store(wait->task.locks), wait->state.key, NULL, &kv) &&
            kv.create_revision == wait->state.token;
 }
 
@@ -283,7 +283,7 @@ static void check_barrier(struct wait *wait, uint64_t now)
     if (wait->state.phase > arrive->phase) {
         wait->state.others = arrive->parties;
         grant(wait);
-    } else if (!store_get(store, wait->state.key, &kv)) {
+    } else if (!store_get(store, wait->state.key, NULL, &kv)) {
         notify(wait, WAIT_LOST);
     } else {
         struct key_range arrivals = barrier_arrivals(arena, arrive->name, arrive->phase);

@@ -1,0 +1,90 @@
+/* Decides when the store compresses its values.
+ *
+ * A busy member leaves the newest values as they are, up to a limit: bursts then run at full speed,
+ * and a value that is soon overwritten is compressed only once. Beyond the limit, applying an entry
+ * also pays for compressing as much. The rest is done when the member is idle. */
+#include "replica/storage/storage.h"
+
+#define IDLE_NS (5 * MILLISECOND)
+#define SLICE_BYTES (UINT64_C(256) * 1024) /* takes under a millisecond */
+#define SLICE_PAUSE_NS MILLISECOND
+
+struct compression_pace {
+    uint64_t next_ns; /* no slice runs before */
+};
+
+void compression_init(struct replica *r)
+{
+    r->compression = arena_zero(&r->parts, sizeof *r->compression);
+}
+
+static void on_damage(void *owner, int64_t revision)
+{
+    char line[384];
+    struct text text = text_of(line, sizeof line);
+    text_print(&text,
+               "the compressed value of revision %" PRId64 " does not match its checksum: check "
+               "this machine's memory and restart the member; if this recurs, move its data "
+               "directory away and restart it with an empty one, or restore a backup if it has no "
+               "peers",
+               revision);
+    replica_fail(owner, line);
+}
+
+void compression_attach(struct replica *r, struct store *store)
+{
+    if (r->config.compressor != NULL)
+        store_use_compressor(store, &(struct store_compressor){r->config.compressor, r, on_damage});
+}
+
+bool compression_active(const struct replica *r)
+{
+    return r->config.compressor != NULL && r->config.compression != COMPRESSION_OFF &&
+           machine_era(r->machine)->level >= ERA_LEVEL_COMPRESSION;
+}
+
+uint64_t compression_backlog(const struct replica *r)
+{
+    return compression_active(r) ? store_compression_backlog(machine_store(r->machine)) : 0;
+}
+
+/* The limit falls to 0 as the store fills, so uncompressed values never exhaust the quota. */
+static bool is_overdue(const struct replica *r)
+{
+    uint64_t limit = r->config.compression_backlog_bytes;
+    uint64_t quota = r->config.quota_bytes;
+    if (limit == 0)
+        limit = replica_backlog_max(r);
+    if (quota != 0)
+        limit = min_u64(limit, (quota - min_u64(quota_used(r), quota)) / 2);
+    return compression_backlog(r) > limit;
+}
+
+void compression_on_applied(struct replica *r, size_t size)
+{
+    struct store *store = machine_store(r->machine);
+    if (!compression_active(r))
+        return;
+    store_enable_compression(store);
+    /* Usually the first step is enough. The others make up for a cursor that had to wait. */
+    for (unsigned i = 0; i < 4 && is_overdue(r); i++)
+        (void)store_compress(store, size / 2 + 1);
+}
+
+uint64_t compression_wake(const struct replica *r)
+{
+    if (compression_backlog(r) == 0)
+        return TIME_NEVER;
+    uint64_t idle_ns = is_overdue(r) ? 0 : r->apply_began_ns + IDLE_NS;
+    return max_u64(r->compression->next_ns, idle_ns);
+}
+
+void compression_tick(struct replica *r)
+{
+    uint64_t limit = r->config.compression_backlog_bytes;
+    if (replica_now(r) < compression_wake(r))
+        return;
+    (void)store_compress(machine_store(r->machine),
+                         limit != 0 ? min_u64(limit, SLICE_BYTES) : SLICE_BYTES);
+    r->compression->next_ns = replica_now(r) + SLICE_PAUSE_NS;
+}

@@ -1,0 +1,51 @@
+/* Compressed values. Applying a command stores a value as it is. A cursor then follows the history,
+ * compresses current values, and replaces superseded ones with deltas against their successors.
+ *
+ * Invariant: how far a member has come changes only its memory use and the bytes of its snapshots.
+ * Reads, hashes and digests see the logical value. */
+#ifndef SYNOD_STORE_COMPRESSION_H
+#define SYNOD_STORE_COMPRESSION_H
+
+#include "store/kv.h"
+
+struct store;
+
+/* Larger values are not compressed, so that none occupies the core thread for over about 10 ms. */
+#define COMPRESSED_VALUE_MAX ((size_t)4 * 1024 * 1024)
+
+/* The algorithm, which the host supplies because the store uses no library. A `base` that is not
+ * empty is a similar value, and must be the same in both directions. */
+struct compressor {
+    uint32_t size_min; /* smaller values are not compressed; at least 1 */
+    /* Returns the size of the output, or 0 if it would exceed `capacity`. */
+    size_t (*compress)(struct compressor *self, struct bytes value, struct bytes base, uint8_t *out,
+                       size_t capacity);
+    /* False unless the input, which may be arbitrary, yields exactly `size` bytes. */
+    bool (*decompress)(struct compressor *self, struct bytes input, struct bytes base, uint8_t *out,
+                       size_t size);
+};
+
+struct store_compressor {
+    struct compressor *algorithm; /* must outlive the store */
+    void *owner;
+    /* A compressed value does not match its checksum. The host must stop before it answers anyone.
+     * If this returns, the reader gets zeros. NULL: panic. */
+    void (*on_damage)(void *owner, int64_t revision);
+};
+
+/* Call on an empty store. It can then load compressed values, but does not create any yet. */
+void store_use_compressor(struct store *store, const struct store_compressor *compressor);
+/* From now on values may be compressed, and snapshots have a format that earlier releases reject.
+ */
+void store_enable_compression(struct store *store);
+bool store_compression_enabled(const struct store *store);
+/* An estimate of the bytes that the cursor has yet to pass. 0 exactly if it has nothing to do, or
+ * compression is not enabled. */
+uint64_t store_compression_backlog(const struct store *store);
+/* Moves the cursor over about `budget` bytes. This invalidates borrowed values. Returns false if
+ * there is nothing to do, or the cursor must wait for a compaction that is under way. */
+bool store_compress(struct store *store, uint64_t budget);
+/* What store_size would be if no value were compressed. */
+uint64_t store_logical_size(const struct store *store);
+
+#endif

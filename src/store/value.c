@@ -1,0 +1,48 @@
+/* Reading a version's logical value, which may have to be decompressed and checked. */
+#include "store/store_internal.h"
+
+/* Recurses along the bases, of which there are fewer than VERSIONS_PER_FULL_VALUE. */
+static bool expand(const struct store *store, const struct version *v, uint8_t *out)
+{
+    struct compressor *algorithm = store->compression.host.algorithm;
+    const struct version *base = v->form == VALUE_DELTA ? version_base(v) : NULL;
+    struct bytes similar = base != NULL ? version_stored(base) : BYTES_EMPTY;
+    uint8_t *expanded = NULL;
+    bool intact = true;
+    if (base != NULL && base->form != VALUE_PLAIN) {
+        expanded = mem_alloc(store->mem.parent, version_value_size(base));
+        similar = bytes_of(expanded, version_value_size(base));
+        intact = expand(store, base, expanded);
+    }
+    intact = intact && algorithm->decompress(algorithm, version_stored(v), similar, out,
+                                             version_value_size(v));
+    mem_free(store->mem.parent, expanded, similar.size);
+    return intact;
+}
+
+struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena)
+{
+    const struct store_compressor *host = &store->compression.host;
+    size_t size = version_value_size(v);
+    if (arena == NULL)
+        return (struct bytes){.size = size};
+    if (v->form == VALUE_PLAIN)
+        return version_stored(v);
+    uint8_t *out = arena_alloc(arena, size);
+    struct bytes value = bytes_of(out, size);
+    if (expand(store, v, out) && pair_checksum(key_bytes(v->key), value) == version_checksum(v))
+        return value;
+    if (host->on_damage == NULL)
+        panic("a compressed value does not match its checksum: check this machine's memory");
+    host->on_damage(host->owner, v->mod);
+    memset(out, 0, size);
+    return value;
+}
+
+struct kv store_kv(const struct store *store, const struct version *v, struct arena *arena)
+{
+    struct kv kv = version_kv(v);
+    if (!version_tombstone(v))
+        kv.value = store_value(store, v, arena);
+    return kv;
+}
