@@ -378,6 +378,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .record_bytes = o->record_bytes,
                                     .pending_bytes = o->pending_bytes,
                                     .log_keep_bytes = o->log_keep_bytes,
+                                    .vacate_bytes = o->vacate_bytes,
                                     .absent = m->absent,
                                     .moved = m->moved,
                                     .seeds = m->sim->seeds,

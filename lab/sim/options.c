@@ -109,6 +109,7 @@ static const struct field fields[] = {
     WIDE(record_bytes, 4096, 1 << 24),
     WIDE(pending_bytes, 0, UINT64_MAX),
     WIDE(log_keep_bytes, 0, UINT64_MAX),
+    WIDE(vacate_bytes, 0, UINT64_MAX),
     WIDE(quota_bytes, 0, UINT64_MAX),
     WIDE(compression_backlog_bytes, 0, UINT64_MAX),
     NUMBER(clients, 0, 1000),
@@ -312,6 +313,8 @@ static void draw_limits(struct prng *prng, struct sim_options *o)
     o->quota_bytes = draw_percent(prng, 85) ? UINT64_MAX : draw_logarithmic(prng, 20000, 400000);
     struct prng own = draw_stream(o->seed, 71);
     o->compression_backlog_bytes = draw_percent(&own, 20) ? 0 : draw_logarithmic(&own, 1, 20000);
+    /* Derived from another draw, so that every seed keeps its other options. */
+    o->vacate_bytes = o->log_keep_bytes % 4 == 0 ? 0 : 1;
 }
 
 static void draw_workload(struct prng *prng, struct sim_options *o)

@@ -92,6 +92,7 @@ struct sim_options {
     uint64_t record_bytes;
     uint64_t pending_bytes;
     uint64_t log_keep_bytes;
+    uint64_t vacate_bytes;
     uint64_t quota_bytes;
     uint64_t compression_backlog_bytes;
     uint32_t adaptive;    /* machines that adapt their election timeout, a bit each */

@@ -273,7 +273,8 @@ void oracle_judge(struct oracle *o)
                           "member %u ends behind slot %llu, but %llu was delivered", i + 1,
                           (unsigned long long)machine_slot(machine),
                           (unsigned long long)o->truth->slot);
-        state_compare(o, i, machine);
+        if (!replica_installing(replica))
+            state_compare(o, i, machine);
     }
 }
 

@@ -177,6 +177,8 @@ static void watch_progress(struct watch *watch)
 
 void watches_turn(struct workload *w, uint32_t place)
 {
+    if (w->ready[place] > 0 && replica_installing(sim_replica(w->sim, place)))
+        return; /* a front parks its watches */
     for (uint32_t i = 0; w->ready[place] > 0 && i < w->options->watchers; i++) {
         struct watch *watch = &w->watches[i];
         if (watch->place != place || !watch->ready)

@@ -219,16 +219,22 @@ struct snapshot_read {
 };
 void snapshot_read(const struct snapshot_config *config, struct snapshot_read *read);
 
-/* Receiving: raw bytes in order of offset into "snap/<slot>.part". snapshot_receive_end reads the
- * file back through every check, hands its content to `consume` on the way, and publishes it. */
+/* Receiving: raw bytes in order of offset into "snap/<slot>.part", checked as they arrive.
+ * snapshot_receive_end reads the file back through every check, hands its content to `consume` on
+ * the way, and publishes it. */
 struct snapshot_receiver;
 struct snapshot_receiver *snapshot_receive(const struct snapshot_config *config, uint64_t slot,
                                            uint64_t size);
 uint64_t snapshot_receive_offset(const struct snapshot_receiver *receiver);
 /* Bytes taken and not written yet: ask for more when they are few. 0 after a failure. */
 uint64_t snapshot_receive_unwritten(const struct snapshot_receiver *receiver);
-/* A write failed: nothing that comes can help any more. */
+/* A write or a check failed: nothing that comes can help any more. */
 bool snapshot_receive_failed(const struct snapshot_receiver *receiver);
+/* All bytes have arrived, passed their checks, and are durable. */
+bool snapshot_receive_sound(const struct snapshot_receiver *receiver);
+/* Before the first chunk: `consume` gets the content as it arrives, and the file is not read back. */
+void snapshot_receive_consume(struct snapshot_receiver *receiver, void *owner,
+                              snapshot_consume_fn consume);
 /* Copies the bytes; written in the background. */
 void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes bytes);
 /* Consumes the receiver. `consume` gets the content in pieces, one a disk job, before all of it is

@@ -95,6 +95,12 @@ struct machine_events {
 /* `era` is the cluster's initial configuration. It is copied. */
 struct machine *machine_new(struct mem *mem, const struct era *era);
 void machine_free(struct machine *machine);
+/* Moves the store's data and the keyspaces to a new machine, which is only for machine_discard. This
+ * one keeps its slot, configuration, members, users, sessions and watchers. It must not apply
+ * entries, be saved, answer reads or give digests any more. */
+struct machine *machine_vacate(struct machine *machine);
+/* Ends the savers and frees about `budget` bytes. False if only machine_free is left to do. */
+bool machine_discard(struct machine *machine, uint64_t budget);
 /* Nothing is reported before the first call. A later call can change the incarnation. */
 void machine_listen(struct machine *machine, const struct machine_events *events);
 

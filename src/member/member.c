@@ -150,6 +150,16 @@ static void on_replaced(void *owner, const struct identity *identity)
     uv_async_send(&m->stop_request);
 }
 
+static void on_reopen(void *owner)
+{
+    struct local_member *m = owner;
+    if (m->next_identity != NULL || m->stopping)
+        return;
+    m->next_identity = mem_alloc(mem_system(), sizeof *m->next_identity);
+    *m->next_identity = m->identity;
+    uv_async_send(&m->stop_request);
+}
+
 /* --- Opening ---------------------------------------------------------------------------------- */
 
 static bool open_world(struct local_member *m)
@@ -216,6 +226,7 @@ static bool open_replica(struct local_member *m)
         .on_ready = on_ready,
         .on_removed = on_removed,
         .on_replaced = on_replaced,
+        .on_reopen = on_reopen,
     };
     real_world_set_self(m->real, identity_link(&m->identity), m->identity.self);
     if (replica_open(&config, &m->error, &m->replica) != STATUS_OK)

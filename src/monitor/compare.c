@@ -91,6 +91,8 @@ void comparison_update(struct comparison *comparison, const struct machine *mach
 {
     struct comparison next = {.base_slot = machine_base_slot(machine),
                               .peers_count = status->peers_count};
+    if (status->installing)
+        return; /* there are no digests; the last report still holds for its slot */
     if (next.base_slot != comparison->base_slot)
         comparison->peers_count = 0; /* a snapshot has replaced the state that was compared */
     own->slot = machine_slot(machine);

@@ -544,7 +544,8 @@ static void on_tick(uv_timer_t *timer)
     uint64_t elapsed_ms = ms_since(m, last != NULL ? last->at_ns : m->opened_ns);
     observe(m);
     log_difference(m);
-    if (elapsed_ms >= 1000 || m->consul.position > 0) /* at most one pass per second */
+    /* At most one pass per second. */
+    if (!m->status.installing && (elapsed_ms >= 1000 || m->consul.position > 0))
         consul_census_step(&m->consul, replica_machine(m->config.replica));
     if (elapsed_ms >= 1000) {
         measure(m, elapsed_ms);

@@ -57,6 +57,7 @@ struct replica {
     bool stopping;
     bool failed; /* or halted, or retired: the loop no longer runs */
     bool diverged;
+    bool installing; /* the machine is vacated, and the engine is paused (loop/install.c) */
 
     /* Published by one part, and read by others. */
     uint64_t incarnation;          /* recovery/: no number is used twice */
@@ -83,6 +84,7 @@ struct replica {
     struct snapshots *snapshots;
     struct compaction *compaction;
     struct compression_pace *compression;
+    struct discard *discard;
     struct source *source;
     struct retention *retention;
     struct download *download;

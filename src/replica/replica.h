@@ -75,6 +75,7 @@ struct replica_config {
     uint64_t record_bytes;   /* the maximum size of a log record; 0: default */
     uint64_t pending_bytes;  /* may wait for the disk before work is held back; 0: default */
     uint64_t log_keep_bytes; /* of log kept before a snapshot, for lagging peers; 0: default */
+    uint64_t vacate_bytes; /* a state of this size is freed before a snapshot is loaded; 0: by quota */
     uint16_t level;          /* the newest supported cluster version, for tests; 0: ERA_LEVEL */
     const struct replica_observer *observer; /* may be NULL */
     void *owner;
@@ -86,6 +87,9 @@ struct replica_config {
      * (borrowed). The owner closes the replica, stores that identity, and starts again. May be
      * NULL, and may be called more than once. */
     void (*on_replaced)(void *owner, const struct identity *identity);
+    /* The state in memory is lost, and the one on disk is intact. The owner closes the replica and
+     * opens it again. If this is NULL, on_fatal is called instead. */
+    void (*on_reopen)(void *owner);
     /* The member has caught up with a leader for the first time, and can serve. */
     void (*on_ready)(void *owner);
 };

@@ -16,7 +16,7 @@ struct request;
 
 /* With OK, a write's `result` is the outcome of applying it, which may be a refusal. The other
  * statuses are NO_LEADER, TIMEOUT (the outcome of a write is unknown), BUSY, STOPPED, NO_SPACE,
- * CORRUPT (this member's state has diverged), TOO_LARGE and STALE (see replica_read_recent). */
+ * CORRUPT (this member's state has diverged), TOO_LARGE, STALE (see replica_read_recent) and INSTALLING. */
 typedef void (*request_done_fn)(struct request *request, enum status status,
                                 const struct result *result);
 
@@ -144,6 +144,9 @@ void request_init(struct request *request, request_done_fn done);
 
 /* The local state. Outside the `done` of a linearizable read it may be stale. */
 struct machine *replica_machine(const struct replica *replica);
+/* True while the store and the keyspaces are empty to make space for a peer's snapshot. Nothing may
+ * be answered from them. Every request fails with INSTALLING, and replica_recent is false. */
+bool replica_installing(const struct replica *replica);
 
 struct replica_peer {
     const struct replica_contact
@@ -228,7 +231,8 @@ struct replica_status {
     uint64_t leader; /* member id; 0: none known */
     uint64_t term;   /* grows with each change of leader */
     bool leading;
-    bool serving; /* it is running, and its state has not diverged */
+    bool serving; /* it is running, and its state is present and has not diverged */
+    bool installing; /* see replica_installing */
     bool diverged;
     bool votes;         /* false while it is new, a learner, or recovering */
     bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */

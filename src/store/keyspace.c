@@ -99,12 +99,23 @@ static void saver_leave(struct keyspace_saver *saver)
     saver->keyspace = NULL;
 }
 
-void keyspace_free(struct keyspace *keyspace)
+bool keyspace_discard(struct keyspace *keyspace, uint64_t *budget)
 {
     list_each (at, &keyspace->savers)
         saver_leave(container_of(at, struct keyspace_saver, link));
-    for (struct tree_cursor at = tree_first(&keyspace->rows); at.node != NULL; tree_next(&at))
-        row_free(keyspace, tree_key(&at));
+    while (*budget > 0) {
+        struct key *row = tree_discard_last(&keyspace->rows);
+        if (row == NULL)
+            return false;
+        discard_spend(budget, (uint64_t)row->size + row->value_size);
+        row_free(keyspace, row);
+    }
+    return true;
+}
+
+void keyspace_free(struct keyspace *keyspace)
+{
+    (void)keyspace_discard(keyspace, &(uint64_t){UINT64_MAX});
     tree_release(&keyspace->rows);
     ensure(keyspace->mem.used == 0);
     mem_free(keyspace->mem.parent, keyspace->fingers, FINGERS * sizeof *keyspace->fingers);

@@ -30,6 +30,8 @@ struct row {
 struct keyspace *keyspace_new(struct mem *mem);
 /* Savers may outlive it: they can only be ended then. */
 void keyspace_free(struct keyspace *keyspace);
+/* As store_discard. */
+bool keyspace_discard(struct keyspace *keyspace, uint64_t *budget);
 
 /* False: there is no such row, and the value is empty. It is borrowed as a row's is. */
 bool keyspace_get(const struct keyspace *keyspace, struct bytes key, struct bytes *ret_value);

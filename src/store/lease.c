@@ -104,7 +104,7 @@ bool store_has_lease_checkpoints(const struct store *store)
     return false;
 }
 
-static void lease_free(struct store *store, struct lease *lease)
+void lease_free(struct store *store, struct lease *lease)
 {
     tree_release(&lease->keys);
     list_remove(&lease->link);

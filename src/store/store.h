@@ -21,6 +21,12 @@ struct store;
 struct store *store_new(struct mem *mem);
 /* Watchers must be closed before. NULL is allowed. */
 void store_free(struct store *store);
+/* Returns a store without data that has this one's revision and takes over its watchers. It holds
+ * their positions until store_adopt_watchers moves them on, and must not be read or written. */
+struct store *store_vacate(struct store *store);
+/* Ends the savers, frees about `*budget` bytes, and lowers the budget. False if only store_free is
+ * left to do. The store must have no watchers, and is unusable afterwards. */
+bool store_discard(struct store *store, uint64_t *budget);
 
 /* --- Reading ------------------------------------------------------------------------------------
  */

@@ -50,6 +50,7 @@ struct store {
     uint64_t generation; /* how many stores this one came after, by snapshots */
     uint64_t garbage;    /* bytes that compaction could free */
     bool open;           /* between begin and commit */
+    bool vacant;         /* see store_vacate */
     uint32_t sub;        /* changes in the open revision */
     struct id_tree leases;
     struct list leases_list;
@@ -95,6 +96,8 @@ void lease_attach(struct store *store, int64_t id, struct key *key);
 void lease_detach(struct store *store, int64_t id, struct key *key);
 /* Adds a lease without a word to the digest; the loader's way. */
 struct lease *lease_add(struct store *store, const struct lease_info *info);
+/* Leaves the tree of lease IDs as it is. */
+void lease_free(struct store *store, struct lease *lease);
 void lease_free_all(struct store *store);
 
 /* Tells those who are saving that the store goes away. */

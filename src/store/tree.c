@@ -305,6 +305,29 @@ void tree_release(struct tree *tree)
     *tree = (struct tree){.mem = tree->mem, .shape = tree->shape + 1};
 }
 
+struct key *tree_discard_last(struct tree *tree)
+{
+    struct tree_node *nodes[TREE_DEPTH_MAX];
+    uint32_t level = 0;
+    struct tree_node *node = tree->root;
+    if (node == NULL || node->count == 0)
+        return NULL;
+    for (; !node->leaf; node = node_children(node)[node->count - 1])
+        nodes[level++] = node;
+    struct key *key = node->slots[node->count - 1].key;
+    while (--node->count == 0) {
+        if (node->leaf && node->prev != NULL)
+            node->prev->next = NULL;
+        node_free(tree->mem, node);
+        if (level == 0) {
+            tree_init(tree, tree->mem);
+            break;
+        }
+        node = nodes[--level];
+    }
+    return key;
+}
+
 struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_path *ret_path)
 {
     struct tree_node *node = tree->root;

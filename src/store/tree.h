@@ -52,6 +52,15 @@ struct tree_cursor {
 void tree_init(struct tree *tree, struct mem *mem);
 /* Frees the nodes; the keys are the caller's. */
 void tree_release(struct tree *tree);
+/* Takes out the last key without rebalancing; NULL if there is none. Afterwards the tree is fit
+ * only for this function, for a forward walk and for tree_release. */
+struct key *tree_discard_last(struct tree *tree);
+/* Charges one freed block to the budget of a slice. */
+static inline void discard_spend(uint64_t *budget, uint64_t size)
+{
+    const uint64_t overhead = 512; /* freeing a block takes as long as releasing so many bytes */
+    *budget -= min_u64(*budget, size + overhead);
+}
 /* Where the key is, or where it would go. NULL if it is not there. */
 struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_path *ret_path);
 /* The same, into the finger's path. A key in the finger's leaf costs no descent. */

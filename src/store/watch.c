@@ -97,7 +97,7 @@ void store_adopt_watchers(struct store *to, struct store *from)
 
 bool watch_synced(const struct store *store, const struct watcher *watcher)
 {
-    return !watcher->ready && watcher->next <= store->revision;
+    return !store->vacant && !watcher->ready && watcher->next <= store->revision;
 }
 
 uint64_t watch_count(const struct store *store)
@@ -224,6 +224,7 @@ enum watch_state watch_next(const struct store *store, struct watcher *watcher, 
                             uint64_t bytes_max, uint32_t revisions_max,
                             struct watch_batch *ret_batch)
 {
+    ensure(!store->vacant);
     *ret_batch = (struct watch_batch){.revision = store->revision};
     if (!watcher->ready)
         return WATCH_IDLE;

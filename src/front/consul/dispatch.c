@@ -229,6 +229,8 @@ void consul_dispatch(struct call *call, const struct route_request *request)
         respond(call, 400, NULL, NULL, BYTES_EMPTY);
         return;
     }
+    if (!call_has_state(call))
+        return;
     struct bytes clean = clean_path(&call->front->arena, path);
     struct bytes rest =
         bytes_begin(path, bytes_text(version)) ? bytes_from(path, strlen(version)) : BYTES_EMPTY;

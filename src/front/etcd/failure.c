@@ -142,6 +142,9 @@ struct failure failure_of_status(enum status status)
         return failure_of_refusal(REFUSAL_TOO_LARGE);
     case STATUS_NOT_LEADER:
         return failure_not_leader;
+    case STATUS_INSTALLING:
+        return (struct failure){GRPC_UNAVAILABLE,
+                                "synod: this member is installing a snapshot: try another member"};
     case STATUS_STALE:
         return (struct failure){GRPC_UNAVAILABLE, /* so that clients try another member */
                                 "synod: this member cannot reach the leader, and its data may be "

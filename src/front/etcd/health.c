@@ -85,9 +85,9 @@ static void call_health_watch_over(struct call *call)
 }
 
 const struct method health_methods[] = {
-    {"Check", NULL, ACCESS_ANYBODY, .request = call_health_check},
-    {"Watch", NULL, ACCESS_ANYBODY, .stream = true, .request = call_health_watch,
+    {"Check", NULL, ACCESS_ANYBODY, .anytime = true, .request = call_health_check},
+    {"Watch", NULL, ACCESS_ANYBODY, .anytime = true, .stream = true, .request = call_health_watch,
      .over = call_health_watch_over},
-    {"List", NULL, ACCESS_ANYBODY, .message = call_health_list},
+    {"List", NULL, ACCESS_ANYBODY, .anytime = true, .message = call_health_list},
     {0},
 };

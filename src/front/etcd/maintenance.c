@@ -18,7 +18,9 @@ static void status_errors(struct front *front, Etcdserverpb__StatusResponse *rep
     if (!front_status(front)->votes && !replica_learns(front->replica, front_status(front)->member))
         errors[reply->n_errors++] =
             bytes_text("synod: this member has no vote yet; see its log for the reason");
-    if (!replica_recent(front->replica))
+    if (front_installing(front))
+        errors[reply->n_errors++] = bytes_text(failure_of_status(STATUS_INSTALLING).text);
+    else if (!replica_recent(front->replica))
         errors[reply->n_errors++] =
             bytes_text("synod: this member's data may be older than its --max-staleness allows");
     for (uint32_t i = 0; i < count; i++) {
@@ -263,7 +265,7 @@ static void call_downgrade(struct call *call, const void *message)
 }
 
 const struct method maintenance_methods[] = {
-    {"Status", "/v3/maintenance/status", ACCESS_USER, .message = call_status},
+    {"Status", "/v3/maintenance/status", ACCESS_USER, .anytime = true, .message = call_status},
     {"Alarm", "/v3/maintenance/alarm", ACCESS_USER, .request = call_alarm},
     {"Hash", "/v3/maintenance/hash", ACCESS_ROOT, .message = call_hash, .woken = call_hash_woken},
     {"HashKV", "/v3/maintenance/hashkv", ACCESS_ROOT, .request = call_hash_kv,

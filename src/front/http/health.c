@@ -41,12 +41,12 @@ static const char *alarm_problem(struct http_pages *pages, struct bytes query)
 /* Any other failure of the read is reported as a timeout. */
 static const char *read_problem(const struct error_texts *errors, enum status status)
 {
-    bool named = status == STATUS_CORRUPT || status == STATUS_STOPPED;
+    bool named = status == STATUS_CORRUPT || status == STATUS_STOPPED || status == STATUS_INSTALLING;
     return status == STATUS_OK ? NULL : errors->of_status(named ? status : STATUS_TIMEOUT).text;
 }
 
 static const char *check_problem(struct http_pages *pages, const struct replica_status *status,
-                                 enum check check, enum status read)
+                                 enum check check, bool readiness, enum status read)
 {
     switch (check) {
     case CHECK_DATA_CORRUPTION:
@@ -54,6 +54,8 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
                    ? "alarm activated: CORRUPT"
                    : NULL;
     case CHECK_SERIALIZABLE_READ:
+        if (status->installing) /* a restart would only repeat the transfer */
+            return readiness ? read_problem(pages->errors, STATUS_INSTALLING) : NULL;
         return status->serving && !status->diverged
                    ? NULL
                    : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
@@ -93,7 +95,7 @@ static unsigned write_probe(struct http_pages *pages, const struct route_request
     for (unsigned check = 0; check < CHECKS; check++) {
         if (!check_wanted(request, check))
             continue;
-        const char *problem = check_problem(pages, &status, (enum check)check, read);
+        const char *problem = check_problem(pages, &status, (enum check)check, readiness, read);
         failed |= problem != NULL;
         count_check(&pages->checks[readiness][check], problem == NULL);
         if (problem == NULL)
@@ -117,6 +119,8 @@ static unsigned write_health(struct http_pages *pages, struct bytes query, enum 
     const char *problem = alarm_problem(pages, query);
     if (problem == NULL && status.leader == 0 && !http_query_has(query, "serializable", "true"))
         problem = "RAFT NO LEADER";
+    if (status.installing)
+        read = STATUS_INSTALLING;
     if (read == STATUS_OK && (status.diverged || !status.serving))
         read = status.diverged ? STATUS_CORRUPT : STATUS_STOPPED;
     count_check(&pages->health, problem == NULL && read == STATUS_OK);

@@ -556,8 +556,10 @@ void http_metrics_write(struct http_pages *pages, struct buffer *out)
     write_leases(lease_counts(replica), out);
     write_upkeep(&status, out);
     write_state(replica_machine(replica), out);
-    write_shards(replica_machine(replica), out);
-    write_groups(replica, out);
+    if (!status.installing) {
+        write_shards(replica_machine(replica), out);
+        write_groups(replica, out);
+    }
     write_journal(&status.journal, out);
     write_consensus(&status, out);
     write_stages(&status.counts.stages, out);

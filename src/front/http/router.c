@@ -92,7 +92,7 @@ static void on_woken(struct call *call)
 
 #define ROUTE_METHOD                                                                               \
     .name = "http", .access = ACCESS_ASKED, .message = on_request, .over = on_over,                \
-    .woken = on_woken
+    .woken = on_woken, .anytime = true
 
 static const struct method exempt_method = {ROUTE_METHOD, .exempt = true};
 static const struct method prompt_method = {ROUTE_METHOD};

@@ -200,7 +200,8 @@ static enum refusal call_admitted(struct call *call)
 
 void call_message(struct call *call, struct bytes message)
 {
-    if (call->finished || !call_passes(call, call_admitted(call)))
+    if (call->finished || (!call_method(call)->anytime && !call_has_state(call)) ||
+        !call_passes(call, call_admitted(call)))
         return;
     if (method_lasts(call_method(call)) && list_empty(&call->lasting))
         list_push(&call->front->lasting, &call->lasting);
@@ -287,6 +288,16 @@ void call_metadata(struct call *call, struct bytes bytes)
         call_order(call, (struct mail){.kind = ORDER_METADATA}, bytes);
 }
 
+static void call_run_or_park(struct call *call)
+{
+    if (call_method(call)->anytime || !front_installing(call->front)) {
+        call_method(call)->woken(call);
+        return;
+    }
+    list_move(&call->front->parked, &call->woken);
+    call->crowded = true;
+}
+
 void call_run_woken(struct call *call)
 {
     struct front *front = handler_enter(call);
@@ -295,7 +306,7 @@ void call_run_woken(struct call *call)
     if (call->answer != NULL)
         answer_go_on(call);
     else if (!call->finished && call->state != NULL && call_method(call)->woken != NULL)
-        call_method(call)->woken(call);
+        call_run_or_park(call);
     answer_make_way(call);
     handler_leave(front);
 }
@@ -387,6 +398,13 @@ bool call_demands(struct call *call, bool holds, const char *rule)
 enum refusal call_standing(struct call *call)
 {
     return front_corrupt(call->front) ? REFUSAL_CORRUPT : REFUSAL_NONE;
+}
+
+bool call_has_state(struct call *call)
+{
+    if (front_installing(call->front))
+        call_fail(call, call_failure(call, STATUS_INSTALLING, REFUSAL_NONE));
+    return !front_installing(call->front);
 }
 
 void call_ask(struct call *call, request_done_fn done)

@@ -10,6 +10,8 @@ static const struct failure unread = {GRPC_UNAVAILABLE, "the response was not re
 
 static struct failure of_status(enum status status)
 {
+    if (status == STATUS_INSTALLING)
+        return (struct failure){GRPC_UNAVAILABLE, status_text(status)};
     return status == STATUS_BUSY      ? overloaded
            : status == STATUS_STOPPED ? stopped
                                       : (struct failure){GRPC_UNAVAILABLE, "the request failed"};

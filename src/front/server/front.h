@@ -57,6 +57,7 @@ struct front {
     struct list lasting;   /* calls that a change of the fence may end */
     uint64_t fence_digest; /* when they were last checked */
 
+    struct list parked; /* woken calls that wait until a snapshot is installed */
     struct list deferred;      /* calls whose compressed message waits, oldest first */
     size_t decompressed_bytes; /* in this loop iteration */
 
@@ -85,6 +86,12 @@ static inline void front_wake(struct front *front)
 static inline struct machine *front_machine(const struct front *front)
 {
     return replica_machine(front->replica);
+}
+
+/* See replica_installing. */
+static inline bool front_installing(const struct front *front)
+{
+    return front->replica != NULL && replica_installing(front->replica);
 }
 
 static inline struct store *front_store(const struct front *front)

@@ -76,7 +76,11 @@ void front_turn(struct front *front)
     front->status_fresh = false;
     decompress_resume(front);
     io_go_on(&front->core);
-    front_check_fence(front);
+    if (!front_installing(front)) {
+        front_check_fence(front);
+        list_each (at, &front->parked)
+            call_wake(container_of(at, struct call, woken));
+    }
     run_calls(front);
     passwords_go_on(front);
     io_flush(&front->core);
@@ -205,6 +209,7 @@ enum status front_open(const struct front_config *config, struct text *error,
     front->replica = config->replica;
     front->mem = config->mem;
     list_init(&front->woken);
+    list_init(&front->parked);
     list_init(&front->holders);
     list_init(&front->deferred);
     list_init(&front->listening);

@@ -78,6 +78,9 @@ struct method {
     bool fresh;
     bool exempt;   /* its request is admitted even if the input budget is used up */
     bool unfenced; /* it also serves keys that this cluster refuses to clients (machine/fence.h) */
+    /* It also runs while the member is installing a snapshot, and checks that itself before it reads
+     * keys. Calls of other methods are refused then, and are not woken until it is over. */
+    bool anytime;
     bool raw;      /* the call is a whole connection; see front_protocol */
     /* A message arrived. A unary call gets at most one. A call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
@@ -120,7 +123,7 @@ static inline bool method_takes_several(const struct method *method)
 /* --- Protocols and APIs ------------------------------------------------------------------------*/
 
 /* Initializes the method of a protocol that has no transports of its own. */
-#define RAW_METHOD .access = ACCESS_ASKED, .stream = true, .raw = true
+#define RAW_METHOD .access = ACCESS_ASKED, .stream = true, .raw = true, .anytime = true
 
 /* What a listener speaks. */
 struct front_protocol {

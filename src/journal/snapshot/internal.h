@@ -9,6 +9,8 @@
 #include "journal/format.h"
 #include "journal/journal.h"
 
+#define SNAPSHOT_PART_MAX ((size_t)SNAPSHOT_BLOCK_HEADER_SIZE + SNAPSHOT_BLOCK_MAX)
+
 struct snapshot_stream {
     const struct snapshot_config *config; /* the header has to agree with its cluster, */
     uint64_t slot;                        /* and with this */
@@ -30,6 +32,8 @@ void snapshot_stream_next(struct snapshot_stream *stream, struct disk_job *job);
 struct bytes snapshot_stream_arrived(struct snapshot_stream *stream, struct disk_job *job);
 /* Checks them and hands on their content. */
 enum status snapshot_stream_take(struct snapshot_stream *stream, struct bytes piece) MUST_CHECK;
+/* The same for bytes that lie anywhere. `left` keeps what is not a whole part of the file yet. */
+enum status snapshot_stream_check(struct snapshot_stream *stream, struct bytes *left) MUST_CHECK;
 /* Frees it. What is returned holds if the file is whole. */
 struct snapshot_info snapshot_stream_end(struct snapshot_stream *stream);
 

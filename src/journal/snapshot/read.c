@@ -45,23 +45,31 @@ static enum status check_identity(const struct snapshot_stream *stream)
     return stream->check.header.slot == stream->slot ? STATUS_OK : STATUS_CORRUPT;
 }
 
-enum status snapshot_stream_take(struct snapshot_stream *stream, struct bytes piece)
+enum status snapshot_stream_check(struct snapshot_stream *stream, struct bytes *left)
 {
-    ensure(stream->arrived > 0);
-    ensure(piece.size <= STREAM_PIECE);
-    struct bytes left = bytes_of(piece.data - stream->held, stream->held + piece.size);
     size_t used = 1;
     while (used > 0) {
         struct bytes content;
-        enum status status = snapshot_check_take(&stream->check, left, &used, &content);
+        enum status status = snapshot_check_take(&stream->check, *left, &used, &content);
         if (status == STATUS_OK)
             status = check_identity(stream);
         if (status == STATUS_OK && content.size > 0 && stream->consume != NULL)
             status = stream->consume(stream->owner, content);
         if (status != STATUS_OK)
             return status;
-        left = bytes_of(left.data + used, left.size - used);
+        *left = bytes_from(*left, used);
     }
+    return STATUS_OK;
+}
+
+enum status snapshot_stream_take(struct snapshot_stream *stream, struct bytes piece)
+{
+    ensure(stream->arrived > 0);
+    ensure(piece.size <= STREAM_PIECE);
+    struct bytes left = bytes_of(piece.data - stream->held, stream->held + piece.size);
+    enum status status = snapshot_stream_check(stream, &left);
+    if (status != STATUS_OK)
+        return status;
     ensure(left.size <= STREAM_LEAD);
     stream->held = left.size;
     memcpy(stream_piece(stream) - left.size, left.data, left.size);

@@ -225,8 +225,8 @@ void snapshot_remove(const struct snapshot_config *config, uint64_t slot)
 
 /* --- Receiving ------------------------------------------------------------------------------- */
 
-/* Bytes are written as they come, and believed for nothing but their place in the file. At the end
- * the file is read back through all of its checks. */
+/* Bytes are checked and written as they come. Their content goes to a consumer either at once, or
+ * when the file is read back at the end. */
 struct snapshot_receiver {
     struct draft draft;
     uint64_t size;
@@ -237,19 +237,35 @@ struct snapshot_receiver {
     bool idle;   /* no job is under way */
     bool ending; /* no more bytes come */
     bool synced; /* or being synced */
-    struct snapshot_stream stream;
-    snapshot_received_fn done; /* NULL: cancelled */
+    struct snapshot_stream arriving; /* checks the chunks */
+    struct buffer cut;               /* the beginning of a block that the last chunk has cut */
+    struct snapshot_stream stream;   /* reads the file back */
+    snapshot_received_fn done;       /* NULL: cancelled */
 };
 
 static void receiver_over(struct draft *draft)
 {
     struct snapshot_receiver *receiver = container_of(draft, struct snapshot_receiver, draft);
     struct snapshot_info info = snapshot_stream_end(&receiver->stream);
+    if (receiver->arriving.consume != NULL)
+        info = snapshot_stream_end(&receiver->arriving);
     if (receiver->done != NULL)
         receiver->done(receiver->stream.owner, draft->status, &info);
+    buffer_release(&receiver->cut);
     buffer_release(&receiver->filling);
     buffer_release(&receiver->writing);
     mem_free(draft->config.mem, receiver, sizeof *receiver);
+}
+
+/* The next piece is read while this one is consumed. False if the file has ended. */
+static bool receiver_take_piece(struct snapshot_receiver *receiver)
+{
+    struct draft *draft = &receiver->draft;
+    struct bytes piece = snapshot_stream_arrived(&receiver->stream, &draft->job);
+    if (piece.size > 0)
+        draft_submit(draft, DISK_READ, on_done);
+    draft_note(draft, snapshot_stream_take(&receiver->stream, piece));
+    return piece.size > 0;
 }
 
 static void receiver_advance(struct draft *draft)
@@ -259,24 +275,22 @@ static void receiver_advance(struct draft *draft)
     ensure(draft->size <= receiver->received);
     receiver->idle = false;
     buffer_clear(&receiver->writing);
-    if (draft->status == STATUS_OK && draft->job.op == DISK_READ) {
-        struct bytes piece = snapshot_stream_arrived(stream, &draft->job);
-        draft_note(draft, snapshot_stream_take(stream, piece));
-    }
+    if (draft->status == STATUS_OK && draft->job.op == DISK_READ && receiver_take_piece(receiver))
+        return;
     if (draft->status == STATUS_OK && receiver->filling.size > 0) {
         struct buffer next = receiver->filling;
         receiver->filling = receiver->writing;
         receiver->writing = next;
         receiver->part = buffer_bytes(&next);
         draft_append(draft, &receiver->part, 1, false);
-    } else if (!receiver->ending) {
-        receiver->idle = true;
-    } else if (draft->status != STATUS_OK || receiver->received != receiver->size) {
-        draft_end(draft, STATUS_TRUNCATED);
-    } else if (!receiver->synced) {
+    } else if (draft->status == STATUS_OK && receiver->arriving.whole && !receiver->synced) {
         receiver->synced = true;
         draft_submit(draft, DISK_SYNC, on_done);
-    } else if (!stream->whole) {
+    } else if (!receiver->ending) {
+        receiver->idle = true;
+    } else if (draft->status != STATUS_OK || !receiver->arriving.whole) {
+        draft_end(draft, STATUS_TRUNCATED);
+    } else if (!stream->whole && receiver->arriving.consume == NULL) {
         snapshot_stream_next(stream, &draft->job);
         draft_submit(draft, DISK_READ, on_done);
     } else {
@@ -291,7 +305,9 @@ struct snapshot_receiver *snapshot_receive(const struct snapshot_config *config,
     struct snapshot_receiver *receiver = mem_zero(config->mem, sizeof *receiver);
     receiver->draft = (struct draft){.advance = receiver_advance, .over = receiver_over};
     receiver->stream = (struct snapshot_stream){.config = &receiver->draft.config, .slot = slot};
+    receiver->arriving = receiver->stream;
     receiver->size = size;
+    buffer_init(&receiver->cut, config->mem, 2 * SNAPSHOT_PART_MAX);
     buffer_init(&receiver->filling, config->mem, size);
     buffer_init(&receiver->writing, config->mem, size);
     draft_begin(&receiver->draft, config, slot, SNAPSHOT_SUFFIX_RECEIVING);
@@ -313,6 +329,46 @@ bool snapshot_receive_failed(const struct snapshot_receiver *receiver)
     return receiver->draft.status != STATUS_OK;
 }
 
+bool snapshot_receive_sound(const struct snapshot_receiver *receiver)
+{
+    return receiver->idle && receiver->synced && !snapshot_receive_failed(receiver);
+}
+
+void snapshot_receive_consume(struct snapshot_receiver *receiver, void *owner,
+                              snapshot_consume_fn consume)
+{
+    ensure(receiver->received == 0);
+    receiver->arriving.owner = owner;
+    receiver->arriving.consume = consume;
+}
+
+/* Only a block that lies across two chunks is copied. */
+static enum status receiver_check(struct snapshot_receiver *receiver, struct bytes chunk)
+{
+    struct snapshot_stream *stream = &receiver->arriving;
+    struct buffer *cut = &receiver->cut;
+    enum status status = STATUS_OK;
+    stream->offset += chunk.size;
+    if (cut->size > 0) {
+        size_t held = cut->size;
+        buffer_append(cut, bytes_of(chunk.data, min_u64(chunk.size, SNAPSHOT_PART_MAX)));
+        struct bytes left = buffer_bytes(cut);
+        status = snapshot_stream_check(stream, &left);
+        size_t used = cut->size - left.size;
+        chunk = bytes_from(chunk, used > 0 ? used - held : chunk.size);
+        if (used > 0)
+            buffer_clear(cut);
+    }
+    if (status == STATUS_OK)
+        status = snapshot_stream_check(stream, &chunk);
+    if (status != STATUS_OK || receiver->received < receiver->size) {
+        buffer_append(cut, status == STATUS_OK ? chunk : BYTES_EMPTY);
+        return status;
+    }
+    stream->whole = stream->check.expected == SNAPSHOT_PART_END;
+    return stream->whole ? STATUS_OK : STATUS_CORRUPT;
+}
+
 void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes bytes)
 {
     ensure(!receiver->ending);
@@ -321,6 +377,8 @@ void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes byt
         return;
     }
     receiver->received += bytes.size;
+    if (receiver->draft.status == STATUS_OK)
+        draft_note(&receiver->draft, receiver_check(receiver, bytes));
     if (receiver->draft.status == STATUS_OK)
         buffer_append(&receiver->filling, bytes);
     if (receiver->idle)

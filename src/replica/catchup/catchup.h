@@ -54,13 +54,15 @@ bool download_blocks_fetch(const struct replica *r);
 bool download_yields(struct replica *r);
 /* Continues a download that was waiting for the local disk. */
 void download_resume(struct replica *r);
-/* If the whole file has arrived, starts reading it into a new state machine. The disk calls `done`
- * with a struct load as its owner. */
+/* True if the file is checked and durable, and can be loaded only when the old state is freed. */
+bool download_needs_memory(const struct replica *r);
+/* If the whole file has arrived and there is memory for it, finishes loading it into a new state
+ * machine. The disk calls `done` with a struct load as its owner. */
 void download_load_if_complete(struct replica *r, void (*done)(void *owner, enum status status,
                                                                const struct snapshot_info *info));
 /* Call from `done`, after ending the load. Returns the member that sent the snapshot. */
 uint16_t download_finish(struct replica *r);
-/* Has no effect once loading has begun. */
+/* Has no effect once download_load_if_complete has acted. */
 void download_cancel(struct replica *r);
 void download_tick(struct replica *r, uint64_t now);
 uint64_t download_wake(const struct replica *r);

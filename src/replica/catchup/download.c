@@ -5,6 +5,9 @@
  * arrived, every chunk that was requested earlier and is still missing was lost. Only those chunks
  * are requested again. The footer ends with the checksum of the whole file, which identifies it.
  *
+ * If memory allows a second state, the snapshot is loaded as it arrives. Otherwise it is read back
+ * from the disk, after loop/install.c has freed the old state.
+ *
  * Invariant: a partial file is continued only from the same source, slot, size and checksum.
  * Members' snapshots of the same slot differ. */
 #include "replica/catchup/download.h"
@@ -59,9 +62,14 @@ static void download_reset(struct download *d)
 void download_cancel(struct replica *r)
 {
     struct download *d = r->download;
-    if (d->receiver == NULL || d->complete)
+    if (d->receiver == NULL || d->ending)
         return;
     snapshot_receive_cancel(d->receiver);
+    if (d->load.replica != NULL) {
+        enum status incomplete = machine_load_end(d->load.loader);
+        (void)incomplete;
+        discard_machine(r, d->load.machine);
+    }
     download_reset(d);
 }
 
@@ -107,15 +115,36 @@ bool download_yields(struct replica *r)
 
 /* --- Loading --------------------------------------------------------------------------------- */
 
+static void load_begin(struct replica *r)
+{
+    struct download *d = r->download;
+    d->load.replica = r;
+    snapshots_load_begin(&d->load, d->slot);
+}
+
+bool download_needs_memory(const struct replica *r)
+{
+    const struct download *d = r->download;
+    return d->complete && d->load.replica == NULL && snapshot_receive_sound(d->receiver) &&
+           d->slot > machine_slot(r->machine);
+}
+
 /* A large state takes a while to read back, so the disk delivers it a piece at a time. */
 void download_load_if_complete(struct replica *r, void (*done)(void *owner, enum status status,
                                                                const struct snapshot_info *info))
 {
     struct download *d = r->download;
-    if (!d->complete || d->load.replica != NULL)
+    if (!d->complete || d->ending)
         return;
-    d->load.replica = r;
-    snapshots_load_begin(&d->load, d->slot);
+    if (d->load.replica == NULL && !snapshot_receive_failed(d->receiver)) {
+        if (d->slot <= machine_slot(r->machine))
+            download_cancel(r); /* the log has overtaken it */
+        if (!r->installing || discard_pending(r))
+            return;
+    }
+    if (d->load.replica == NULL)
+        load_begin(r);
+    d->ending = true;
     snapshot_receive_end(d->receiver, &d->load, snapshots_load_piece, done);
 }
 
@@ -207,6 +236,10 @@ void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t si
     d->id = download_next_id(r);
     d->began_ns = replica_now(r);
     d->receiver = snapshot_receive(&r->snapshot_config, slot, size);
+    if (!quota_excludes_second(r, size)) {
+        load_begin(r);
+        snapshot_receive_consume(d->receiver, &d->load, snapshots_load_piece);
+    }
     download_log(
         r, LOG_INFO,
         "receiving a snapshot, because the source has already trimmed the missing entries");

@@ -25,7 +25,8 @@ struct download {
     uint8_t timeouts;       /* in a row */
     uint8_t given_up;       /* sources, since the last complete download */
     bool complete;          /* nothing more is to be received */
-    struct load load;       /* begins once `complete` */
+    bool ending;            /* the receiver will call back, and cannot be cancelled */
+    struct load load;       /* begins with the download, or once `complete` */
     uint64_t id_last;       /* outlives the download */
 };
 

@@ -75,7 +75,14 @@ enum status replica_serving(const struct replica *r)
 {
     if (r->diverged)
         return STATUS_CORRUPT;
-    return r->failed || r->stopping ? STATUS_STOPPED : STATUS_OK;
+    if (r->failed || r->stopping)
+        return STATUS_STOPPED;
+    return r->installing ? STATUS_INSTALLING : STATUS_OK;
+}
+
+bool replica_installing(const struct replica *r)
+{
+    return r->installing;
 }
 
 struct machine *replica_machine(const struct replica *r)

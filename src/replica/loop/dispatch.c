@@ -30,7 +30,6 @@ static void on_catchup(struct replica *r, uint16_t from, const struct message *m
     else if (fetch_on_answer(r, from, m, payload))
         replica_step(
             r, (struct input){INPUT_CHOSEN, .slot = m->slot, .head = m->inner, .entry = payload});
-    download_load_if_complete(r, install_on_loaded);
 }
 
 /* The sender may be behind, and is served; or it may be ahead, and is asked. */
@@ -100,6 +99,8 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
      * of an answer also counts if this member joined in the middle of it. */
     bool harmless = message.kind == MESSAGE_FETCH || message.kind == MESSAGE_SNAPSHOT_READ ||
                     message.kind == MESSAGE_LOG_END;
+    if (r->installing && message.kind != MESSAGE_FETCH && message.kind != MESSAGE_SNAPSHOT_READ)
+        return; /* as if the link had lost it */
     if (index < 0 || harmless) {
         on_outsider(r, from, &message, entry);
         return;
@@ -127,6 +128,12 @@ void dispatch_link(void *owner, uint16_t node, bool up)
     int index = members_index(r, node);
     if (!r->started || r->failed)
         return;
+    if (r->installing) {
+        struct missed_link *missed = r->loop->missed_links;
+        if (index >= 0)
+            missed[index] = (struct missed_link){node, missed[index].broke || !up, up};
+        return;
+    }
     if (up && members_outside(r))
         fetch_on_reachable(r, node);
     if (index < 0)
@@ -140,4 +147,30 @@ void dispatch_link(void *owner, uint16_t node, bool up)
         proposals_resend(r);
     if (up && node == r->lessor_node)
         replica_notify(r, NOTICE_ROUTE_CHANGED);
+}
+
+static void on_loaded(void *owner, enum status status, const struct snapshot_info *info)
+{
+    struct replica *r = ((const struct load *)owner)->replica;
+    struct loop *loop = r->loop;
+    install_on_loaded(owner, status, info);
+    if (loop->missed_lsn != 0)
+        replica_step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {loop->missed_lsn}});
+    loop->missed_lsn = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        struct missed_link missed = loop->missed_links[i];
+        loop->missed_links[i] = (struct missed_link){0};
+        if (missed.broke)
+            dispatch_link(r, missed.node, false);
+        if (missed.up)
+            dispatch_link(r, missed.node, true);
+    }
+}
+
+void dispatch_download(struct replica *r)
+{
+    download_resume(r);
+    install_vacate_if_needed(r);
+    discard_tick(r);
+    download_load_if_complete(r, on_loaded);
 }

@@ -1,5 +1,10 @@
 /* Acts on finished snapshots: publishes this member's own, and installs those of peers.
  *
+ * If two states do not fit in memory, the old one is freed once the file is checked and durable.
+ * Until the new one is loaded the member is `installing`. It serves nothing, and to its engine it is
+ * a paused process: messages are lost, and time, durable records and links are reported afterwards.
+ * The old snapshot and the log stay untouched, so a crash or a failed load is an ordinary restart.
+ *
  * Invariant: the applied state never moves back. */
 #include "replica/loop/loop.h"
 
@@ -46,13 +51,40 @@ void install_on_written(void *owner, enum status status, uint64_t size)
         publish(r, &info);
 }
 
+void install_vacate_if_needed(struct replica *r)
+{
+    if (r->failed || r->installing || !download_needs_memory(r))
+        return;
+    replica_log_with(r, LOG_INFO,
+                     "freeing the old state to load the snapshot within the quota; this member "
+                     "refuses requests until then",
+                     ",\"bytes\":%" PRIu64, quota_used(r));
+    replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
+    r->installing = true;
+    discard_machine(r, machine_vacate(r->machine));
+}
+
+static void reopen(struct replica *r)
+{
+    static const char why[] = "cannot load the received snapshot after freeing the old state: "
+                              "restarting from this member's own data; check the disk";
+    if (r->config.on_reopen == NULL) {
+        replica_fail(r, why);
+        return;
+    }
+    r->failed = true;
+    replica_log(r, LOG_ERROR, why);
+    r->config.on_reopen(r->config.owner);
+}
+
 static void install(struct replica *r, const struct snapshot_info *info, struct machine *machine)
 {
     ensure(machine_slot(machine) > machine_slot(r->machine));
     replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
     store_adopt_watchers(machine_store(machine), machine_store(r->machine));
-    machine_free(r->machine);
+    discard_machine(r, r->machine);
     r->machine = machine;
+    r->installing = false;
     install_adopt(r, info);
     if (configuration_ended(r))
         configuration_switch(r, false);
@@ -77,7 +109,7 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
         install(r, info, machine);
         return;
     }
-    machine_free(machine);
+    discard_machine(r, machine);
     if (r->failed || sound)
         return;
     if (loaded == STATUS_UNSUPPORTED) {
@@ -90,4 +122,6 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
                                  : loaded != STATUS_OK ? loaded
                                                        : STATUS_INVALID));
     fetch_on_download(r, NODE_NONE);
+    if (r->installing)
+        reopen(r);
 }

@@ -113,6 +113,17 @@ static void maintain_storage(struct replica *r, uint64_t now)
         snapshots_start_if_due(r, install_on_written);
 }
 
+static void arm_at(struct replica *r, uint64_t wake)
+{
+    wake = min_u64(wake, discard_wake(r));
+    if (r->loop->stop_deadline != 0)
+        wake = min_u64(wake, r->loop->stop_deadline);
+    if (wake != r->loop->armed) {
+        r->loop->armed = wake;
+        r->world->ops->arm(r->world, wake);
+    }
+}
+
 static void arm(struct replica *r)
 {
     uint64_t wake = r->ops->wake(r->engine);
@@ -130,12 +141,15 @@ static void arm(struct replica *r)
     wake = min_u64(wake, handover_wake(r));
     wake = min_u64(wake, compaction_wake(r));
     wake = min_u64(wake, compression_wake(r));
-    if (r->loop->stop_deadline != 0)
-        wake = min_u64(wake, r->loop->stop_deadline);
-    if (wake != r->loop->armed) {
-        r->loop->armed = wake;
-        r->world->ops->arm(r->world, wake);
-    }
+    arm_at(r, wake);
+}
+
+/* Neither the engine nor the services run. The timer only lets pending requests time out. */
+static void iterate_installing(struct replica *r, uint64_t now)
+{
+    journal_flush(r->journal);
+    finish_stop(r, now);
+    arm_at(r, min_u64(r->loop->armed, now + r->config.heartbeat_ns));
 }
 
 void replica_iterate(void *owner)
@@ -143,7 +157,14 @@ void replica_iterate(void *owner)
     struct replica *r = owner;
     if (!r->started || r->failed)
         return;
+    dispatch_download(r);
+    if (r->failed)
+        return;
     uint64_t now = replica_now(r);
+    if (r->installing) {
+        iterate_installing(r, now);
+        return;
+    }
     voter_tick(r, now);
     origin_tick(r, now);
     discovery_tick(r, now);
@@ -158,8 +179,6 @@ void replica_iterate(void *owner)
     r->hooks.tick(r->hooks.owner, now);
     send_reads(r);
     send_proposals(r);
-    download_resume(r);
-    download_load_if_complete(r, install_on_loaded);
     journal_flush(r->journal);
     hand_over(r, now);
     maintain_storage(r, now);

@@ -21,7 +21,10 @@ static void on_durable(void *owner, uint64_t lsn)
         return;
     gate_open(r, lsn);
     handshake_flush(r);
-    replica_step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {lsn}});
+    if (r->installing)
+        r->loop->missed_lsn = lsn;
+    else
+        replica_step(r, (struct input){.kind = INPUT_DURABLE, .lsn = {lsn}});
     retention_on_durable(r, lsn);
     source_on_durable(r, lsn);
 }
@@ -140,6 +143,7 @@ static void init_parts(struct replica *r)
     snapshots_init(r);
     compaction_init(r);
     compression_init(r);
+    discard_init(r);
     source_init(r);
     retention_init(r);
     download_init(r);
@@ -275,7 +279,7 @@ void replica_start(struct replica *r)
 void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
 {
     r->loop->stop_owner = owner;
-    if (r->failed || !r->started || r->role != ROLE_LEADER || r->era.configuration.count == 1) {
+    if (r->failed || !r->started || r->installing || r->role != ROLE_LEADER || r->era.configuration.count == 1) {
         stopped(owner);
         return;
     }
@@ -308,6 +312,7 @@ void replica_close(struct replica *r)
     effects_clear(r->effects);
     mem_free(r->mem, r->effects, sizeof *r->effects);
     machine_free(r->machine);
+    discard_release(r);
     arena_release(&r->parts);
     mem_free(r->mem, r, sizeof *r);
 }

@@ -13,6 +13,13 @@ struct contact {
     struct replica_contact known;
 };
 
+/* What happened to a link while the member was installing. */
+struct missed_link {
+    uint16_t node;
+    bool broke;
+    bool up;
+};
+
 struct loop {
     struct replica *replica;
     size_t engine_size;
@@ -30,6 +37,8 @@ struct loop {
     void (*stopped)(void *owner);
     uint64_t stop_deadline; /* 0: no graceful stop is in progress */
     struct contact contacts[MEMBERS_MAX];
+    uint64_t missed_lsn;                          /* became durable while installing; 0: none */
+    struct missed_link missed_links[MEMBERS_MAX]; /* by index; NODE_NONE: no change */
 };
 
 /* --- engine.c: creating and freeing the engine ------------------------------------------------ */
@@ -69,6 +78,8 @@ void voter_tick(struct replica *r, uint64_t now);
 void install_adopt(struct replica *r, const struct snapshot_info *info);
 /* Tells the engine of the newest snapshot. */
 void install_tell_engine(struct replica *r);
+/* Begins `installing` if a received snapshot needs the memory of the old state. */
+void install_vacate_if_needed(struct replica *r);
 /* The disk's completions for snapshots_start_if_due and download_load_if_complete. */
 void install_on_written(void *owner, enum status status, uint64_t size);
 void install_on_loaded(void *owner, enum status status, const struct snapshot_info *info);
@@ -82,6 +93,8 @@ void status_on_report(struct replica *r, int index, const struct message *messag
 
 void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob *entry);
 void dispatch_link(void *owner, uint16_t node, bool up);
+/* Installs a snapshot that has arrived, and then tells the engine what it has missed meanwhile. */
+void dispatch_download(struct replica *r);
 
 /* --- iteration.c ------------------------------------------------------------------------------ */
 

@@ -235,6 +235,7 @@ void replica_step(struct replica *r, struct input input)
     ensure(!r->loop->stepping);
     if (r->failed)
         return;
+    ensure(!r->installing);
     r->loop->stepping = true;
     input.now = replica_now(r);
     struct effects *fx = r->effects;

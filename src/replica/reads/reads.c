@@ -59,6 +59,8 @@ bool replica_age(const struct replica *r, uint64_t *ret_ns)
 bool replica_recent(const struct replica *r)
 {
     uint64_t age;
+    if (r->installing)
+        return false;
     return r->config.staleness_ns == 0 || (replica_age(r, &age) && age <= r->config.staleness_ns);
 }
 

@@ -20,6 +20,20 @@ bool quota_scarce(const struct replica *r);
 /* The `ceiling` of a capped command. It is above the size at which bulk commands are refused, so
  * that a full service can still free space, and below the size at which writes of keys are. */
 uint64_t quota_ceiling(const struct replica *r, unsigned keyspace);
+/* Would the state and that of a snapshot file of this size take too much memory together? */
+bool quota_excludes_second(const struct replica *r, uint64_t file_size);
+
+/* --- discard.c: freeing replaced state machines in slices ------------------------------------- */
+
+void discard_init(struct replica *r);
+/* Takes a machine that has no watchers. */
+void discard_machine(struct replica *r, struct machine *machine);
+bool discard_pending(const struct replica *r);
+/* Runs one slice, if there is work. */
+void discard_tick(struct replica *r);
+uint64_t discard_wake(const struct replica *r);
+/* Frees the rest at once. */
+void discard_release(struct replica *r);
 
 /* --- disks.c: full disks, here and at peers --------------------------------------------------- */
 

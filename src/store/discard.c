@@ -1,0 +1,53 @@
+/* Frees a store in slices, so that a large one does not stall the loop.
+ *
+ * Invariant: between two slices the store is fit only for another slice, or for store_free. */
+#include "store/store_internal.h"
+
+struct store *store_vacate(struct store *store)
+{
+    struct store *vacant = store_new(store->mem.parent);
+    vacant->vacant = true;
+    vacant->revision = store->revision;
+    vacant->compacted = store->compacted;
+    vacant->counts = store->counts;
+    store_adopt_watchers(vacant, store);
+    savers_abandon(store);
+    return vacant;
+}
+
+/* Newest first, because a key that has left the tree goes with its oldest version. */
+static void discard_versions(struct store *store, uint64_t *budget)
+{
+    struct history *history = &store->history;
+    while (history->count > 0 && *budget > 0) {
+        struct history_chunk *chunk = history->chunks[history->count - 1];
+        if (chunk->count == 0) {
+            (void)history_tidy(history, history->count - 1);
+            continue;
+        }
+        struct version *version = chunk->versions[--chunk->count];
+        discard_spend(budget, version_size(version));
+        if (version->prev == NULL && version->key->newest == NULL)
+            key_free(&store->mem, version->key);
+        version_free(&store->mem, version);
+    }
+}
+
+bool store_discard(struct store *store, uint64_t *budget)
+{
+    savers_abandon(store);
+    while (!list_empty(&store->leases_list) && *budget > 0) {
+        struct lease *lease = container_of(store->leases_list.next, struct lease, link);
+        discard_spend(budget, lease->keys.count * sizeof(struct key *));
+        lease_free(store, lease);
+    }
+    discard_versions(store, budget);
+    while (*budget > 0) {
+        struct key *key = tree_discard_last(&store->keys);
+        if (key == NULL)
+            return false;
+        discard_spend(budget, key_size(key));
+        key_free(&store->mem, key);
+    }
+    return true;
+}

@@ -1,0 +1,180 @@
+#!/usr/bin/python3
+"""A member that installs a peer's snapshot does not hold two stores.
+
+A follower is paused until the others have trimmed their logs. While it catches up:
+
+ - its memory stays under 1.3 times the quota, plus the buffers of the transfer;
+ - a watch that was open before continues without a gap;
+ - serializable reads are refused with UNAVAILABLE, or are right and never go back;
+ - /livez succeeds, and /readyz gives the reason.
+
+--wiped measures how long a new member with an empty data directory takes instead; it also runs with --system etcd.
+"""
+import signal
+import threading
+import time
+
+import cluster
+import etcd_api as api
+import grpc
+from quota_test import MIB, bench, compact, figure, sanitized
+
+VALUE = 10000
+REASON = "installing a snapshot"
+
+
+class Reader(threading.Thread):
+    """Counts the keys with serializable reads."""
+
+    def __init__(self, member, keys):
+        super().__init__(daemon=True)
+        self.member, self.keys = member, keys
+        self.done, self.wrong, self.refused = threading.Event(), [], 0
+        self.start()
+
+    def run(self):
+        request = api.RangeRequest(key=b"bench/", range_end=b"bench0", count_only=True, serializable=True)
+        revision = 0
+        while not self.done.wait(0.001):
+            try:
+                reply = self.member.api.Range(request, timeout=60)
+                if reply.count != self.keys or reply.header.revision < revision:
+                    self.wrong.append(f"{reply.count} keys at revision {reply.header.revision}")
+                revision = reply.header.revision
+            except grpc.RpcError as error:
+                self.refused += 1
+                if error.code() != grpc.StatusCode.UNAVAILABLE or REASON not in error.details():
+                    self.wrong.append(str(error))
+
+
+class Prober(threading.Thread):
+    """Collects the answers of an HTTP path."""
+
+    def __init__(self, url):
+        super().__init__(daemon=True)
+        self.url, self.done, self.answers = url, threading.Event(), set()
+        self.start()
+
+    def run(self):
+        while not self.done.wait(0.002):
+            self.answers.add(cluster.http_get(self.url, 60))
+
+
+class Watcher(threading.Thread):
+    """Collects the values of the key `mark`."""
+
+    def __init__(self, member):
+        super().__init__(daemon=True)
+        self.values = []
+        self.stream = member.api.Watch(iter([api.WatchRequest(create_request={"key": b"mark"})]))
+        assert next(self.stream).created
+        self.start()
+
+    def run(self):
+        try:
+            for reply in self.stream:
+                self.values += [event.kv.value for event in reply.events]
+        except grpc.RpcError as error:
+            self.values.append(error.code())
+
+
+def revision_of(member):
+    status = member.status(5)
+    return status.header.revision if status else 0
+
+
+def snapshot_slot(member):
+    _, page = cluster.http_get(member.client_url + "/metrics", 30)
+    return next(float(line.split()[1]) for line in page.splitlines() if line.startswith("synod_snapshot_slot "))
+
+
+def fall_behind(made, leader, late):
+    """Fills the log until the paused member can only catch up by snapshot. The history stays for its watch."""
+    others = [member for member in made.members if member is not late]
+    late.send(signal.SIGSTOP)
+    # A transaction whose comparison (version > 0) fails leaves the store as it is.
+    filler = api.TxnRequest(compare=[{"key": b"none", "result": 1, "version": 0}],
+                            success=[{"request_put": {"key": b"none", "value": bytes(MIB)}}])
+    marks = [b"%d" % number for number in range(80)]  # more than the link and the log keep for a peer
+    for mark in marks:
+        leader.api.Txn(filler, timeout=60)
+        leader.api.Put(api.PutRequest(key=b"mark", value=mark), timeout=60)
+    slot = leader.status(30).raftAppliedIndex
+
+    def trimmed():
+        leader.api.Txn(filler, timeout=60)
+        return all(snapshot_slot(member) > slot for member in others)
+    cluster.wait_until("the others have trimmed their logs", trimmed, 600)
+    return marks
+
+
+def lagging(run, check, size):
+    quota = size * 9 // 8
+    made = run.cluster(3, extra=["--quota-backend-bytes", str(quota)]).start()
+    leader = made.leader()
+    late = next(member for member in made.members if member is not leader)
+    idle = cluster.resident_bytes(late.process.pid)
+    keys = size // VALUE
+    check.equal("no put fails", bench(leader, keys, keys, VALUE), 0)
+    made.settle(120)
+    watcher = Watcher(late)
+    marks = fall_behind(made, leader, late)
+    goal = revision_of(leader)
+    with open(f"/proc/{late.process.pid}/clear_refs", "w", encoding="ascii") as file:
+        file.write("5")  # resets VmHWM
+    began = time.monotonic()
+    late.send(signal.SIGCONT)
+    reader = Reader(late, keys)
+    live, ready = Prober(late.client_url + "/livez"), Prober(late.client_url + "/readyz?exclude=linearizable_read")
+    cluster.wait_until("the snapshot is installed", lambda: "installed a snapshot" in late.log_tail(1000), 300)
+    cluster.wait_until("the member has caught up", lambda: revision_of(late) >= goal and late.healthy(), 300)
+    took = time.monotonic() - began
+    for thread in (reader, live, ready):
+        thread.done.set()
+        thread.join()
+    peak = figure(late, "status", "VmHWM") * 1024
+    cluster.say(f"  quota {quota // MIB} MiB, peak {peak // MIB} MiB resident ({idle // MIB} idle), caught up in {took:.1f} s, "
+                f"{reader.refused} reads refused")
+    if not sanitized(late):
+        check("memory is bounded", peak - idle < 1.3 * quota + 16 * MIB, f"{peak // MIB} MiB")
+    check("the old state was freed first", "freeing the old state" in late.log_tail(1000))
+    check.equal("reads are refused or right", reader.wrong[:3], [])
+    check.equal("/livez succeeds", {code for code, _ in live.answers}, {200})
+    check("/readyz gives the reason", all(code == 200 or REASON in text for code, text in ready.answers), str(ready.answers))
+    leader.api.Put(api.PutRequest(key=b"mark", value=b"last"), timeout=60)
+    cluster.wait_until("the watch has the last event", lambda: len(watcher.values) > len(marks))
+    check.equal("the watch has no gap", watcher.values, [*marks, b"last"])
+    watcher.stream.cancel()
+    hashes = {member.api.HashKV(api.HashKVRequest(revision=goal), timeout=120).hash for member in made.members}
+    check.equal("all members have the same data", len(hashes), 1)
+
+
+def wiped(run, check, size):
+    extra = ["--quota-backend-bytes", str(size * 2), "--snapshot-count", "1000"]
+    made = run.cluster(1, extra=extra, spare=1).start()
+    leader, new = made.machines
+    keys = size // VALUE
+    check.equal("no put fails", bench(leader, keys, keys, VALUE), 0)
+    compact(leader)
+    time.sleep(run.arguments.rest)
+    goal = revision_of(leader)
+    made.add(new, learner=True)
+    before, began = cluster.cpu_seconds(leader.process.pid), time.monotonic()
+    new.start()
+    cluster.wait_until("the member has caught up", lambda: revision_of(new) >= goal, 600)
+    cluster.say(f"  {size // MIB} MiB in {time.monotonic() - began:.2f} s; processor time: source "
+                f"{cluster.cpu_seconds(leader.process.pid) - before:.2f} s, new member {cluster.cpu_seconds(new.process.pid):.2f} s")
+
+
+def test(run):
+    check = cluster.Checks()
+    (wiped if run.arguments.wiped else lagging)(run, check, run.arguments.megabytes * MIB)
+    check.finish()
+
+
+if __name__ == "__main__":
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--megabytes", type=int, default=96, help="of random values")
+    parser.add_argument("--wiped", action="store_true", help="measure the catch-up of a new member")
+    parser.add_argument("--rest", type=float, default=0, help="seconds between the last put and that measurement")
+    cluster.main(test, parser.parse_args())
