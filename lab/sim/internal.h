@@ -99,6 +99,7 @@ struct sim_member {
     char url[SIM_URL_MAX];
     bool moved; /* its next start has the override for a copied directory */
     bool paused;
+    bool installing; /* its replica was, after the last turn */
     bool in_turn; /* its fronts look at it */
     bool resumed; /* after a pause, its fronts come first */
     bool stopped; /* the replica says that it may be halted */

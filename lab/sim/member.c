@@ -182,6 +182,11 @@ static void front_turn(struct sim_member *m)
 
 static void after_turn(struct sim_member *m)
 {
+    if (m->installing != m->replica->installing) {
+        m->installing = m->replica->installing;
+        m->sim->result->vacated += m->installing;
+        member_faults_changed(m);
+    }
     if (++m->turns % CHECK_EVERY == 0 && m->replica->ops->check != NULL)
         m->replica->ops->check(m->replica->engine);
     front_turn(m);
@@ -196,6 +201,9 @@ void member_turn(struct sim_member *m)
         front_turn(m);
     }
     m->sim->running = m;
+    if (m->replica->installing && m->sim->nemesis.phase == PHASE_SAFETY &&
+        draw_chance(prng_of(m), m->sim->options.install_faults))
+        member_vanish(m, DEATH_KILL);
     m->world_events.on_turn(m->world_events.owner);
     m->sim->running = NULL;
     after_turn(m);
@@ -266,6 +274,7 @@ static void on_fatal(void *owner, const char *what)
     if (m->sim->running != m)
         panic("a replica fails while nothing of it runs");
     m->sim->fatals++;
+    m->sim->result->loads_failed += m->replica->installing;
     member_vanish(m, DEATH_KILL);
 }
 
@@ -286,6 +295,8 @@ static void disk_faults_set(struct sim_member *m)
         faults.read_error = o->disk_read_error;
         faults.full = m->sim->now < m->disk_full_until;
     }
+    if (lying && m->installing && o->install_faults > faults.read_error)
+        faults.read_error = o->install_faults;
     if (lying) {
         faults.misdirect = o->misdirect;
         faults.lost_write = o->lost_write;
@@ -393,6 +404,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .on_ready = on_ready};
     struct local_config local_config = {
         .wait_bytes = 1u << 20, .checkpoint_ns = o->checkpoint_ns, .checkpoint_consent = true};
+    m->installing = false;
     enum status status = replica_open(&config, error, &m->replica);
     if (status == STATUS_OK)
         local_parts_open(m->replica, &local_config);

@@ -72,6 +72,7 @@ static const struct field fields[] = {
     RATE(disk_slow),
     RATE(disk_error),
     RATE(disk_read_error),
+    RATE(install_faults),
     RATE(disk_full),
     RATE(rot),
     RATE(misdirect),
@@ -315,6 +316,7 @@ static void draw_limits(struct prng *prng, struct sim_options *o)
     o->compression_backlog_bytes = draw_percent(&own, 20) ? 0 : draw_logarithmic(&own, 1, 20000);
     /* Derived from another draw, so that every seed keeps its other options. */
     o->vacate_bytes = o->log_keep_bytes % 4 == 0 ? 0 : 1;
+    o->install_faults = o->log_keep_bytes % 4 == 1 ? 50000 : 0;
 }
 
 static void draw_workload(struct prng *prng, struct sim_options *o)
@@ -345,7 +347,7 @@ static void draw_workload(struct prng *prng, struct sim_options *o)
 void sim_options_calm(struct sim_options *o)
 {
     o->loss = o->duplicate = o->reorder = o->late = o->clog = o->partition = o->swizzle = 0;
-    o->disk_slow = o->disk_error = o->disk_read_error = o->disk_full = 0;
+    o->disk_slow = o->disk_error = o->disk_read_error = o->disk_full = o->install_faults = 0;
     o->rot = o->misdirect = o->lost_write = 0;
     o->crash = o->kill = o->blackout = o->stop = 0;
     o->crash_at_effect = o->crash_at_name = o->crash_at_boot = 0;

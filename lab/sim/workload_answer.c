@@ -264,6 +264,9 @@ static enum refusal read_state(struct workload *w, const struct ask *ask, uint32
                                const struct range_query *query, struct range_result *ret_found)
 {
     struct store *store = workload_store(w, place);
+    if (replica_installing(sim_replica(w->sim, place)))
+        workload_object(w, "answer", "a read is served from a vacated store", ask,
+                        store_revision(store), 0);
     enum refusal refusal = store_range(store, query, &w->scratch, ret_found);
     refusal = check_refusal(w, ask, place, query->revision, refusal);
     if (refusal == REFUSAL_NONE)

@@ -287,7 +287,7 @@ static void onlooker_turn(struct onlooker *onlooker)
 {
     struct workload *w = onlooker->all->w;
     struct observation seen;
-    if (!draw_percent(w->prng, 20))
+    if (replica_installing(sim_replica(w->sim, onlooker->place)) || !draw_percent(w->prng, 20))
         return;
     while (onlooker->ready) {
         onlooker->ready = false;

@@ -147,7 +147,9 @@ static void submit(struct call *call)
 
 void front_serve(struct call *call, struct replica *replica)
 {
-    if (call->kind == CALL_WRITE) {
+    if (replica_installing(replica)) {
+        call_answer(call, OUTCOME_UNKNOWN);
+    } else if (call->kind == CALL_WRITE) {
         submit(call);
     } else if (!passes(call, read_fence(call))) {
         return;
