@@ -54,10 +54,10 @@ struct sim_options {
     uint32_t disk_error; /* of a write or a sync: the member must stop */
     uint32_t disk_read_error;
     uint32_t install_faults; /* of a crash in each turn, or a failed read, while installing */
-    uint32_t disk_full;  /* for a while */
-    uint32_t rot;        /* bits of what is at rest; the atlas keeps a good copy elsewhere */
-    uint32_t misdirect;  /* a write goes to another place of its file */
-    uint32_t lost_write; /* a write is acknowledged and never happens */
+    uint32_t disk_full;      /* for a while */
+    uint32_t rot;            /* bits of what is at rest; the atlas keeps a good copy elsewhere */
+    uint32_t misdirect;      /* a write goes to another place of its file */
+    uint32_t lost_write;     /* a write is acknowledged and never happens */
 
     /* Processes. */
     uint32_t crash;    /* per nemesis tick; the disk loses what was not synced, sector by sector */

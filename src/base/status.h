@@ -26,7 +26,7 @@
     X(STOPPED, "stopping")                                                                         \
     X(UNSUPPORTED, "not supported")                                                                \
     X(MISMATCH, "belongs to another cluster or member")                                            \
-    X(READ_ONLY, "the file system is read-only") \
+    X(READ_ONLY, "the file system is read-only")                                                   \
     X(INSTALLING, "this member is installing a snapshot")
 
 enum status {

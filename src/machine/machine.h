@@ -95,8 +95,8 @@ struct machine_events {
 /* `era` is the cluster's initial configuration. It is copied. */
 struct machine *machine_new(struct mem *mem, const struct era *era);
 void machine_free(struct machine *machine);
-/* Moves the store's data and the keyspaces to a new machine, which is only for machine_discard. This
- * one keeps its slot, configuration, members, users, sessions and watchers. It must not apply
+/* Moves the store's data and the keyspaces to a new machine, which is only for machine_discard.
+ * This one keeps its slot, configuration, members, users, sessions and watchers. It must not apply
  * entries, be saved, answer reads or give digests any more. */
 struct machine *machine_vacate(struct machine *machine);
 /* Ends the savers and frees about `budget` bytes. False if only machine_free is left to do. */

@@ -75,8 +75,9 @@ struct replica_config {
     uint64_t record_bytes;   /* the maximum size of a log record; 0: default */
     uint64_t pending_bytes;  /* may wait for the disk before work is held back; 0: default */
     uint64_t log_keep_bytes; /* of log kept before a snapshot, for lagging peers; 0: default */
-    uint64_t vacate_bytes; /* a state of this size is freed before a snapshot is loaded; 0: by quota */
-    uint16_t level;          /* the newest supported cluster version, for tests; 0: ERA_LEVEL */
+    uint64_t
+        vacate_bytes; /* a state of this size is freed before a snapshot is loaded; 0: by quota */
+    uint16_t level;   /* the newest supported cluster version, for tests; 0: ERA_LEVEL */
     const struct replica_observer *observer; /* may be NULL */
     void *owner;
     /* The member cannot continue, for example because its disk failed. The process must exit. */

@@ -16,7 +16,8 @@ struct request;
 
 /* With OK, a write's `result` is the outcome of applying it, which may be a refusal. The other
  * statuses are NO_LEADER, TIMEOUT (the outcome of a write is unknown), BUSY, STOPPED, NO_SPACE,
- * CORRUPT (this member's state has diverged), TOO_LARGE, STALE (see replica_read_recent) and INSTALLING. */
+ * CORRUPT (this member's state has diverged), TOO_LARGE, STALE (see replica_read_recent) and
+ * INSTALLING. */
 typedef void (*request_done_fn)(struct request *request, enum status status,
                                 const struct result *result);
 
@@ -231,7 +232,7 @@ struct replica_status {
     uint64_t leader; /* member id; 0: none known */
     uint64_t term;   /* grows with each change of leader */
     bool leading;
-    bool serving; /* it is running, and its state is present and has not diverged */
+    bool serving;    /* it is running, and its state is present and has not diverged */
     bool installing; /* see replica_installing */
     bool diverged;
     bool votes;         /* false while it is new, a learner, or recovering */

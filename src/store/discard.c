@@ -3,6 +3,8 @@
  * Invariant: between two slices the store is fit only for another slice, or for store_free. */
 #include "store/store_internal.h"
 
+#define LEASED_KEY_BYTES 32 /* in the tree of its lease */
+
 struct store *store_vacate(struct store *store)
 {
     struct store *vacant = store_new(store->mem.parent);
@@ -38,7 +40,7 @@ bool store_discard(struct store *store, uint64_t *budget)
     savers_abandon(store);
     while (!list_empty(&store->leases_list) && *budget > 0) {
         struct lease *lease = container_of(store->leases_list.next, struct lease, link);
-        discard_spend(budget, lease->keys.count * sizeof(struct key *));
+        discard_spend(budget, lease->keys.count * LEASED_KEY_BYTES);
         lease_free(store, lease);
     }
     discard_versions(store, budget);

@@ -221,7 +221,8 @@ static void judge(void *part)
     for (uint32_t place = 0; place < sim_members(o->sim); place++) {
         struct replica *replica = sim_replica(o->sim, place);
         for (const struct as_of *at = c->answers;
-             replica != NULL && !replica_installing(replica) && at < c->answers + c->answers_count; at++) {
+             replica != NULL && !replica_installing(replica) && at < c->answers + c->answers_count;
+             at++) {
             struct machine *machine = replica_machine(replica);
             int64_t revision;
             bool known = moment_as_of(machine, at->ms, &revision);

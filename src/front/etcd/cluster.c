@@ -236,7 +236,8 @@ static void call_member_promote(struct call *call, const void *message)
 }
 
 const struct method cluster_methods[] = {
-    {"MemberList", "/v3/cluster/member/list", ACCESS_USER, .anytime = true, .request = call_member_list},
+    {"MemberList", "/v3/cluster/member/list", ACCESS_USER, .anytime = true,
+     .request = call_member_list},
     {"MemberAdd", "/v3/cluster/member/add", ACCESS_ROOT, .fresh = true, .request = call_member_add},
     {"MemberRemove", "/v3/cluster/member/remove", ACCESS_ROOT, .fresh = true,
      .request = call_member_remove},

@@ -41,7 +41,8 @@ static const char *alarm_problem(struct http_pages *pages, struct bytes query)
 /* Any other failure of the read is reported as a timeout. */
 static const char *read_problem(const struct error_texts *errors, enum status status)
 {
-    bool named = status == STATUS_CORRUPT || status == STATUS_STOPPED || status == STATUS_INSTALLING;
+    bool named =
+        status == STATUS_CORRUPT || status == STATUS_STOPPED || status == STATUS_INSTALLING;
     return status == STATUS_OK ? NULL : errors->of_status(named ? status : STATUS_TIMEOUT).text;
 }
 

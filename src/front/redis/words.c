@@ -69,7 +69,8 @@ bool redis_succeeded(struct redis_request *request, enum status status, bool wri
         return true;
     if (status == STATUS_NO_SPACE || status == STATUS_TOO_LARGE)
         return redis_fail(request, status == STATUS_NO_SPACE ? no_memory : too_large);
-    bool unsure = written && status != STATUS_NO_LEADER && status != STATUS_BUSY && status != STATUS_INSTALLING;
+    bool unsure = written && status != STATUS_NO_LEADER && status != STATUS_BUSY &&
+                  status != STATUS_INSTALLING;
     return redis_fail_for(
         request,
         unsure ? "ERR outcome unknown: %w; the write may have been applied, or may be applied later"

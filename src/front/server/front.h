@@ -57,7 +57,7 @@ struct front {
     struct list lasting;   /* calls that a change of the fence may end */
     uint64_t fence_digest; /* when they were last checked */
 
-    struct list parked; /* woken calls that wait until a snapshot is installed */
+    struct list parked;        /* woken calls that wait until a snapshot is installed */
     struct list deferred;      /* calls whose compressed message waits, oldest first */
     size_t decompressed_bytes; /* in this loop iteration */
 

@@ -234,9 +234,9 @@ struct snapshot_receiver {
     struct buffer filling; /* came while a write is under way */
     struct buffer writing;
     struct bytes part;
-    bool idle;   /* no job is under way */
-    bool ending; /* no more bytes come */
-    bool synced; /* or being synced */
+    bool idle;                       /* no job is under way */
+    bool ending;                     /* no more bytes come */
+    bool synced;                     /* or being synced */
     struct snapshot_stream arriving; /* checks the chunks */
     struct buffer cut;               /* the beginning of a block that the last chunk has cut */
     struct snapshot_stream stream;   /* reads the file back */

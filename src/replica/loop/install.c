@@ -1,9 +1,10 @@
 /* Acts on finished snapshots: publishes this member's own, and installs those of peers.
  *
  * If two states do not fit in memory, the old one is freed once the file is checked and durable.
- * Until the new one is loaded the member is `installing`. It serves nothing, and to its engine it is
- * a paused process: messages are lost, and time, durable records and links are reported afterwards.
- * The old snapshot and the log stay untouched, so a crash or a failed load is an ordinary restart.
+ * Until the new one is loaded the member is `installing`. It serves nothing, and to its engine it
+ * is a paused process: messages are lost, and time, durable records and links are reported
+ * afterwards. The old snapshot and the log stay untouched, so a crash or a failed load is an
+ * ordinary restart.
  *
  * Invariant: the applied state never moves back. */
 #include "replica/loop/loop.h"

@@ -279,7 +279,8 @@ void replica_start(struct replica *r)
 void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
 {
     r->loop->stop_owner = owner;
-    if (r->failed || !r->started || r->installing || r->role != ROLE_LEADER || r->era.configuration.count == 1) {
+    if (r->failed || !r->started || r->installing || r->role != ROLE_LEADER ||
+        r->era.configuration.count == 1) {
         stopped(owner);
         return;
     }
