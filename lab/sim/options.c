@@ -314,9 +314,8 @@ static void draw_limits(struct prng *prng, struct sim_options *o)
     o->quota_bytes = draw_percent(prng, 85) ? UINT64_MAX : draw_logarithmic(prng, 20000, 400000);
     struct prng own = draw_stream(o->seed, 71);
     o->compression_backlog_bytes = draw_percent(&own, 20) ? 0 : draw_logarithmic(&own, 1, 20000);
-    /* Derived from another draw, so that every seed keeps its other options. */
-    o->vacate_bytes = o->log_keep_bytes % 4 == 0 ? 0 : 1;
-    o->install_faults = o->log_keep_bytes % 4 == 1 ? 50000 : 0;
+    o->vacate_bytes = draw_percent(&own, 75) ? 1 : 0;
+    o->install_faults = draw_percent(&own, 30) ? 50000 : 0;
 }
 
 static void draw_workload(struct prng *prng, struct sim_options *o)

@@ -12,6 +12,7 @@ struct store *store_vacate(struct store *store)
     vacant->revision = store->revision;
     vacant->compacted = store->compacted;
     vacant->counts = store->counts;
+    vacant->compression.enabled = store->compression.enabled;
     store_adopt_watchers(vacant, store);
     savers_abandon(store);
     return vacant;

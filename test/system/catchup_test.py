@@ -10,14 +10,16 @@ A follower is paused until the others have trimmed their logs. While it catches 
 
 --wiped measures how long a new member with an empty data directory takes instead; it also runs with --system etcd.
 """
+import json
 import signal
+import subprocess
 import threading
 import time
 
 import cluster
 import etcd_api as api
 import grpc
-from quota_test import MIB, bench, compact, figure, sanitized
+from quota_test import MIB, compact, figure, sanitized
 
 VALUE = 10000
 REASON = "installing a snapshot"
@@ -78,6 +80,15 @@ class Watcher(threading.Thread):
             self.values.append(error.code())
 
 
+def fill(member, keys):
+    """Returns how many puts failed."""
+    synod = member.cluster.run.arguments.bench or member.cluster.run.binary
+    done = subprocess.run([synod, "bench", "put", "--endpoints", member.endpoint, "--json", "--quiet", "--sequential",
+                           f"--total={keys}", f"--keys={keys}", f"--value-size={VALUE}", "--values=random", "--streams=32",
+                           "--timeout=60s"], capture_output=True, text=True, check=False)
+    return sum(error["count"] for error in json.loads(done.stdout)["errors"])
+
+
 def revision_of(member):
     status = member.status(5)
     return status.header.revision if status else 0
@@ -115,7 +126,7 @@ def lagging(run, check, size):
     late = next(member for member in made.members if member is not leader)
     idle = cluster.resident_bytes(late.process.pid)
     keys = size // VALUE
-    check.equal("no put fails", bench(leader, keys, keys, VALUE), 0)
+    check.equal("no put fails", fill(leader, keys), 0)
     made.settle(120)
     watcher = Watcher(late)
     marks = fall_behind(made, leader, late)
@@ -154,7 +165,7 @@ def wiped(run, check, size):
     made = run.cluster(1, extra=extra, spare=1).start()
     leader, new = made.machines
     keys = size // VALUE
-    check.equal("no put fails", bench(leader, keys, keys, VALUE), 0)
+    check.equal("no put fails", fill(leader, keys), 0)
     compact(leader)
     time.sleep(run.arguments.rest)
     goal = revision_of(leader)
@@ -176,5 +187,6 @@ if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--megabytes", type=int, default=96, help="of random values")
     parser.add_argument("--wiped", action="store_true", help="measure the catch-up of a new member")
+    parser.add_argument("--bench", help="the synod program that writes the values, if the server is another")
     parser.add_argument("--rest", type=float, default=0, help="seconds between the last put and that measurement")
     cluster.main(test, parser.parse_args())

@@ -14,9 +14,8 @@ static struct bytes key_of(uint64_t number)
 
 static void put(struct store *store, uint64_t number, int64_t lease)
 {
-    struct kv previous;
     store_begin(store);
-    (void)store_put(store, &(struct put){.key = key_of(number), .lease = lease}, &previous);
+    store_put(store, &(struct put){.key = key_of(number), .lease = lease});
     (void)store_commit(store);
 }
 
@@ -31,7 +30,7 @@ static struct store *used_store(struct mem *mem, uint32_t work)
         put(store, prng_below(&prng, KEYS), (int64_t)prng_below(&prng, 50));
         struct key_range range = {.key = key_of(prng_below(&prng, KEYS))};
         store_begin(store);
-        (void)store_delete(store, &range, NULL, NULL);
+        (void)store_delete(store, &range);
         (void)store_commit(store);
     }
     assert_int_equal(store_compact(store, store_revision(store) - 100), REFUSAL_NONE);
