@@ -52,6 +52,8 @@ static struct replica *call_begin(struct call *call, request_done_fn done)
     struct sim *sim = call->all->w->sim;
     uint32_t place = (uint32_t)prng_below(&call->all->prng, sim_members(sim));
     struct replica *replica = sim_paused(sim, place) ? NULL : sim_replica(sim, place);
+    if (replica != NULL && replica_installing(replica))
+        replica = NULL; /* the front refuses the call */
     if (replica != NULL)
         call->place = place;
     request_init(&call->request, done);

@@ -97,6 +97,8 @@ struct consul_query consul_query_begin(struct consul_model *m, struct replica *r
 
 void consul_query_check(struct consul_model *m, struct replica *replica, struct consul_query *query)
 {
+    if (replica_installing(replica))
+        return; /* it waits until the snapshot is loaded */
     query->turns_overdue +=
         member_version(m, replica)->contents.views[query->view] != query->content ||
         replica_now(replica) >= query->wait.until_ns;

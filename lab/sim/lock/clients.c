@@ -377,6 +377,10 @@ static void turn(void *part, uint32_t place)
     if (!front->used)
         return;
     end_attempts(all, place, sim_now(w->sim));
+    if (replica_installing(sim_replica(w->sim, place))) { /* the service does not run */
+        front->was_busy = true;
+        return;
+    }
     /* Its news comes with its next loop iteration. A forgotten wake-up shows as silence below. */
     bool busy = locks_busy(locks_of(sim_replica(w->sim, place)));
     if (busy)
