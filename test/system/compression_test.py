@@ -1,0 +1,226 @@
+#!/usr/bin/python3
+"""Value compression, as clients and operators see it.
+
+Every way of reading returns the bytes that were written, and members agree whether they compress or not.
+A new cluster compresses by default. An existing one does so only on request, and can be rolled back until then.
+"""
+import json
+import os
+import queue
+import random
+import shutil
+import subprocess
+
+import cluster
+import etcd_api as api
+import fixture
+import upgrade_test
+
+KEYS, EDITIONS, SIZE = 60, 20, 6000
+PREFIX = b"pods/"
+ALL = {"key": PREFIX, "range_end": api.prefix_end(PREFIX)}
+SNAPSHOTS = ["--snapshot-count", "200"]
+PHYSICAL, LOGICAL = "etcd_mvcc_db_total_size_in_bytes", "synod_store_logical_bytes"
+ENABLED, BACKLOG = "synod_store_compression_enabled", "synod_store_compression_backlog_bytes"
+
+
+def key_of(number):
+    return PREFIX + b"%04d" % number
+
+
+def value_of(number, edition, size=SIZE):
+    """Text that compresses to about a third. All values begin alike, and the editions of a key differ in the middle."""
+    draw = random.Random(number)
+    words = [draw.randbytes(4).hex() for _ in range(60)]
+    text = ("k8s\0 pod " + " ".join(draw.choices(words, k=size // 9))).encode()
+    return text[:size // 2] + b"edition %d" % edition + text[size // 2:]
+
+
+def call(member, method, **fields):
+    return getattr(member.api, method)(api.MESSAGES[api.METHODS[method][1]](**fields), timeout=60, wait_for_ready=True)
+
+
+def metric(member, name):
+    _, body = cluster.http_get(member.client_url + "/metrics", 30)
+    text = body.decode() if isinstance(body, bytes) else body
+    [line] = [line for line in text.splitlines() if line.startswith(name + " ")]
+    return float(line.split()[1])
+
+
+def ratio(member):
+    cluster.wait_until(f"an empty backlog at {member.name}", lambda: metric(member, BACKLOG) == 0)
+    return metric(member, LOGICAL) / metric(member, PHYSICAL)
+
+
+def synod(run, *words):
+    return subprocess.run([run.binary, *words], check=True, capture_output=True, text=True, timeout=120).stdout
+
+
+def write(member, editions):
+    """Returns the revision at the end of each edition."""
+    return [max(call(member, "Put", key=key_of(number), value=value_of(number, edition)).header.revision for number in range(KEYS))
+            for edition in editions]
+
+
+def has_edition(member, edition, revision=0):
+    found = [(kv.key, kv.value) for kv in call(member, "Range", revision=revision, **ALL).kvs]
+    return found == [(key_of(number), value_of(number, edition)) for number in range(KEYS)]
+
+
+def watched(member, count):
+    requests = queue.Queue()
+    requests.put(api.WatchRequest(create_request=api.WatchCreateRequest(start_revision=1, prev_kv=True, **ALL)))
+    stream = member.api.Watch(iter(requests.get, None), timeout=60)
+    events = []
+    while len(events) < count:
+        events += [(event.kv.value, event.prev_kv.value) for event in next(stream).events]
+    requests.put(None)
+    stream.cancel()
+    return events
+
+
+def check_reads(check, member, revisions):
+    check(f"{member.name} has every edition", all(has_edition(member, edition, at) for edition, at in enumerate(revisions)))
+    wanted = [(value_of(number, edition), value_of(number, edition - 1) if edition else b"")
+              for edition in range(len(revisions)) for number in range(KEYS)]
+    check(f"a watch at {member.name} replays them with their previous values", watched(member, len(wanted)) == wanted)
+    values = [kv.value for kv in call(member, "Range", sort_target=4, sort_order=2, **ALL).kvs]
+    check(f"{member.name} sorts by value", values == sorted((value_of(n, len(revisions) - 1) for n in range(KEYS)), reverse=True))
+
+
+def check_writes_that_read(check, member, edition):
+    compare = api.Compare(key=key_of(0), target=3, value=value_of(0, edition))
+    check("a transaction compares a compressed value", call(member, "Txn", compare=[compare], success=[
+        api.RequestOp(request_put=api.PutRequest(key=b"compared"))]).succeeded)
+    previous = call(member, "Put", key=key_of(1), ignore_value=True, prev_kv=True).prev_kv.value
+    check("a put returns and keeps one", previous == call(member, "Range", key=key_of(1)).kvs[0].value == value_of(1, edition))
+    deleted = call(member, "DeleteRange", prev_kv=True, **ALL).prev_kvs
+    check("a deletion returns them", [kv.value for kv in deleted] == [value_of(number, edition) for number in range(KEYS)])
+
+
+def restored(run, path, name, *flags, server=None):
+    made = run.cluster(size=1, name=name, extra=flags, server=server)
+    [member] = made.members
+    subprocess.run([server[0] if server else run.binary, "snapshot", "restore", path, "--data-dir", member.data, "--name", member.name,
+                    "--initial-cluster", f"{member.name}={member.advertised}", "--initial-advertise-peer-urls", member.advertised,
+                    "--initial-cluster-token", made.token, *flags], check=True, capture_output=True, timeout=120)
+    return member
+
+
+def check_backup(run, check, member, revisions, old):
+    path = os.path.join(run.folder, "backup.db")
+    synod(run, "snapshot", "save", path, "--endpoints", member.endpoint)
+    check("a backup has the logical size", os.path.getsize(path) > KEYS * EDITIONS * SIZE)
+    for mode, version in (("on", 7), ("off", 2)):
+        copy = restored(run, path, f"restored-{mode}", "--value-compression", mode)
+        size = sum(entry.stat().st_size for entry in os.scandir(os.path.join(copy.data, "snap")))
+        check(f"a restore with compression {mode} writes a snapshot of the expected size",
+              (size < KEYS * EDITIONS * SIZE / 5) == (mode == "on"), size)
+        check(f"and is at cluster version {version} at most", max(fixture.formats(copy)["cluster version"]) <= version)
+        copy.cluster.start()
+        check("and has every edition", all(has_edition(copy, edition, at) for edition, at in enumerate(revisions)))
+        copy.stop()
+    copy = restored(run, path, "restored-old", server=[old, "serve"])
+    copy.cluster.start()
+    check("the last release restores the backup", has_edition(copy, 0, revisions[0]) and has_edition(copy, EDITIONS - 1))
+    copy.stop()
+
+
+def new_cluster(run, check, old):
+    made = run.cluster(extra=SNAPSHOTS)
+    one, two, plain = made.members
+    one.start()
+    two.start()
+    plain.start("--value-compression", "off")
+    made.wait_ready()
+    revisions = write(one, range(EDITIONS))
+    made.settle()
+    check.equal("a new cluster compresses, except where that is off", [metric(m, ENABLED) for m in made.members], [1, 1, 0])
+    check("history shrinks at least 10 times", ratio(one) > 10 and ratio(plain) == 1, (ratio(one), ratio(plain)))
+    check.equal("the logical size is that of the member without compression", metric(one, LOGICAL), metric(plain, PHYSICAL))
+    check.equal("the members' hashes are equal", len({call(member, "HashKV").hash for member in made.members}), 1)
+    endpoints = ["--endpoints", one.endpoint]
+    cluster.wait_until("both sizes in the status", lambda: "compressed to" in subprocess.run(
+        [run.binary, "status", *endpoints], capture_output=True, text=True, check=False).stdout, pause=0.3)
+    reports = [member["report"] for member in json.loads(cluster.http_get(one.client_url + "/status.json")[1])["members"]]
+    check("and in status.json", any(report["logical_bytes"] > 5 * report["store_bytes"] for report in reports), reports)
+    check_reads(check, one, revisions)
+    check_backup(run, check, one, revisions, old)
+
+    two.kill()
+    two.start()
+    made.wait_ready()
+    check("a restarted member is as small", ratio(two) > 10, ratio(two))
+    check_reads(check, two, revisions)
+    check_writes_that_read(check, two, EDITIONS - 1)
+    made.stop()
+
+
+def transfer(run, check):
+    """More than the 16 MiB of log that a member keeps, so that an empty one needs a snapshot."""
+    made = run.cluster(name="transfer", extra=["--snapshot-count", "20", "--quota-backend-bytes", str(32 << 20)]).start()
+    source, _, wiped = made.members
+    for edition in range(100):
+        call(source, "Put", key=b"large", value=value_of(0, edition, 1_000_000))
+    check("100 MB fit into a quota of 32 MiB", metric(source, LOGICAL) > 100e6 and not source.status(5).errors)
+    wiped.stop()
+    shutil.rmtree(wiped.data)
+    wiped.start("--value-compression", "off")
+    cluster.wait_until("an installed snapshot", lambda: "installed a snapshot" in wiped.log_tail(1000))
+    received = [json.loads(line)["bytes"] for line in wiped.log_tail(1000).splitlines() if "receiving a snapshot" in line]
+    check("a transfer is compressed", 0 < max(received) < 32 << 20, received)
+    check("a member with compression off reads what it received",
+          all(call(wiped, "Range", key=b"large", revision=edition + 2).kvs[0].value == value_of(0, edition, 1_000_000)
+              for edition in (0, 15, 16, 99)))
+    made.stop()
+
+
+def existing_cluster(run, check, old):
+    made = run.cluster(name="existing", extra=SNAPSHOTS, server=[old, "serve"]).start()
+    one, two, three = made.members
+
+    def install(member, program, *flags):
+        member.stop()
+        made.server = [program, "serve"]
+        member.start(*flags)
+        made.wait_ready()
+    revisions = write(one, range(4))
+    for member in made.members:
+        install(member, run.binary)
+    revisions += write(one, range(4, 8))
+    check("an upgraded cluster does not compress by itself", all(ratio(m) == 1 and not metric(m, ENABLED) for m in made.members))
+    install(three, old)
+    install(one, run.binary, "--value-compression", "on")
+    cluster.wait_until("a warning that names the old member", lambda: f"upgrade {three.name} first" in one.log_tail(1000))
+    revisions += write(three, range(8, 12))
+    check("with an old member, the flag waits", ratio(one) == 1 and has_edition(three, 11))
+    install(three, run.binary)
+    cluster.wait_until("compression on every member", lambda: all(metric(member, ENABLED) for member in made.members))
+    check("then the existing values shrink", all(ratio(member) > 8 for member in made.members), [ratio(m) for m in made.members])
+    install(one, run.binary)
+    check("and stay so without the flag", ratio(one) > 8, ratio(one))
+    check_reads(check, one, revisions)
+    two.stop()
+    made.server = [old, "serve"]
+    two.start()
+    cluster.wait_until("the old release to refuse", lambda: not two.alive())
+    check("the old release says that it is too old", any(
+        words in two.log_tail(1) for words in ("use a newer one", "written by a newer version")), two.log_tail())
+    made.server = [run.binary, "serve"]
+    two.start()
+    made.wait_ready()
+    check("and has left the data intact", has_edition(two, 11))
+    made.stop()
+
+
+def test(run):
+    check = cluster.Checks()
+    old = upgrade_test.release()
+    new_cluster(run, check, old)
+    transfer(run, check)
+    existing_cluster(run, check, old)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
