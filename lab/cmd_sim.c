@@ -90,6 +90,7 @@ struct totals {
     uint64_t vacated;
     uint64_t loads_failed;
     uint64_t halted;
+    uint64_t compressed; /* runs */
     uint64_t eras;
     uint64_t changed[CHANGES]; /* runs that changed their engine, quorums, members, an address */
     struct workload_counts workload;
@@ -235,6 +236,7 @@ static void add(struct totals *t, const struct sim_result *r)
     t->vacated += r->vacated;
     t->loads_failed += r->loads_failed;
     t->halted += r->halted;
+    t->compressed += r->compressed;
     t->eras += r->eras > 0 ? r->eras - 1 : 0;
     for (uint32_t i = 0; i < CHANGES; i++)
         t->changed[i] += r->changes >> i & 1;
@@ -316,6 +318,7 @@ static void print_summary(const struct campaign *c)
            " refused; %" PRIu64 " watch events, %" PRIu64 " leases\n",
            t->workload.operations, t->workload.unknown, t->workload.refused, t->workload.events,
            t->workload.leases);
+    printf("values      compressed in %" PRIu64 " runs\n", t->compressed);
     printf("locks       %" PRIu64 " grants, victories and open phases checked\n",
            t->workload.grants);
     printf("histories   %" PRIu64 " operations by revisions, %" PRIu64
@@ -364,6 +367,7 @@ static void print_json(const struct campaign *c)
     json_u64(&json, "restarts", t->restarts);
     json_u64(&json, "halted", t->halted);
     json_u64(&json, "eras", t->eras);
+    json_u64(&json, "runs_with_compression", t->compressed);
     json_u64(&json, "slots", t->oracle.slots);
     json_u64(&json, "deliveries", t->oracle.deliveries);
     json_u64(&json, "leader_changes", t->oracle.leader_changes);

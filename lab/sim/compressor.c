@@ -4,6 +4,8 @@
  * The value is XORed with its base, and written as runs: a count and a byte. */
 #include "sim/compressor.h"
 
+#include "sim/internal.h"
+
 #define RUN_MAX 255U
 
 static uint8_t base_at(struct bytes base, size_t i)
@@ -53,7 +55,25 @@ struct compressor *sim_compressor(void)
 
 enum compression_mode sim_compression_mode(const struct sim_options *options, uint32_t place)
 {
-    static const enum compression_mode modes[] = {COMPRESSION_ON, COMPRESSION_ON, COMPRESSION_AUTO,
+    static const enum compression_mode modes[] = {COMPRESSION_ON, COMPRESSION_ON, COMPRESSION_ON,
                                                   COMPRESSION_AUTO, COMPRESSION_OFF};
+    if (!options->compression)
+        return COMPRESSION_OFF;
     return place == 0 ? COMPRESSION_ON : modes[hash_fold(options->seed, place) % COUNT_OF(modes)];
+}
+
+void compression_upgrade_all(struct sim *sim)
+{
+    for (uint32_t i = 0; i < sim->options.members && sim->options.compression; i++) {
+        struct sim_member *m = &sim->members[i];
+        if (m->level != 0)
+            member_die(m, DEATH_KILL);
+        m->level = 0;
+    }
+}
+
+bool compression_awaited(const struct sim *sim)
+{
+    return sim->options.compression && sim->options.clients > 0 && !sim->result->compressed &&
+           sim->now - sim->nemesis.since < sim->options.liveness_ns / 2;
 }

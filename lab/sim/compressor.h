@@ -1,12 +1,19 @@
-/* A compressor whose output does not depend on any library. */
+/* Value compression in the simulator. */
 #ifndef SYNOD_SIM_COMPRESSOR_H
 #define SYNOD_SIM_COMPRESSOR_H
 
 #include "replica/replica.h"
 #include "sim/options.h"
 
+struct sim;
+
+/* Its output does not depend on any library. */
 struct compressor *sim_compressor(void);
-/* The first machine always turns compression on. The others have any mode. */
+/* With the option `compression`, the first machine turns it on, and the others have any mode. */
 enum compression_mode sim_compression_mode(const struct sim_options *options, uint32_t place);
+/* Restarts the members of older releases with this one, so that the run ends with compression. */
+void compression_upgrade_all(struct sim *sim);
+/* True if clients should go on for a while, because nothing has been compressed yet. */
+bool compression_awaited(const struct sim *sim);
 
 #endif

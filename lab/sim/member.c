@@ -145,6 +145,8 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
 {
     struct sim_member *m = owner;
     const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
+    const struct store *store = machine_store((struct machine *)(uintptr_t)machine);
+    m->sim->result->compressed |= store_logical_size(store) > store_size(store);
     trace_fold(m->sim, TRACE_APPLIED, m->place, slot, machine_digest(machine));
     if (o->on_applied != NULL)
         o->on_applied(o->owner, slot, machine);

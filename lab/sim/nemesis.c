@@ -8,6 +8,7 @@
 #include "replica/recovery/state.h"
 #include "sim/internal.h"
 
+#include "sim/compressor.h"
 #include <stdio.h>
 
 #define TICK_NS (50 * MS)
@@ -711,6 +712,7 @@ static void watch_phase(struct sim *sim)
         heal_for_era(sim);
         if (progressed_and_converged(sim)) {
             phase_set(sim, PHASE_RECOVERY);
+            compression_upgrade_all(sim);
             heal_all(sim);
         } else if (doomed(sim)) {
             surrender(sim);
@@ -719,7 +721,7 @@ static void watch_phase(struct sim *sim)
         }
         break;
     case PHASE_RECOVERY:
-        if (progressed_and_converged(sim)) {
+        if (progressed_and_converged(sim) && !compression_awaited(sim)) {
             phase_set(sim, PHASE_QUIET);
             workload_stop(sim->workload);
         } else if (doomed(sim)) {

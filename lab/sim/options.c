@@ -113,6 +113,7 @@ static const struct field fields[] = {
     WIDE(vacate_bytes, 0, UINT64_MAX),
     WIDE(quota_bytes, 0, UINT64_MAX),
     WIDE(compression_backlog_bytes, 0, UINT64_MAX),
+    FLAG(compression),
     NUMBER(clients, 0, 1000),
     NUMBER(stream_clients, 0, 12),
     NUMBER(znode_clients, 0, 12),
@@ -313,6 +314,7 @@ static void draw_limits(struct prng *prng, struct sim_options *o)
     o->log_keep_bytes = draw_logarithmic(prng, 1, 500000);
     o->quota_bytes = draw_percent(prng, 85) ? UINT64_MAX : draw_logarithmic(prng, 20000, 400000);
     struct prng own = draw_stream(o->seed, 71);
+    o->compression = true;
     o->compression_backlog_bytes = draw_percent(&own, 20) ? 0 : draw_logarithmic(&own, 1, 20000);
     o->vacate_bytes = draw_percent(&own, 75) ? 1 : 0;
     o->install_faults = draw_percent(&own, 30) ? 50000 : 0;

@@ -96,6 +96,7 @@ struct sim_options {
     uint64_t vacate_bytes;
     uint64_t quota_bytes;
     uint64_t compression_backlog_bytes;
+    bool compression;     /* on in every drawn run */
     uint32_t adaptive;    /* machines that adapt their election timeout, a bit each */
     uint32_t local_reads; /* machines that read by shares of the leader's lease, a bit each */
 

@@ -29,6 +29,7 @@ struct sim_result {
     uint64_t eras;         /* that some member has entered, from 1 */
     uint32_t changes;      /* at any time: bits of enum sim_change */
     uint64_t halted;       /* members that found their disk damaged, and said so */
+    bool compressed;       /* some member has held a compressed value */
     struct workload_counts workload;
     struct oracle_counts oracle_counts;
     struct move_counts move;

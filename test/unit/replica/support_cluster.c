@@ -101,6 +101,17 @@ struct cluster *cluster_new(uint64_t seed, uint32_t members)
     return cluster_new_with(seed, members, 0, 0);
 }
 
+struct cluster *cluster_new_compressing(uint64_t seed, uint32_t members, uint64_t quota,
+                                        uint64_t backlog)
+{
+    struct cluster *c = cluster_new_with(seed, members, 0, quota);
+    c->sim.options.compression = true;
+    c->sim.options.compression_backlog_bytes = backlog;
+    for (uint32_t i = 0; i < members; i++)
+        cluster_begin_without(c, i, 0); /* anew, with these options */
+    return c;
+}
+
 struct cluster *cluster_new_far(const char *const *regions, uint32_t members, uint32_t founders,
                                 uint64_t lease_ns, uint32_t local)
 {

@@ -20,6 +20,9 @@ struct cluster *cluster_new(uint64_t seed, uint32_t members);
  */
 struct cluster *cluster_new_with(uint64_t seed, uint32_t members, uint64_t snapshot_slots,
                                  uint64_t quota);
+/* The same with compression, and this limit for its backlog; 0: the default. */
+struct cluster *cluster_new_compressing(uint64_t seed, uint32_t members, uint64_t quota,
+                                        uint64_t backlog);
 /* Before time passes: that founder is told that these, by place, never had data. */
 void cluster_begin_without(struct cluster *cluster, uint32_t member, member_set absent);
 void cluster_free(struct cluster *cluster);

@@ -471,6 +471,31 @@ static void an_expiry_does_not_end_a_lease_that_was_granted_anew(void **state)
     feed_release(&feed);
 }
 
+/* Fronts refuse such a transaction, unless the values arrive after their check. */
+static void a_write_whose_result_is_too_large_is_applied_without_one(void **state)
+{
+    (void)state;
+    static const uint8_t large[2 * 1024 * 1024];
+    struct command operations[100];
+    struct feed feed;
+    struct kv kv;
+    feed_init(&feed);
+    feed_apply(&feed,
+               &(struct command){COMMAND_PUT, .put = {.key = bytes_text("large"),
+                                                      .value = bytes_of(large, sizeof large)}});
+    for (size_t i = 0; i < COUNT_OF(operations); i++)
+        operations[i] = (struct command){COMMAND_RANGE, .range.range.key = bytes_text("large")};
+    operations[COUNT_OF(operations) - 1] =
+        (struct command){COMMAND_PUT, .put.key = bytes_text("written")};
+    struct command txn = {COMMAND_TXN, .txn = {.success = operations, .success_count = 10}};
+    assert_false(feed_apply(&feed, &txn)->incomplete);
+    txn.txn.success_count = COUNT_OF(operations);
+    const struct result *result = feed_apply(&feed, &txn);
+    assert_true(result->incomplete && result->refusal == REFUSAL_NONE);
+    assert_true(feed_get(&feed, "written", &kv));
+    feed_release(&feed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -483,6 +508,7 @@ int main(void)
         cmocka_unit_test(the_member_that_differs_from_a_majority_is_named),
         cmocka_unit_test(a_member_that_is_alone_with_its_digest_learns_it),
         cmocka_unit_test(a_digest_counts_out_of_turn),
+        cmocka_unit_test(a_write_whose_result_is_too_large_is_applied_without_one),
         cmocka_unit_test(a_full_store_takes_deletions_but_no_puts),
         cmocka_unit_test(only_the_lessor_of_now_expires_leases),
         cmocka_unit_test(a_claim_of_an_older_era_makes_no_lessor),
