@@ -13,6 +13,8 @@
 /* Some messages have to be answered, by OpenSSL and at once. Whoever sends those and reads no
  * answer may cost so much memory. */
 #define ANSWERS_MAX ((size_t)64 * 1024)
+#define RECORD_SIZE ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
+#define RECORD_OVERHEAD ((size_t)32) /* header, nonce and tag of the AEAD cipher suites */
 
 /* --- Between OpenSSL and memory ---------------------------------------------------------------*/
 
@@ -182,16 +184,50 @@ static int send_owed(struct net_stream *stream)
     return error == 0 ? 1 : error;
 }
 
+static bool encrypt_bytes(SSL *ssl, struct bytes bytes)
+{
+    size_t taken;
+    return bytes.size == 0 || SSL_write_ex(ssl, bytes.data, bytes.size, &taken) == 1;
+}
+
+/* A record costs both sides more than copying its bytes, so vectors are gathered into full records.
+ * Whole records within a vector, and the end of the last one, are encrypted without a copy. */
+static bool encrypt_vectors(SSL *ssl, const uv_buf_t *vectors, unsigned count)
+{
+    uint8_t array[RECORD_SIZE];
+    struct buffer record = buffer_over(array, sizeof array);
+    for (unsigned i = 0; i < count; i++) {
+        struct bytes rest = bytes_of(vectors[i].base, vectors[i].len);
+        if (record.size > 0) {
+            buffer_append(&record, bytes_take(&rest, RECORD_SIZE - record.size));
+            if (record.size < RECORD_SIZE)
+                continue;
+            if (!encrypt_bytes(ssl, buffer_bytes(&record)))
+                return false;
+            buffer_clear(&record);
+        }
+        size_t kept = i + 1 < count ? rest.size % RECORD_SIZE : 0;
+        if (!encrypt_bytes(ssl, bytes_take(&rest, rest.size - kept)))
+            return false;
+        buffer_append(&record, rest);
+    }
+    return encrypt_bytes(ssl, buffer_bytes(&record));
+}
+
 int secure_write(struct net_stream *stream, const uv_buf_t *vectors, unsigned count)
 {
     struct secure *secure = stream->secure;
     ensure(secure->established);
-    for (unsigned i = 0; i < count; i++) {
-        size_t taken;
-        if (vectors[i].len > 0 &&
-            SSL_write_ex(secure->ssl, vectors[i].base, vectors[i].len, &taken) != 1)
-            return outcome(stream);
-    }
+    size_t size = 0;
+    for (unsigned i = 0; i < count; i++)
+        size += vectors[i].len;
+    size_t owed = secure->owed.size;
+    /* Allocates once, where growing record by record would copy the earlier ones. */
+    if (size > RECORD_SIZE)
+        (void)buffer_extend(&secure->owed, size + (size / RECORD_SIZE + 1) * RECORD_OVERHEAD);
+    secure->owed.size = owed;
+    if (!encrypt_vectors(secure->ssl, vectors, count))
+        return outcome(stream);
     int waits = send_owed(stream);
     stream->writing = waits > 0;
     return waits;

@@ -1,5 +1,6 @@
 /* Streams in TLS: the same as without, for those who may; and a clear word for those who may not.
  */
+#include "net/secure.h"
 #include "net/support_certificate.h"
 #include "net/support_pair.h"
 #include "test.h"
@@ -128,6 +129,51 @@ static void much_that_is_read_late_arrives_in_order(void **state)
     PAIR_UNTIL(pair, pair->server.heard.size == LARGE && pair->client.written == 1);
     assert_memory_equal(pair->server.heard.data, large, LARGE);
     free(large);
+}
+
+static void count_record(int writes, int version, int type, const void *data, size_t size, SSL *ssl,
+                         void *records)
+{
+    (void)version;
+    (void)data;
+    (void)size;
+    (void)ssl;
+    *(size_t *)records += writes && type == SSL3_RT_HEADER;
+}
+
+static void vectors_are_gathered_into_full_records(void **state)
+{
+    enum {
+        RECORD = SSL3_RT_MAX_PLAIN_LENGTH,
+        VECTORS = 5
+    };
+    static const size_t sizes[] = {0, 1, 60, RECORD - 60, RECORD, RECORD + 1, 2 * RECORD + 7};
+    static uint8_t data[VECTORS * 3 * RECORD];
+    static size_t records;
+    struct pair *pair = *state;
+    struct prng prng = prng_seed(1);
+    for (size_t i = 0; i < sizeof data; i++)
+        data[i] = (uint8_t)prng_next(&prng);
+    open_both(pair, false);
+    const struct sockaddr_storage at = pair_listen(pair, false);
+    pair_connect(pair, &at);
+    SSL_set_msg_callback(pair->client.stream.secure->ssl, count_record);
+    SSL_set_msg_callback_arg(pair->client.stream.secure->ssl, &records);
+    for (unsigned round = 0; round < 200; round++) {
+        uv_buf_t vectors[VECTORS];
+        unsigned count = 1 + round % VECTORS;
+        size_t total = 0;
+        for (unsigned i = 0; i < count; i++) {
+            vectors[i] = net_vector(data + total, sizes[prng_below(&prng, COUNT_OF(sizes))]);
+            total += vectors[i].len;
+        }
+        records = 0;
+        buffer_clear(&pair->server.heard);
+        assert_true(net_stream_write(&pair->client.stream, vectors, count, false) >= 0);
+        assert_int_equal(records, (total + RECORD - 1) / RECORD);
+        PAIR_UNTIL(pair, pair->server.heard.size == total && !pair->client.stream.writing);
+        assert_true(bytes_equal(buffer_bytes(&pair->server.heard), bytes_of(data, total)));
+    }
 }
 
 static void who_has_proved_his_name_is_known_by_it(void **state)
@@ -479,6 +525,7 @@ int main(void)
         TEST(bytes_travel_in_tls),
         TEST(bytes_travel_in_the_older_version),
         TEST(much_that_is_read_late_arrives_in_order),
+        TEST(vectors_are_gathered_into_full_records),
         TEST(who_has_proved_his_name_is_known_by_it),
         TEST(who_is_not_asked_has_no_name),
         TEST(a_connection_in_tls_can_be_handed_on),
