@@ -44,6 +44,13 @@ static void fail_with_tls_hint(struct grpc_connection *connection)
                                          "--cacert (and --cert and --key for mutual TLS)");
 }
 
+/* SSL_get_error needs an empty error queue. Looking is much cheaper than clearing. */
+static void clear_tls_errors(void)
+{
+    if (ERR_peek_error() != 0)
+        ERR_clear_error();
+}
+
 /* A call of OpenSSL has not succeeded: that is the end, unless it only needs more input. */
 static void judge_tls(struct grpc_connection *connection, int result)
 {
@@ -213,7 +220,7 @@ static bool send_out(struct grpc_connection *connection)
         return true;
     }
     if (connection->out_size > 0) { /* the first write begins the handshake */
-        ERR_clear_error();
+        clear_tls_errors();
         int result = SSL_write(ssl, connection->out, (int)connection->out_size);
         if (result > 0)
             connection->out_size = 0;
@@ -246,7 +253,7 @@ static void decipher(struct grpc_connection *connection, int size)
 {
     uint8_t *room = connection->client->read_buffer;
     SSL *ssl = connection->ssl;
-    ERR_clear_error();
+    clear_tls_errors();
     if (BIO_pending(SSL_get_wbio(ssl)) > CIPHER_MAX ||
         BIO_write(SSL_get_rbio(ssl), room, size) != size) {
         grpc_connection_fail(connection, GRPC_NO_MEMORY);
@@ -255,6 +262,8 @@ static void decipher(struct grpc_connection *connection, int size)
     while ((size = SSL_read(ssl, room, sizeof connection->client->read_buffer)) > 0) {
         if (!connection_feed(connection, bytes_of(room, (size_t)size)))
             return;
+        if (!SSL_has_pending(ssl) && BIO_pending(SSL_get_rbio(ssl)) == 0)
+            return; /* another read would only ask for more input */
     }
     judge_tls(connection, size);
 }
