@@ -122,7 +122,7 @@ static void real_set_peers(struct world *world, const struct world_peer *peers, 
 
 static bool real_link(struct world *world, uint16_t node, struct world_link *ret_link)
 {
-    const struct peer *peer = peer_find(real_of(world), node);
+    struct peer *peer = peer_find(real_of(world), node);
     if (peer == NULL)
         return false;
     *ret_link = peer->counters;
@@ -159,10 +159,17 @@ static enum status real_disk_run(struct world *world, struct disk_job *job)
     return job->status;
 }
 
+/* The turn's messages leave before its log write. A follower's answer takes longer than the
+ * leader's own write, so it must not wait for the disk thread to wake, or for the background work
+ * at the end of the turn. */
 static void real_disk_submit(struct world *world, enum disk_queue queue, struct disk_job *job)
 {
     struct real_world *real = real_of(world);
     ensure(!real->finishing);
+    if (queue == DISK_QUEUE_LOG && real->in_turn) {
+        list_each (link, &real->peers)
+            send_write(container_of(link, struct peer, link));
+    }
     disk_queue_submit(&real->workers[queue], job);
 }
 
@@ -196,8 +203,10 @@ static void real_turn(struct real_world *real)
     const struct world_events *events = real->config.events;
     if (real->stopping)
         return;
+    real->in_turn = true;
     if (events->on_turn != NULL)
         events->on_turn(events->owner);
+    real->in_turn = false;
     if (!real->started)
         return;
     list_each (link, &real->peers)

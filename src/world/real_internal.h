@@ -71,6 +71,8 @@ struct peer {
     struct outbox filling; /* frames of this turn */
     struct outbox writing; /* frames that the system has not taken yet */
     bool dropping;         /* the queue is full: said so once */
+    int write_error;       /* of send_write, until send_flush reports it */
+    uint64_t drained_ms;   /* loop time at which the socket last had nothing unsent */
 
     struct incoming *incoming;
     bool incoming_lost; /* it broke, and neither direction was made anew since */
@@ -150,6 +152,7 @@ struct real_world {
     uint8_t *receive;      /* RECEIVE_SIZE bytes, valid within one read callback */
     uint64_t refused_at;   /* when a stranger was last logged */
     uint32_t handles_open; /* callbacks that must still come before the memory may go */
+    bool in_turn;          /* on_turn is running */
     bool started;
     bool stopping;
     bool closing;
@@ -202,11 +205,14 @@ void dial_stop(struct peer *peer);
 void send_add(struct peer *peer, struct bytes head, struct blob *entry);
 /* Offers what was added to the system; a link that fails is closed. */
 void send_flush(struct peer *peer);
+/* The same, but it calls no event, so the owner may be on the stack. The next send_flush reports a
+ * failure. */
+void send_write(struct peer *peer);
 /* Forgets everything that was not sent. */
 void send_clear(struct peer *peer);
 uint64_t send_queued(const struct peer *peer);
 /* True if flushed frames still wait in this process or in the socket. */
-bool send_backlogged(const struct peer *peer);
+bool send_backlogged(struct peer *peer);
 /* dial.c, for send.c: the link is no good any more. */
 void dial_fail(struct peer *peer, const char *what, int error);
 /* What was left of a write has gone. */

@@ -8,22 +8,32 @@
 #include <linux/sockios.h>
 #include <sys/ioctl.h>
 
+/* An empty socket is not checked again for this long. Every client request reads the state of the
+ * links, but a backlog matters only if it lasts for a good part of a timeout. */
+#define DRAINED_MS 10
+
 uint64_t send_queued(const struct peer *peer)
 {
     return peer->filling.size + net_stream_unsent(&peer->stream);
 }
 
 /* The socket takes megabytes at once, so an empty queue here does not mean that they have left. */
-bool send_backlogged(const struct peer *peer)
+bool send_backlogged(struct peer *peer)
 {
     if (peer->state != DIAL_UP)
         return false;
     if (net_stream_unsent(&peer->stream) > 0)
         return true;
+    uint64_t now_ms = uv_now(peer->real->config.loop);
+    if (now_ms < peer->drained_ms + DRAINED_MS)
+        return false;
     uv_os_fd_t file;
     int unsent = 0;
-    return uv_fileno(&peer->stream.handle.any, &file) == 0 &&
-           ioctl(file, SIOCOUTQNSD, &unsent) == 0 && unsent > 0;
+    if (uv_fileno(&peer->stream.handle.any, &file) == 0 && ioctl(file, SIOCOUTQNSD, &unsent) == 0 &&
+        unsent > 0)
+        return true;
+    peer->drained_ms = now_ms;
+    return false;
 }
 
 /* One frame may be larger than the queue, and a leader has a few of that kind under way. */
@@ -65,9 +75,10 @@ void send_done(struct net_stream *stream)
     peer->dropping = false;
 }
 
-void send_flush(struct peer *peer)
+void send_write(struct peer *peer)
 {
-    if (peer->state != DIAL_UP || peer->stream.writing || peer->filling.size == 0)
+    if (peer->state != DIAL_UP || peer->write_error != 0 || peer->stream.writing ||
+        peer->filling.size == 0)
         return;
     struct outbox filled = peer->filling;
     peer->filling = peer->writing;
@@ -77,7 +88,7 @@ void send_flush(struct peer *peer)
     uv_buf_t *vectors = outbox_vectors(&peer->writing, &count);
     int waits = net_stream_write(&peer->stream, vectors, count, false);
     if (waits < 0) {
-        dial_fail(peer, "cannot write", waits);
+        peer->write_error = waits;
         return;
     }
     peer->counters.bytes_sent += peer->writing.size;
@@ -85,8 +96,16 @@ void send_flush(struct peer *peer)
         send_done(&peer->stream);
 }
 
+void send_flush(struct peer *peer)
+{
+    send_write(peer);
+    if (peer->state == DIAL_UP && peer->write_error != 0)
+        dial_fail(peer, "cannot write", peer->write_error);
+}
+
 void send_clear(struct peer *peer)
 {
+    peer->write_error = 0;
     outbox_clear(&peer->filling);
     outbox_clear(&peer->writing);
     peer->dropping = false;

@@ -72,6 +72,50 @@ static void three_members_all_reach_each_other(void **state)
     }
 }
 
+static struct {
+    struct net *net;
+    struct disk_job job;
+    bool done;
+} writing;
+
+static void on_written(struct disk_job *job)
+{
+    (void)job;
+    writing.done = true;
+}
+
+static bool is_written(void *context)
+{
+    (void)context;
+    return writing.done;
+}
+
+static void send_and_write(void *owner)
+{
+    struct member *member = owner;
+    struct world_link link;
+    member->events.on_turn = NULL;
+    net_send(writing.net, 1, 2, 7, 1000);
+    assert_true(net_link(writing.net, 1, 2, &link));
+    assert_true(link.bytes_queued > 0);
+    writing.job = (struct disk_job){.op = DISK_OPEN, .name = "log", .done = on_written};
+    member->world->ops->disk_submit(member->world, DISK_QUEUE_LOG, &writing.job);
+    assert_true(net_link(writing.net, 1, 2, &link));
+    assert_int_equal(link.bytes_queued, 0);
+    net_send(writing.net, 1, 2, 8, 1000);
+}
+
+static void messages_leave_before_the_log_job_of_their_turn(void **state)
+{
+    struct net *net = writing.net = *state;
+    start(net, 2);
+    net->members[1].events.on_turn = send_and_write;
+    net_run_until(net, is_written, NULL);
+    wait_heard(net, 2, 2);
+    assert_int_equal(net->members[2].heard[0].head, 7);
+    assert_int_equal(net->members[2].heard[1].head, 8);
+}
+
 static void messages_arrive_in_order_and_intact_whatever_their_size(void **state)
 {
     struct net *net = *state;
@@ -329,6 +373,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LINK_TEST(three_members_all_reach_each_other),
+        LINK_TEST(messages_leave_before_the_log_job_of_their_turn),
         LINK_TEST(messages_arrive_in_order_and_intact_whatever_their_size),
         LINK_TEST(the_largest_message_passes_and_a_larger_one_is_dropped),
         LINK_TEST(a_member_that_leaves_is_reported_and_reached_again_when_it_returns),
