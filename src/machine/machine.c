@@ -135,6 +135,8 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
         return refusal;
     if (machine_alarmed(machine, ALARM_NO_SPACE, 0) && command_cost(&command) > 0)
         return REFUSAL_NO_SPACE;
+    if (machine->era.level >= ERA_LEVEL_COMPRESSION)
+        store_fold_checksums(machine->store);
     return command_type(command.kind)->apply(machine, &command);
 }
 

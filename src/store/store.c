@@ -85,6 +85,11 @@ uint64_t store_digest(const struct store *store)
     return store->digest;
 }
 
+void store_fold_checksums(struct store *store)
+{
+    store->folds_checksums = true;
+}
+
 uint64_t store_content_digest(const struct store *store)
 {
     return store->content;
@@ -128,7 +133,9 @@ static void store_fold(struct store *store, const struct version *v)
     uint64_t digest = hash_fold(store->digest, (uint64_t)v->mod);
     digest = hash_fold(digest, version_tombstone(v) ? UINT64_MAX : (uint64_t)version_lease(v));
     digest = hash_bytes(digest, key_bytes(v->key));
-    store->digest = hash_bytes(digest, version_stored(v)); /* a new version is plain */
+    store->digest = store->folds_checksums
+                        ? hash_fold(digest, store->appended)
+                        : hash_bytes(digest, version_stored(v)); /* it is plain */
 }
 
 static uint64_t content_hash(const struct version *v)
@@ -155,8 +162,8 @@ const struct version *store_append(struct store *store, struct key *key, struct 
     key->newest = version;
     history_append(&store->history, version);
     compression_on_append(store, version);
-    if (!change->deletion)
-        store->content += content_hash(version);
+    store->appended = change->deletion ? 0 : content_hash(version);
+    store->content += store->appended;
     if (lived && before->form == VALUE_DELTA) /* only while a snapshot is loaded */
         version_set_base(before, version);
     if (lived) {

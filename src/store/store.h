@@ -66,6 +66,9 @@ struct store_counts {
 struct store_counts store_counts(const struct store *store);
 /* Running digest over every change since the beginning; equal on members that applied the same. */
 uint64_t store_digest(const struct store *store);
+/* From now on that digest covers a value through its checksum, which saves a pass over it.
+ * All members must switch before the same change. */
+void store_fold_checksums(struct store *store);
 /* Digest of the current version of every key. A snapshot does not store it: loading recomputes it,
  * so it also covers data that was altered on the way. */
 uint64_t store_content_digest(const struct store *store);

@@ -46,12 +46,14 @@ struct store {
     int64_t revision;
     int64_t compacted;
     uint64_t digest;
-    uint64_t content;    /* sum of the hashes of all current versions */
-    uint64_t generation; /* how many stores this one came after, by snapshots */
-    uint64_t garbage;    /* bytes that compaction could free */
-    bool open;           /* between begin and commit */
-    bool vacant;         /* see store_vacate */
-    uint32_t sub;        /* changes in the open revision */
+    uint64_t content;     /* sum of the hashes of all current versions */
+    uint64_t appended;    /* that hash of the last version; 0 for a deletion */
+    bool folds_checksums; /* see store_fold_checksums */
+    uint64_t generation;  /* how many stores this one came after, by snapshots */
+    uint64_t garbage;     /* bytes that compaction could free */
+    bool open;            /* between begin and commit */
+    bool vacant;          /* see store_vacate */
+    uint32_t sub;         /* changes in the open revision */
     struct id_tree leases;
     struct list leases_list;
     uint64_t leases_granted;

@@ -39,7 +39,10 @@ static void disk_queue_run(void *argument)
             uv_mutex_lock(&worker->mutex);
             list_push(&worker->finished, &job->link);
             uv_cond_signal(&worker->done);
+            /* A thread that is woken under the mutex would preempt this one, and block on it. */
+            uv_mutex_unlock(&worker->mutex);
             uv_async_send(worker->wake_core);
+            uv_mutex_lock(&worker->mutex);
         } else if (due_ns == UINT64_MAX) {
             uv_cond_wait(&worker->submitted, &worker->mutex);
         } else {
@@ -71,7 +74,6 @@ void disk_queue_submit(struct disk_worker *worker, struct disk_job *job)
     uv_mutex_lock(&worker->mutex);
     if (error == 0) {
         list_push(&worker->waiting, &job->link);
-        uv_cond_signal(&worker->submitted);
     } else {
         job->error = error;
         job->status = STATUS_NO_MEMORY;
@@ -79,6 +81,7 @@ void disk_queue_submit(struct disk_worker *worker, struct disk_job *job)
         uv_async_send(worker->wake_core);
     }
     uv_mutex_unlock(&worker->mutex);
+    uv_cond_signal(&worker->submitted);
 }
 
 /* Takes the job off the list, if it is there. */
