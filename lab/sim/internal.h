@@ -129,11 +129,18 @@ struct sim_member {
     int64_t drift;
     uint64_t timer_local; /* what it armed; sim->timers has the same as true time */
     uint64_t turns;
+    uint64_t blocked_until; /* a slow apply ends then; the rest of its step happens at that time */
+    uint64_t apply_ns;      /* how long the entry that is being applied takes */
     uint64_t disk_slow_until;
     uint64_t disk_stalled_until; /* the last job that began in that time ends */
     uint64_t disk_full_until;
     uint32_t disk_hangs; /* a bit for each queue: its jobs are not done */
 };
+
+/* slow_apply.c: the longest time that an entry takes; and before and after a member applies it. */
+uint64_t slow_apply_allowance(struct world *world, struct bytes entry);
+void slow_apply_begin(struct sim_member *m, struct bytes entry);
+void slow_apply_end(struct sim_member *m);
 
 /* --- network.c ------------------------------------------------------------------------------- */
 
@@ -183,6 +190,7 @@ struct sim {
     uint64_t now;
     uint64_t sequence;
     uint64_t events_done;
+    uint64_t blocked_ns;
     struct events events;
     /* What is due to members, apart from them so that looking for the next is quick. */
     struct due timers[SIM_MEMBERS_MAX];

@@ -33,14 +33,14 @@ bool member_gone(const struct sim_member *m)
 
 uint64_t member_clock(const struct sim_member *m)
 {
-    int64_t passed = (int64_t)(m->sim->now - m->base_true);
+    int64_t passed = (int64_t)(max_u64(m->sim->now, m->blocked_until) - m->base_true);
     return m->base_local + (uint64_t)(passed + passed * m->drift / 1000000);
 }
 
 static void clock_rebase(struct sim_member *m)
 {
     m->base_local = member_clock(m);
-    m->base_true = m->sim->now;
+    m->base_true = max_u64(m->sim->now, m->blocked_until);
 }
 
 void member_drift(struct sim_member *m, int64_t drift)
@@ -128,6 +128,8 @@ static void on_effect(void *owner, const struct effect *effect)
                   : effect->role == ROLE_CANDIDATE ? "campaigns"
                                                    : "follows",
                   effect->to, effect->ballot.round);
+    if (effect->kind == EFFECT_DELIVER)
+        slow_apply_begin(m, blob_bytes(effect->entry));
     trace_effect(m->sim, m->place, effect);
     if (o->on_effect != NULL)
         o->on_effect(o->owner, effect);
@@ -150,6 +152,7 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     trace_fold(m->sim, TRACE_APPLIED, m->place, slot, machine_digest(machine));
     if (o->on_applied != NULL)
         o->on_applied(o->owner, slot, machine);
+    slow_apply_end(m);
 }
 
 static void on_installed(void *owner, uint64_t slot, const struct machine *machine)
@@ -231,7 +234,7 @@ void member_pause(struct sim_member *m)
 void member_resume(struct sim_member *m)
 {
     struct sim *sim = m->sim;
-    if (!m->paused)
+    if (!m->paused || sim->now < m->blocked_until)
         return;
     sim_trace(sim, m->place, "resumed", 0, 0);
     m->paused = false;
@@ -376,6 +379,8 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .heartbeat_ns = o->heartbeat_ns,
                                     .election_ns = o->election_ns,
                                     .adaptive = (o->adaptive >> m->place & 1) != 0,
+                                    .apply_allowance =
+                                        o->slow_apply_ns > 0 ? slow_apply_allowance : NULL,
                                     .lease_ns = o->lease_ns,
                                     .lease_reads = o->lease_reads || local,
                                     .local_reads = local,
@@ -519,6 +524,7 @@ static void process_over(struct sim_member *m, enum death how)
     m->replica = NULL;
     m->state = MEMBER_DOWN;
     m->paused = false;
+    m->blocked_until = 0;
     m->sim->paused &= ~(1u << m->place);
     no_dues(m);
     for (uint32_t i = 0; i < DISK_QUEUES; i++)

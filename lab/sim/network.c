@@ -268,7 +268,8 @@ static void launch(struct sim *sim, struct packet *packet, bool ordered)
 {
     struct link *link = &sim->links[packet->from][packet->to];
     uint64_t bytes = packet->head_size + packet->entry_size;
-    uint64_t leaves = max_u64(sim->now, link->busy_until);
+    uint64_t sent = max_u64(sim->now, sim->members[packet->from].blocked_until);
+    uint64_t leaves = max_u64(sent, link->busy_until);
     if (throttled(sim, packet))
         leaves = link->busy_until = transmitted_at(&sim->options, leaves, bytes);
     link->bytes_sent += bytes;

@@ -99,6 +99,7 @@ static const struct field fields[] = {
     WIDE(heartbeat_ns, MS, 100 * SECONDS),
     WIDE(election_ns, 5 * MS, 1000 * SECONDS),
     NUMBER(adaptive, 0, (1 << SIM_MEMBERS_MAX) - 1),
+    WIDE(slow_apply_ns, 0, 10 * SECONDS),
     WIDE(lease_ns, 0, 100 * SECONDS),
     FLAG(lease_reads),
     WIDE(checkpoint_ns, 0, 1000 * SECONDS),
@@ -354,6 +355,7 @@ void sim_options_calm(struct sim_options *o)
     o->crash_at_effect = o->crash_at_name = o->crash_at_boot = 0;
     o->pause = o->wipe = o->mistake = o->restore = 0;
     o->damage_all_copies = false;
+    o->slow_apply_ns = 0;
 }
 
 /* Some seeds are calm: what happens without any fault must be right too, and fast. */
@@ -471,6 +473,13 @@ static void draw_adaptive(struct sim_options *o)
         o->adaptive = draw_percent(&prng, 70) ? all : (uint32_t)prng_below(&prng, all);
 }
 
+static void draw_slow_applies(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 53);
+    if (draw_percent(&prng, 10))
+        o->slow_apply_ns = draw_logarithmic(&prng, 10 * MS, 2 * SECONDS);
+}
+
 static void draw_consul(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 51);
@@ -534,6 +543,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_consul(options);
     draw_slow_links(options);
     draw_adaptive(options);
+    draw_slow_applies(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
 }

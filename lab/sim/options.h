@@ -96,9 +96,10 @@ struct sim_options {
     uint64_t vacate_bytes;
     uint64_t quota_bytes;
     uint64_t compression_backlog_bytes;
-    bool compression;     /* on in every drawn run */
-    uint32_t adaptive;    /* machines that adapt their election timeout, a bit each */
-    uint32_t local_reads; /* machines that read by shares of the leader's lease, a bit each */
+    bool compression;       /* on in every drawn run */
+    uint32_t adaptive;      /* machines that adapt their election timeout, a bit each */
+    uint64_t slow_apply_ns; /* one entry in 16 blocks a member for up to this long */
+    uint32_t local_reads;   /* machines that read by shares of the leader's lease, a bit each */
 
     /* Workload. */
     uint32_t clients;

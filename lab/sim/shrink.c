@@ -82,6 +82,7 @@ static bool drop_kinds(struct shrink *s)
                                         "direct_acks",
                                         "local_reads",
                                         "adaptive",
+                                        "slow_apply_ns",
                                         "lease_reads",
                                         "lease_ns",
                                         "checkpoint_ns",

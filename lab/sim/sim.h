@@ -71,6 +71,8 @@ bool sim_belongs(const struct sim *sim, uint32_t place);
 /* NULL while it is down. It may be paused: then it does nothing, and requests to it wait. */
 struct replica *sim_replica(struct sim *sim, uint32_t place);
 bool sim_paused(const struct sim *sim, uint32_t place);
+/* The time that all members together have spent in slow applies. */
+uint64_t sim_blocked_ns(const struct sim *sim);
 /* Grows with each start: a request of an earlier life died with it, its outcome is unknown. */
 uint64_t sim_life(const struct sim *sim, uint32_t place);
 

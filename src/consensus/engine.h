@@ -10,7 +10,8 @@
  *     is seeded state.
  *  2. Effects are executed in list order. A SEND is held until every record persisted before it (in
  *     this step or an earlier one) is durable: a promise can never leave before it is on disk. A
- *     SEND_EARLY claims nothing about the disk and leaves at once.
+ *     SEND_EARLY claims nothing about the disk and leaves at once. Before a slow apply, the host
+ *     executes a step's records and messages ahead of its other effects.
  *  3. Messages may be lost, duplicated, delayed and reordered.
  *  4. A member's own vote counts through the same gate: only when DURABLE says so.
  *  5. Durability is named by a local sequence number (lsn), never by slot or ballot. An engine that
@@ -71,6 +72,16 @@ enum input_kind {
     INPUT_KINDS,
 };
 
+/* No peer is excused for longer after its last message. */
+#define SLOW_SILENCE_MAX_NS (60 * SECOND)
+
+/* What the host has learned about slow applies since the last input. It only affects liveness. */
+struct slow_entry {
+    uint64_t slot;         /* a peer that has not applied this slot yet */
+    uint64_t allowance_ns; /* may be silent for this much longer; 0: there is no news */
+    bool blocked;          /* this member was applying, and could not read its peers' messages */
+};
+
 struct input {
     enum input_kind kind;
     uint64_t now; /* nanoseconds of a clock that never goes back; on every input */
@@ -78,8 +89,8 @@ struct input {
     uint16_t node;
     bool up;
     bool anew;
-    bool slow_entry; /* on every input: an accepted entry will take the leader long to apply */
     uint8_t type;
+    struct slow_entry slow; /* on any input */
     struct lsn lsn;
     uint64_t slot;
     uint64_t token;

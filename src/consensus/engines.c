@@ -29,7 +29,8 @@ static bool note_input(struct local *my, const struct input *input)
         input->kind == INPUT_HEARD || input->kind == INPUT_BACKLOG || input->kind == INPUT_PEER;
     struct peer *peer = of_peer ? local_peer(my, input->from) : NULL;
     my->again = false;
-    my->slow_entry = input->slow_entry;
+    if (input->slow.allowance_ns > 0)
+        peers_excuse(my, &input->slow, input->now);
     /* After a stall of its own, a member may not have read its leader's messages yet. */
     if (my->started && input->now > my->now)
         delays_observe(&my->delays, &my->config, input->now, input->now - my->now);
@@ -53,6 +54,8 @@ static bool note_input(struct local *my, const struct input *input)
             return false;
         peer->down = !input->up;
         peer->link_changed = true;
+        if (peer->down)
+            peer->excused_ns = min_u64(peer->excused_ns, my->now);
         return true;
     case INPUT_START:
         if (my->started)

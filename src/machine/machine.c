@@ -270,56 +270,6 @@ void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry)
     }
 }
 
-static uint64_t keys_in(const struct store *store, const struct key_range *range)
-{
-    return key_range_single(range) ? 0 : store_count(store, range);
-}
-
-/* Counts both branches of a transaction. Decoding has bounded the depth. */
-static uint64_t keys_covered(const struct store *store, const struct command *ops, uint32_t count)
-{
-    uint64_t keys = 0;
-    for (const struct command *op = ops; count > 0; op++, count--) {
-        if (op->kind == COMMAND_DELETE)
-            keys += keys_in(store, &op->delete.range);
-        if (op->kind == COMMAND_RANGE)
-            keys += keys_in(store, &op->range.range);
-        if (op->kind != COMMAND_TXN)
-            continue;
-        for (uint32_t i = 0; i < op->txn.compares_count; i++)
-            keys += keys_in(store, &op->txn.compares[i].range);
-        keys += keys_covered(store, op->txn.success, op->txn.success_count) +
-                keys_covered(store, op->txn.failure, op->txn.failure_count);
-    }
-    return keys;
-}
-
-bool machine_entry_is_slow(struct machine *machine, struct bytes entry)
-{
-    struct batch_header header;
-    if (store_keys(machine->store) < MACHINE_SLOW_KEYS ||
-        batch_header_load(entry, &header) != STATUS_OK)
-        return false;
-    struct reader r = reader_of(bytes_from(entry, BATCH_HEADER_SIZE));
-    uint64_t keys = 0;
-    for (uint32_t i = 0; i < header.count && !r.failed; i++) {
-        struct bytes encoded = read_bytes(&r, read_u32(&r));
-        struct reader kind = reader_of(encoded);
-        struct command command;
-        struct command storage;
-        if (read_u16(&kind) == COMMAND_PUT)
-            continue;
-        if (command_decode(encoded, &machine->scratch, &command) == STATUS_OK) {
-            const struct command *op = command_operation(&command, &storage);
-            keys += keys_covered(machine->store, op, op != NULL);
-            if (command_type(command.kind)->visits != NULL)
-                keys += command_type(command.kind)->visits(machine->store, &command);
-        }
-        arena_reset(&machine->scratch);
-    }
-    return keys >= MACHINE_SLOW_KEYS;
-}
-
 uint64_t machine_slot(const struct machine *machine)
 {
     return machine->slot;

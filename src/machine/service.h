@@ -28,8 +28,8 @@ struct command_type {
     /* The most bytes that the command can add. With NULL or 0, it is accepted even when the quota
      * is used up. */
     uint64_t (*cost)(const struct command *command);
-    /* About how many keys it visits besides its operation (machine_entry_is_slow). NULL: few. */
-    uint64_t (*visits)(const struct store *store, const struct command *command);
+    /* About how many keys it visits besides its operation (machine_entry_work). NULL: few. */
+    uint64_t (*visits)(struct machine *machine, const struct command *command);
     /* Executes the command and fills in machine->result, or returns a refusal and changes nothing.
      * NULL: the kind is valid only inside another command. */
     enum refusal (*apply)(struct machine *machine, const struct command *command);
@@ -88,6 +88,10 @@ extern const unsigned services_end;
 
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);
+
+/* For `visits`: the number of keys that deleting the rows with this prefix counts as. */
+uint64_t machine_prefix_visits(const struct keyspace *rows, struct bytes prefix,
+                               struct arena *arena);
 
 /* For the audit log: each appends a comma and a member of a JSON object. */
 void describe_text(struct text *fields, const char *name, struct bytes value);

@@ -11,6 +11,7 @@ enum replica_notice {
     NOTICE_AFTER_SNAPSHOT,  /* it has: any state may have changed, without an event */
     NOTICE_LESSOR_CHANGED,
     NOTICE_ROUTE_CHANGED, /* messages to the leader or the lessor may have been lost */
+    NOTICE_BLOCKED,       /* a slow apply has ended: replica_blocked_ns has grown */
 };
 
 /* Hooks may submit requests, which are only collected. They never run the engine. */
@@ -41,6 +42,8 @@ uint16_t replica_node(const struct replica *replica);
 void replica_log(const struct replica *replica, enum log_level level, const char *message);
 uint64_t replica_election_timeout(const struct replica *replica);
 uint64_t replica_request_timeout(const struct replica *replica);
+/* The total time in which slow applies kept this member from serving its clients. */
+uint64_t replica_blocked_ns(const struct replica *replica);
 /* Why this member cannot serve requests now; OK if it can. */
 enum status replica_serving(const struct replica *replica);
 /* True once it has caught up with a leader for the first time. */

@@ -46,6 +46,8 @@ struct replica_config {
     struct mem *mem;
     struct identity *identity;       /* the replica updates it, and its file */
     const struct engine_ops *engine; /* NULL: the one that the identity names */
+    /* For the simulator: how long a member may take to apply the entry. NULL: it is estimated. */
+    uint64_t (*apply_allowance)(struct world *world, struct bytes entry);
     bool alone;        /* disaster recovery: this member is a quorum by itself (replica_go_alone) */
     bool moved;        /* the operator declares a copied data directory current */
     member_set absent; /* initial members that never had data, and may miss the bootstrap */

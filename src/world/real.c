@@ -115,6 +115,18 @@ static void real_send(struct world *world, uint16_t to, struct bytes head, struc
         send_add(peer, head, entry);
 }
 
+static void real_flush(struct world *world)
+{
+    list_each (link, &real_of(world)->peers)
+        send_write(container_of(link, struct peer, link));
+}
+
+static void real_hold_links(struct world *world, uint64_t ns)
+{
+    list_each (link, &real_of(world)->peers)
+        peer_hold_link(container_of(link, struct peer, link), ns);
+}
+
 static void real_set_peers(struct world *world, const struct world_peer *peers, uint32_t count)
 {
     peer_set_all(real_of(world), peers, count);
@@ -186,6 +198,8 @@ static const struct world_ops real_ops = {
     .random = real_random,
     .arm = real_arm,
     .send = real_send,
+    .flush = real_flush,
+    .hold_links = real_hold_links,
     .set_peers = real_set_peers,
     .link = real_link,
     .ask = real_ask,

@@ -73,6 +73,8 @@ struct peer {
     bool dropping;         /* the queue is full: said so once */
     int write_error;       /* of send_write, until send_flush reports it */
     uint64_t drained_ms;   /* loop time at which the socket last had nothing unsent */
+    uint64_t held_ns;      /* the link's timeout is extended by so much */
+    uint64_t held_until;   /* until then; 0: it is not */
 
     struct incoming *incoming;
     bool incoming_lost; /* it broke, and neither direction was made anew since */
@@ -192,6 +194,8 @@ void peer_greeting(const struct real_world *real, enum greeting_kind kind, uint1
                    uint8_t ret_raw[GREETING_SIZE]);
 /* Options for a link's socket: no delay, and dead hosts noticed. */
 void peer_tune_socket(struct net_stream *stream);
+/* The system closes a link whose peer does not read. This allows the peer `ns` more. */
+void peer_hold_link(struct peer *peer, uint64_t ns);
 
 /* dial.c: outgoing links */
 void dial_init(struct peer *peer);

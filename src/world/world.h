@@ -127,6 +127,12 @@ struct world_ops {
     /* Best effort: dropped if the peer is not connected or its queue is full. In order while a
      * connection lasts. Keeps a reference to the entry until it is written; copies the head. */
     void (*send)(struct world *world, uint16_t to, struct bytes head, struct blob *entry);
+    /* Offers what was sent to the system now, not at the end of the turn. Calls no event. NULL in a
+     * world that sends at once. */
+    void (*flush)(struct world *world);
+    /* Peers may not read for that long from now on, and no link is closed because of it. NULL in a
+     * world that closes none. */
+    void (*hold_links)(struct world *world, uint64_t ns);
     /* Who the other members are from now on; copied. Who is not among them is not heard any more;
      * the links with it end when the turn does, after what was sent was offered to the system, and
      * then on_peer says that it is down, if it was up. New ones are dialled. One whose address

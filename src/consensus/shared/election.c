@@ -38,24 +38,32 @@ static void draw_jitter(struct election *e, const struct local *my)
 }
 
 /* The silence after which the leader is suspected. A new leader gets the full timeout, because it
- * has the most work, and its delays are not known yet. So does a leader that may be applying a slow
- * entry: it reports the commit only afterwards. */
+ * has the most work, and its delays are not known yet. */
 static uint64_t patience(const struct election *e, const struct local *my)
 {
     if (!my->config.adaptive || e->leader_heard_ns - e->following_ns < my->config.election_ns)
         return my->config.election_ns;
-    if (my->slow_entry)
-        return my->config.election_ns;
     return delays_timeout(&my->delays, &my->config, e->leader_heard_ns, peers_distance(my));
+}
+
+/* A leader that may be blocked by a slow entry is not suspected before this time; 0: any time. */
+static uint64_t excused_until(const struct election *e, const struct local *my)
+{
+    const struct peer *leader = local_peer(my, e->leader);
+    if (leader == NULL || leader->excused_ns == 0 || e->suspected)
+        return 0;
+    return leader->excused_ns + my->config.election_ns;
 }
 
 /* When a follower asks for an election. A delay that it measures meanwhile postpones that. */
 static uint64_t campaign_time(const struct election *e, const struct local *my)
 {
     uint64_t timeout = e->watching ? patience(e, my) : my->config.election_ns;
-    if (timeout == my->config.election_ns)
-        return e->campaign_at;
-    return min_u64(e->campaign_at, e->leader_heard_ns + timeout + e->jitter_ns / 20);
+    uint64_t excused = excused_until(e, my);
+    uint64_t at = e->campaign_at;
+    if (timeout != my->config.election_ns)
+        at = min_u64(at, e->leader_heard_ns + timeout + e->jitter_ns / 20);
+    return excused > at ? excused + e->jitter_ns : at;
 }
 
 /* How long a candidate may need to hear from all whether they would follow it, or to be elected by
@@ -112,7 +120,7 @@ bool election_leader_is_fresh(const struct election *e, const struct local *my)
     if (e->phase >= PHASE_TAKING_OVER)
         return true;
     return e->leader != NODE_NONE && !e->suspected &&
-           my->now - e->leader_heard_ns < patience(e, my);
+           (my->now - e->leader_heard_ns < patience(e, my) || my->now < excused_until(e, my));
 }
 
 void election_follow(struct election *e, const struct local *my, uint16_t leader)

@@ -112,11 +112,41 @@ void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bo
     peer->down = peer->link_changed = false;
     if (state || delivered_upto > peer->delivered_upto)
         peer->delivered_upto = delivered_upto;
+    /* Other messages may be sent between the delivery of a slot and its apply. */
+    if (!state)
+        return;
+    peer->applied_upto = delivered_upto;
+    if (delivered_upto >= peer->slow_slot)
+        peer->excused_ns = min_u64(peer->excused_ns, my->now);
+}
+
+void peers_excuse(struct local *my, const struct slow_entry *slow, uint64_t now)
+{
+    peers_each (peer, my) {
+        if (!peer_up(my, peer))
+            continue;
+        if (peer->applied_upto < slow->slot) {
+            uint64_t until = max_u64(peer->excused_ns, now) + slow->allowance_ns;
+            peer->excused_ns = min_u64(until, peer->heard_ns + SLOW_SILENCE_MAX_NS);
+            peer->slow_slot = max_u64(peer->slow_slot, slow->slot);
+        }
+        if (slow->blocked)
+            peer->excused_ns = max_u64(peer->excused_ns, now);
+    }
+}
+
+bool peers_excused(const struct local *my)
+{
+    peers_each (peer, my)
+        if (peer->excused_ns > my->now)
+            return true;
+    return false;
 }
 
 bool peer_hears(const struct local *my, const struct peer *peer)
 {
-    return peer->heard_ns != 0 && my->now - peer->heard_ns < my->config.election_ns;
+    return peer->heard_ns != 0 &&
+           my->now < max_u64(peer->heard_ns, peer->excused_ns) + my->config.election_ns;
 }
 
 bool peer_up(const struct local *my, const struct peer *peer)

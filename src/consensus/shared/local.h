@@ -15,7 +15,10 @@ struct peer {
     bool down;     /* the host said so, and nothing came since */
     bool hears_us; /* it said so */
     uint64_t delivered_upto;
-    uint64_t heard_ns; /* 0: never */
+    uint64_t heard_ns;     /* 0: never */
+    uint64_t applied_upto; /* according to its last heartbeat, which no unfinished apply precedes */
+    uint64_t slow_slot;    /* it may be blocked until it has applied this slot, */
+    uint64_t excused_ns;   /* so its silence counts only from then on; 0: it was never excused */
     uint64_t greeted_ns;
     uint64_t arriving_ns; /* when bulk data last came from it; 0: never */
     uint64_t backlog_began_ns;
@@ -37,10 +40,9 @@ struct local {
     uint64_t now;
     struct lsn durable;
     bool started;
-    bool nonvoting;  /* a part of its past is lost: this member learns but does not vote */
-    bool observes;   /* it stands in no quorum: it takes what is proposed, and nobody counts that */
-    bool slow_entry; /* as the last input said */
-    bool again;      /* bounded work is left over: wake at once */
+    bool nonvoting; /* a part of its past is lost: this member learns but does not vote */
+    bool observes;  /* it stands in no quorum: it takes what is proposed, and nobody counts that */
+    bool again;     /* bounded work is left over: wake at once */
     uint64_t told_upto;             /* some leader said that all is chosen up to here */
     struct peer peers[MEMBERS_MAX]; /* by place */
     struct engine_counters counters;
@@ -82,6 +84,10 @@ static inline member_set peer_bit(const struct peer *peer)
 
 /* A message came. `state`: it says how things are now; others may have been overtaken. */
 void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bool state);
+/* Excuses the silence of the peers that were heard at the last input; `now` is that of this one. */
+void peers_excuse(struct local *my, const struct slow_entry *slow, uint64_t now);
+/* True while some peer may be blocked by a slow entry. */
+bool peers_excused(const struct local *my);
 /* Heard lately, whatever the host says about the connection? */
 bool peer_hears(const struct local *my, const struct peer *peer);
 bool peer_up(const struct local *my, const struct peer *peer);

@@ -5,7 +5,7 @@
  * when the leader fails.
  *
  * Invariant: all stamps of one clock epoch count from the instant at which its first
- * stamp was applied here. */
+ * stamp was applied here, without the time of slow applies. */
 #include "replica/clock/clock.h"
 
 /* Without a timer, TICKs are an eighth of the idle time apart, within these bounds. */
@@ -47,6 +47,13 @@ void log_clock_on_leadership(struct replica *r)
 {
     r->log_clock->owner = 0;
     r->log_clock->used_ns = replica_now(r);
+}
+
+/* Clients could not renew their sessions meanwhile. No stamp was made, so none goes back. */
+void log_clock_on_blocked(struct replica *r, uint64_t ns)
+{
+    r->log_clock->epoch_ns += ns;
+    r->log_clock->seen_ns += ns;
 }
 
 static void observe(struct replica *r, uint64_t now)

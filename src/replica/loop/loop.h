@@ -20,6 +20,12 @@ struct missed_link {
     bool up;
 };
 
+struct slow {
+    uint64_t last_slot;     /* the highest accepted slot whose entry is slow to apply */
+    uint64_t applying_ns;   /* spent in the applies of the current step */
+    struct slow_entry news; /* for the engine's next input */
+};
+
 struct loop {
     struct replica *replica;
     size_t engine_size;
@@ -27,7 +33,6 @@ struct loop {
     bool stepping;
     uint64_t term;        /* the highest round of any leader that this incarnation has known */
     uint64_t digest_slot; /* of the last digest that was proposed */
-    uint64_t slow_slot;   /* the highest accepted slot whose entry is slow to apply */
     uint64_t retire_ns;   /* when a diverged member falls silent */
     uint64_t armed;       /* the timer's deadline */
     uint64_t links_polled_ns;
@@ -39,6 +44,7 @@ struct loop {
     struct contact contacts[MEMBERS_MAX];
     uint64_t missed_lsn;                          /* became durable while installing; 0: none */
     struct missed_link missed_links[MEMBERS_MAX]; /* by index; NODE_NONE: no change */
+    struct slow slow;
 };
 
 /* --- engine.c: creating and freeing the engine ------------------------------------------------ */
@@ -49,6 +55,16 @@ bool host_supports(const struct replica *r);
 void host_create_engine(struct replica *r);
 /* Does nothing if there is no engine. */
 void host_free_engine(struct replica *r);
+
+/* --- slow.c: entries that block a member while it applies them -------------------------------- */
+
+void slow_on_accepted(struct replica *r, uint64_t slot, struct bytes entry);
+/* Returns what the engine has not been told yet. */
+struct slow_entry slow_take_news(struct replica *r);
+/* May these effects apply a slow entry? */
+bool slow_may_block(const struct replica *r, const struct effects *fx);
+/* If the step's applies took long, postpones the timeouts that ran meanwhile. */
+void slow_after_step(struct replica *r);
 
 /* --- step.c: stepping the engine and executing its effects ------------------------------------ */
 

@@ -96,9 +96,7 @@ static void effect_persist(struct replica *r, const struct effect *fx)
     r->claimed = journal_append(r->journal, &record);
     ensure(r->claimed == fx->lsn.value);
     r->counts.entries_accepted += blob_bytes(fx->entry).size > 0;
-    if (r->config.adaptive && r->role != ROLE_LEADER && fx->slot > r->loop->slow_slot &&
-        machine_entry_is_slow(r->machine, blob_bytes(fx->entry)))
-        r->loop->slow_slot = fx->slot;
+    slow_on_accepted(r, fx->slot, blob_bytes(fx->entry));
 }
 
 static void effect_deliver(struct replica *r, const struct effect *fx)
@@ -118,6 +116,7 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
         histogram_add(&r->counts.apply_ns, SHORT_FIRST_NS, took);
         r->counts.applies_slow += took > APPLY_SLOW_NS;
         r->counts.entries_agreed++;
+        r->loop->slow.applying_ns += took;
     }
     snapshots_on_applied(r, entry.size);
     compaction_on_applied(r);
@@ -230,6 +229,17 @@ static bool effect_outlives(const struct effect *fx)
     return fx->kind == EFFECT_PERSIST || fx->kind == EFFECT_SEND || fx->kind == EFFECT_SEND_EARLY;
 }
 
+/* Sends the commit notice before a slow apply, so that all members apply at the same time. */
+static void send_ahead(struct replica *r, const struct effects *fx)
+{
+    for (uint32_t i = 0; i < fx->count && !r->failed; i++) {
+        if (effect_outlives(&fx->items[i]))
+            effect_execute(r, &fx->items[i]);
+    }
+    if (r->world->ops->flush != NULL)
+        r->world->ops->flush(r->world);
+}
+
 void replica_step(struct replica *r, struct input input)
 {
     ensure(!r->loop->stepping);
@@ -240,21 +250,27 @@ void replica_step(struct replica *r, struct input input)
     input.now = replica_now(r);
     struct effects *fx = r->effects;
     uint64_t applied = machine_slot(r->machine);
-    input.slow_entry = applied < r->loop->slow_slot;
+    input.slow = slow_take_news(r);
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
     if (r->observer.on_input != NULL)
         r->observer.on_input(r->observer.owner, &input);
     r->counts.entries_seen += !r->booting && blob_bytes(input.entry).size > 0;
     engine_step(r->ops, r->engine, &input, fx);
+    bool sent = slow_may_block(r, fx);
+    if (sent)
+        send_ahead(r, fx);
     for (uint32_t i = 0; i < fx->count && !r->failed; i++) {
         ensure(!r->booting || fx->items[i].kind == EFFECT_DELIVER ||
                fx->items[i].kind == EFFECT_ROLE);
+        if (sent && effect_outlives(&fx->items[i]))
+            continue;
         if (!configuration_ended(r) || effect_outlives(&fx->items[i]))
             effect_execute(r, &fx->items[i]);
     }
     effects_clear(fx);
     r->loop->stepping = false;
+    slow_after_step(r);
     if (configuration_ended(r))
         configuration_switch(r, true);
     else if (machine_slot(r->machine) != applied && !r->booting)

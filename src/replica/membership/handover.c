@@ -177,6 +177,12 @@ bool handover_by_stall(struct replica *r, uint64_t now, uint16_t *ret_node)
     return false;
 }
 
+void handover_on_blocked(struct replica *r, uint64_t ns)
+{
+    if (r->handover->durable_ns != 0)
+        r->handover->durable_ns += ns;
+}
+
 uint64_t handover_disk_wait(const struct replica *r)
 {
     bool waits = journal_durable(r->journal) != journal_last(r->journal);

@@ -83,6 +83,8 @@ bool handover_by_stall(struct replica *r, uint64_t now, uint16_t *ret_node) MUST
 /* Rank changes and transfers by rank share one pause, so that they do not overlap. */
 bool handover_rank_paused(const struct replica *r, uint64_t now);
 void handover_pause_rank(struct replica *r, uint64_t until);
+/* This member was blocked for that long, and could not see its disk's progress. */
+void handover_on_blocked(struct replica *r, uint64_t ns);
 /* How long records have waited without any becoming durable. */
 uint64_t handover_disk_wait(const struct replica *r);
 void handover_on_reconfigured(struct replica *r);

@@ -232,6 +232,29 @@ static bool recovery_command(const struct machine *machine, struct command *ret_
     return consul_indexes(machine)->latest != 0;
 }
 
+static uint64_t visits_under(struct machine *machine, enum row_type type, struct bytes prefix)
+{
+    struct row_key key;
+    return machine_prefix_visits(consul_rows(machine), key_of(&key, type, prefix),
+                                 &machine->scratch);
+}
+
+static uint64_t visits_trees(struct machine *machine, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < c->ops_count; i++) {
+        if (c->ops[i].verb == CONSUL_DELETE_TREE)
+            keys += visits_under(machine, ROW_ENTRY, c->ops[i].key);
+    }
+    return keys;
+}
+
+static uint64_t visits_held(struct machine *machine, const struct command *command)
+{
+    return visits_under(machine, ROW_HELD, CONSUL_COMMAND(command)->id);
+}
+
 #define COMMON                                                                                     \
     .level = CONSUL_LEVEL, .code = consul_code_command, .check = consul_check_command,             \
     .apply = apply
@@ -240,10 +263,11 @@ static bool recovery_command(const struct machine *machine, struct command *ret_
 #define CATALOG CLIENT, .timed = true, .describe = describe_catalog
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_CONSUL_KV)] = {CLIENT, .cost = cost_keys, .describe = describe_keys},
+    [INDEX_OF(COMMAND_CONSUL_KV)] = {CLIENT, .cost = cost_keys, .visits = visits_trees,
+                                     .describe = describe_keys},
     [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = {SESSION, .cost = cost_records},
     [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = {SESSION},
-    [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = {SESSION},
+    [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = {SESSION, .visits = visits_held},
     [INDEX_OF(COMMAND_CONSUL_REGISTER)] = {CATALOG, .cost = cost_records},
     [INDEX_OF(COMMAND_CONSUL_DEREGISTER)] = {CATALOG},
     [INDEX_OF(COMMAND_CONSUL_CHECK_UPDATE)] = {CATALOG},

@@ -107,8 +107,9 @@ static enum refusal apply_expire(struct machine *machine, const struct command *
     return REFUSAL_NONE;
 }
 
-static uint64_t visits(const struct store *store, const struct command *command)
+static uint64_t visits(struct machine *machine, const struct command *command)
 {
+    const struct store *store = machine->store;
     if (command->kind == COMMAND_LEASE_REVOKE)
         return store_lease_keys_count(store, LEASE_COMMAND(command)->id);
     uint64_t keys = 0;

@@ -148,8 +148,9 @@ static uint64_t cost_copy(const struct command *command)
     return cost;
 }
 
-static uint64_t visits_copy(const struct store *store, const struct command *command)
+static uint64_t visits_copy(struct machine *machine, const struct command *command)
 {
+    const struct store *store = machine->store;
     const struct command_copy *copy = COPY_COMMAND(command);
     uint64_t keys = 0;
     for (uint32_t i = 0; i < copy->changes_count; i++) {

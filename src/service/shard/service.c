@@ -47,8 +47,9 @@ static uint64_t cost_leases(const struct command *command)
 }
 
 /* The search for a lease with keys on both sides. */
-static uint64_t visits_leased(const struct store *store, const struct command *command)
+static uint64_t visits_leased(struct machine *machine, const struct command *command)
 {
+    const struct store *store = machine->store;
     (void)command;
     return store_leases(store) > 0 ? store_keys(store) : 0;
 }

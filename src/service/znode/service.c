@@ -190,6 +190,14 @@ static void reconfigured(struct machine *machine)
     znode_configure(machine, false);
 }
 
+static uint64_t visits_ephemerals(struct machine *machine, const struct command *command)
+{
+    struct znode_key key;
+    uint64_t session = ZNODE_COMMAND(command)->session.id;
+    struct bytes prefix = znode_key_numbered(&key, ZNODE_ROW_EPHEMERAL, session, BYTES_EMPTY);
+    return machine_prefix_visits(machine->keyspaces[KEYSPACE_ZNODES], prefix, &machine->scratch);
+}
+
 #define COMMON                                                                                     \
     .level = ZNODE_LEVEL, .timed = true, .code = znode_code_command, .check = check,               \
     .describe = describe
@@ -199,7 +207,7 @@ static const struct command_type types[] = {
     [INDEX_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize,
                                       .apply = znode_apply_seat},
     [INDEX_OF(COMMAND_ZNODE_TOUCH)] = {SEATED},
-    [INDEX_OF(COMMAND_ZNODE_CLOSE)] = {SEATED},
+    [INDEX_OF(COMMAND_ZNODE_CLOSE)] = {SEATED, .visits = visits_ephemerals},
     [INDEX_OF(COMMAND_ZNODE_WRITE)] = {SEATED, .cost = cost, .bulk = true},
     [INDEX_OF(COMMAND_ZNODE_GRAFT)] = {COMMON, .apply = apply, .cost = cost, .bulk = true},
     [INDEX_OF(COMMAND_ZNODE_ANNOUNCE)] = {COMMON, .apply = apply},

@@ -124,10 +124,33 @@ static void peer_leave(struct peer *peer)
     }
 }
 
+static void set_dead_time(struct peer *peer, uint64_t extra_ns)
+{
+    uv_os_fd_t file;
+    const unsigned dead_ms = PEER_DEAD_MS + (unsigned)(extra_ns / MILLISECOND);
+    if (peer->state == DIAL_UP && peer->stream.handle.any.type == UV_TCP &&
+        uv_fileno(&peer->stream.handle.any, &file) == 0)
+        setsockopt(file, IPPROTO_TCP, TCP_USER_TIMEOUT, &dead_ms, sizeof dead_ms);
+}
+
+void peer_hold_link(struct peer *peer, uint64_t ns)
+{
+    uint64_t until = real_world_now() + ns + PEER_DEAD_MS * MILLISECOND;
+    if (until <= peer->held_until)
+        return;
+    peer->held_until = until;
+    peer->held_ns = max_u64(peer->held_ns, ns);
+    set_dead_time(peer, peer->held_ns);
+}
+
 void peer_turn(struct peer *peer)
 {
     if (peer->stopped)
         return;
+    if (peer->held_until != 0 && real_world_now() >= peer->held_until) {
+        peer->held_until = peer->held_ns = 0;
+        set_dead_time(peer, 0);
+    }
     if (peer->leaving)
         peer_leave(peer);
     else if (peer->state == DIAL_NEW && peer->reachable)

@@ -76,22 +76,86 @@ static void a_leader_that_is_heard_is_kept(void **state)
     assert_int_equal(due(&s), ELECTION_CAMPAIGN);
 }
 
+#define SLOW_SLOT 7
+
+static void hear_leader(struct stage *s, uint64_t delivered_upto, bool heartbeat)
+{
+    peer_heard(&s->my, local_peer(&s->my, 2), delivered_upto, heartbeat);
+    election_follow(&s->e, &s->my, 2);
+}
+
+static void accept_slow_entry(struct stage *s, bool adaptive, uint64_t allowance_ns)
+{
+    stage_init(s, 3);
+    s->my.config.adaptive = adaptive;
+    for (int i = 0; i < 20; i++) {
+        s->my.now += 100 * MS;
+        hear_leader(s, SLOW_SLOT - 1, true);
+    }
+    peers_excuse(&s->my, &(struct slow_entry){SLOW_SLOT, allowance_ns, false}, s->my.now);
+}
+
+/* The leader is kept for that long and a timeout, and is suspected after the jitter. */
+static void assert_suspects_after(struct stage *s, uint64_t ns)
+{
+    s->my.now += ns + 999 * MS;
+    assert_int_equal(due(s), ELECTION_NOTHING);
+    assert_true(election_leader_is_fresh(&s->e, &s->my));
+    assert_true(peer_hears(&s->my, local_peer(&s->my, 2)));
+    s->my.now += 302 * MS;
+    assert_int_equal(due(s), ELECTION_CAMPAIGN);
+    assert_false(election_leader_is_fresh(&s->e, &s->my));
+    assert_false(peer_hears(&s->my, local_peer(&s->my, 2)));
+}
+
 static void a_leader_may_take_long_for_a_slow_entry(void **state)
 {
     (void)state;
-    struct stage s;
-    stage_init(&s, 3);
-    s.my.config.adaptive = true;
-    for (int i = 0; i < 20; i++) {
-        s.my.now += 100 * MS;
-        election_follow(&s.e, &s.my, 2);
+    for (int adaptive = 0; adaptive < 2; adaptive++) {
+        struct stage s;
+        accept_slow_entry(&s, adaptive, 20 * SECOND);
+        hear_leader(&s, SLOW_SLOT, false); /* the commit notice precedes the apply */
+        assert_suspects_after(&s, 20 * SECOND);
     }
-    s.my.now += 900 * MS;
-    assert_int_equal(due(&s), ELECTION_CAMPAIGN);
-    s.my.slow_entry = true;
-    assert_int_equal(due(&s), ELECTION_NOTHING);
-    assert_true(election_leader_is_fresh(&s.e, &s.my));
-    s.my.now += 401 * MS;
+}
+
+static void a_heartbeat_after_the_apply_ends_the_allowance(void **state)
+{
+    (void)state;
+    struct stage s;
+    accept_slow_entry(&s, false, 20 * SECOND);
+    s.my.now += 3 * SECOND;
+    hear_leader(&s, SLOW_SLOT, true);
+    peers_excuse(&s.my, &(struct slow_entry){SLOW_SLOT, 20 * SECOND, false}, s.my.now);
+    assert_suspects_after(&s, 0);
+}
+
+static void allowances_add_up_to_a_bound(void **state)
+{
+    (void)state;
+    struct stage s;
+    accept_slow_entry(&s, true, 40 * SECOND);
+    peers_excuse(&s.my, &(struct slow_entry){SLOW_SLOT + 1, 40 * SECOND, false}, s.my.now);
+    assert_suspects_after(&s, SLOW_SILENCE_MAX_NS);
+}
+
+static void a_members_own_apply_is_no_silence_of_the_leader(void **state)
+{
+    (void)state;
+    struct stage s;
+    accept_slow_entry(&s, true, 1);
+    hear_leader(&s, SLOW_SLOT, true);
+    peers_excuse(&s.my, &(struct slow_entry){SLOW_SLOT, 1, true}, s.my.now + 5 * SECOND);
+    assert_suspects_after(&s, 5 * SECOND);
+}
+
+static void a_leader_that_has_exited_gets_no_allowance(void **state)
+{
+    (void)state;
+    struct stage s;
+    accept_slow_entry(&s, false, 20 * SECOND);
+    election_on_down(&s.e, &s.my, 2, NODE_NONE);
+    s.my.now += 100 * MS;
     assert_int_equal(due(&s), ELECTION_CAMPAIGN);
 }
 
@@ -235,6 +299,10 @@ int main(void)
         cmocka_unit_test(a_candidate_that_nobody_knows_of_does_not_wake_to_give_up),
         cmocka_unit_test(a_leader_that_is_heard_is_kept),
         cmocka_unit_test(a_leader_may_take_long_for_a_slow_entry),
+        cmocka_unit_test(a_heartbeat_after_the_apply_ends_the_allowance),
+        cmocka_unit_test(allowances_add_up_to_a_bound),
+        cmocka_unit_test(a_members_own_apply_is_no_silence_of_the_leader),
+        cmocka_unit_test(a_leader_that_has_exited_gets_no_allowance),
         cmocka_unit_test(hearing_a_suspected_leader_again_is_no_leader_change),
         cmocka_unit_test(one_that_is_gone_is_missed_within_half_a_heartbeat),
         cmocka_unit_test(failures_make_it_wait_longer),

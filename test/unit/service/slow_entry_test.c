@@ -1,14 +1,17 @@
 /* Which entries are expected to block a member while it applies them. */
+#include "service/consul/command.h"
 #include "service/support_machine.h"
 
 #include <stdio.h>
+
+#define SLOW_KEYS 100000u
 
 static bool is_slow(struct feed *feed, const struct command *command, size_t cut)
 {
     struct batch_header header = {.origin = 1, .incarnation = 1, .sequence = 1, .count = 1};
     encode_batch(&feed->buffer, &header, command);
-    return machine_entry_is_slow(feed->machine,
-                                 bytes_of(feed->buffer.data, feed->buffer.size - cut));
+    return machine_entry_work(feed->machine, bytes_of(feed->buffer.data, feed->buffer.size - cut),
+                              SLOW_KEYS) > 0;
 }
 
 static struct command delete_of(const char *key, const char *end)
@@ -26,13 +29,13 @@ static void only_ranges_over_many_keys_are_slow(void **state)
     (void)state;
     struct feed feed;
     struct command all = delete_of("k", "l");
-    struct command few = delete_of("k1", "k2");
+    struct command few = delete_of("k100", "k101");
     struct command one = delete_of("k1", "");
     struct command inner = txn_of(&all);
     struct command nested = txn_of(&inner);
     feed_init(&feed);
     assert_false(is_slow(&feed, &all, 0));
-    for (uint32_t i = 0; i < MACHINE_SLOW_KEYS; i++) {
+    for (uint32_t i = 0; i < SLOW_KEYS; i++) {
         char key[16];
         snprintf(key, sizeof key, "k%u", i);
         assert_int_equal(feed_put(&feed, key, "v"), REFUSAL_NONE);
@@ -42,7 +45,7 @@ static void only_ranges_over_many_keys_are_slow(void **state)
     assert_false(is_slow(&feed, &few, 0));
     assert_false(is_slow(&feed, &one, 0));
     assert_false(is_slow(&feed, &all, 1));
-    assert_false(machine_entry_is_slow(feed.machine, bytes_text("")));
+    assert_int_equal(machine_entry_work(feed.machine, bytes_text(""), 0), 0);
     feed_release(&feed);
 }
 
@@ -54,7 +57,7 @@ static void ending_a_lease_with_many_keys_is_slow(void **state)
     struct kv deletion = {.key = bytes_text("k"), .lease = 7};
     feed_init(&feed);
     assert_int_equal(feed_apply(&feed, &lease)->refusal, REFUSAL_NONE);
-    for (uint32_t i = 0; i < MACHINE_SLOW_KEYS; i++) {
+    for (uint32_t i = 0; i < SLOW_KEYS; i++) {
         struct command put = {COMMAND_PUT, .put = {.key = bytes_of(&i, sizeof i), .lease = 7}};
         assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_NONE);
     }
@@ -73,9 +76,56 @@ static void ending_a_lease_with_many_keys_is_slow(void **state)
     feed_release(&feed);
 }
 
+static void few_keys_with_large_values_are_slow(void **state)
+{
+    (void)state;
+    static const uint8_t value[1 << 20];
+    struct feed feed;
+    struct command all = delete_of("k", "l");
+    struct command few = delete_of("k10", "k11");
+    feed_init(&feed);
+    for (uint32_t i = 0; i < 110; i++) {
+        char key[16];
+        snprintf(key, sizeof key, "k%u", i);
+        struct command put = {
+            COMMAND_PUT, .put = {.key = bytes_text(key), .value = bytes_of(value, sizeof value)}};
+        assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_NONE);
+    }
+    assert_true(is_slow(&feed, &all, 0));
+    assert_false(is_slow(&feed, &few, 0));
+    feed_release(&feed);
+}
+
+static void deleting_a_large_consul_tree_is_slow(void **state)
+{
+    (void)state;
+    struct feed feed;
+    struct consul_op op = {.verb = CONSUL_SET};
+    struct command command = {COMMAND_CONSUL_KV,
+                              .payload = CONSUL_PAYLOAD(.ops = &op, .ops_count = 1)};
+    feed_init(&feed);
+    for (uint32_t i = 0; i < SLOW_KEYS / 2; i++) {
+        char key[16];
+        snprintf(key, sizeof key, "k%u", i);
+        op.key = bytes_text(key);
+        assert_int_equal(feed_apply(&feed, &command)->refusal, REFUSAL_NONE);
+    }
+    op = (struct consul_op){CONSUL_DELETE_TREE, .key = bytes_text("k")};
+    assert_true(is_slow(&feed, &command, 0));
+    op.key = BYTES_EMPTY;
+    assert_true(is_slow(&feed, &command, 0));
+    op.key = bytes_text("k100");
+    assert_false(is_slow(&feed, &command, 0));
+    feed_release(&feed);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(only_ranges_over_many_keys_are_slow),
-                                       cmocka_unit_test(ending_a_lease_with_many_keys_is_slow)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_ranges_over_many_keys_are_slow),
+        cmocka_unit_test(ending_a_lease_with_many_keys_is_slow),
+        cmocka_unit_test(few_keys_with_large_values_are_slow),
+        cmocka_unit_test(deleting_a_large_consul_tree_is_slow),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -92,10 +92,40 @@ static void harmless_faults_cause_no_further_elections(void **state)
     compare(add_slow_links);
 }
 
+/* Members take up to 8 s for some entries, each a different time. Runs that raise the cluster
+ * version are left out, because a reconfiguration starts a new term. */
+static void slow_applies_cause_no_election(void **state)
+{
+    (void)state;
+    for (uint32_t e = 0; engines_all[e] != NULL; e++) {
+        uint64_t applies = 0;
+        for (uint64_t seed = 1; seed <= 18; seed++) {
+            struct sim_result result;
+            struct sim_options options = calm(engines_all[e]->id, seed);
+            options.adaptive = seed % 2 == 0 ? 0 : 31;
+            options.members = seed % 3 == 0 ? 5 : 3;
+            options.safety_ns = 60000 * MS;
+            options.slow_apply_ns = 8000 * MS;
+            options.compression = false; /* it would raise the cluster version */
+            sim_run(&options, &result);
+            if (result.failed)
+                fail_msg("%s: %s", result.oracle, result.violation);
+            if (result.eras > 1)
+                continue;
+            applies += result.faults;
+            /* The revocation of a Mencius owner counts too, although the leader stays. */
+            if (result.oracle_counts.leader_changes > (engines_all[e] == &engine_mencius ? 2 : 1))
+                fail_msg("%s, seed %d: the leader changed", engines_all[e]->name, (int)seed);
+        }
+        assert_true(applies >= 50);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(harmless_faults_cause_no_further_elections),
+        cmocka_unit_test(slow_applies_cause_no_election),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,6 +46,7 @@ struct lessor {
     struct list checkpoints; /* the same, in the order of their next checkpoint */
     uint64_t checkpoint_ns;  /* no checkpoint is proposed before */
     uint64_t expire_ns;      /* no expiry is proposed before */
+    uint64_t blocked_ns;     /* replica_blocked_ns, as far as the timers were postponed for it */
     bool held;               /* the cluster receives a prefix, so the timers do not count */
     bool warned;             /* that checkpoints stay off */
 
@@ -69,6 +70,8 @@ void timers_clear(struct lessor *l);
 struct lease_timer *timer_find(const struct lessor *l, int64_t lease);
 void timer_restart(struct lessor *l, struct lease_timer *timer);
 void timers_restart(struct lessor *l);
+/* After a slow apply, during which no client could renew its lease. */
+void timers_postpone(struct lessor *l);
 void checkpoint_clear(struct lessor *l, struct lease_timer *timer);
 void timers_tick(struct lessor *l, uint64_t now);
 uint64_t timers_deadline(const struct lessor *l);

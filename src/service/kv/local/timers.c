@@ -42,6 +42,20 @@ void timers_restart(struct lessor *l)
         timer_restart(l, container_of(at, struct lease_timer, lease));
 }
 
+void timers_postpone(struct lessor *l)
+{
+    uint64_t blocked = replica_blocked_ns(l->replica) - l->blocked_ns;
+    uint64_t now = replica_now(l->replica);
+    l->blocked_ns += blocked;
+    if (!replica_is_lessor(l->replica))
+        return;
+    for (struct id_node *at = NULL; (at = id_tree_next(&l->timers, at)) != NULL;) {
+        struct lease_timer *timer = container_of(at, struct lease_timer, lease);
+        uint64_t full = now + (uint64_t)timer_logged_ttl(timer) * SECOND;
+        heap_set(&l->due, &timer->due, min_u64(timer->due.key + blocked, full), timer->due.key2);
+    }
+}
+
 static void timer_new(struct lessor *l, const struct lease_info *lease)
 {
     ensure(timer_find(l, lease->id) == NULL);
