@@ -8,7 +8,7 @@ A follower is paused until the others have trimmed their logs. While it catches 
  - serializable reads are refused with UNAVAILABLE, or are right and never go back;
  - /livez succeeds, and /readyz gives the reason.
 
---wiped measures how long a new member with an empty data directory takes instead; it also runs with --system etcd.
+--wiped measures how long a new member with an empty data directory takes instead.
 """
 import json
 import signal
