@@ -118,10 +118,11 @@ static bool import(struct local_member *m)
     char stamp[RECORD_SIZE_MAX];
     char line[512];
     struct text why = text_of(line, sizeof line);
-    /* The size of etcd's file differs between members, so it must not decide. */
+    /* `on` is for upgrading, so it may be set on some members only. It must not change the state.
+     */
     bool plain = compression_mode_of(m->config.compression) == COMPRESSION_OFF;
     struct database_change change = {.lease_checkpoints = m->config.checkpoint_ns > 0,
-                                     .compression = plain ? "off" : "on"};
+                                     .compression = plain ? "off" : "auto"};
     struct database database;
     struct bytes bytes;
     stamp_database(m->config.directory, stamp);

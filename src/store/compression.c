@@ -108,8 +108,8 @@ size_t compression_capacity(size_t size)
 }
 
 /* Compresses the version, against its successor if `as_delta`. False if that saves too little. */
-static bool shrink(struct store *store, struct version *v, struct version *next, bool as_delta,
-                   struct arena *arena)
+static bool compress_version(struct store *store, struct version *v, struct version *next,
+                             bool as_delta, struct arena *arena)
 {
     struct store_change change;
     size_t capacity = compression_capacity(v->size);
@@ -129,12 +129,12 @@ static void visit(struct store *store, struct version *v, struct arena *arena)
         const struct kv next = version_kv(v);
         bool became_delta = has_suitable_size(compression, v) &&
                             version_may_be_delta(prev, &next) &&
-                            shrink(store, prev, v, true, arena);
+                            compress_version(store, prev, v, true, arena);
         if (!became_delta && prev->form == VALUE_PLAIN)
-            (void)shrink(store, prev, v, false, arena);
+            (void)compress_version(store, prev, v, false, arena);
     }
     if (v->key->newest == v && is_candidate(compression, v))
-        (void)shrink(store, v, NULL, false, arena);
+        (void)compress_version(store, v, NULL, false, arena);
 }
 
 bool store_compress(struct store *store, uint64_t budget)

@@ -2,8 +2,8 @@
  * (src/bolt/README.md): its place, then its pair as a protocol buffer. */
 #include "store/store_internal.h"
 
-#define LINK_COST 32u  /* of a step along the versions of a key */
-#define EXPAND_COST 4U /* of a byte that must be decompressed */
+#define LINK_COST 32u      /* of a step along the versions of a key */
+#define DECOMPRESS_COST 4U /* of a byte that must be decompressed */
 
 static void rewind_to_front(struct store_hasher *h, int64_t living_at)
 {
@@ -105,7 +105,8 @@ static uint64_t hash_visit(const struct store *store, struct store_hasher *h,
     h->living += !version_tombstone(v);
     hash_version(h, v, store_kv(store, v, arena));
     arena_reset(arena);
-    return cost + v->key->size + version_value_size(v) * (v->form == VALUE_PLAIN ? 1 : EXPAND_COST);
+    return cost + v->key->size +
+           version_value_size(v) * (v->form == VALUE_PLAIN ? 1 : DECOMPRESS_COST);
 }
 
 void hash_slice(const struct store *store, struct store_hasher *h, uint64_t budget)

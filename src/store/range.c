@@ -210,7 +210,7 @@ enum refusal range_walk_next(const struct store *store, struct range_walk *walk,
 /* --- Orders ----------------------------------------------------------------------------------- */
 
 /* A step of sorting by value ends when it has decompressed so many bytes. */
-#define ORDER_EXPANDED_MAX ((uint64_t)2 * 1024 * 1024)
+#define ORDER_DECOMPRESSED_MAX ((uint64_t)2 * 1024 * 1024)
 
 /* A heap of the best pairs so far, the last of them on top, so that a limit bounds it; sorted in
  * place when all keys were seen. An item points to its key: what a revision shows stays as long as
@@ -285,7 +285,7 @@ static int compare_values(struct range_order *order, const struct version *a,
     arena_init(&arena, order->mem);
     int values =
         bytes_compare(store_value(order->store, a, &arena), store_value(order->store, b, &arena));
-    order->expanded += arena.used;
+    order->decompressed += arena.used;
     arena_release(&arena);
     return values;
 }
@@ -295,7 +295,10 @@ static bool is_before(struct range_order *order, const struct ordered *a, const 
     if (a->rank != b->rank)
         return a->rank < b->rank;
     if (order->query.target == SORT_VALUE) {
-        int values = compare_values(order, item_version(order, a), item_version(order, b));
+        int values =
+            order->pairs != NULL
+                ? bytes_compare(order->pairs[a->ordinal].value, order->pairs[b->ordinal].value)
+                : compare_values(order, item_version(order, a), item_version(order, b));
         if (values != 0)
             return (values < 0) == (order->query.order != SORT_DESCEND);
     }
@@ -354,11 +357,11 @@ static void order_collect(struct range_order *order, struct arena *arena, uint32
 {
     uint32_t step = order->query.target == SORT_VALUE ? 1 : keys_max;
     for (uint32_t keys = 0;
-         keys < keys_max && !order->walk.done && order->expanded < ORDER_EXPANDED_MAX;
+         keys < keys_max && !order->walk.done && order->decompressed < ORDER_DECOMPRESSED_MAX;
          keys += step) {
         struct slice slice = {arena, step, .bytes_max = UINT64_MAX, .budget = UINT64_MAX};
         walk_slice(order->store, &order->walk, &slice);
-        order->expanded += order->query.target == SORT_VALUE ? slice.bytes : 0;
+        order->decompressed += order->query.target == SORT_VALUE ? slice.bytes : 0;
         for (uint32_t i = 0; i < slice.count; i++)
             order_add(order, &slice.kvs[i]);
     }
@@ -370,7 +373,7 @@ enum refusal range_order_go_on(const struct store *store, struct range_order *or
     enum refusal refusal = order_check(store, order);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    order->expanded = 0;
+    order->decompressed = 0;
     if (!order->walk.done) {
         order_collect(order, arena, keys_max);
         buffer_clear(&order->from);
@@ -379,7 +382,7 @@ enum refusal range_order_go_on(const struct store *store, struct range_order *or
         return REFUSAL_NONE;
     }
     for (uint32_t i = 0;
-         i < keys_max && order->unsorted > 0 && order->expanded < ORDER_EXPANDED_MAX; i++) {
+         i < keys_max && order->unsorted > 0 && order->decompressed < ORDER_DECOMPRESSED_MAX; i++) {
         struct ordered last = order->items[0];
         struct ordered moved = order->items[--order->unsorted];
         heap_down(order, order->unsorted, moved);
@@ -441,10 +444,10 @@ static bool order_whole(const struct store *store, const struct range_query *que
     ensure(refusal == REFUSAL_NONE);
     if (!walk_whole(store, &order.walk, slice, ret_result))
         return false;
+    order.pairs = slice->kvs;
     for (uint32_t i = 0; i < slice->count; i++)
         order_add(&order, &slice->kvs[i]);
-    while (!order.ready)
-        (void)range_order_go_on(store, &order, slice->arena, UINT32_MAX);
+    (void)range_order_go_on(store, &order, slice->arena, UINT32_MAX);
     (void)range_order_next(store, &order, &(uint32_t){0}, slice->arena, UINT32_MAX, UINT64_MAX,
                            &ret_result->kvs, &ret_result->kvs_count);
     ret_result->more = order.more;

@@ -45,7 +45,8 @@ struct range_order {
     struct mem *mem;
     const struct store *store; /* valid while its generation is this one: */
     uint64_t generation;
-    uint64_t expanded; /* bytes of values that the current step has read or decompressed */
+    uint64_t decompressed;  /* bytes of values that the current step has read or decompressed */
+    const struct kv *pairs; /* all of them in the order of keys, if they were read at once */
     struct ordered *items;
     uint32_t capacity;
     uint32_t count;    /* while it is found out: a heap with the last one on top; */

@@ -128,8 +128,8 @@ struct store_saver {
     bool rewinds;   /* it will go back to the first change */
     bool cancelled; /* `store` is NULL for that reason */
     uint64_t versions;
-    uint64_t expanded; /* bytes that were decompressed for the current slice */
-    int64_t mod;       /* the walk goes on at this place */
+    uint64_t decompressed; /* bytes that were decompressed for the current slice */
+    int64_t mod;           /* the walk goes on at this place */
     uint32_t sub;
 };
 
@@ -240,7 +240,7 @@ static bool saver_next(struct store_saver *saver, struct history_place *place,
     saver->versions++;
     saver->mod = v->mod;
     saver->sub = v->sub + 1U;
-    saver->expanded += saver_describe(saver, v, ret_change);
+    saver->decompressed += saver_describe(saver, v, ret_change);
     return true;
 }
 
@@ -267,9 +267,9 @@ bool store_save_next(struct store_saver *saver, struct buffer *slice)
     }
     struct history_place place = history_seek(&saver->store->history, saver->mod, saver->sub);
     struct record record = {.kind = RECORD_VERSION};
-    saver->expanded = 0;
+    saver->decompressed = 0;
     for (size_t end = slice->size + SLICE_BYTES;
-         slice->size + saver->expanded < end && !slice->failed;) {
+         slice->size + saver->decompressed < end && !slice->failed;) {
         if (!saver_next(saver, &place, &record.change)) {
             save_record(slice, &(struct record){RECORD_END, .versions = saver->versions});
             return false;

@@ -134,7 +134,7 @@ static void store_fold(struct store *store, const struct version *v)
     digest = hash_fold(digest, version_tombstone(v) ? UINT64_MAX : (uint64_t)version_lease(v));
     digest = hash_bytes(digest, key_bytes(v->key));
     store->digest = store->folds_checksums
-                        ? hash_fold(digest, store->appended)
+                        ? hash_fold(digest, store->last_hash)
                         : hash_bytes(digest, version_stored(v)); /* it is plain */
 }
 
@@ -162,8 +162,8 @@ const struct version *store_append(struct store *store, struct key *key, struct 
     key->newest = version;
     history_append(&store->history, version);
     compression_on_append(store, version);
-    store->appended = change->deletion ? 0 : content_hash(version);
-    store->content += store->appended;
+    store->last_hash = change->deletion ? 0 : content_hash(version);
+    store->content += store->last_hash;
     if (lived && before->form == VALUE_DELTA) /* only while a snapshot is loaded */
         version_set_base(before, version);
     if (lived) {

@@ -47,7 +47,7 @@ struct store {
     int64_t compacted;
     uint64_t digest;
     uint64_t content;     /* sum of the hashes of all current versions */
-    uint64_t appended;    /* that hash of the last version; 0 for a deletion */
+    uint64_t last_hash;   /* that hash of the last version; 0 for a deletion */
     bool folds_checksums; /* see store_fold_checksums */
     uint64_t generation;  /* how many stores this one came after, by snapshots */
     uint64_t garbage;     /* bytes that compaction could free */

@@ -2,21 +2,21 @@
 #include "store/store_internal.h"
 
 /* Recurses along the bases, of which there are fewer than VERSIONS_PER_FULL_VALUE. */
-static bool expand(const struct store *store, const struct version *v, uint8_t *out)
+static bool decompress_version(const struct store *store, const struct version *v, uint8_t *out)
 {
     struct compressor *algorithm = store->compression.host.algorithm;
     const struct version *base = v->form == VALUE_DELTA ? version_base(v) : NULL;
     struct bytes similar = base != NULL ? version_stored(base) : BYTES_EMPTY;
-    uint8_t *expanded = NULL;
+    uint8_t *decompressed = NULL;
     bool intact = true;
     if (base != NULL && base->form != VALUE_PLAIN) {
-        expanded = mem_alloc(store->mem.parent, version_value_size(base));
-        similar = bytes_of(expanded, version_value_size(base));
-        intact = expand(store, base, expanded);
+        decompressed = mem_alloc(store->mem.parent, version_value_size(base));
+        similar = bytes_of(decompressed, version_value_size(base));
+        intact = decompress_version(store, base, decompressed);
     }
     intact = intact && algorithm->decompress(algorithm, version_stored(v), similar, out,
                                              version_value_size(v));
-    mem_free(store->mem.parent, expanded, similar.size);
+    mem_free(store->mem.parent, decompressed, similar.size);
     return intact;
 }
 
@@ -30,7 +30,8 @@ struct bytes store_value(const struct store *store, const struct version *v, str
         return version_stored(v);
     uint8_t *out = arena_alloc(arena, size);
     struct bytes value = bytes_of(out, size);
-    if (expand(store, v, out) && pair_checksum(key_bytes(v->key), value) == version_checksum(v))
+    if (decompress_version(store, v, out) &&
+        pair_checksum(key_bytes(v->key), value) == version_checksum(v))
         return value;
     if (host->on_damage == NULL)
         panic("a compressed value does not match its checksum: check this machine's memory");

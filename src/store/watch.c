@@ -46,6 +46,7 @@ struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
         .no_put = spec->no_put,
         .no_delete = spec->no_delete,
         .previous = spec->previous,
+        .sizes_only = spec->sizes_only,
         .listener = listener_of(&store->watches, spec) & 3,
         .late = spec->start_revision != 0 && spec->start_revision < store->compacted,
     };
@@ -133,7 +134,7 @@ static void pull_add(struct watch_pull *pull, const struct version *v)
 {
     pull->events = arena_more(pull->arena, pull->events, pull->count, sizeof *pull->events);
     struct event *event = &pull->events[pull->count++];
-    struct arena *values = pull->sizes_only ? NULL : pull->arena;
+    struct arena *values = pull->sizes_only || pull->watcher->sizes_only ? NULL : pull->arena;
     const struct version *before = v->prev;
     *event = (struct event){.kind = version_tombstone(v) ? EVENT_DELETE : EVENT_PUT,
                             .has_previous = pull->watcher->previous && version_lives(before),

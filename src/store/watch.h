@@ -19,6 +19,7 @@ struct watch_spec {
     bool no_put;
     bool no_delete;
     bool previous;     /* fill event.previous */
+    bool sizes_only;   /* of values, for an owner that does not read them */
     const void *owner; /* `owner_size` bytes (at most WATCH_OWNER_MAX), which are copied */
     size_t owner_size;
     /* Called from store_commit (or from inside watch_open) when an idle watcher has something to

@@ -19,6 +19,7 @@ struct watcher {
     bool no_put : 1;
     bool no_delete : 1;
     bool previous : 1;
+    bool sizes_only : 1;
     bool ready : 1;
     bool late : 1;         /* began below what was compacted */
     unsigned listener : 2; /* which of the index's on_ready */

@@ -92,6 +92,9 @@ def check_writes_that_read(check, member, edition):
     compare = api.Compare(key=key_of(0), target=3, value=value_of(0, edition))
     check("a transaction compares a compressed value", call(member, "Txn", compare=[compare], success=[
         api.RequestOp(request_put=api.PutRequest(key=b"compared"))]).succeeded)
+    for result, value, holds in ((3, b"other", True), (3, value_of(7, edition), False), (1, b"k8s", True), (2, b"k8s", False)):
+        check.equal(f"comparison {result} of a range with {value[:5]}",
+                    call(member, "Txn", compare=[api.Compare(target=3, result=result, value=value, **ALL)]).succeeded, holds)
     previous = call(member, "Put", key=key_of(1), ignore_value=True, prev_kv=True).prev_kv.value
     check("a put returns and keeps one", previous == call(member, "Range", key=key_of(1)).kvs[0].value == value_of(1, edition))
     deleted = call(member, "DeleteRange", prev_kv=True, **ALL).prev_kvs

@@ -27,7 +27,7 @@ static const struct option flags[] = {
      .choice = compression_mode_name,
      .help = "compress values while restoring, which needs less memory and rules out a rollback to "
              "0.3. "
-             "auto: if the file has at least 256 MiB. Use the same mode for all members"},
+             "auto: if the backup has at least 256 MiB. Use the same mode for all members"},
     {"skip-hash-check", OPTION_BOOL, .help = "accept a file whose checksum is wrong or missing"},
     {.name = NULL},
 };

@@ -189,6 +189,19 @@ static bool each_lease(const struct database *database, const struct database_ch
     return !pairs.failed;
 }
 
+uint64_t database_history_bytes(const struct database *database)
+{
+    struct bolt_cursor pairs;
+    struct bytes key;
+    struct bytes value;
+    uint64_t size = database->legacy.size;
+    if (is_legacy(database) || !bolt_bucket(&database->file, "key", &pairs))
+        return size;
+    while (bolt_next(&pairs, &key, &value))
+        size += value.size;
+    return size;
+}
+
 static bool each_change(const struct database *database, struct store_loader *loader)
 {
     struct bolt_cursor pairs;

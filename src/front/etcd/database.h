@@ -48,6 +48,9 @@ struct database_change {
     bool lease_checkpoints;  /* load RemainingTTL, which needs cluster version 4 */
     const char *compression; /* auto, on or off; NULL: auto */
 };
+/* The size of its keys and values. Unlike the file's size, it is equal on all members of an etcd.
+ */
+uint64_t database_history_bytes(const struct database *database);
 /* The whole history into an empty store. */
 enum status database_restore(const struct database *database, const struct database_change *change,
                              struct store *store, struct text *error) MUST_CHECK;

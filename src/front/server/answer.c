@@ -24,7 +24,10 @@ struct answer {
 static bool txn_reads(const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->compares_count; i++) {
-        if (!key_range_single(&txn->compares[i].range))
+        const struct compare *compare = &txn->compares[i];
+        /* The size of a value bounds a test for equality, but not a comparison of order. */
+        bool orders = compare->result == COMPARE_GREATER || compare->result == COMPARE_LESS;
+        if (!key_range_single(&compare->range) || (compare->target == COMPARE_VALUE && orders))
             return true;
     }
     for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
@@ -51,16 +54,15 @@ bool answer_too_large(struct front *front, const struct command *command)
         return false;
     struct txn alone = {.success = op, .success_count = 1};
     const struct txn *txn = op->kind == COMMAND_TXN ? &op->txn : &alone;
-    struct result result;
     if (!txn_reads(txn))
         return false;
     /* Encoding moves an answer once for each transaction around it. */
     uint64_t most =
         answer_bytes_max(front) / (1 + (command_txn_depth(txn) - 1) / COMMAND_TXN_DEPTH_USUAL);
     arena_reset(&front->slice);
-    machine_txn_read(front_machine(front), txn, &front->slice, most, &result);
+    bool exceeds = machine_txn_exceeds(front_machine(front), txn, &front->slice, most);
     arena_reset(&front->slice);
-    return result.refusal == REFUSAL_READS_TOO_MUCH;
+    return exceeds;
 }
 
 /* --- Room -------------------------------------------------------------------------------------*/

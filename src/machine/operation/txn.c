@@ -4,7 +4,7 @@
 #include "machine/state.h"
 
 #define COMPARE_SLICE 64u
-#define COMPARE_SLICE_BYTES ((uint64_t)1024 * 1024)
+#define DECOMPRESSED_BYTES_PER_COST 8U
 /* Bounds what is read and decompressed for the result of a write. Fronts refuse a write whose
  * answer would be half as large, but the state can change before it is applied. */
 #define RESULT_BUDGET (UINT64_C(128) * 1024 * 1024)
@@ -14,6 +14,7 @@ struct txn_run {
     struct arena *arena;
     bool results;
     bool reading;    /* writes are skipped */
+    bool measuring;  /* values are not read */
     uint64_t budget; /* for what is read */
     bool exhausted;  /* then a run that only reads stops; one that writes goes on without results */
     bool *path;
@@ -71,12 +72,28 @@ static bool charge_budget(struct txn_run *run, uint64_t cost)
     return !run->exhausted;
 }
 
+/* compare_holds for a pair whose value has only its size. Reads the value if that does not decide.
+ */
+static bool compare_pair(struct txn_run *run, const struct compare *compare, struct kv kv)
+{
+    bool equality = compare->result == COMPARE_EQUAL || compare->result == COMPARE_NOT_EQUAL;
+    struct arena value;
+    if (compare->target != COMPARE_VALUE)
+        return compare_holds(compare, &kv);
+    if (equality && kv.value.size != compare->value.size)
+        return compare->result == COMPARE_NOT_EQUAL;
+    arena_init(&value, run->arena->mem);
+    bool holds = store_get(run->store, kv.key, &value, &kv) && compare_holds(compare, &kv);
+    holds = charge_budget(run, value.used / DECOMPRESSED_BYTES_PER_COST) && holds;
+    arena_release(&value);
+    return holds;
+}
+
 /* Returns whether the comparison holds for every key in the range, or for a missing key if the
  * range is empty. Stops at the first key for which it fails. */
 static bool compare_keys(struct txn_run *run, const struct compare *compare)
 {
-    struct range_query query = {.range = compare->range,
-                                .keys_only = compare->target != COMPARE_VALUE};
+    struct range_query query = {.range = compare->range, .sizes_only = true};
     struct range_walk walk;
     struct arena slice;
     enum refusal refusal = range_walk_begin(run->store, &query, &walk);
@@ -86,11 +103,11 @@ static bool compare_keys(struct txn_run *run, const struct compare *compare)
         struct kv *kvs;
         uint32_t count;
         arena_reset(&slice);
-        refusal = range_walk_next(run->store, &walk, &slice, COMPARE_SLICE, COMPARE_SLICE_BYTES,
-                                  &kvs, &count);
+        refusal =
+            range_walk_next(run->store, &walk, &slice, COMPARE_SLICE, UINT64_MAX, &kvs, &count);
         ensure(refusal == REFUSAL_NONE);
         for (uint32_t i = 0; i < count && holds; i++)
-            holds = compare_holds(compare, &kvs[i]);
+            holds = compare_pair(run, compare, kvs[i]);
         holds = charge_budget(run, (walk.done ? count : COMPARE_SLICE) * READ_KEY_COST) && holds;
     }
     arena_release(&slice);
@@ -100,15 +117,10 @@ static bool compare_keys(struct txn_run *run, const struct compare *compare)
 static bool compare_range(struct txn_run *run, const struct compare *compare)
 {
     struct kv kv;
-    struct arena value;
     if (!key_range_single(&compare->range))
         return compare_keys(run, compare);
-    arena_init(&value, run->arena->mem);
-    bool found = store_get(run->store, compare->range.key,
-                           compare->target == COMPARE_VALUE ? &value : NULL, &kv);
-    bool holds = compare_holds(compare, found ? &kv : NULL);
-    arena_release(&value);
-    return holds;
+    bool found = store_get(run->store, compare->range.key, NULL, &kv);
+    return found ? compare_pair(run, compare, kv) : compare_holds(compare, NULL);
 }
 
 static void txn_decide(struct txn_run *run, const struct txn *txn)
@@ -163,8 +175,10 @@ static void txn_range(struct txn_run *run, const struct range_query *query,
 {
     if (run->exhausted)
         return;
+    struct range_query read = *query;
+    read.sizes_only = run->measuring;
     enum refusal refusal =
-        store_range_within(run->store, query, run->arena, &run->budget, ret_range);
+        store_range_within(run->store, &read, run->arena, &run->budget, ret_range);
     run->exhausted = refusal == REFUSAL_READS_TOO_MUCH;
     ensure(refusal == REFUSAL_NONE || run->exhausted);
 }
@@ -245,16 +259,31 @@ enum refusal operation_apply(struct machine *machine, const struct command *comm
     return result->refusal;
 }
 
+static void run_reads(struct txn_run *run, const struct txn *txn, struct result *ret_result)
+{
+    const struct command command = {.kind = COMMAND_TXN, .txn = *txn};
+    *ret_result = (struct result){0};
+    enum refusal refusal = operation_check(&command, UINT32_MAX, 0);
+    if (refusal == REFUSAL_NONE)
+        refusal = run_operation(run, &command, ret_result);
+    if (refusal != REFUSAL_NONE)
+        *ret_result = (struct result){COMMAND_TXN, refusal, .revision = store_revision(run->store)};
+}
+
 void machine_txn_read(struct machine *machine, const struct txn *txn, struct arena *arena,
                       uint64_t budget, struct result *ret_result)
 {
     struct txn_run run = {machine->store, arena, .results = true, .reading = true,
                           .budget = budget};
-    const struct command command = {.kind = COMMAND_TXN, .txn = *txn};
-    *ret_result = (struct result){0};
-    enum refusal refusal = operation_check(&command, UINT32_MAX, 0);
-    if (refusal == REFUSAL_NONE)
-        refusal = run_operation(&run, &command, ret_result);
-    if (refusal != REFUSAL_NONE)
-        *ret_result = (struct result){COMMAND_TXN, refusal, .revision = store_revision(run.store)};
+    run_reads(&run, txn, ret_result);
+}
+
+bool machine_txn_exceeds(struct machine *machine, const struct txn *txn, struct arena *arena,
+                         uint64_t budget)
+{
+    struct txn_run run = {machine->store,    arena,           .results = true, .reading = true,
+                          .measuring = true, .budget = budget};
+    struct result result;
+    run_reads(&run, txn, &result);
+    return result.refusal == REFUSAL_READS_TOO_MUCH;
 }

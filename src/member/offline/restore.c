@@ -31,8 +31,7 @@ static bool compresses(const struct database *database, const struct database_ch
 {
     enum compression_mode mode = compression_mode_of(change->compression);
     return mode == COMPRESSION_ON ||
-           (mode == COMPRESSION_AUTO &&
-            database->file.pages * database->file.page_size >= COMPRESSED_FROM_BYTES);
+           (mode == COMPRESSION_AUTO && database_history_bytes(database) >= COMPRESSED_FROM_BYTES);
 }
 
 /* The state machine at FIRST_SLOT; NULL on failure. */

@@ -24,7 +24,7 @@ void admission_init(struct replica *r)
 }
 
 /* The alarm waits while memory may come back by itself. */
-static bool is_shrinking(const struct replica *r)
+static bool is_freeing_memory(const struct replica *r)
 {
     return store_compacting(machine_store(r->machine)) || compression_backlog(r) > 0;
 }
@@ -33,7 +33,7 @@ static void on_fresh(struct request *request, enum status status, const struct r
 {
     struct replica *r = container_of(request, struct admission, request)->replica;
     (void)result;
-    if (status != STATUS_OK || !quota_is_full(r, r->admission->cost) || is_shrinking(r) ||
+    if (status != STATUS_OK || !quota_is_full(r, r->admission->cost) || is_freeing_memory(r) ||
         machine_alarmed(r->machine, ALARM_NO_SPACE, 0))
         return;
     struct command command = {
@@ -55,7 +55,7 @@ bool admission_has_space(struct replica *r, uint64_t cost)
     if (!quota_is_full(r, cost))
         return true;
     if (r->admission->request.kind == REQUEST_NONE &&
-        !machine_alarmed(r->machine, ALARM_NO_SPACE, 0) && !is_shrinking(r)) {
+        !machine_alarmed(r->machine, ALARM_NO_SPACE, 0) && !is_freeing_memory(r)) {
         r->admission->cost = cost;
         request_init(&r->admission->request, on_fresh);
         replica_read(r, &r->admission->request);

@@ -357,6 +357,13 @@ static void sorting_by_value_decompresses_a_bounded_amount_in_each_step(void **s
     for (uint32_t i = 1; i < count; i++)
         assert_true(bytes_compare(kvs[i - 1].value, kvs[i].value) < 0);
     range_order_release(&order);
+
+    struct range_result found; /* at once: one decompression to sort, and one for the answer */
+    f.decompressions = 0;
+    assert_int_equal(store_range(f.store, &query, &f.arena, &found), REFUSAL_NONE);
+    assert_int_equal(f.decompressions, 2000);
+    for (uint32_t i = 0; i < count; i++)
+        assert_bytes_equal(found.kvs[i].key, kvs[i].key);
     fixture_release(&f);
 }
 

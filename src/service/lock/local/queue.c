@@ -179,7 +179,8 @@ static struct lock_queue *queue_new(struct wait *wait, int64_t id)
     if (wait->state.refusal != REFUSAL_NONE)
         return NULL;
     struct lock_queue *queue = mem_zero(&locks->mem, sizeof *queue);
-    struct watch_spec spec = {.range = lock_line(&locks->scratch, lock->name), .previous = true};
+    struct watch_spec spec = {
+        .range = lock_line(&locks->scratch, lock->name), .previous = true, .sizes_only = true};
     task_init(&queue->task, locks, queue_run);
     queue->node.id = id;
     queue->shared_by = lock->shared_by;
