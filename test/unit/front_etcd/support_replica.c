@@ -241,6 +241,12 @@ struct mem *replica_mem(const struct replica *replica)
     return replica->mem;
 }
 
+bool replica_installing(const struct replica *replica)
+{
+    (void)replica;
+    return false;
+}
+
 enum status replica_serving(const struct replica *replica)
 {
     return replica->diverged ? STATUS_CORRUPT : STATUS_OK;
