@@ -78,9 +78,12 @@ enum input_kind {
 /* What the host has learned about slow applies since the last input. It only affects liveness. */
 struct slow_entry {
     uint64_t slot;         /* a peer that has not applied this slot yet */
-    uint64_t allowance_ns; /* may be silent for this much longer; 0: there is no news */
+    uint64_t allowance_ns; /* may be silent for this much longer; 0: nothing to report */
     bool blocked;          /* this member was applying, and could not read its peers' messages */
 };
+
+/* The longest silence since its last message that a peer of this engine is allowed now, or 0. */
+uint64_t engine_excused_silence(const void *engine);
 
 struct input {
     enum input_kind kind;

@@ -67,6 +67,11 @@ static bool note_input(struct local *my, const struct input *input)
     }
 }
 
+uint64_t engine_excused_silence(const void *engine)
+{
+    return peers_excused_silence(engine);
+}
+
 void engine_step(const struct engine_ops *ops, void *engine, const struct input *input,
                  struct effects *fx)
 {

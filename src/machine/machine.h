@@ -107,7 +107,8 @@ void machine_listen(struct machine *machine, const struct machine_events *events
 /* Applies the entry of the next slot. An empty entry is a no-op. */
 void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry);
 /* Estimates the work of applying the entry now: the keys that it covers, and one more for each KiB
- * of their values. Returns 0 if that is below `least`. Must not be called while applying. */
+ * of their values. Returns 0 if that is below `least` for values of average size; the estimate
+ * itself assumes at least 32 KiB each. Must not be called while applying. */
 uint64_t machine_entry_work(struct machine *machine, struct bytes entry, uint64_t least);
 /* The slot applied last. */
 uint64_t machine_slot(const struct machine *machine);

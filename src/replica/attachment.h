@@ -42,7 +42,7 @@ uint16_t replica_node(const struct replica *replica);
 void replica_log(const struct replica *replica, enum log_level level, const char *message);
 uint64_t replica_election_timeout(const struct replica *replica);
 uint64_t replica_request_timeout(const struct replica *replica);
-/* The total time in which slow applies kept this member from serving its clients. */
+/* The total time by which this member's slow applies have postponed expiries. */
 uint64_t replica_blocked_ns(const struct replica *replica);
 /* Why this member cannot serve requests now; OK if it can. */
 enum status replica_serving(const struct replica *replica);

@@ -49,7 +49,7 @@ struct replica {
     uint64_t leaderless_since; /* 0: there is a leader */
     uint64_t claimed;          /* the LSN of the engine's last record, or of the replayed log */
     struct snapshot_mark mark; /* the engine's mark for the last applied slot */
-    uint64_t blocked_ns;       /* spent in slow applies so far */
+    uint64_t blocked_ns;       /* by which slow applies have postponed expiries */
     uint64_t apply_began_ns;   /* of the entry that is being applied */
     bool booting;
     bool started;

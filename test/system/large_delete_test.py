@@ -2,7 +2,7 @@
 """Deleting many keys in one request, and compacting them, costs neither the leadership nor a client's lease.
 
 The keys are deleted by DeleteRange, by a transaction, and by revoking their lease. A follower receives the request.
-Meanwhile each member keeps a lease of 5 s alive. Add --set=election-timeout=1000 for a fixed election timeout.
+Meanwhile each member keeps a lease of 3 s alive. Add --set=election-timeout=1000 for a fixed election timeout.
 """
 import concurrent.futures
 import contextlib
@@ -16,7 +16,7 @@ import etcd_api as api
 import grpc
 
 PUTS = 1000  # in one transaction
-TTL = 5
+TTL = 3
 EVERYTHING = {"key": b"k/", "range_end": b"k0"}
 WAYS = {
     "range": lambda one, _: one.DeleteRange(api.DeleteRangeRequest(**EVERYTHING), timeout=120),
@@ -45,12 +45,12 @@ def load(member, keys, value, lease):
 
 
 @contextlib.contextmanager
-def slowed(members, factor):
-    """Lets the members run for only one part in `factor` of every 80 ms."""
-    done = threading.Event()
+def slowed(members, factor, seconds):
+    """Lets the members run for only one part in `factor` of every 80 ms, for at most `seconds`."""
+    done, end = threading.Event(), time.monotonic() + seconds
 
     def throttle():
-        while factor > 1 and not done.wait(0.08 / factor):
+        while factor > 1 and time.monotonic() < end and not done.wait(0.08 / factor):
             for member in members:
                 member.send(signal.SIGSTOP)
             time.sleep(0.08 - 0.08 / factor)
@@ -73,7 +73,7 @@ class KeptLease(threading.Thread):
         self.start()
 
     def run(self):
-        while not self.done.wait(TTL / 3):
+        while not self.done.wait(TTL / 10):
             try:
                 next(self.api.LeaseKeepAlive(iter([api.LeaseKeepAliveRequest(ID=self.id)]), timeout=60), None)
             except grpc.RpcError:
@@ -109,7 +109,7 @@ def delete(run, check, made, way):
     before, kept = leadership(made), [KeptLease(member) for member in made.members]
     time.sleep(2)  # lets the adaptive timeout settle
     began = time.monotonic()
-    with slowed(made.members, run.arguments.slowdown):
+    with slowed(made.members, run.arguments.slowdown, run.arguments.slowdown_seconds):
         WAYS[way](follower.api, lease)
     cluster.say(f"{way}: answered after {time.monotonic() - began:.2f} s")
     check.equal(f"{way}: the keys are gone", [count(member) for member in made.members], [0] * 3)
@@ -137,6 +137,7 @@ if __name__ == "__main__":
     parser.add_argument("--keys", type=int, help="how many keys (default: 200,000)")
     parser.add_argument("--value-size", type=int, default=8, help="bytes in each value (default: 8)")
     parser.add_argument("--slowdown", type=int, default=1, metavar="N", help="make the members N times slower while they delete")
+    parser.add_argument("--slowdown-seconds", type=float, default=120, metavar="S", help="end the slowdown after S seconds (default: 120)")
     parser.add_argument("--way", action="append", choices=list(WAYS), help="how to delete (default: each in turn)")
     arguments = parser.parse_args(sys.argv[1:])
     arguments.keys = arguments.keys or (5000000 if arguments.acceptance else 200000)

@@ -274,7 +274,7 @@ void mencius_owner_tick(struct mencius *m)
             member->stuck_ticks = 0;
             continue;
         }
-        if (i == p->my.place && peers_excused(&p->my))
+        if (i == p->my.place && peers_excused_silence(&p->my) > 0)
             continue; /* the owner that it waits for may be applying a slow entry */
         uint32_t ticks = member->stuck_ticks++;
         bool due = (ticks & (ticks - 1)) == 0 || ticks % RESEND_TICKS_MAX == 0;

@@ -103,6 +103,33 @@ struct peer *peer_next(const struct local *my, const struct peer *last)
     return place < my->config.configuration->count ? (struct peer *)&my->peers[place] : NULL;
 }
 
+/* Drops the allowances of the slots that the peer has applied. Only the others still excuse it. */
+static void peer_applied(const struct local *my, struct peer *peer, uint64_t upto)
+{
+    uint64_t left_ns = 0;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < peer->allowances_count; i++) {
+        if (peer->allowances[i].slot <= upto)
+            continue;
+        left_ns += peer->allowances[i].ns;
+        peer->allowances[kept++] = peer->allowances[i];
+    }
+    peer->allowances_count = kept;
+    peer->applied_upto = upto;
+    peer->excused_ns = kept == 0 ? 0 : min_u64(peer->excused_ns, my->now + left_ns);
+}
+
+static void peer_allow(struct peer *peer, const struct slow_entry *slow, uint64_t now)
+{
+    if (peer->allowances_count < ALLOWANCES_MAX)
+        peer->allowances[peer->allowances_count++] = (struct allowance){0};
+    struct allowance *newest = &peer->allowances[peer->allowances_count - 1];
+    newest->slot = max_u64(newest->slot, slow->slot);
+    newest->ns = min_u64(newest->ns + slow->allowance_ns, SLOW_SILENCE_MAX_NS);
+    uint64_t until = max_u64(peer->excused_ns, now) + slow->allowance_ns;
+    peer->excused_ns = min_u64(until, peer->heard_ns + SLOW_SILENCE_MAX_NS);
+}
+
 void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bool state)
 {
     /* The gap across a restart or a reconnection is a failure, not a delay. */
@@ -113,11 +140,8 @@ void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bo
     if (state || delivered_upto > peer->delivered_upto)
         peer->delivered_upto = delivered_upto;
     /* Other messages may be sent between the delivery of a slot and its apply. */
-    if (!state)
-        return;
-    peer->applied_upto = delivered_upto;
-    if (delivered_upto >= peer->slow_slot)
-        peer->excused_ns = min_u64(peer->excused_ns, my->now);
+    if (state)
+        peer_applied(my, peer, delivered_upto);
 }
 
 void peers_excuse(struct local *my, const struct slow_entry *slow, uint64_t now)
@@ -125,22 +149,20 @@ void peers_excuse(struct local *my, const struct slow_entry *slow, uint64_t now)
     peers_each (peer, my) {
         if (!peer_up(my, peer))
             continue;
-        if (peer->applied_upto < slow->slot) {
-            uint64_t until = max_u64(peer->excused_ns, now) + slow->allowance_ns;
-            peer->excused_ns = min_u64(until, peer->heard_ns + SLOW_SILENCE_MAX_NS);
-            peer->slow_slot = max_u64(peer->slow_slot, slow->slot);
-        }
+        if (peer->applied_upto < slow->slot)
+            peer_allow(peer, slow, now);
         if (slow->blocked)
             peer->excused_ns = max_u64(peer->excused_ns, now);
     }
 }
 
-bool peers_excused(const struct local *my)
+uint64_t peers_excused_silence(const struct local *my)
 {
+    uint64_t longest = 0;
     peers_each (peer, my)
         if (peer->excused_ns > my->now)
-            return true;
-    return false;
+            longest = max_u64(longest, peer->excused_ns - peer->heard_ns);
+    return longest;
 }
 
 bool peer_hears(const struct local *my, const struct peer *peer)

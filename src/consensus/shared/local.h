@@ -9,6 +9,15 @@
 #include "consensus/engine.h"
 #include "consensus/shared/delay.h"
 
+/* Further allowances are added to the newest one. */
+#define ALLOWANCES_MAX 16
+
+/* The silence that a peer is allowed until it has applied the slot. */
+struct allowance {
+    uint64_t slot;
+    uint64_t ns;
+};
+
 struct peer {
     uint16_t node;
     uint32_t place;
@@ -16,9 +25,8 @@ struct peer {
     bool hears_us; /* it said so */
     uint64_t delivered_upto;
     uint64_t heard_ns;     /* 0: never */
-    uint64_t applied_upto; /* according to its last heartbeat, which no unfinished apply precedes */
-    uint64_t slow_slot;    /* it may be blocked until it has applied this slot, */
-    uint64_t excused_ns;   /* so its silence counts only from then on; 0: it was never excused */
+    uint64_t applied_upto; /* the slot reported by its last heartbeat */
+    uint64_t excused_ns;   /* its silence counts only from then on; 0: it is not excused */
     uint64_t greeted_ns;
     uint64_t arriving_ns; /* when bulk data last came from it; 0: never */
     uint64_t backlog_began_ns;
@@ -29,6 +37,8 @@ struct peer {
     uint64_t round_trip_ns;
     uint64_t distance_ns; /* the round trip without queueing: the last sample, if that is shorter */
     bool link_changed;    /* its link went down or came up since its last message */
+    uint32_t allowances_count;
+    struct allowance allowances[ALLOWANCES_MAX]; /* for slots above applied_upto, oldest first */
 };
 
 struct local {
@@ -86,8 +96,8 @@ static inline member_set peer_bit(const struct peer *peer)
 void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bool state);
 /* Excuses the silence of the peers that were heard at the last input; `now` is that of this one. */
 void peers_excuse(struct local *my, const struct slow_entry *slow, uint64_t now);
-/* True while some peer may be blocked by a slow entry. */
-bool peers_excused(const struct local *my);
+/* The longest silence since its last message that a peer is allowed; 0 if none is excused now. */
+uint64_t peers_excused_silence(const struct local *my);
 /* Heard lately, whatever the host says about the connection? */
 bool peer_hears(const struct local *my, const struct peer *peer);
 bool peer_up(const struct local *my, const struct peer *peer);

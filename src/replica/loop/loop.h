@@ -21,9 +21,11 @@ struct missed_link {
 };
 
 struct slow {
-    uint64_t last_slot;     /* the highest accepted slot whose entry is slow to apply */
-    uint64_t applying_ns;   /* spent in the applies of the current step */
-    struct slow_entry news; /* for the engine's next input */
+    uint64_t last_slot;        /* the highest accepted slot whose entry is slow to apply */
+    uint64_t applying_ns;      /* spent in the applies of the current step */
+    uint64_t credit_used_ns;   /* of the credit that postpones expiries */
+    uint64_t credit_used_at;   /* when it was last used, without the time credited before */
+    struct slow_entry pending; /* for the engine's next input */
 };
 
 struct loop {
@@ -60,7 +62,7 @@ void host_free_engine(struct replica *r);
 
 void slow_on_accepted(struct replica *r, uint64_t slot, struct bytes entry);
 /* Returns what the engine has not been told yet. */
-struct slow_entry slow_take_news(struct replica *r);
+struct slow_entry slow_take_pending(struct replica *r);
 /* May these effects apply a slow entry? */
 bool slow_may_block(const struct replica *r, const struct effects *fx);
 /* If the step's applies took long, postpones the timeouts that ran meanwhile. */

@@ -12,20 +12,27 @@
 
 /* 20 times what deleting a key takes on an idle core. */
 #define KEY_ALLOWANCE_NS 4000u
-/* An entry with a smaller allowance is not slow. */
-#define ALLOWANCE_MIN_NS (50 * MILLISECOND)
+/* An entry with less work (machine_entry_work) is not slow. */
+#define WORK_MIN 100000u
 /* Applies that take less in one step are part of the normal load. */
 #define BLOCKED_MIN_NS (100 * MILLISECOND)
 /* Peers may take this many times as long as this member did, whatever the estimate was. */
 #define PEER_FACTOR 2u
+/* Clients renew between steps, so a shorter step postpones no expiry. */
+#define CREDIT_MIN_NS (500 * MILLISECOND)
+/* Longer steps draw on a credit of this size, which regains a tenth of all uncredited time. So an
+ * expiry is late by at most 60 s plus a tenth of its timeout. */
+#define CREDIT_MAX_NS (60 * SECOND)
+#define CREDIT_REGAIN_DIVISOR 10u
 
 static void expect_silence(struct replica *r, uint64_t slot, uint64_t ns)
 {
-    struct slow_entry *news = &r->loop->slow.news;
-    news->slot = max_u64(news->slot, slot);
-    news->allowance_ns = min_u64(news->allowance_ns + ns, SLOW_SILENCE_MAX_NS);
+    struct slow_entry *pending = &r->loop->slow.pending;
+    pending->slot = max_u64(pending->slot, slot);
+    pending->allowance_ns = min_u64(pending->allowance_ns + ns, SLOW_SILENCE_MAX_NS);
+    uint64_t silence = engine_excused_silence(r->engine) + pending->allowance_ns;
     if (r->world->ops->hold_links != NULL)
-        r->world->ops->hold_links(r->world, news->allowance_ns);
+        r->world->ops->hold_links(r->world, min_u64(silence, SLOW_SILENCE_MAX_NS));
 }
 
 /* Keys that unapplied entries add are missed. Deleting them takes less time than adding them. */
@@ -33,7 +40,7 @@ static uint64_t allowance(struct replica *r, struct bytes entry)
 {
     if (r->config.apply_allowance != NULL)
         return r->config.apply_allowance(r->world, entry);
-    uint64_t work = machine_entry_work(r->machine, entry, ALLOWANCE_MIN_NS / KEY_ALLOWANCE_NS);
+    uint64_t work = machine_entry_work(r->machine, entry, WORK_MIN);
     return min_u64(work, SLOW_SILENCE_MAX_NS / KEY_ALLOWANCE_NS) * KEY_ALLOWANCE_NS;
 }
 
@@ -46,11 +53,11 @@ void slow_on_accepted(struct replica *r, uint64_t slot, struct bytes entry)
     expect_silence(r, slot, ns);
 }
 
-struct slow_entry slow_take_news(struct replica *r)
+struct slow_entry slow_take_pending(struct replica *r)
 {
-    struct slow_entry news = r->loop->slow.news;
-    r->loop->slow.news = (struct slow_entry){0};
-    return news;
+    struct slow_entry pending = r->loop->slow.pending;
+    r->loop->slow.pending = (struct slow_entry){0};
+    return pending;
 }
 
 bool slow_may_block(const struct replica *r, const struct effects *fx)
@@ -64,6 +71,20 @@ bool slow_may_block(const struct replica *r, const struct effects *fx)
     return false;
 }
 
+static void postpone_expiries(struct replica *r, uint64_t took)
+{
+    struct slow *slow = &r->loop->slow;
+    uint64_t began = replica_now(r) - took - r->blocked_ns;
+    uint64_t regained = (began - slow->credit_used_at) / CREDIT_REGAIN_DIVISOR;
+    uint64_t used = slow->credit_used_ns - min_u64(slow->credit_used_ns, regained);
+    uint64_t credit = min_u64(took, CREDIT_MAX_NS - used);
+    slow->credit_used_ns = used + credit;
+    slow->credit_used_at = began;
+    log_clock_on_blocked(r, credit);
+    r->blocked_ns += credit;
+    replica_notify(r, NOTICE_BLOCKED);
+}
+
 void slow_after_step(struct replica *r)
 {
     struct slow *slow = &r->loop->slow;
@@ -71,10 +92,9 @@ void slow_after_step(struct replica *r)
     slow->applying_ns = 0;
     if (took < BLOCKED_MIN_NS)
         return;
-    slow->news.blocked = true;
+    slow->pending.blocked = true;
     expect_silence(r, machine_slot(r->machine), PEER_FACTOR * took);
     handover_on_blocked(r, took);
-    log_clock_on_blocked(r, took);
-    r->blocked_ns += took;
-    replica_notify(r, NOTICE_BLOCKED);
+    if (took >= CREDIT_MIN_NS)
+        postpone_expiries(r, took);
 }

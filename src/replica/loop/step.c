@@ -250,7 +250,7 @@ void replica_step(struct replica *r, struct input input)
     input.now = replica_now(r);
     struct effects *fx = r->effects;
     uint64_t applied = machine_slot(r->machine);
-    input.slow = slow_take_news(r);
+    input.slow = slow_take_pending(r);
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
     if (r->observer.on_input != NULL)

@@ -139,6 +139,37 @@ static void allowances_add_up_to_a_bound(void **state)
     assert_suspects_after(&s, SLOW_SILENCE_MAX_NS);
 }
 
+/* Pipelined clients: no heartbeat ever reports the newest slow slot. */
+static void applied_entries_no_longer_excuse_the_leader(void **state)
+{
+    (void)state;
+    for (uint64_t depth = 2; depth <= 40; depth += 38) {
+        struct stage s;
+        accept_slow_entry(&s, true, 500 * MS);
+        for (uint64_t i = 1; i <= 300; i++) {
+            peers_excuse(&s.my, &(struct slow_entry){SLOW_SLOT + i, 500 * MS, false}, s.my.now);
+            s.my.now += 100 * MS;
+            hear_leader(&s, SLOW_SLOT - 1 + (i >= depth ? i + 1 - depth : 0), true);
+        }
+        s.my.now += depth * 500 * MS;
+        assert_int_equal(due(&s), ELECTION_NOTHING);
+        s.my.now += (depth > 2 ? depth * 500 * MS : 0) + 1301 * MS; /* merged ones end together */
+        assert_int_equal(due(&s), ELECTION_CAMPAIGN);
+    }
+}
+
+static void an_ended_allowance_restores_the_adaptive_timeout(void **state)
+{
+    (void)state;
+    struct stage s;
+    accept_slow_entry(&s, true, 20 * SECOND);
+    s.my.now += 100 * MS;
+    hear_leader(&s, SLOW_SLOT, true);
+    s.my.now += 300 * MS;
+    assert_int_equal(due(&s), ELECTION_CAMPAIGN);
+    assert_false(election_leader_is_fresh(&s.e, &s.my));
+}
+
 static void a_members_own_apply_is_no_silence_of_the_leader(void **state)
 {
     (void)state;
@@ -301,6 +332,8 @@ int main(void)
         cmocka_unit_test(a_leader_may_take_long_for_a_slow_entry),
         cmocka_unit_test(a_heartbeat_after_the_apply_ends_the_allowance),
         cmocka_unit_test(allowances_add_up_to_a_bound),
+        cmocka_unit_test(applied_entries_no_longer_excuse_the_leader),
+        cmocka_unit_test(an_ended_allowance_restores_the_adaptive_timeout),
         cmocka_unit_test(a_members_own_apply_is_no_silence_of_the_leader),
         cmocka_unit_test(a_leader_that_has_exited_gets_no_allowance),
         cmocka_unit_test(hearing_a_suspected_leader_again_is_no_leader_change),

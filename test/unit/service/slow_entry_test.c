@@ -49,6 +49,55 @@ static void only_ranges_over_many_keys_are_slow(void **state)
     feed_release(&feed);
 }
 
+static bool query_is_slow(struct feed *feed, struct range_query query)
+{
+    query.range = (struct key_range){bytes_text("k"), bytes_text("l")};
+    struct command range = {COMMAND_RANGE, .range = query};
+    struct command txn = txn_of(&range);
+    return is_slow(feed, &txn, 0);
+}
+
+static void put_keys(struct feed *feed, uint32_t count, size_t size)
+{
+    static const uint8_t value[1 << 20];
+    for (uint32_t i = 0; i < count; i++) {
+        char key[16];
+        snprintf(key, sizeof key, "k%u", i);
+        struct command put = {COMMAND_PUT,
+                              .put = {.key = bytes_text(key), .value = bytes_of(value, size)}};
+        assert_int_equal(feed_apply(feed, &put)->refusal, REFUSAL_NONE);
+    }
+}
+
+static void ordinary_requests_in_a_large_store_are_not_slow(void **state)
+{
+    (void)state;
+    struct feed feed;
+    struct command some = delete_of("k1", "k2");
+    feed_init(&feed);
+    put_keys(&feed, SLOW_KEYS, 1000);
+    assert_false(is_slow(&feed, &some, 0));
+    assert_false(query_is_slow(&feed, (struct range_query){.count_only = true}));
+    assert_false(query_is_slow(&feed, (struct range_query){.limit = 500}));
+    assert_false(query_is_slow(&feed, (struct range_query){.limit = 1, .order = SORT_DESCEND}));
+    assert_true(query_is_slow(&feed, (struct range_query){.limit = 1, .target = SORT_CREATE}));
+    assert_true(query_is_slow(&feed, (struct range_query){.limit = 1, .min_mod_revision = 9}));
+    assert_true(query_is_slow(&feed, (struct range_query){.count_only = true, .revision = 9}));
+    feed_release(&feed);
+}
+
+static void history_does_not_make_few_keys_slow(void **state)
+{
+    (void)state;
+    struct feed feed;
+    struct command all = delete_of("k", "l");
+    feed_init(&feed);
+    for (int round = 0; round < 20; round++)
+        put_keys(&feed, 100, 64 << 10);
+    assert_false(is_slow(&feed, &all, 0));
+    feed_release(&feed);
+}
+
 static void ending_a_lease_with_many_keys_is_slow(void **state)
 {
     (void)state;
@@ -79,18 +128,17 @@ static void ending_a_lease_with_many_keys_is_slow(void **state)
 static void few_keys_with_large_values_are_slow(void **state)
 {
     (void)state;
-    static const uint8_t value[1 << 20];
     struct feed feed;
     struct command all = delete_of("k", "l");
     struct command few = delete_of("k10", "k11");
     feed_init(&feed);
-    for (uint32_t i = 0; i < 110; i++) {
-        char key[16];
-        snprintf(key, sizeof key, "k%u", i);
-        struct command put = {
-            COMMAND_PUT, .put = {.key = bytes_text(key), .value = bytes_of(value, sizeof value)}};
-        assert_int_equal(feed_apply(&feed, &put)->refusal, REFUSAL_NONE);
-    }
+    put_keys(&feed, 110, 1 << 20);
+    for (int i = 0; i < 1000; i++) /* history does not lower the average */
+        assert_int_equal(feed_put(&feed, "other", "v"), REFUSAL_NONE);
+    struct range_query lock_owner = {.limit = 1, .order = SORT_ASCEND, .target = SORT_CREATE};
+    assert_false(query_is_slow(&feed, lock_owner));
+    assert_false(query_is_slow(&feed, (struct range_query){.keys_only = true}));
+    assert_true(query_is_slow(&feed, (struct range_query){0}));
     assert_true(is_slow(&feed, &all, 0));
     assert_false(is_slow(&feed, &few, 0));
     feed_release(&feed);
@@ -123,6 +171,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_ranges_over_many_keys_are_slow),
+        cmocka_unit_test(ordinary_requests_in_a_large_store_are_not_slow),
+        cmocka_unit_test(history_does_not_make_few_keys_slow),
         cmocka_unit_test(ending_a_lease_with_many_keys_is_slow),
         cmocka_unit_test(few_keys_with_large_values_are_slow),
         cmocka_unit_test(deleting_a_large_consul_tree_is_slow),
