@@ -105,12 +105,14 @@ def delete(run, check, made, way):
     load(leader, run.arguments.keys, b"v" * run.arguments.value_size, lease)
     loaded = min(count(member) for member in made.members)
     check(f"{way}: {loaded} keys are loaded", loaded >= run.arguments.keys)
-    follower = next(member for member in made.members if member is not made.leader())
+    leader = made.leader()
+    follower = next(member for member in made.members if member is not leader)
     before, kept = leadership(made), [KeptLease(member) for member in made.members]
     time.sleep(2)  # lets the adaptive timeout settle
     began = time.monotonic()
-    with slowed(made.members, run.arguments.slowdown, run.arguments.slowdown_seconds):
+    with slowed([leader] if run.arguments.leader_only else made.members, run.arguments.slowdown, run.arguments.slowdown_seconds):
         WAYS[way](follower.api, lease)
+        count(leader)  # waits until the leader has applied it too
     cluster.say(f"{way}: answered after {time.monotonic() - began:.2f} s")
     check.equal(f"{way}: the keys are gone", [count(member) for member in made.members], [0] * 3)
     check.equal(f"{way}: leader and term are unchanged", leadership(made), before)
@@ -138,6 +140,7 @@ if __name__ == "__main__":
     parser.add_argument("--value-size", type=int, default=8, help="bytes in each value (default: 8)")
     parser.add_argument("--slowdown", type=int, default=1, metavar="N", help="make the members N times slower while they delete")
     parser.add_argument("--slowdown-seconds", type=float, default=120, metavar="S", help="end the slowdown after S seconds (default: 120)")
+    parser.add_argument("--leader-only", action="store_true", help="slow down only the leader, so that the followers wait for it")
     parser.add_argument("--way", action="append", choices=list(WAYS), help="how to delete (default: each in turn)")
     arguments = parser.parse_args(sys.argv[1:])
     arguments.keys = arguments.keys or (5000000 if arguments.acceptance else 200000)
