@@ -223,6 +223,7 @@ void snapshot_read(const struct snapshot_config *config, struct snapshot_read *r
  * snapshot_receive_end reads the file back through every check, hands its content to `consume` on
  * the way, and publishes it. */
 struct snapshot_receiver;
+typedef enum status (*snapshot_verdict_fn)(void *owner, uint64_t slot);
 struct snapshot_receiver *snapshot_receive(const struct snapshot_config *config, uint64_t slot,
                                            uint64_t size);
 uint64_t snapshot_receive_offset(const struct snapshot_receiver *receiver);
@@ -239,11 +240,13 @@ void snapshot_receive_consume(struct snapshot_receiver *receiver, void *owner,
 /* Copies the bytes; written in the background. */
 void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes bytes);
 /* Consumes the receiver. `consume` gets the content in pieces, one a disk job, before all of it is
- * known to be whole; a status other than OK from it ends it. NULL: none. `done` may be called from
- * inside for errors that are known at once; `info` is that of the published file, borrowed, and
- * means nothing after an error. */
+ * known to be whole; a status other than OK from it ends it. `verdict` is called after the last
+ * piece of an intact file; unless it returns OK, the file is removed instead of published. Either
+ * may be NULL. `done` may be called from inside for errors that are known at once; `info` is that
+ * of the published file, borrowed, and means nothing after an error. */
 void snapshot_receive_end(struct snapshot_receiver *receiver, void *owner,
-                          snapshot_consume_fn consume, snapshot_received_fn done);
+                          snapshot_consume_fn consume, snapshot_verdict_fn verdict,
+                          snapshot_received_fn done);
 void snapshot_receive_cancel(struct snapshot_receiver *receiver);
 
 #endif

@@ -41,6 +41,7 @@ struct local_member {
     struct restored imported; /* from etcd, by this start; revision 0: nothing */
     struct identity identity;
     struct identity *next_identity; /* to restart with; usually NULL */
+    bool restarts;                  /* it stops with MEMBER_RESTART */
     member_set absent;
     const char *seeds[MEMBERS_MAX]; /* the first peer URL of each member in bootstrap.cluster */
     uint32_t seeds_count;

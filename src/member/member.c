@@ -35,9 +35,9 @@ static void release(void *owner)
     ensure(m->references > 0);
     if (--m->references > 0)
         return;
-    enum member_outcome outcome = m->next_identity == NULL ? MEMBER_OK
-                                  : m->error.size == 0     ? MEMBER_RESTART
-                                                           : MEMBER_FAILED;
+    enum member_outcome outcome = !m->restarts         ? MEMBER_OK
+                                  : m->error.size == 0 ? MEMBER_RESTART
+                                                       : MEMBER_FAILED;
     if (m->config.on_stopped != NULL)
         m->config.on_stopped(m->config.owner, outcome, m->error.data);
     if (m->next_identity != NULL)
@@ -147,16 +147,16 @@ static void on_replaced(void *owner, const struct identity *identity)
     m->next_identity = mem_alloc(mem_system(), sizeof *m->next_identity);
     *m->next_identity = m->identity;
     identity_adopt(m->next_identity, identity);
+    m->restarts = true;
     uv_async_send(&m->stop_request);
 }
 
 static void on_reopen(void *owner)
 {
     struct local_member *m = owner;
-    if (m->next_identity != NULL || m->stopping)
+    if (m->stopping)
         return;
-    m->next_identity = mem_alloc(mem_system(), sizeof *m->next_identity);
-    *m->next_identity = m->identity;
+    m->restarts = true;
     uv_async_send(&m->stop_request);
 }
 

@@ -67,7 +67,7 @@ enum member_audit {
 
 enum member_outcome {
     MEMBER_OK,
-    MEMBER_RESTART,     /* it has stored a new identity or peer URL, and must be opened again */
+    MEMBER_RESTART,     /* open it again: it has a new identity or peer URL, or lost its state */
     MEMBER_BAD_SETTING, /* another attempt with the same settings would fail too */
     MEMBER_FAILED,
 };

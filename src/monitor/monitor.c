@@ -105,8 +105,10 @@ static void observe(struct monitor *m)
     own->disk_full = status->journal.full;
     own->disk_wait_ms = status->disk_wait_ns / MILLISECOND;
     own->stalled_ms = ms_since(m, m->progress_ns);
-    own->store_bytes = store_size(machine_store(machine));
-    own->logical_bytes = store_logical_size(machine_store(machine));
+    own->store_bytes =
+        status->installing ? status->vacated.store : store_size(machine_store(machine));
+    own->logical_bytes =
+        status->installing ? status->vacated.logical : store_logical_size(machine_store(machine));
     own->quota_bytes = status->quota_bytes;
     own->uptime_s = ms_since(m, m->opened_ns) / 1000;
     own->state_age_ms = replica_age(replica, &age_ns) ? age_ns / MILLISECOND + 1 : 0;

@@ -59,6 +59,7 @@ struct replica {
     bool failed; /* or halted, or retired: the loop no longer runs */
     bool diverged;
     bool installing; /* the machine is vacated, and the engine is paused (loop/install.c) */
+    struct state_size vacated;
 
     /* Published by one part, and read by others. */
     uint64_t incarnation;          /* recovery/: no number is used twice */

@@ -226,14 +226,22 @@ struct replica_counts {
     struct histogram snapshot_fetch_ns; /* long */
 };
 
+/* In bytes. */
+struct state_size {
+    uint64_t store;
+    uint64_t logical; /* the store without compression */
+    uint64_t keyspaces;
+};
+
 struct replica_status {
     uint64_t cluster;
     uint64_t member; /* this member's ID */
     uint64_t leader; /* member id; 0: none known */
     uint64_t term;   /* grows with each change of leader */
     bool leading;
-    bool serving;    /* it is running, and its state is present and has not diverged */
-    bool installing; /* see replica_installing */
+    bool serving;              /* it is running, and its state is present and has not diverged */
+    bool installing;           /* see replica_installing */
+    struct state_size vacated; /* while installing: of the state that was freed */
     bool diverged;
     bool votes;         /* false while it is new, a learner, or recovering */
     bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */

@@ -165,7 +165,7 @@ static void receive_snapshot(struct story *story)
         return;
     struct snapshot_receiver *receiver = story->receiver;
     story->receiver = NULL;
-    snapshot_receive_end(receiver, story, NULL, on_received);
+    snapshot_receive_end(receiver, story, NULL, NULL, on_received);
 }
 
 static void trim(struct story *story)

@@ -6,19 +6,28 @@ A follower is paused until the others have trimmed their logs. While it catches 
  - its memory stays under 1.3 times the quota, plus the buffers of the transfer;
  - a watch that was open before continues without a gap;
  - serializable reads are refused with UNAVAILABLE, or are right and never go back;
- - /livez succeeds, and /readyz gives the reason.
+ - /livez succeeds, and /readyz gives the reason;
+ - Redis, ZooKeeper, Consul and DNS refuse or answer correctly, and no size is reported as 0.
+
+It then falls behind again, and the file that it receives is damaged: it restarts and catches up.
 
 --wiped measures how long a new member with an empty data directory takes instead.
 """
+import glob
 import json
+import os
+import re
 import signal
+import socket
 import subprocess
 import threading
 import time
+import urllib.request
 
 import cluster
 import etcd_api as api
 import grpc
+from kazoo.client import KazooClient
 from quota_test import MIB, compact, figure, sanitized
 
 VALUE = 10000
@@ -50,16 +59,83 @@ class Reader(threading.Thread):
 
 
 class Prober(threading.Thread):
-    """Collects the answers of an HTTP path."""
+    """Collects the distinct results of a function."""
 
-    def __init__(self, url):
+    def __init__(self, ask):
         super().__init__(daemon=True)
-        self.url, self.done, self.answers = url, threading.Event(), set()
+        self.ask, self.done, self.answers = ask, threading.Event(), set()
         self.start()
 
     def run(self):
         while not self.done.wait(0.002):
-            self.answers.add(cluster.http_get(self.url, 60))
+            try:
+                self.answers.add(self.ask())
+            except (OSError, grpc.RpcError) as error:
+                self.answers.add((None, repr(error)))
+
+
+def exchange(port, request, kind=socket.SOCK_STREAM):
+    with socket.socket(socket.AF_INET, kind) as connection:
+        connection.settimeout(60)
+        connection.connect(("127.0.0.1", port))
+        connection.sendall(request)
+        return connection.recv(4096)
+
+
+class Fronts:
+    """Restarts a member with the other protocols, and stores one item through each.
+
+    Each probe returns "right", "refused" or the wrong answer."""
+
+    def __init__(self, member):
+        self.member = member
+        self.redis_port, self.zk_port, consul_port, self.dns_port = member.cluster.run.take_ports(4)
+        self.consul_url = f"http://127.0.0.1:{consul_port}"
+        member.stop()
+        member.start(f"--listen-redis-urls=redis://127.0.0.1:{self.redis_port}",
+                     f"--listen-zookeeper-urls=zk://127.0.0.1:{self.zk_port}",
+                     f"--listen-consul-urls={self.consul_url}", f"--listen-consul-dns=127.0.0.1:{self.dns_port}")
+        member.cluster.wait_ready()
+        cluster.wait_until("Redis stores a key", lambda: exchange(self.redis_port, b"SET probe yes\r\n") == b"+OK\r\n")
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for path, body in (("kv/probe", b"yes"), ("catalog/register", b'{"Node":"probe","Address":"127.0.0.9"}')):
+            opener.open(urllib.request.Request(f"{self.consul_url}/v1/{path}", body, method="PUT"), timeout=60).close()
+        client = KazooClient(f"127.0.0.1:{self.zk_port}")
+        client.start(60)
+        client.create("/probe")
+        client.stop()
+        client.close()
+        self.nodes = re.search(rb"Node count: \d+\n", exchange(self.zk_port, b"srvr")).group()
+
+    def probes(self):
+        return {"Redis": self.redis, "ZooKeeper": self.zookeeper, "Consul": self.consul, "DNS": self.dns,
+                "Status": self.status, "/metrics": self.metrics}
+
+    def redis(self):
+        reply = exchange(self.redis_port, b"GET probe\r\n")
+        return "right" if reply == b"$3\r\nyes\r\n" else "refused" if reply.startswith(b"-") else reply
+
+    def zookeeper(self):
+        reply = exchange(self.zk_port, b"srvr")
+        return "right" if self.nodes in reply else "refused" if b"not currently serving" in reply else reply
+
+    def consul(self):
+        code, text = cluster.http_get(self.consul_url + "/v1/kv/probe?stale&raw", 60)
+        return "right" if (code, text) == (200, "yes") else "refused" if code in (500, 503) else (code, text)
+
+    def dns(self):
+        query = b"\0\1\0\0\0\1\0\0\0\0\0\0\5probe\4node\6consul\0\0\1\0\1"
+        reply = exchange(self.dns_port, query, socket.SOCK_DGRAM)
+        return "right" if bytes([127, 0, 0, 9]) in reply else "refused" if reply[3] & 15 == 2 else reply  # SERVFAIL
+
+    def status(self):
+        size = self.member.api.Status(api.StatusRequest(), timeout=60).dbSize
+        return "right" if size > MIB else size
+
+    def metrics(self):
+        _, page = cluster.http_get(self.member.client_url + "/metrics", 60)
+        found = re.search(r"(?m)^etcd_mvcc_db_total_size_in_bytes (\S+)", page)
+        return "refused" if found is None else "right" if float(found[1]) > MIB else found[0]
 
 
 class Watcher(threading.Thread):
@@ -119,11 +195,37 @@ def fall_behind(made, leader, late):
     return marks
 
 
+def damage_download(member):
+    """Flips a bit of the partial file, after the member has checked that block."""
+    for path in glob.glob(member.data + "/**/*.part", recursive=True):
+        if os.path.getsize(path) > MIB // 4:
+            with open(path, "r+b", buffering=0) as file:
+                os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, 4096)[0] ^ 1]), 4096)
+            return True
+    return False
+
+
+def failed_load(check, made, late):
+    leader = made.leader()
+    if leader is late:
+        leader = next(member for member in made.members if member is not late)
+        made.make_leader(leader)
+    fall_behind(made, leader, late)
+    goal = revision_of(leader)
+    late.send(signal.SIGCONT)
+    cluster.wait_until("the received file is damaged", lambda: damage_download(late), 300, 0.001)
+    cluster.wait_until("the member has caught up", lambda: revision_of(late) >= goal and late.healthy(), 300)
+    check("a failed load restarts the member", "restarting from this member's own data" in late.log_tail(1000))
+    hashes = {member.api.HashKV(api.HashKVRequest(revision=goal), timeout=120).hash for member in made.members}
+    check.equal("all members have the same data after that", len(hashes), 1)
+
+
 def lagging(run, check, size):
     quota = size * 9 // 8
     made = run.cluster(3, extra=["--quota-backend-bytes", str(quota)]).start()
     leader = made.leader()
     late = next(member for member in made.members if member is not leader)
+    fronts = Fronts(late)
     idle = cluster.resident_bytes(late.process.pid)
     keys = size // VALUE
     check.equal("no put fails", fill(leader, keys), 0)
@@ -136,11 +238,13 @@ def lagging(run, check, size):
     began = time.monotonic()
     late.send(signal.SIGCONT)
     reader = Reader(late, keys)
-    live, ready = Prober(late.client_url + "/livez"), Prober(late.client_url + "/readyz?exclude=linearizable_read")
+    live = Prober(lambda: cluster.http_get(late.client_url + "/livez", 60))
+    ready = Prober(lambda: cluster.http_get(late.client_url + "/readyz?exclude=linearizable_read", 60))
+    probers = {name: Prober(probe) for name, probe in fronts.probes().items()}
     cluster.wait_until("the snapshot is installed", lambda: "installed a snapshot" in late.log_tail(1000), 300)
     cluster.wait_until("the member has caught up", lambda: revision_of(late) >= goal and late.healthy(), 300)
     took = time.monotonic() - began
-    for thread in (reader, live, ready):
+    for thread in (reader, live, ready, *probers.values()):
         thread.done.set()
         thread.join()
     peak = figure(late, "status", "VmHWM") * 1024
@@ -152,12 +256,16 @@ def lagging(run, check, size):
     check.equal("reads are refused or right", reader.wrong[:3], [])
     check.equal("/livez succeeds", {code for code, _ in live.answers}, {200})
     check("/readyz gives the reason", all(code == 200 or REASON in text for code, text in ready.answers), str(ready.answers))
+    for name, prober in probers.items():
+        cluster.say(f"  {name}: {prober.answers}")
+        check(f"{name} is refused or right", prober.answers and prober.answers <= {"right", "refused"})
     leader.api.Put(api.PutRequest(key=b"mark", value=b"last"), timeout=60)
     cluster.wait_until("the watch has the last event", lambda: len(watcher.values) > len(marks))
     check.equal("the watch has no gap", watcher.values, [*marks, b"last"])
     watcher.stream.cancel()
     hashes = {member.api.HashKV(api.HashKVRequest(revision=goal), timeout=120).hash for member in made.members}
     check.equal("all members have the same data", len(hashes), 1)
+    failed_load(check, made, late)
 
 
 def wiped(run, check, size):

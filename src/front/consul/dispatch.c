@@ -229,7 +229,7 @@ void consul_dispatch(struct call *call, const struct route_request *request)
         respond(call, 400, NULL, NULL, BYTES_EMPTY);
         return;
     }
-    if (!call_has_state(call))
+    if (!call_require_store(call))
         return;
     struct bytes clean = clean_path(&call->front->arena, path);
     struct bytes rest =

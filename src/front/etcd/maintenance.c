@@ -47,6 +47,8 @@ static void call_status(struct call *call, struct bytes message)
     reply.downgradeinfo = &downgrade;
     uint64_t keyspaces = machine_keyspaces_size(front_machine(front));
     reply.dbsize = (int64_t)(store_size(store) + keyspaces);
+    if (front_installing(front))
+        reply.dbsize = (int64_t)(status->vacated.store + status->vacated.keyspaces);
     reply.dbsizeinuse = reply.dbsize; /* the difference is what a defragmentation would free */
     reply.dbsizequota = status->quota_bytes == 0 ? QUOTA_DEFAULT : (int64_t)status->quota_bytes;
     reply.leader = status->leader;

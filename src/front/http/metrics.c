@@ -156,11 +156,11 @@ static void write_upkeep(const struct replica_status *status, struct buffer *out
                  "Whether a snapshot is being received.", status->receives_snapshot);
 }
 
-static void write_state(struct machine *machine, struct buffer *out)
+/* Omitted while the store is empty for the installation of a snapshot. */
+static void write_contents(struct machine *machine, struct buffer *out)
 {
     const struct store *store = machine_store(machine);
     uint64_t size = store_size(store) + machine_keyspaces_size(machine);
-    struct store_counts counts = store_counts(store);
     metric_gauge(out, "etcd_mvcc_db_total_size_in_bytes", "Memory used by the store, in bytes.",
                  size);
     metric_gauge(out, "etcd_mvcc_db_total_size_in_use_in_bytes",
@@ -174,14 +174,21 @@ static void write_state(struct machine *machine, struct buffer *out)
     metric_gauge(out, "synod_store_logical_bytes",
                  "Size of the store without compression, in bytes.",
                  store_logical_size(store) + machine_keyspaces_size(machine));
+    metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Current number of keys.",
+                 store_keys(store));
+    metric_gauge(out, "synod_store_leases", "Current number of leases.", store_leases(store));
+}
+
+static void write_state(struct machine *machine, struct buffer *out)
+{
+    const struct store *store = machine_store(machine);
+    struct store_counts counts = store_counts(store);
     metric_counter(out, "etcd_mvcc_put_total", "Keys written.", counts.puts);
     metric_counter(out, "etcd_mvcc_delete_total", "Keys deleted.", counts.deletes);
     metric_gauge(out, "etcd_debugging_mvcc_total_put_size_in_bytes",
                  "Bytes of keys and values written.", counts.put_bytes);
     metric_counter(out, "etcd_debugging_mvcc_db_compaction_keys_total",
                    "Key versions freed by compactions.", counts.compacted);
-    metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Current number of keys.",
-                 store_keys(store));
     metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Open watches.", watch_count(store));
     metric_gauge(out, "etcd_debugging_mvcc_current_revision", "The store's revision.",
                  (uint64_t)store_revision(store));
@@ -189,7 +196,6 @@ static void write_state(struct machine *machine, struct buffer *out)
                  machine_users(machine)->revision);
     metric_gauge(out, "etcd_debugging_mvcc_compact_revision",
                  "The revision of the last compaction.", (uint64_t)store_compacted(store));
-    metric_gauge(out, "synod_store_leases", "Current number of leases.", store_leases(store));
 }
 
 /* The journal counts its syncs in plain arrays of the same shape. */
@@ -557,6 +563,7 @@ void http_metrics_write(struct http_pages *pages, struct buffer *out)
     write_upkeep(&status, out);
     write_state(replica_machine(replica), out);
     if (!status.installing) {
+        write_contents(replica_machine(replica), out);
         write_shards(replica_machine(replica), out);
         write_groups(replica, out);
     }

@@ -104,7 +104,7 @@ bool call_has_room(struct call *call)
     /* If the call has much output of its own, NEWS_DRAINED wakes it. */
     if (call_output_waiting(call) < FRONT_OUTPUT_HIGH && !connection_has_room(call)) {
         list_move(&call->stream.session->crowded, &call->woken);
-        call->crowded = true;
+        call->set_aside = true;
     }
     return false;
 }

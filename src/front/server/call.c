@@ -200,7 +200,7 @@ static enum refusal call_admitted(struct call *call)
 
 void call_message(struct call *call, struct bytes message)
 {
-    if (call->finished || (!call_method(call)->anytime && !call_has_state(call)) ||
+    if (call->finished || (!call_method(call)->anytime && !call_require_store(call)) ||
         !call_passes(call, call_admitted(call)))
         return;
     if (method_lasts(call_method(call)) && list_empty(&call->lasting))
@@ -270,9 +270,9 @@ void call_resume(struct call *call)
 
 void call_wake(struct call *call)
 {
-    if (!list_empty(&call->woken) && !call->crowded)
+    if (!list_empty(&call->woken) && !call->set_aside)
         return;
-    call->crowded = false;
+    call->set_aside = false;
     list_move(&call->front->woken, &call->woken);
     front_wake(call->front);
 }
@@ -295,7 +295,7 @@ static void call_run_or_park(struct call *call)
         return;
     }
     list_move(&call->front->parked, &call->woken);
-    call->crowded = true;
+    call->set_aside = true;
 }
 
 void call_run_woken(struct call *call)
@@ -400,7 +400,7 @@ enum refusal call_standing(struct call *call)
     return front_corrupt(call->front) ? REFUSAL_CORRUPT : REFUSAL_NONE;
 }
 
-bool call_has_state(struct call *call)
+bool call_require_store(struct call *call)
 {
     if (front_installing(call->front))
         call_fail(call, call_failure(call, STATUS_INSTALLING, REFUSAL_NONE));

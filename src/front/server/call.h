@@ -19,7 +19,7 @@ struct call {
     struct stream stream; /* the core reads only its constant fields and its counters */
     struct front *front;
     struct list woken;    /* in front->woken, session->crowded or front->parked */
-    bool crowded;         /* it is one of the latter two */
+    bool set_aside;       /* it is one of the latter two */
     bool busy;            /* further messages wait for call_resume */
     bool unheard;         /* further messages wait until the client reads its output */
     bool finished;        /* for the handlers; the I/O thread may still be sending */
@@ -147,7 +147,7 @@ struct call *call_done(struct request *request, enum status status);
 /* REFUSAL_CORRUPT if this member must not serve, otherwise REFUSAL_NONE. */
 enum refusal call_standing(struct call *call);
 /* False, and the call has failed, while the member is installing a snapshot. */
-bool call_has_state(struct call *call);
+bool call_require_store(struct call *call);
 
 /* --- Moved prefixes (fence.c) ------------------------------------------------------------------*/
 

@@ -240,7 +240,8 @@ struct snapshot_receiver {
     struct snapshot_stream arriving; /* checks the chunks */
     struct buffer cut;               /* the beginning of a block that the last chunk has cut */
     struct snapshot_stream stream;   /* reads the file back */
-    snapshot_received_fn done;       /* NULL: cancelled */
+    snapshot_verdict_fn verdict;
+    snapshot_received_fn done; /* NULL: cancelled */
 };
 
 static void receiver_over(struct draft *draft)
@@ -295,6 +296,8 @@ static void receiver_advance(struct draft *draft)
         draft_submit(draft, DISK_READ, on_done);
     } else {
         ensure(receiver->synced && draft->size == receiver->size);
+        if (receiver->verdict != NULL)
+            draft_note(draft, receiver->verdict(stream->owner, draft->slot));
         draft_end(draft, STATUS_OK);
     }
 }
@@ -386,11 +389,13 @@ void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes byt
 }
 
 void snapshot_receive_end(struct snapshot_receiver *receiver, void *owner,
-                          snapshot_consume_fn consume, snapshot_received_fn done)
+                          snapshot_consume_fn consume, snapshot_verdict_fn verdict,
+                          snapshot_received_fn done)
 {
     ensure(!receiver->ending);
     receiver->stream.owner = owner;
     receiver->stream.consume = consume;
+    receiver->verdict = verdict;
     receiver->done = done;
     receiver->ending = true;
     if (receiver->idle)

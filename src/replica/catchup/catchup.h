@@ -62,7 +62,8 @@ void download_load_if_complete(struct replica *r, void (*done)(void *owner, enum
                                                                const struct snapshot_info *info));
 /* Call from `done`, after ending the load. Returns the member that sent the snapshot. */
 uint16_t download_finish(struct replica *r);
-/* Has no effect once download_load_if_complete has acted. */
+/* Has no effect once download_load_if_complete has acted. If the replica then fails or halts, the
+ * load ends at its next piece. */
 void download_cancel(struct replica *r);
 void download_tick(struct replica *r, uint64_t now);
 uint64_t download_wake(const struct replica *r);

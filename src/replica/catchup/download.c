@@ -145,7 +145,7 @@ void download_load_if_complete(struct replica *r, void (*done)(void *owner, enum
     if (d->load.replica == NULL)
         load_begin(r);
     d->ending = true;
-    snapshot_receive_end(d->receiver, &d->load, snapshots_load_piece, done);
+    snapshot_receive_end(d->receiver, &d->load, snapshots_load_piece, snapshots_load_end, done);
 }
 
 uint16_t download_finish(struct replica *r)

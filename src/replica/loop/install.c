@@ -6,7 +6,8 @@
  * afterwards. The old snapshot and the log stay untouched, so a crash or a failed load is an
  * ordinary restart.
  *
- * Invariant: the applied state never moves back. */
+ * Invariant: the applied state never moves back while the replica is open. After a failed load,
+ * as after any restart, serializable reads may see an older state until the member catches up. */
 #include "replica/loop/loop.h"
 
 #include "replica/catchup/catchup.h"
@@ -62,6 +63,9 @@ void install_vacate_if_needed(struct replica *r)
                      ",\"bytes\":%" PRIu64, quota_used(r));
     replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
     r->installing = true;
+    r->vacated = (struct state_size){.store = store_size(machine_store(r->machine)),
+                                     .logical = store_logical_size(machine_store(r->machine)),
+                                     .keyspaces = machine_keyspaces_size(r->machine)};
     discard_machine(r, machine_vacate(r->machine));
 }
 
@@ -98,11 +102,11 @@ static void install(struct replica *r, const struct snapshot_info *info, struct 
 
 void install_on_loaded(void *owner, enum status status, const struct snapshot_info *info)
 {
-    const struct load *load = owner;
+    struct load *load = owner;
     struct replica *r = load->replica;
     struct machine *machine = load->machine;
-    enum status loaded = machine_load_end(load->loader);
-    bool sound = status == STATUS_OK && loaded == STATUS_OK && machine_slot(machine) == info->slot;
+    enum status loaded = snapshots_load_end(load, info->slot);
+    bool sound = status == STATUS_OK && loaded == STATUS_OK;
     uint16_t source = download_finish(r);
     bool newer = info->slot > machine_slot(r->machine);
     if (!r->failed && sound && newer) {
@@ -118,10 +122,7 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
         return;
     }
     replica_log_with(r, LOG_WARN, "cannot store or load the received snapshot; requesting it again",
-                     ",\"reason\":\"%s\"",
-                     status_text(status != STATUS_OK   ? status
-                                 : loaded != STATUS_OK ? loaded
-                                                       : STATUS_INVALID));
+                     ",\"reason\":\"%s\"", status_text(status != STATUS_OK ? status : loaded));
     fetch_on_download(r, NODE_NONE);
     if (r->installing)
         reopen(r);

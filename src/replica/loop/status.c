@@ -99,6 +99,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .leading = replica_coordinator(r) == r->self,
         .serving = replica_serving(r) == STATUS_OK,
         .installing = r->installing,
+        .vacated = r->vacated,
         .diverged = r->diverged,
         .votes = voter_can_vote(r) && !r->diverged,
         .bootstrapping = voter_is_new(r),

@@ -42,13 +42,13 @@ bool quota_scarce(const struct replica *r)
            quota_used(r) >= quota / 8 * 7;
 }
 
-/* Small keys take up to three times as much in memory as in the file. */
+/* Small keys take up to five times as much in memory as in the file. */
 bool quota_excludes_second(const struct replica *r, uint64_t file_size)
 {
     uint64_t quota = r->config.quota_bytes;
     if (r->config.vacate_bytes != 0)
         return quota_used(r) >= r->config.vacate_bytes;
-    uint64_t second = file_size < quota / 3 ? 3 * file_size : quota;
+    uint64_t second = file_size < quota / 5 ? 5 * file_size : quota;
     return quota != 0 && quota_used(r) > max_u64(quota - second, quota / 16);
 }
 

@@ -57,7 +57,18 @@ void snapshots_load_begin(void *owner, uint64_t slot)
 enum status snapshots_load_piece(void *owner, struct bytes piece)
 {
     struct load *load = owner;
-    return machine_load_piece(load->loader, piece);
+    return load->replica->failed ? STATUS_STOPPED : machine_load_piece(load->loader, piece);
+}
+
+enum status snapshots_load_end(void *owner, uint64_t slot)
+{
+    struct load *load = owner;
+    if (load->loader != NULL)
+        load->status = machine_load_end(load->loader);
+    load->loader = NULL;
+    if (load->status == STATUS_OK && machine_slot(load->machine) != slot)
+        return STATUS_INVALID;
+    return load->status;
 }
 
 enum status snapshots_boot(struct replica *r, struct text *error)

@@ -52,12 +52,15 @@ uint64_t disks_wake(const struct replica *r);
 struct load {
     struct replica *replica;
     struct machine *machine;
-    struct machine_loader *loader;
+    struct machine_loader *loader; /* NULL after snapshots_load_end */
+    enum status status;            /* of the ended loader */
 };
 
 /* `owner` is a struct load. Beginning again discards what was loaded. */
 void snapshots_load_begin(void *owner, uint64_t slot);
 enum status snapshots_load_piece(void *owner, struct bytes piece);
+/* Ends the loader if necessary. OK if the machine is complete, valid and at `slot`. */
+enum status snapshots_load_end(void *owner, uint64_t slot);
 void snapshots_init(struct replica *r);
 /* Creates r->machine from the newest intact snapshot, or empty if there is none. */
 enum status snapshots_boot(struct replica *r, struct text *error) MUST_CHECK;

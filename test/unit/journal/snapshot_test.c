@@ -402,6 +402,16 @@ static enum status arriving_consume(void *owner, struct bytes piece)
     return consume(&((struct arriving *)owner)->content, piece);
 }
 
+static enum status verdict; /* STATUS_OK, except in the test of it */
+
+static enum status arriving_verdict(void *owner, uint64_t slot)
+{
+    const struct arriving *arriving = owner;
+    assert_int_equal(slot, 60);
+    assert_true(arriving->content.left == 0 && !arriving->outcome.called);
+    return verdict;
+}
+
 static void on_received(void *owner, enum status status, const struct snapshot_info *info)
 {
     ((struct arriving *)owner)->outcome = (struct outcome){true, status, info->size};
@@ -424,7 +434,8 @@ static enum status send(uint64_t slot, uint64_t size, uint64_t flip, struct fake
         (void)fake_step(to);
     }
     struct arriving arriving = {.content = content_of(slot, content)};
-    snapshot_receive_end(transfer.receiver, &arriving, arriving_consume, on_received);
+    snapshot_receive_end(transfer.receiver, &arriving, arriving_consume, arriving_verdict,
+                         on_received);
     fake_drain(to);
     assert_true(arriving.outcome.called);
     if (arriving.outcome.status == STATUS_OK)
@@ -453,6 +464,25 @@ static void a_snapshot_travels_and_damage_on_the_way_is_refused(void **state)
     fake_release(&other);
     check_content(60, 400000);
     finish();
+}
+
+static void a_snapshot_that_its_owner_rejects_is_not_published(void **state)
+{
+    (void)state;
+    static struct fake_disk other;
+    start(47);
+    uint64_t size = write_whole(60, 400000);
+    fake_init(&other, 48);
+    struct snapshot_config there = {&other.world, &other.process.mem, CLUSTER};
+    verdict = STATUS_UNSUPPORTED;
+    enum status status = send(60, size, UINT64_MAX, &other, &there);
+    verdict = STATUS_OK;
+    assert_int_equal(status, STATUS_UNSUPPORTED);
+    assert_int_equal(fake_size(&other, "snap/000000000000003c.snap"), -1);
+    assert_int_equal(fake_size(&other, "snap/000000000000003c.part"), -1);
+    assert_int_equal(other.files.handles_open, 0);
+    finish();
+    fake_release(&other);
 }
 
 static void a_transfer_can_be_cancelled_at_any_step(void **state)
@@ -502,6 +532,7 @@ int main(void)
         cmocka_unit_test(a_snapshot_without_a_mark_is_still_read),
         cmocka_unit_test(pruning_keeps_the_newest),
         cmocka_unit_test(a_snapshot_travels_and_damage_on_the_way_is_refused),
+        cmocka_unit_test(a_snapshot_that_its_owner_rejects_is_not_published),
         cmocka_unit_test(a_transfer_can_be_cancelled_at_any_step),
         cmocka_unit_test(reading_a_snapshot_that_is_gone_says_so),
     };
