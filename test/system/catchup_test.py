@@ -9,7 +9,7 @@ A follower is paused until the others have trimmed their logs. While it catches 
  - /livez succeeds, and /readyz gives the reason;
  - Redis, ZooKeeper, Consul and DNS refuse or answer correctly, and no size is reported as 0.
 
-It then falls behind again, and the file that it receives is damaged: it restarts and catches up.
+In a second cluster, the file that such a follower receives is damaged: it restarts and catches up.
 
 --wiped measures how long a new member with an empty data directory takes instead.
 """
@@ -209,11 +209,12 @@ def damage_download(member):
     return False
 
 
-def failed_load(check, made, late):
+def failed_load(run, check, size):
+    made = run.cluster(3, extra=["--quota-backend-bytes", str(2 * size)], name="damaged").start()
     leader = made.leader()
-    if leader is late:
-        leader = next(member for member in made.members if member is not late)
-        made.make_leader(leader)
+    late = next(member for member in made.members if member is not leader)
+    check.equal("no put fails in the second cluster", fill(leader, size // VALUE), 0)
+    made.settle(120)
     fall_behind(made, leader, late)
     goal = revision_of(leader)
     late.send(signal.SIGCONT)
@@ -268,7 +269,8 @@ def lagging(run, check, size):
     watcher.stream.cancel()
     hashes = {member.api.HashKV(api.HashKVRequest(revision=goal), timeout=120).hash for member in made.members}
     check.equal("all members have the same data", len(hashes), 1)
-    failed_load(check, made, late)
+    made.stop()
+    failed_load(run, check, size // 2)
 
 
 def wiped(run, check, size):
