@@ -36,7 +36,7 @@ class Site:
 
     def __init__(self, run, name, authority, proxied=True):
         self.run, self.authority, self.name = run, authority, name
-        self.made = run.cluster(name=name, proxied=proxied, extra=["--quota-backend-bytes", str(8 << 20)])
+        self.made = run.cluster(name=name, proxied=proxied, extra=["--quota-backend-bytes", str(8 << 20), "--value-compression", "off"])
         self.members = {m.name: m for m in self.made.members}
         self.drawn = run.random.sample(self.made.members, 3)
         self.ended = threading.Event()

@@ -15,7 +15,7 @@ import fixture
 import foreign
 
 TTL = 3600
-SNAPSHOTS = ["--snapshot-count", "5"]
+SNAPSHOTS = ["--snapshot-count", "5", "--value-compression", "off"]  # compression would raise the version
 FAST = ["--lease-checkpoint-interval", "200ms", *SNAPSHOTS]
 FLAG = "--experimental-enable-lease-checkpoint"
 REMEDY = "also give all members --lease-checkpoint-interval"

@@ -168,7 +168,7 @@ def kept_values(begin, check):
         return  # etcd overruns its quota too, but on a disk
     member, keep = made.members[0], api.PutRequest(key=b"k", ignore_value=True)
     nested = api.TxnRequest(success=[api.RequestOp(request_txn=api.TxnRequest(success=[api.RequestOp(request_put=keep)]))])
-    ask(member, "Put", key=b"k", value=bytes(MIB))
+    ask(member, "Put", key=b"k", value=random.Random(1).randbytes(MIB))
     member.send(signal.SIGSTOP)
     calls = [member.api.Put.future(keep, timeout=60) for _ in range(80)] + [member.api.Txn.future(nested, timeout=60) for _ in range(80)]
     member.send(signal.SIGCONT)

@@ -10,6 +10,7 @@
    so, and its log goes on to new files. It does so too among silent strangers at the members' port.
 """
 import os
+import random
 import re
 import signal
 import socket
@@ -39,7 +40,7 @@ def refusal(call, request):
 
 def puts(tag, size):
     """A request that stores 64 KiB or more: small values one by one would take all day."""
-    value = bytes(size)
+    value = random.Random(0).randbytes(size)  # it must not compress
     count = max(1, min(128, (1 << 16) // max(1, size)))
     return api.TxnRequest(success=[api.RequestOp(request_put=api.PutRequest(
         key=f"{tag}-{i}".encode(), value=value)) for i in range(count)])

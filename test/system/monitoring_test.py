@@ -138,7 +138,7 @@ def count_work(run, member, prometheus):
 
 def test(run):
     check = cluster.Checks()
-    members = run.cluster(proxied=True, extra=[f"--quota-backend-bytes={QUOTA}"])
+    members = run.cluster(proxied=True, extra=[f"--quota-backend-bytes={QUOTA}", "--value-compression=off"])
     prometheus = Prometheus(run, members)
     first, second, third = members.members
     metrics_port, consul_port, dns_port = run.take_ports(3)

@@ -33,7 +33,7 @@ def bench(member, total, keys, size=VALUE, streams=32, prefix="bench/"):
     """Returns how many puts failed."""
     done = subprocess.run([member.cluster.run.binary, "bench", "put", "--endpoints", member.endpoint, "--json", "--quiet",
                            "--sequential", f"--total={total}", f"--keys={keys}", f"--key-size={KEY}", f"--value-size={size}",
-                           f"--streams={streams}", f"--prefix={prefix}", "--timeout=60s"],
+                           "--values=random", f"--streams={streams}", f"--prefix={prefix}", "--timeout=60s"],
                           capture_output=True, text=True, check=False)
     return sum(error["count"] for error in json.loads(done.stdout)["errors"])
 
