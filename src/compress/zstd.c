@@ -3,7 +3,8 @@
 
 #include <zstd.h>
 
-#define LEVEL 1
+/* Level 1 would store a seventh less, but its Huffman coding doubles the time of every read. */
+#define LEVEL (-1)
 #define SAMPLE_WINDOWS 8U
 #define SAMPLE_BYTES 32U
 /* 256 random bytes have 162 distinct values on average, and text has at most about 100. */

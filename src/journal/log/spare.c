@@ -7,7 +7,7 @@
 
 /* Written zeros save each later sync a metadata update, but every byte is written twice. From this
  * mean batch size on, they cost more than they save (../README.md). */
-#define LARGE_BATCH_BYTES (64u << 10)
+#define LARGE_BATCH_BYTES (512u << 10)
 /* Batches also count as large if so few fill a segment. */
 #define LARGE_BATCHES_PER_SEGMENT 4u
 

@@ -3,6 +3,8 @@
 #include "replica/storage/storage.h"
 
 #define SNAPSHOT_BYTES_DEFAULT (UINT64_C(64) * 1024 * 1024)
+#define LOG_PER_SNAPSHOT UINT64_C(4)
+#define LONGER_LOG_MAX (UINT64_C(1024) * 1024 * 1024) /* takes a few seconds to replay */
 #define PACE_BYTES_PER_MS (UINT64_C(16) * 1024)
 #define PACE_MS_MAX UINT64_C(60000) /* a large snapshot is written faster, to end in this time */
 #define LEAD_MAX UINT64_C(16)
@@ -232,17 +234,30 @@ void snapshots_demand(struct replica *r)
     r->snapshots->hurry = true; /* one that is being written has to end first */
 }
 
+/* Whether the log has grown enough that a snapshot is worth its writes. */
+static bool log_is_long(const struct replica *r)
+{
+    uint64_t log = r->snapshots->bytes_since;
+    uint64_t last = r->snapshot.size;
+    if (r->config.snapshot_bytes != 0)
+        return log >= r->config.snapshot_bytes;
+    /* Snapshots write no more than the log does, and a quarter of that where disk space and the
+     * time of a restart allow it. */
+    uint64_t longer =
+        min_u64(LOG_PER_SNAPSHOT * last, min_u64(r->config.quota_bytes / 2, LONGER_LOG_MAX));
+    /* While the state grows as fast as the log, a snapshot would only write it a second time. */
+    bool frees_space = (last + log) / 3 * 2 >= quota_used(r);
+    return frees_space && log >= max_u64(max_u64(last, longer), SNAPSHOT_BYTES_DEFAULT);
+}
+
 static bool is_due(const struct replica *r)
 {
     const struct snapshots *s = r->snapshots;
     const struct replica_config *c = &r->config;
-    uint64_t bytes = c->snapshot_bytes != 0 ? c->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
     uint64_t slots = c->snapshot_slots != 0 ? c->snapshot_slots : SNAPSHOT_SLOTS_DEFAULT;
-    if (bytes < r->snapshot.size && c->snapshot_bytes == 0)
-        bytes = r->snapshot.size; /* snapshots write no more than the log does */
     /* Whatever the slot count, snapshots write at most twice as much as the log. */
     bool worthwhile = r->snapshot.size <= SNAPSHOT_CHEAP || s->bytes_since >= r->snapshot.size / 2;
-    return s->demanded || s->bytes_since >= bytes ||
+    return s->demanded || log_is_long(r) ||
            (worthwhile && machine_slot(r->machine) - r->snapshot.slot >= slots);
 }
 
