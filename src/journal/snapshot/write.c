@@ -9,6 +9,8 @@
 /* The disk is asked to finish what it has now and then: one flush of everything at the end would
  * hold up the log's syncs for as long as it takes. */
 #define SYNC_EVERY (8u << 20)
+#define SYNC_EVERY_RECEIVED (64u << 20) /* no client waits for the log of a member that is behind  \
+                                         */
 #define BLOCKS_MAX (DISK_PARTS_MAX / 2 - 2)
 
 struct draft {
@@ -19,6 +21,7 @@ struct draft {
     void (*over)(struct draft *draft);    /* after draft_end */
     enum status status;
     bool opened;
+    uint64_t sync_every;
     uint64_t size;       /* with the write that is under way */
     struct disk_job job; /* keeps name and file from one to the next */
 };
@@ -73,7 +76,7 @@ static void draft_append(struct draft *draft, struct bytes *parts, uint32_t coun
     job->parts_count = count;
     for (uint32_t i = 0; i < count; i++)
         draft->size += parts[i].size;
-    job->sync = sync || draft->size / SYNC_EVERY != job->offset / SYNC_EVERY;
+    job->sync = sync || draft->size / draft->sync_every != job->offset / draft->sync_every;
     draft_submit(draft, DISK_WRITE, on_done);
 }
 
@@ -190,7 +193,8 @@ struct snapshot_writer *snapshot_write(const struct snapshot_config *config,
                                        void (*done)(void *owner, enum status status, uint64_t size))
 {
     struct snapshot_writer *writer = mem_zero(config->mem, sizeof *writer);
-    writer->draft = (struct draft){.advance = writer_advance, .over = writer_over};
+    writer->draft =
+        (struct draft){.advance = writer_advance, .over = writer_over, .sync_every = SYNC_EVERY};
     writer->header = *header;
     writer->header.cluster = config->cluster;
     writer->owner = owner;
@@ -286,6 +290,8 @@ static void receiver_advance(struct draft *draft)
         draft_append(draft, &receiver->part, 1, false);
     } else if (draft->status == STATUS_OK && receiver->arriving.whole && !receiver->synced) {
         receiver->synced = true;
+        buffer_release(&receiver->filling);
+        buffer_release(&receiver->writing);
         draft_submit(draft, DISK_SYNC, on_done);
     } else if (!receiver->ending) {
         receiver->idle = true;
@@ -306,7 +312,8 @@ struct snapshot_receiver *snapshot_receive(const struct snapshot_config *config,
                                            uint64_t size)
 {
     struct snapshot_receiver *receiver = mem_zero(config->mem, sizeof *receiver);
-    receiver->draft = (struct draft){.advance = receiver_advance, .over = receiver_over};
+    receiver->draft = (struct draft){
+        .advance = receiver_advance, .over = receiver_over, .sync_every = SYNC_EVERY_RECEIVED};
     receiver->stream = (struct snapshot_stream){.config = &receiver->draft.config, .slot = slot};
     receiver->arriving = receiver->stream;
     receiver->size = size;

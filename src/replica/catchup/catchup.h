@@ -74,6 +74,8 @@ void fetch_init(struct replica *r);
 /* Requests chosen entries from `slot` on, from the peer that the engine suggests or from `from`. */
 void fetch_start(struct replica *r, uint64_t slot);
 void fetch_from(struct replica *r, uint16_t from, uint64_t slot);
+/* Continues a fetch that was waiting for the local disk. */
+void fetch_resume(struct replica *r);
 /* This peer has become reachable. Asks it instead, if the last request is still unanswered. */
 void fetch_on_reachable(struct replica *r, uint16_t node);
 /* Any answer of a source. True if it is the next chosen entry, which the engine must get. */

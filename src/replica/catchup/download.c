@@ -14,7 +14,8 @@
 
 #include "replica/catchup/catchup.h"
 
-#define UNWRITTEN_MAX (1024u * 1024) /* while more waits for the disk, nothing is requested */
+/* While more than this, and more than a window, waits for the disk, nothing is requested. */
+#define UNWRITTEN_MAX (1024u * 1024)
 /* Heartbeats wait behind chunks, so the window holds only what the link carries in this time plus
  * two round trips. */
 #define QUEUE_NS (200 * MILLISECOND)
@@ -218,7 +219,7 @@ static void advance(struct replica *r)
     if (snapshot_receive_failed(d->receiver) || offset == d->size) {
         d->complete = true;
         d->deadline = TIME_NEVER;
-    } else if (download_unwritten(r) <= UNWRITTEN_MAX) {
+    } else if (download_unwritten(r) <= max_u64(UNWRITTEN_MAX, window_bytes(r))) {
         request_chunks(r);
     } else if (d->requested <= offset) {
         d->waiting = true;

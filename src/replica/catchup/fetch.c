@@ -17,6 +17,7 @@ struct fetch {
     uint64_t first;      /* the first slot of the last request */
     uint64_t slot;       /* the next one that is expected */
     uint64_t deadline;   /* then the fetch ends, and the engine asks again */
+    bool held;           /* the next request waits for this member's disk */
     uint64_t link_bytes; /* received from the source when the deadline first passed */
 };
 
@@ -75,6 +76,19 @@ static void fetch_ask(struct replica *r)
     f->first = f->slot;
     struct message ask = {.kind = MESSAGE_FETCH, .id = f->id, .slot = f->slot};
     replica_send(r, f->from, &ask, NULL);
+}
+
+/* Entries that do not fit in the backlog would be dropped, and would have to be sent again. */
+void fetch_resume(struct replica *r)
+{
+    struct fetch *f = &r->catchup->fetch;
+    if (!f->held || journal_pending_bytes(r->journal) > replica_backlog_max(r) / 2)
+        return;
+    f->held = false;
+    if (f->slot == machine_slot(r->machine) + 1)
+        fetch_ask(r);
+    else
+        fetch_end(r);
 }
 
 void fetch_from(struct replica *r, uint16_t from, uint64_t slot)
@@ -149,7 +163,9 @@ static void fetch_on_end(struct replica *r, const struct message *m)
         fetch_end(r);
         fetch_start(r, next);
     } else if (m->more && m->slot == f->slot && f->slot == next) {
-        fetch_ask(r);
+        f->held = true;
+        f->deadline = TIME_NEVER;
+        fetch_resume(r);
     } else {
         if (!m->more)
             r->catchup->pinned_at = NODE_NONE;

@@ -17,6 +17,10 @@
  * growth is limited, because heartbeats wait behind the answer. */
 #define NS_PER_BYTE 20
 #define UNDER_WAY_MAX (16u * 1024 * 1024)
+/* It also grows to what the peer has just taken in this time, by doubling. */
+#define ANSWER_NS (100 * MILLISECOND)
+#define ANSWER_BYTES_MAX (8u * 1024 * 1024)
+#define CHUNKS_JOINED_MAX 8 /* in one read */
 /* A pin ends when its peer has asked for nothing for this long, which includes the installation, */
 #define PIN_IDLE_NS (600 * SECOND)
 /* or when the log exceeds twice the snapshot's size by this much. */
@@ -45,9 +49,12 @@ struct serve {
     uint64_t id;        /* of its last FETCH */
     uint64_t log_first; /* the first slot that it requested */
     int64_t log_left;   /* bytes that may still be sent for that request */
+    uint64_t log_next;  /* the slot after those that were sent for it, */
+    uint64_t log_sent;  /* and their bytes */
+    uint64_t log_asked_ns;
     struct journal_read log;
     struct pin pin;
-    struct chunk_request chunks[CHUNK_REQUESTS_MAX]; /* a ring; the first is being read */
+    struct chunk_request chunks[CHUNK_REQUESTS_MAX]; /* a ring; the first are being read */
     uint32_t chunks_first;
     uint32_t chunks_count;
     struct snapshot_read chunk;
@@ -60,6 +67,7 @@ struct source {
     uint64_t settle_slot;             /* becomes log_upto once settle_lsn is durable */
     uint64_t settle_lsn;
     uint64_t complain_ns;
+    bool sent;      /* a transfer of the newest snapshot has begun */
     bool verifying; /* the newest snapshot */
     bool damaged;   /* it failed its checks, and is not served */
 };
@@ -80,10 +88,15 @@ void source_adopt(struct replica *r, uint64_t slot)
     r->source->log_from = slot + 1;
 }
 
-/* The bytes that an answer may have beyond its first read. */
-static uint64_t under_way(struct replica *r, uint16_t node)
+/* The bytes that an answer from this slot on may have beyond its first read. The peer asks again
+ * when its backlog has space for half of the maximum (fetch.c). */
+static uint64_t under_way(struct replica *r, const struct serve *s, uint64_t slot)
 {
-    return min_u64(replica_peer(r, node).round_trip_ns / NS_PER_BYTE, UNDER_WAY_MAX);
+    uint64_t far = min_u64(replica_peer(r, s->node).round_trip_ns / NS_PER_BYTE, UNDER_WAY_MAX);
+    uint64_t took = max_u64(replica_now(r) - s->log_asked_ns, ANSWER_NS / 2);
+    uint64_t fast = slot == s->log_next ? s->log_sent * ANSWER_NS / took : 0;
+    fast = min_u64(fast, min_u64(ANSWER_BYTES_MAX, replica_backlog_max(r) / 4));
+    return max_u64(far, fast - min_u64(fast, SERVE_BYTES_MAX));
 }
 
 static void complain(struct replica *r, const char *message, uint64_t slot, enum status status)
@@ -145,6 +158,7 @@ void source_on_published(struct replica *r, uint32_t keep)
     uint64_t pinned[MEMBERS_MAX];
     uint32_t count = 0;
     r->source->damaged = false;
+    r->source->sent = false;
     journal_stats(r->journal, &log);
     source_limit_pins(r, &log);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
@@ -221,7 +235,9 @@ static void on_log_read(struct journal_read *read, enum status status,
         struct message log = {MESSAGE_LOG, .slot = read->slot + i, .inner = entries[i].head};
         answer(s, log, entries[i].entry);
         s->log_left -= (int64_t)blob_bytes(entries[i].entry).size;
+        s->log_sent += blob_bytes(entries[i].entry).size;
     }
+    s->log_next = next;
     if (!more && !s->pin.file)
         s->pin = (struct pin){0}; /* the peer has caught up */
     /* A snapshot that was installed meanwhile leaves a gap, which may hold unchosen values. */
@@ -271,7 +287,9 @@ static void serve_fetch(struct replica *r, struct serve *s, const struct message
     if (m->slot > machine_slot(r->machine) || m->slot == 0 || (logged && m->slot > upto)) {
         answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
     } else if (logged) {
-        s->log_left = (int64_t)under_way(r, s->node);
+        s->log_left = (int64_t)under_way(r, s, m->slot);
+        s->log_sent = 0;
+        s->log_asked_ns = replica_now(r);
         s->log_first = m->slot;
         log_read(s, m->slot);
     } else {
@@ -307,11 +325,13 @@ static void on_verified(void *owner, enum status status, const struct snapshot_i
         on_unreadable(r, info->slot, status);
 }
 
-/* Chunks are sent unchecked, and a receiver cannot report damage. So the source reads the file
- * through its checksums whenever a transfer starts. */
+/* Chunks are sent unchecked, and a receiver cannot report damage. It starts again instead, so
+ * the source reads the file through its checksums whenever a transfer of it is not the first. */
 static void verify(struct replica *r)
 {
-    if (r->source->verifying)
+    bool first = !r->source->sent;
+    r->source->sent = true;
+    if (first || r->source->verifying)
         return;
     r->source->verifying = true;
     snapshot_verify(&r->snapshot_config, r->snapshot.slot, r, on_verified_piece, on_verified);
@@ -319,14 +339,27 @@ static void verify(struct replica *r)
 
 static void chunk_read(struct serve *s);
 
+static const struct chunk_request *chunk_at(const struct serve *s, uint32_t index)
+{
+    return &s->chunks[(s->chunks_first + index) % CHUNK_REQUESTS_MAX];
+}
+
+static void chunk_send(struct serve *s, struct bytes bytes)
+{
+    const struct chunk_request *request = chunk_at(s, 0);
+    struct message reply = {MESSAGE_SNAPSHOT_CHUNK, .id = request->id, .slot = request->slot,
+                            .offset = request->offset};
+    struct blob *payload = blob_copy(s->replica->mem, bytes);
+    replica_send(s->replica, s->node, &reply, payload);
+    blob_drop(payload);
+    s->chunks_first = (s->chunks_first + 1) % CHUNK_REQUESTS_MAX;
+    s->chunks_count--;
+}
+
 static void on_chunk_read(struct snapshot_read *read, enum status status, struct bytes bytes)
 {
     struct serve *s = read->owner;
     struct replica *r = s->replica;
-    struct message reply = {MESSAGE_SNAPSHOT_CHUNK, .id = s->chunks[s->chunks_first].id,
-                            .slot = read->slot, .offset = read->offset};
-    s->chunks_first = (s->chunks_first + 1) % CHUNK_REQUESTS_MAX;
-    s->chunks_count--;
     if (status != STATUS_OK)
         on_unreadable(r, read->slot, status);
     else if (bytes.size < read->size && read->offset + bytes.size < r->snapshot.size)
@@ -334,24 +367,31 @@ static void on_chunk_read(struct snapshot_read *read, enum status status, struct
     if (bytes.size == 0 || (r->source->damaged && read->slot == r->snapshot.slot)) {
         s->chunks_count = 0;
         s->pin = (struct pin){0};
-        replica_send(r, s->node, &(struct message){MESSAGE_NOTHING, .id = reply.id}, NULL);
+        replica_send(r, s->node, &(struct message){MESSAGE_NOTHING, .id = chunk_at(s, 0)->id},
+                     NULL);
         return;
     }
-    struct blob *payload = blob_copy(r->mem, bytes);
-    replica_send(r, s->node, &reply, payload);
-    blob_drop(payload);
+    while (bytes.size > 0)
+        chunk_send(s, bytes_take(&bytes, source_chunk_size(r)));
     if (r->failed)
         s->chunks_count = 0;
     if (s->chunks_count > 0)
         chunk_read(s);
 }
 
+/* Requests for consecutive chunks share one read. */
 static void chunk_read(struct serve *s)
 {
-    const struct chunk_request *next = &s->chunks[s->chunks_first];
+    const struct chunk_request *next = chunk_at(s, 0);
+    uint32_t size = source_chunk_size(s->replica);
+    uint32_t count = 1;
+    while (count < min_u64(s->chunks_count, CHUNKS_JOINED_MAX) &&
+           chunk_at(s, count)->slot == next->slot &&
+           chunk_at(s, count)->offset == next->offset + (uint64_t)count * size)
+        count++;
     s->chunk = (struct snapshot_read){.slot = next->slot,
                                       .offset = next->offset,
-                                      .size = source_chunk_size(s->replica),
+                                      .size = count * size,
                                       .owner = s,
                                       .done = on_chunk_read};
     snapshot_read(&s->replica->snapshot_config, &s->chunk);

@@ -169,6 +169,7 @@ static void on_loaded(void *owner, enum status status, const struct snapshot_inf
 
 void dispatch_download(struct replica *r)
 {
+    fetch_resume(r);
     download_resume(r);
     install_vacate_if_needed(r);
     discard_tick(r);
