@@ -9,8 +9,8 @@
 /* The disk is asked to finish what it has now and then: one flush of everything at the end would
  * hold up the log's syncs for as long as it takes. */
 #define SYNC_EVERY (8u << 20)
-#define SYNC_EVERY_RECEIVED (64u << 20) /* no client waits for the log of a member that is behind  \
-                                         */
+/* No client waits for the log of a member that is behind. */
+#define SYNC_EVERY_RECEIVED (64u << 20)
 #define BLOCKS_MAX (DISK_PARTS_MAX / 2 - 2)
 
 struct draft {
