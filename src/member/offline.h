@@ -25,6 +25,7 @@ struct restored {
     uint64_t consul_instances; /* of services */
     uint64_t consul_sessions;
     uint64_t consul_tokens;
+    bool compressed;
 };
 
 /* Creates a member in a missing or empty directory, and sets the identity's generation. Members

@@ -14,6 +14,7 @@ import subprocess
 import cluster
 import etcd_api as api
 import fixture
+import grpc
 import upgrade_test
 
 KEYS, EDITIONS, SIZE = 60, 20, 6000
@@ -123,6 +124,18 @@ def check_backup(run, check, member, revisions, old):
         copy.cluster.start()
         check("and has every edition", all(has_edition(copy, edition, at) for edition, at in enumerate(revisions)))
         copy.stop()
+    copy = restored(run, path, "restored-over-quota")
+    copy.start("--quota-backend-bytes", str(KEYS * EDITIONS * SIZE // 3))
+
+    def put_succeeds():
+        try:
+            return copy.api.Put(api.PutRequest(key=b"early"), timeout=30, wait_for_ready=True)
+        except grpc.RpcError:
+            return None
+    cluster.wait_until("a write to a store that fits only after compression", put_succeeds, pause=0)
+    check.equal("early writes raise no alarm", list(call(copy, "Alarm").alarms), [])
+    check("the log says that compression is on", "value compression is on" in copy.log_tail(100))
+    copy.stop()
     copy = restored(run, path, "restored-old", server=[old, "serve"])
     copy.cluster.start()
     check("the last release restores the backup", has_edition(copy, 0, revisions[0]) and has_edition(copy, EDITIONS - 1))

@@ -65,7 +65,8 @@ static struct machine *machine_of(const struct database *database,
                                        .consul_keys = consul.keys,
                                        .consul_instances = consul.instances,
                                        .consul_sessions = consul.sessions,
-                                       .consul_tokens = consul.tokens};
+                                       .consul_tokens = consul.tokens,
+                                       .compressed = store_compression_enabled(store)};
         return machine;
     }
     machine_free(machine);

@@ -24,9 +24,10 @@ void admission_init(struct replica *r)
 }
 
 /* The alarm waits while memory may come back by itself. */
-static bool is_freeing_memory(const struct replica *r)
+static bool is_freeing_memory(struct replica *r)
 {
-    return store_compacting(machine_store(r->machine)) || compression_backlog(r) > 0;
+    return store_compacting(machine_store(r->machine)) || compression_backlog(r) > 0 ||
+           version_awaits_compression(r);
 }
 
 static void on_fresh(struct request *request, enum status status, const struct result *result)

@@ -69,6 +69,8 @@ void version_init(struct replica *r);
 bool version_supported(const struct replica *r, uint16_t level, struct text *why);
 /* Once per heartbeat: notes the lowest version of any member. */
 void version_tick(struct replica *r);
+/* Is this member about to raise the cluster version for compression? */
+bool version_awaits_compression(struct replica *r);
 /* Proposes the cluster version that compression needs, if that is wanted and due. */
 bool version_raise_for_compression(struct replica *r);
 /* If the log has reached a version that this program lacks, fails the member and returns true. */

@@ -94,21 +94,37 @@ static void note_lowest(struct replica *r)
     }
 }
 
-bool version_raise_for_compression(struct replica *r)
+static bool wants_compression(struct replica *r)
 {
-    char line[512];
-    struct text why = text_of(line, sizeof line);
     enum compression_mode mode = r->config.compression;
     uint16_t level = ERA_LEVEL_COMPRESSION;
     if (r->config.compressor == NULL || mode == COMPRESSION_OFF || r->config.level < level ||
         machine_era(r->machine)->level >= level)
         return false;
     note_lowest(r);
-    if (mode == COMPRESSION_AUTO &&
-        !(replica_born_with(r, level) && version_supported(r, level, &why)))
+    return mode == COMPRESSION_ON || replica_born_with(r, level);
+}
+
+bool version_awaits_compression(struct replica *r)
+{
+    char line[512];
+    struct text why = text_of(line, sizeof line);
+    return wants_compression(r) && version_supported(r, ERA_LEVEL_COMPRESSION, &why);
+}
+
+bool version_raise_for_compression(struct replica *r)
+{
+    char line[512];
+    struct text why = text_of(line, sizeof line);
+    if (!wants_compression(r))
         return false;
-    return time_for(&r->version->raise_ns, replica_now(r), r->request_timeout_ns) &&
-           replica_raise_level(r, level) == STATUS_OK;
+    text_add(&why, "value compression stays off, because ");
+    if (version_supported(r, ERA_LEVEL_COMPRESSION, &why))
+        return time_for(&r->version->raise_ns, replica_now(r), r->request_timeout_ns) &&
+               replica_raise_level(r, ERA_LEVEL_COMPRESSION) == STATUS_OK;
+    if (r->config.compression == COMPRESSION_ON && !will_be_told(r))
+        complain(r, line);
+    return false;
 }
 
 void version_tick(struct replica *r)

@@ -65,6 +65,10 @@ void compression_on_applied(struct replica *r, size_t size)
     struct store *store = machine_store(r->machine);
     if (!compression_active(r))
         return;
+    if (!store_compression_enabled(store) && !r->booting)
+        replica_log(
+            r, LOG_INFO,
+            "value compression is on; the cluster cannot be rolled back to a release without it");
     store_enable_compression(store);
     /* Usually the first step is enough. The others make up for a cursor that had to wait. */
     for (unsigned i = 0; i < 4 && is_overdue(r); i++)

@@ -122,9 +122,10 @@ static const char *dial_refusal(uint16_t kind)
         return "rejected by the peer: it uses a different peer protocol version; stop all members "
                "and upgrade them together";
     case GREETING_WRONG_CLUSTER:
-        return PEER_OTHER_CLUSTER "; compare --initial-cluster, --initial-cluster-token, --engine "
-                                  "and the data directories of both; if the peer was rebuilt with "
-                                  "synod recover, this member must rejoin as a new member";
+        return PEER_OTHER_CLUSTER
+            "; compare --initial-cluster, --initial-cluster-token, --engine, restore flags "
+            "and the data directories of both; if the peer was rebuilt with "
+            "synod recover, this member must rejoin as a new member";
     case GREETING_WRONG_MEMBER:
         return "rejected by the peer: a different member listens at this address. This is expected "
                "while a new member catches up past the replacement of a peer; if it persists, "
