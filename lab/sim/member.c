@@ -524,6 +524,8 @@ static void process_over(struct sim_member *m, enum death how)
     m->replica = NULL;
     m->state = MEMBER_DOWN;
     m->paused = false;
+    clock_rebase(m); /* its clock may be ahead, at the end of a slow apply */
+    m->base_true = m->sim->now;
     m->blocked_until = 0;
     m->sim->paused &= ~(1u << m->place);
     no_dues(m);

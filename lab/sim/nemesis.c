@@ -283,7 +283,7 @@ static bool remembered(const struct sim *sim, const struct sim_member *m)
 /* What people do with the disk of a member that is down: it is empty (and the old one turns up
  * again, perhaps), or another member's, or what it was some time ago. The last is noticed by
  * whoever has seen more of that member: so all must have, and it must need them to decide. A copy
- * that was made file by file needs no such witness. */
+ * that was made file by file needs no such witness, once it has the file "origin". */
 static void replace_disk(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
@@ -308,7 +308,8 @@ static void replace_disk(struct sim *sim)
     else if (may && m->backup_life != 0 && m->backup_life < m->life && (others & ~m->met) == 0 &&
              strikes(sim, o->restore))
         member_restore(m);
-    else if (may && m->backup_life != 0 && strikes(sim, o->restore))
+    else if (may && m->backup_life != 0 && disk_find(&m->backup, "origin") != NULL &&
+             strikes(sim, o->restore))
         member_restore_files(m);
 }
 

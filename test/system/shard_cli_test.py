@@ -282,7 +282,8 @@ def half_a_base(run):
 
 def old_members(run):
     release = [upgrade_test.release(), "serve"]
-    (new,), (old,), mixed = fresh(run, 1), fresh(run, 1, server=release), run.cluster(3, name="mixed")
+    (new,), (old,) = fresh(run, 1, extra=["--value-compression=off"]), fresh(run, 1, server=release)
+    mixed = run.cluster(3, name="mixed")
     for member, server in zip(mixed.members, (None, None, release)):
         mixed.server = server
         member.start()

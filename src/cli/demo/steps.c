@@ -214,7 +214,11 @@ bool step_start(struct demo *demo)
     }
     demo_done(demo, "started %zu members", demo->count);
     demo_remark(demo, "  waiting for a leader ...");
-    if (!wait_for_leader(demo))
+    Etcdserverpb__RangeRequest read = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    read.key = pb_text("demo/");
+    /* A read returns after the reconfiguration with which a new cluster begins. */
+    if (!wait_for_leader(demo) || demo_call(demo, demo->leader, &rpc_range, &read.base) == NULL ||
+        !wait_for_leader(demo))
         return false;
     demo->leader_ms = ms_since(started);
     demo_done(demo, "%s became the leader after %.0f ms", demo->leader->name, demo->leader_ms);

@@ -72,7 +72,7 @@ enum status snapshot_stream_take(struct snapshot_stream *stream, struct bytes pi
         return status;
     ensure(left.size <= STREAM_LEAD);
     stream->held = left.size;
-    memcpy(stream_piece(stream) - left.size, left.data, left.size);
+    bytes_copy(stream_piece(stream) - left.size, left);
     stream->whole = piece.size == 0 && stream->check.expected == SNAPSHOT_PART_END;
     /* The file ends, its content does not. */
     return piece.size == 0 && !stream->whole ? STATUS_CORRUPT : STATUS_OK;

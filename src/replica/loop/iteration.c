@@ -53,6 +53,10 @@ static void poll_links(struct replica *r, uint64_t now)
 
 static void send_reads(struct replica *r)
 {
+    /* A new cluster reconfigures once. Health checks read, and must not succeed just before that.
+     */
+    if (!r->ready_told && version_awaits_compression(r))
+        return;
     uint64_t token = reads_next_round(r);
     if (token != 0)
         replica_step(r, (struct input){.kind = INPUT_READ, .token = token});
