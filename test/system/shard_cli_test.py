@@ -295,7 +295,7 @@ def old_members(run):
     ends("an old member of the source", synod(run, *splitting(upgraded, new)), 1, "upgrade")
     ends("an old member of the target", synod(run, *splitting(new, upgraded)), 1, "upgrade")
     new.stop()
-    new.cluster.server = release
+    new.cluster.server, new.cluster.extra = release, []
     new.start()
     check("the other cluster can still be rolled back", new.cluster.wait_ready())
 
