@@ -73,6 +73,8 @@ struct replica *sim_replica(struct sim *sim, uint32_t place);
 bool sim_paused(const struct sim *sim, uint32_t place);
 /* The time that all members together have spent in slow applies. */
 uint64_t sim_blocked_ns(const struct sim *sim);
+/* The true time at which that member acts: in the rest of a slow step, the end of its apply. */
+uint64_t sim_now_at(const struct sim *sim, uint32_t place);
 /* Grows with each start: a request of an earlier life died with it, its outcome is unknown. */
 uint64_t sim_life(const struct sim *sim, uint32_t place);
 

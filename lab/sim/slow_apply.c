@@ -49,3 +49,8 @@ uint64_t sim_blocked_ns(const struct sim *sim)
 {
     return sim->blocked_ns;
 }
+
+uint64_t sim_now_at(const struct sim *sim, uint32_t place)
+{
+    return max_u64(sim->now, sim->members[place].blocked_until);
+}

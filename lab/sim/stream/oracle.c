@@ -26,7 +26,7 @@ void stream_oracle_proposed(struct stream_oracle *o, uint32_t place, struct byte
     if (stamp_offset(entry) == 0)
         return;
     uint64_t hash = oracle_entry_hash(entry);
-    fact_set(o->model, FACT(FACT_PROPOSED, hash), sim_now(o->sim));
+    fact_set(o->model, FACT(FACT_PROPOSED, hash), sim_now_at(o->sim, place));
     fact_set(o->model, FACT(FACT_PROPOSER, hash), sim_life(o->sim, place) << 8 | (place + 1));
 }
 
