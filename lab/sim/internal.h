@@ -99,13 +99,13 @@ struct sim_member {
     char url[SIM_URL_MAX];
     bool moved; /* its next start has the override for a copied directory */
     bool paused;
-    bool installing; /* its replica was, after the last turn */
-    bool in_turn;    /* its fronts look at it */
-    bool resumed;    /* after a pause, its fronts come first */
-    bool stopped;    /* the replica says that it may be halted */
-    bool born;       /* a log and an identity were made on this disk */
-    bool founded;    /* it knows durably with which disks the cluster began */
-    bool lost;       /* its disk was wiped, damaged or put back, and it has not got its vote back */
+    bool installing;           /* its replica was, after the last turn */
+    bool in_turn;              /* its fronts look at it */
+    bool resumed;              /* after a pause, its fronts come first */
+    bool stopped;              /* the replica says that it may be halted */
+    bool born;                 /* a log and an identity were made on this disk */
+    bool founded;              /* it knows durably with which disks the cluster began */
+    bool lost;                 /* its disk was wiped, damaged or restored, and it cannot vote yet */
     uint64_t lost_life;        /* in this life, or behind it */
     bool honest;               /* when it started, its disk showed all that is wrong with it */
     bool aged;                 /* the disk was put back, and it does not know yet */

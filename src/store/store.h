@@ -6,7 +6,7 @@
  * chunked vector of all versions in revision order, which *is* the history: a watch from an old
  * revision is a walk along it, a snapshot is its written form, compaction thins it out.
  *
- * Invariant: versions are immutable; a revision once shown never changes until compaction
+ * Invariant: a version's content is immutable; a revision once shown never changes until compaction
  * takes it away, and the newest version of a living key is never taken. */
 #ifndef SYNOD_STORE_STORE_H
 #define SYNOD_STORE_STORE_H

@@ -49,7 +49,7 @@ enum watch_state {
 };
 
 struct watch_batch {
-    struct event *events; /* in the arena; values borrowed until the next commit or store_work */
+    struct event *events; /* in the arena; values are borrowed as kv.h says */
     uint32_t count;
     uint32_t slices;   /* whole slices of history that were passed for it */
     int64_t revision;  /* every event <= this revision has now been given to this watcher */
