@@ -52,7 +52,8 @@ struct disk_job {
     bool direct;   /* of a read: nobody else uses the file meanwhile, so it may go round the page
                     * cache; it does if offset and memory are multiples of DISK_PAGE */
     bool allocate; /* of a creation: allocating is enough, if the file system can. The file reads as
-                    * zeros and its space is reserved, but a sync into it also writes metadata */
+                    * zeros and its space is reserved, but a sync into it also writes metadata.
+                    * Of a write: the file was created that way */
     void (*listed)(void *owner, const char *name);
 
     enum status status;        /* result */

@@ -218,6 +218,7 @@ void journal_write(struct journal *journal)
         .parts = journal->write_parts,
         .parts_count = batch_parts(journal->flying, journal->write_parts),
         .sync = true,
+        .allocate = segment->allocated,
         .done = on_written,
         .owner = journal,
     };

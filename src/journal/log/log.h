@@ -47,6 +47,7 @@ struct segment {
     int file;
     uint64_t size;
     uint32_t seed;
+    bool allocated;    /* without written zeros; not known for a recovered segment */
     uint64_t used;     /* where the next batch goes */
     uint64_t lsn_last; /* of its durable records; 0: none yet */
     uint64_t slot_max; /* the highest slot that any of its records is about */

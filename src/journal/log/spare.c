@@ -7,7 +7,7 @@
 
 /* Written zeros save each later sync a metadata update, but every byte is written twice. From this
  * mean batch size on, they cost more than they save (../README.md). */
-#define LARGE_BATCH_BYTES (512u << 10)
+#define LARGE_BATCH_BYTES (64u << 10)
 /* Batches also count as large if so few fill a segment. */
 #define LARGE_BATCHES_PER_SEGMENT 4u
 
@@ -101,7 +101,7 @@ void spare_prepare(struct journal *journal)
         return;
     uint64_t number = journal_active(journal)->number + 1;
     spare_plan(journal, number, max_u64(journal->config.segment_size, spare->size_min));
-    spare->job.allocate = spare->allocate;
+    spare->job.allocate = spare->segment.allocated = spare->allocate;
     spare->state = SPARE_CREATING;
     disk_start(journal->config.world, &spare->job, DISK_CREATE, on_step);
 }

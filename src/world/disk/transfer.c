@@ -129,6 +129,21 @@ static int write_direct(struct disk_direct *direct, int root, struct disk_job *j
     return 0;
 }
 
+/* A direct write that covers part of an unwritten block waits for all other I/O on the file and
+ * for the rest of the block to be zeroed. The page cache merges both into one request. */
+static int write_allocated(struct disk_job *job, uint64_t size)
+{
+    int error = write_cached(job, size);
+    if (error != 0 || !job->sync)
+        return error;
+    error = disk_sync(job->file);
+    uint64_t before = job->offset % DISK_PAGE;
+    /* Reusing the same few pages is faster than filling the cache. The last, partial page stays. */
+    (void)posix_fadvise(job->file, (off_t)(job->offset - before), (off_t)(before + size),
+                        POSIX_FADV_DONTNEED);
+    return error;
+}
+
 int disk_write(int root, struct disk_direct *direct, struct disk_job *job)
 {
     if (job->parts_count > DISK_PARTS_MAX)
@@ -136,6 +151,8 @@ int disk_write(int root, struct disk_direct *direct, struct disk_job *job)
     uint64_t size = 0;
     for (uint32_t i = 0; i < job->parts_count; i++)
         size += job->parts[i].size;
+    if (job->allocate)
+        return write_allocated(job, size);
     int error = 0;
     if (direct != NULL && job->offset % DIRECT_SECTOR == 0 && size % DIRECT_SECTOR == 0) {
         error = write_direct(direct, root, job, size);

@@ -29,6 +29,8 @@ static bool allocated(uint64_t ahead)
     name_format(name, LOG_DIRECTORY, journal_active(host.journal)->number + ahead, LOG_SUFFIX);
     const struct disk_file *file = disk_find(&host.disk.files, name);
     assert_non_null(file);
+    if (ahead == 0) /* the disk is told with every write */
+        assert_int_equal(host.journal->write_job.allocate, file->allocated);
     return file->allocated;
 }
 

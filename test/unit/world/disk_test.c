@@ -97,6 +97,32 @@ static void an_allocated_file_reads_as_zeros_and_has_its_space(void **state)
     shut(job.file);
 }
 
+static void writes_to_an_allocated_file_may_share_a_page(void **state)
+{
+    (void)state;
+    enum { PIECE = 9 * 512, PIECES = 3 };
+    static uint8_t expected[64 * 1024];
+    static uint8_t found[sizeof expected];
+    struct disk_job job = job_of(DISK_CREATE, "a");
+    job.size = sizeof found;
+    job.allocate = true;
+    assert_int_equal(run(&job), STATUS_OK);
+    for (size_t i = 0; i < PIECES; i++) {
+        struct bytes part = bytes_of(memset(expected + i * PIECE, (int)i + 1, PIECE), PIECE);
+        struct disk_job write = job_of(DISK_WRITE, "a");
+        write.file = job.file;
+        write.offset = i * PIECE;
+        write.parts = &part;
+        write.parts_count = 1;
+        write.sync = write.allocate = true;
+        assert_int_equal(run(&write), STATUS_OK);
+        assert_int_equal(write.moved, PIECE);
+    }
+    assert_int_equal(pread(job.file, found, sizeof found, 0), sizeof found);
+    assert_memory_equal(found, expected, sizeof found);
+    shut(job.file);
+}
+
 static void opening_what_is_missing_fails(void **state)
 {
     (void)state;
@@ -517,6 +543,7 @@ int main(void)
         DISK_TEST(a_created_file_is_zeros_of_the_wanted_size_and_private),
         DISK_TEST(creating_what_exists_fails),
         DISK_TEST(an_allocated_file_reads_as_zeros_and_has_its_space),
+        DISK_TEST(writes_to_an_allocated_file_may_share_a_page),
         DISK_TEST(opening_what_is_missing_fails),
         DISK_TEST(parts_are_written_one_after_the_other),
         DISK_TEST(an_opened_file_tells_its_size),
