@@ -234,20 +234,22 @@ void snapshots_demand(struct replica *r)
     r->snapshots->hurry = true; /* one that is being written has to end first */
 }
 
-/* Whether the log has grown enough that a snapshot is worth its writes. */
+bool snapshots_worth_writing(uint64_t log, uint64_t last, uint64_t used, uint64_t quota)
+{
+    /* Snapshots write no more than the log does, and a quarter of that where disk space and the
+     * time of a restart allow it. */
+    uint64_t longer = min_u64(LOG_PER_SNAPSHOT * last, min_u64(quota / 2, LONGER_LOG_MAX));
+    /* While the state grows as fast as the log, a snapshot would only write it a second time. */
+    bool frees_space = (last + log) / 3 * 2 >= used;
+    return frees_space && log >= max_u64(max_u64(last, longer), SNAPSHOT_BYTES_DEFAULT);
+}
+
 static bool log_is_long(const struct replica *r)
 {
     uint64_t log = r->snapshots->bytes_since;
-    uint64_t last = r->snapshot.size;
     if (r->config.snapshot_bytes != 0)
         return log >= r->config.snapshot_bytes;
-    /* Snapshots write no more than the log does, and a quarter of that where disk space and the
-     * time of a restart allow it. */
-    uint64_t longer =
-        min_u64(LOG_PER_SNAPSHOT * last, min_u64(r->config.quota_bytes / 2, LONGER_LOG_MAX));
-    /* While the state grows as fast as the log, a snapshot would only write it a second time. */
-    bool frees_space = (last + log) / 3 * 2 >= quota_used(r);
-    return frees_space && log >= max_u64(max_u64(last, longer), SNAPSHOT_BYTES_DEFAULT);
+    return snapshots_worth_writing(log, r->snapshot.size, quota_used(r), r->config.quota_bytes);
 }
 
 static bool is_due(const struct replica *r)

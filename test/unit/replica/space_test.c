@@ -444,6 +444,28 @@ static void reads_on_a_full_disk_fail_once_the_member_lags(void **state)
     cluster_free(c);
 }
 
+static void the_log_size_that_triggers_a_snapshot_follows_the_state(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t log, last, used, quota; /* MiB; `log` is the least that triggers */
+    } cases[] = {
+        {64, 1, 1, 2048},         /* the minimum */
+        {400, 100, 100, 2048},    /* four times the last snapshot, */
+        {256, 100, 100, 512},     /* but at most half of the quota */
+        {1024, 500, 500, 8192},   /* or 1 GiB, */
+        {3000, 3000, 3000, 8192}, /* and at least its size */
+        {3000, 0, 2000, 8192},    /* not before it frees a third of the disk space */
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        uint64_t log = cases[i].log << 20;
+        uint64_t last = cases[i].last << 20;
+        uint64_t used = cases[i].used << 20;
+        assert_true(snapshots_worth_writing(log, last, used, cases[i].quota << 20));
+        assert_false(snapshots_worth_writing(log - 1, last, used, cases[i].quota << 20));
+    }
+}
+
 int main(void)
 {
     int failed = 0;
@@ -458,6 +480,7 @@ int main(void)
         cmocka_unit_test(a_snapshot_that_blocks_a_compaction_is_postponed_above_the_quota),
         cmocka_unit_test(writes_are_refused_far_above_the_quota_until_the_compaction_runs),
         cmocka_unit_test(the_slot_count_triggers_a_large_snapshot_only_after_enough_log),
+        cmocka_unit_test(the_log_size_that_triggers_a_snapshot_follows_the_state),
         cmocka_unit_test(a_leader_on_a_full_copy_on_write_disk_hands_over_and_returns),
         cmocka_unit_test(reads_on_a_full_disk_fail_once_the_member_lags),
     };
