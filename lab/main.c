@@ -1,5 +1,6 @@
 /* synod-lab: what proves Synod. `synod sim` and its like run it, too. */
 #include "lab.h"
+#include "world/cpu.h"
 
 #include <stdbool.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@ static const struct {
 
 int main(int argc, char **argv)
 {
+    cpu_detect();
     for (size_t i = 0; i < sizeof commands / sizeof commands[0] && argc > 1; i++)
         if (strcmp(argv[1], commands[i].name) == 0)
             return commands[i].run(argc - 1, argv + 1);

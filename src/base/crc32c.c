@@ -1,4 +1,6 @@
 /* CRC-32C, by the processor's instruction or by a table. */
+#include "base/crc32c.h"
+
 #include "base/hash.h"
 
 #if defined(__x86_64__)
@@ -67,12 +69,36 @@ __attribute__((target("sse4.2,pclmul"))) static uint32_t crc_instruction(uint32_
         crc = _mm_crc32_u8(crc, *at);
     return crc;
 }
+#elif defined(__aarch64__)
+/* In assembly, because gcc and clang enable the intrinsics for one function in different ways. */
+static uint32_t crc_instruction(uint32_t crc, struct bytes bytes)
+{
+    const uint8_t *at = bytes.data;
+    size_t left = bytes.size;
+    for (; left >= 8; left -= 8, at += 8)
+        __asm__ volatile(".arch_extension crc\n\tcrc32cx %w0, %w0, %x1"
+                         : "+r"(crc)
+                         : "r"(load_u64(at)));
+    for (; left > 0; left--, at++)
+        __asm__ volatile(".arch_extension crc\n\tcrc32cb %w0, %w0, %w1" : "+r"(crc) : "r"(*at));
+    return crc;
+}
 #endif
+
+static bool instruction_declared;
+
+void crc32c_use_instruction(void)
+{
+    instruction_declared = true;
+}
 
 uint32_t crc32c(uint32_t crc, struct bytes bytes)
 {
 #if defined(__x86_64__)
     if (__builtin_cpu_supports("sse4.2") && __builtin_cpu_supports("pclmul"))
+        return ~crc_instruction(~crc, bytes);
+#elif defined(__aarch64__)
+    if (instruction_declared)
         return ~crc_instruction(~crc, bytes);
 #endif
     return ~crc_portable(~crc, bytes);

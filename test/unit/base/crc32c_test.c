@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <time.h>
 
 static void the_published_vectors_hold(void **state)
@@ -50,6 +51,12 @@ static void the_instruction_and_the_table_agree(void **state)
 #if defined(__x86_64__)
     if (!__builtin_cpu_supports("sse4.2"))
         skip_because("the processor has no SSE 4.2");
+#elif defined(__aarch64__)
+    if ((getauxval(AT_HWCAP) & HWCAP_CRC32) == 0)
+        skip_because("the processor has no CRC32 extension");
+    crc32c_use_instruction();
+#endif
+#if defined(__x86_64__) || defined(__aarch64__)
     uint64_t seed = (uint64_t)time(NULL);
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
@@ -62,9 +69,10 @@ static void the_instruction_and_the_table_agree(void **state)
         uint32_t crc = (uint32_t)prng_next(&prng);
         struct bytes bytes = bytes_of(raw + begin, size);
         assert_int_equal(crc_portable(crc, bytes), crc_instruction(crc, bytes));
+        assert_int_equal(~crc_portable(~crc, bytes), crc32c(crc, bytes));
     }
 #else
-    skip_because("the processor has no SSE 4.2");
+    skip_because("this architecture has only the table");
 #endif
 }
 
