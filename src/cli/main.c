@@ -2,7 +2,9 @@
  *
  * Every command explains itself through --help; `synod help NAME` only asks it to. */
 #include "cli/cli.h"
+#include "cli/exec.h"
 #include "cli/serve/stand_in.h"
+#include "world/cpu.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -51,7 +53,7 @@ static int run_lab(int argc, char **argv)
     if (size > 0) {
         path[size] = '\0';
         memcpy(strrchr(path, '/') + 1, LAB, sizeof LAB);
-        execv(path, arguments);
+        exec_program(path, arguments);
     }
     if (size <= 0 || errno == ENOENT)
         execvp(LAB, arguments);
@@ -123,6 +125,7 @@ static int help(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    cpu_detect();
     cli_arguments = argv;
     if (serve_runs_as_etcd() && argc > 1 && is_etcd_proxy(argv[1])) {
         fprintf(stderr,

@@ -1,5 +1,6 @@
 /* Demo cluster: the members' processes, where they keep things, and what the user is told. */
 #include "cli/demo/demo.h"
+#include "cli/exec.h"
 
 #include <ftw.h>
 #include <sys/mman.h>
@@ -214,7 +215,7 @@ static _Noreturn void become_member(struct demo *demo, const struct demo_member 
     *kept = NULL;
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    execv("/proc/self/exe", arguments);
+    exec_program(EXEC_SELF, arguments);
     fprintf(stderr, "cannot execute /proc/self/exe: %s\n", strerror(errno));
     _exit(127);
 }

@@ -1,6 +1,7 @@
 /* synod serve: runs one member (src/member) as a process: signals, exit codes, restarts and
  * systemd. */
 #include "cli/cli.h"
+#include "cli/exec.h"
 #include "cli/serve/default_host.h"
 #include "cli/serve/feature_gates.h"
 #include "cli/serve/serve.h"
@@ -137,7 +138,10 @@ static bool read_settings(struct serve *s)
 static enum exit_code restart(struct serve *s)
 {
     if (s->outcome == MEMBER_RESTART) {
-        execvp(cli_arguments[0], cli_arguments);
+        if (strchr(cli_arguments[0], '/') != NULL)
+            exec_program(cli_arguments[0], cli_arguments);
+        else
+            execvp(cli_arguments[0], cli_arguments);
         text_print(&s->error, "cannot execute %s: %s", cli_arguments[0], strerror(errno));
     }
     print_safely(stderr, "synod serve: %s; start the member again\n", s->error.data);
