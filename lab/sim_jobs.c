@@ -18,8 +18,8 @@
 
 /* What a worker is at; written by it, read by us. */
 struct post {
-    volatile uint64_t task;     /* NOTHING: none */
-    volatile uint64_t since_ns; /* its processor time at the beginning */
+    _Atomic uint64_t task;     /* NOTHING: none */
+    _Atomic uint64_t since_ns; /* its processor time at the beginning */
 };
 
 struct report {

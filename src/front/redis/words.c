@@ -136,7 +136,7 @@ bool word_is(struct bytes word, const char *lower)
 {
     for (size_t i = 0; i < word.size; i++) {
         uint8_t c = word.data[i];
-        if (lower[i] == '\0' || (c >= 'A' && c <= 'Z' ? c | 0x20 : c) != lower[i])
+        if (lower[i] == '\0' || (c >= 'A' && c <= 'Z' ? c | 0x20 : c) != (uint8_t)lower[i])
             return false;
     }
     return lower[word.size] == '\0';
