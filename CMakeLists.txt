@@ -18,6 +18,11 @@ set(SYNOD_SANITIZE "" CACHE STRING "sanitizers to compile in, for example addres
 
 add_compile_options(-Wall -Wextra -Wconversion $<$<BOOL:${SYNOD_WERROR}>:-Werror> -Wshadow -Wstrict-prototypes
     -Wmissing-prototypes -fno-strict-aliasing -fstack-protector-strong -g)
+# Members of different architectures must compute the same state, and a seed must give the same simulation. x86-64 has
+# a signed char and no fused multiply-add by default.
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+    add_compile_options(-fsigned-char -ffp-contract=off)
+endif()
 add_compile_definitions(_GNU_SOURCE SYNOD_VERSION="${PROJECT_VERSION}")
 include_directories(${PROJECT_SOURCE_DIR}/src ${PROJECT_SOURCE_DIR}/lab)
 if(SYNOD_SANITIZE)
@@ -46,8 +51,7 @@ pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(GSASL REQUIRED IMPORTED_TARGET libgsasl)
-list(APPEND GSASL_STATIC_LIBRARIES gssglue) # missing from Debian's libgsasl.pc
-pkg_check_modules(SNAPPY REQUIRED snappy)
+include(packaging/cmake/libraries.cmake)
 
 # Limits resets by itself since a security release of 2023; where it does not, there is nothing to set.
 include(CheckSymbolExists)
@@ -88,7 +92,7 @@ endfunction()
 # The etcd messages, generated from proto/ by protobuf-c's compiler.
 file(GLOB protos CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proto/*.proto)
 if(protos)
-    find_program(PROTOC_C protoc-c REQUIRED)
+    find_program(PROTOC_C NAMES protoc-c protoc REQUIRED) # newer protobuf-c is only a plugin of protoc
     set(generated ${PROJECT_BINARY_DIR}/proto)
     file(MAKE_DIRECTORY ${generated})
     foreach(proto ${protos})
@@ -125,7 +129,7 @@ synod_module(net src/net synod_base PkgConfig::UV PkgConfig::SSL PkgConfig::CRYP
 synod_module(world src/world synod_net synod_base PkgConfig::UV)
 synod_module(monitor src/monitor synod_local PkgConfig::UV PkgConfig::JANSSON)
 synod_module(front_server src/front/server synod_net synod_local PkgConfig::UV PkgConfig::CRYPTO PkgConfig::JANSSON)
-target_link_libraries(synod_front_server PUBLIC crypt)
+target_link_libraries(synod_front_server PUBLIC ${CRYPT_LIBRARIES})
 synod_module(front_http src/front/http synod_front_server synod_monitor)
 synod_embed(synod_front_http dashboard_page src/front/http/dashboard.html)
 synod_module(front_grpc src/front/grpc synod_front_http synod_proto PkgConfig::NGHTTP2 PkgConfig::ZLIB)
@@ -141,7 +145,7 @@ if(SYNOD_KERBEROS AND GSSAPI_FOUND) # only the headers: the library is loaded at
     target_compile_options(synod_front_zookeeper PRIVATE ${GSSAPI_CFLAGS})
 endif()
 synod_module(front_consul src/front/consul synod_front_grpc)
-target_link_libraries(synod_front_consul PUBLIC resolv)
+target_link_libraries(synod_front_consul PUBLIC ${RESOLV_LIBRARIES})
 synod_module(member src/member synod_front_consul synod_front_zookeeper synod_front_redis synod_front_synod synod_compress synod_world)
 synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/
 target_include_directories(synod_client PUBLIC include)
@@ -149,9 +153,8 @@ target_include_directories(synod_client PUBLIC include)
 synod_module(terminal src/terminal synod_base)
 synod_module(proxy src/proxy synod_front_synod synod_client synod_world)
 synod_module(cli src/cli synod_proxy synod_terminal synod_client synod_plan synod_member)
-target_link_libraries(synod_cli PUBLIC PkgConfig::YAML resolv) # for --config-file and --discovery-srv
-# For ZooKeeper's compressed snapshots. Snappy is C++; with its archives, a member does not load the C++ runtime.
-target_link_libraries(synod_cli PUBLIC PkgConfig::ZLIB -l:libsnappy.a -l:libstdc++.a)
+target_link_libraries(synod_cli PUBLIC PkgConfig::YAML ${RESOLV_LIBRARIES}) # for --config-file and --discovery-srv
+target_link_libraries(synod_cli PUBLIC PkgConfig::ZLIB ${SNAPPY_LINK}) # for ZooKeeper's compressed snapshots
 add_executable(synod src/cli/main.c)
 target_link_libraries(synod PRIVATE synod_cli)
 
@@ -177,15 +180,16 @@ file(GLOB lab_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/lab/*.c)
 add_executable(synod-lab ${lab_sources})
 target_link_libraries(synod-lab PRIVATE synod_learn synod_sim synod_explore synod_check synod_replica synod_world m)
 
-if(NOT DEFINED BUILD_TESTING)
-    pkg_check_modules(CMOCKA QUIET cmocka)
-endif()
-option(BUILD_TESTING "build the tests and benchmarks; by default, if cmocka is installed" ${CMOCKA_FOUND})
+set(BUILD_TESTING AUTO CACHE STRING "build the tests and benchmarks: ON, OFF, or AUTO (if cmocka is installed)")
 if(BUILD_TESTING)
-    pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
-    enable_testing()
-    add_subdirectory(test)
-    add_subdirectory(bench)
+    pkg_check_modules(CMOCKA IMPORTED_TARGET cmocka)
+    if(CMOCKA_FOUND)
+        enable_testing()
+        add_subdirectory(test)
+        add_subdirectory(bench)
+    elseif(NOT BUILD_TESTING STREQUAL "AUTO")
+        message(FATAL_ERROR "the tests need cmocka: run `script/deps test`, or configure with -DBUILD_TESTING=OFF")
+    endif()
 endif()
 add_subdirectory(packaging)
 # MIT Kerberos cannot be linked statically. This object, compiled without it, replaces the one in the module's archive.

@@ -9,6 +9,7 @@ install(FILES systemd/synod.sysusers DESTINATION lib/sysusers.d RENAME synod.con
 
 if(NOT SYNOD_SANITIZE)
     add_subdirectory(library)
+    include(cmake/package.cmake)
 endif()
 
 find_program(PYTHON python3 HINTS /usr/bin)
@@ -20,11 +21,14 @@ if(PYTHON)
 else()
     install(CODE [[message(WARNING "the manual is not installed: it needs python3")]])
 endif()
-if(PYTHON AND NOT SYNOD_SANITIZE)
+if(CMAKE_CROSSCOMPILING AND NOT CMAKE_CROSSCOMPILING_EMULATOR)
+    install(CODE [[message(WARNING "no man pages or completions: a cross build needs CMAKE_CROSSCOMPILING_EMULATOR")]])
+elseif(PYTHON AND NOT SYNOD_SANITIZE)
     set(share ${CMAKE_CURRENT_BINARY_DIR}/share)
     add_custom_command(OUTPUT ${share}/man/man1/synod.1
         COMMAND ${CMAKE_COMMAND} -E rm -rf ${share}
         COMMAND ${PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/manual.py $<TARGET_FILE:synod> ${share}
+            ${CMAKE_CROSSCOMPILING_EMULATOR}
         DEPENDS manual.py ../include/synod.h synod synod-lab COMMENT "Writing man pages and completions" VERBATIM)
     add_custom_target(manual ALL DEPENDS ${share}/man/man1/synod.1)
     install(DIRECTORY ${share}/ TYPE DATA)
@@ -35,7 +39,6 @@ endif()
 # synod-static is linked from the objects of synod, with the archive of every library that synod links.
 add_executable(synod-static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:synod>)
 add_dependencies(synod-static synod)
-set(UV_STATIC_LIBRARIES uv_a)
 set(archives)
 set(seen)
 get_target_property(left synod LINK_LIBRARIES)

@@ -3,7 +3,7 @@
 options, which `synod COMMAND --help=json` prints. No command is known here by name. The pages of
 libsynod are made of its header.
 
-  manual.py PROGRAM FOLDER       FOLDER is laid out as /usr/share is
+  manual.py PROGRAM FOLDER [EMULATOR...]    FOLDER is laid out as /usr/share is
 """
 import json
 import os
@@ -14,10 +14,11 @@ import sys
 import time
 
 PATHS = re.compile(r"FILE|DIR|PATH|HISTORY")
+EMULATOR = sys.argv[3:]  # the command that runs a cross-compiled PROGRAM
 
 
 def output(*command):
-    return subprocess.run(command, check=True, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE).stdout
+    return subprocess.run([*EMULATOR, *command], check=True, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE).stdout
 
 
 def verbs_of(arguments):
@@ -236,6 +237,6 @@ def main(program, folder):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) < 3:
         sys.exit(__doc__)
-    main(*sys.argv[1:])
+    main(*sys.argv[1:3])

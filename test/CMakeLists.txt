@@ -1,6 +1,10 @@
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
 set(modules base bolt quorum consensus store service journal replica net world monitor front_http front_etcd
     front_redis front_zookeeper front_consul member client proxy terminal cli check sim explore)
+set(timeout 300)
+if(CMAKE_CROSSCOMPILING) # an emulator is about 10 times slower
+    set(timeout 3000)
+endif()
 foreach(module ${modules})
     file(GLOB tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/*_test.c)
     file(GLOB support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/support_*.c)
@@ -43,11 +47,11 @@ foreach(module ${modules})
         # A test's own lines take longer to optimise than to run.
         target_compile_options(${module}_${stem} PRIVATE -O0 -U_FORTIFY_SOURCE)
         add_test(NAME unit.${module}.${stem} COMMAND ${module}_${stem})
-        set_tests_properties(unit.${module}.${stem} PROPERTIES TIMEOUT 300)
+        set_tests_properties(unit.${module}.${stem} PROPERTIES TIMEOUT ${timeout})
         # Once more with the connection on another lane than the core's.
         if(module STREQUAL front_etcd)
             add_test(NAME unit.${module}.${stem}.mailboxes COMMAND ${module}_${stem})
-            set_tests_properties(unit.${module}.${stem}.mailboxes PROPERTIES TIMEOUT 300
+            set_tests_properties(unit.${module}.${stem}.mailboxes PROPERTIES TIMEOUT ${timeout}
                 ENVIRONMENT SYNOD_TEST_MAILBOXES=1)
         endif()
     endforeach()
@@ -67,16 +71,22 @@ if(TARGET synod_consensus)
         ${PROJECT_SOURCE_DIR}/lab/learn/stories)
 endif()
 
-# For test/system/library_test.py. Archives are linked so that their allocations can be made to fail too.
+# For test/system/library_test.py. Archives, where they exist, are linked so that their allocations can be made to fail too.
 file(GLOB examples CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/examples/c/*.c)
 add_custom_target(library_programs)
 add_library(starve OBJECT system/library/starve.c)
 target_compile_options(starve PRIVATE -Wno-missing-prototypes)
 target_link_libraries(starve PRIVATE synod_client)
+foreach(name nghttp2 protobuf-c)
+    find_library(ARCHIVE_${name} lib${name}.a)
+    if(ARCHIVE_${name})
+        list(APPEND archives ${ARCHIVE_${name}})
+    endif()
+endforeach()
 foreach(source ${examples} system/library/promises.c system/library/moves.c)
     get_filename_component(stem ${source} NAME_WE)
     add_executable(library_${stem} ${source})
-    target_link_libraries(library_${stem} PRIVATE starve synod_client synod_proto -l:libnghttp2.a -l:libprotobuf-c.a)
+    target_link_libraries(library_${stem} PRIVATE starve synod_client synod_proto ${archives})
     target_link_options(library_${stem} PRIVATE -Wl,--wrap=main,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup,--wrap=free)
     add_dependencies(library_programs library_${stem})
 endforeach()

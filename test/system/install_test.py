@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """What `cmake --install` installs works: every command and flag has its man page, the three shells
 complete, systemd finds the unit sound and hardened, and a member tells it what it waits to hear.
-Programs in C and Python find libsynod, and no name in it but those of its header.
+Programs in C and Python find libsynod (by pkg-config and by CMake), and no name in it but those of its header.
 """
 import glob
 import os
@@ -121,7 +121,40 @@ def library(run, check, prefix, output):
     build = f"cc -std=c99 -Wall -Wpedantic {prefix}/share/doc/synod/examples/c/reloader.c $(pkg-config --cflags --libs synod"
     for rest in (f") && LD_LIBRARY_PATH={folder} ./a.out", " --static | sed s/-lsynod/-l:libsynod.a/) && ./a.out"):
         check.equal("an example is built by pkg-config", output(*env, "sh", "-c", build + rest), "config/a = stop\n")
+    cmake_package(run, check, prefix, lambda *command: output(*env, *command))
     member.kill()
+
+
+CONSUMER = """cmake_minimum_required(VERSION 3.16)
+project(consumer C)
+find_package(synod ${version} REQUIRED ${components})
+find_package(synod REQUIRED)
+foreach(kind synod static)
+    add_executable(with_${kind} ${source})
+    target_link_libraries(with_${kind} PRIVATE synod::${kind})
+endforeach()
+"""
+
+
+def cmake_package(run, check, prefix, output):
+    moved = os.path.join(run.folder, "moved elsewhere")
+    os.rename(prefix, moved)
+    with open(os.path.join(run.folder, "CMakeLists.txt"), "w", encoding="ascii") as file:
+        file.write(CONSUMER)
+
+    def configure(version="0.2", components="shared;static", *more):
+        return output("cmake", "-S.", "-Bconsumer", "-GNinja", f"-DCMAKE_PREFIX_PATH={moved}", f"-Dversion={version}",
+                      f"-Dcomponents={components}", f"-Dsource={moved}/share/doc/synod/examples/c/reloader.c", *more)
+    log = configure() + output("cmake", "--build", "consumer")
+    for kind in "synod", "static":
+        program = f"consumer/with_{kind}"
+        check(f"find_package gives synod::{kind} in a moved prefix", output(program) == "config/a = stop\n", log)
+        check.equal("and only the shared one is loaded", f"{moved}/" in output("ldd", program), kind == "synod")
+    check("it rejects a newer version", 'requested version "99"' in " ".join(configure("99").split()))
+    check("and an unknown component", "no component other" in configure("0.2", "other"))
+    log = configure("0.2", "static", f"-DCMAKE_FIND_ROOT_PATH={moved}", "-DCMAKE_FIND_ROOT_PATH_MODE_LIBRARY=ONLY", "-Usynod_ssl_LIBRARY")
+    check("and names what the static library lacks", "development files of: libssl" in log, log)
+    os.rename(moved, prefix)
 
 
 def notifies(run, check):
