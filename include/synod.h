@@ -210,6 +210,13 @@ void *synod_context(const struct synod_task *task);
 int synod_fd(const struct synod *client);
 int synod_timeout_ms(struct synod *client);
 
+/* For an event loop, and a client with a thread. synod_notify asks for one notification: as soon as
+ * synod_wait has a reply for the task, the library adds 1 to `event_fd`, which is your eventfd(2),
+ * and synod_notified returns the task once. It returns NULL if no notification is left. Neither
+ * blocks. Ending a task cancels its notification; keep the descriptor open until then. */
+void synod_notify(struct synod_task *task, int event_fd);
+struct synod_task *synod_notified(struct synod *client);
+
 /* --- Keys: reading, writing, transactions ----------------------------------------------------- */
 
 /* One key; or all from `key` up to but without `end`; or all that begin with `key`. */

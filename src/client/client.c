@@ -167,6 +167,29 @@ int synod_timeout_ms(struct synod *client)
     return timeout;
 }
 
+void synod_notify(struct synod_task *task, int event_fd)
+{
+    if (task == NULL)
+        return;
+    client_enter(task->client);
+    task->notify_fd = event_fd;
+    if (has_reply(task->client, task))
+        task_notify(task);
+    client_leave(task->client);
+}
+
+struct synod_task *synod_notified(struct synod *client)
+{
+    if (client == NULL)
+        return NULL;
+    client_enter(client);
+    struct synod_task *task = list_first(&client->notified, struct synod_task, notified);
+    if (task != NULL)
+        list_remove(&task->notified);
+    client_leave(client);
+    return task;
+}
+
 /* Of the clusters that have tasks, the one that has been unreachable for longest. */
 static const struct grpc_connection *worst_connection(const struct synod *client)
 {
@@ -395,6 +418,7 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
     list_init(&client->runnable);
     list_init(&client->blocked);
     list_init(&client->ready);
+    list_init(&client->notified);
     list_init(&client->leases);
     cluster_init(&client->home, client, &client->grpc.token);
     client->follows = true;

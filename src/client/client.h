@@ -48,6 +48,7 @@ struct synod {
     struct list runnable; /* to be stepped */
     struct list blocked;  /* to be stepped when the connection or the login has news */
     struct list ready;    /* the user's that have a reply */
+    struct list notified; /* for synod_notified */
     struct list leases;   /* the tasks that keep one alive */
     uint64_t turned_ms;
 

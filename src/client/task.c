@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 
 void task_schedule(struct synod_task *task)
 {
@@ -26,6 +27,8 @@ void *task_new(struct synod *client, size_t size)
     list_init(&task->lease_link);
     list_init(&task->children);
     list_init(&task->ready);
+    list_init(&task->notified);
+    task->notify_fd = -1;
     list_init(&task->replies);
     list_push(&client->tasks, &task->sibling);
     list_push(&client->runnable, &task->run);
@@ -64,6 +67,15 @@ struct synod_task *task_invalid(struct synod *client, const char *why)
     return task_start(task);
 }
 
+void task_notify(struct synod_task *task)
+{
+    if (task->notify_fd < 0)
+        return;
+    list_move(&task->client->notified, &task->notified);
+    (void)eventfd_write(task->notify_fd, 1);
+    task->notify_fd = -1;
+}
+
 /* Tells its owner if it has a reply. Going to the end of the list gives the others their turn. */
 static void announce(struct synod_task *task)
 {
@@ -74,6 +86,7 @@ static void announce(struct synod_task *task)
         task_schedule(task->parent);
     else
         list_push(&task->client->ready, &task->ready);
+    task_notify(task);
 }
 
 struct synod_task *task_adopt(struct synod_task *parent, struct synod_task *child)
@@ -119,6 +132,7 @@ static void free_one(struct synod_task *task)
     list_remove(&task->sibling);
     list_remove(&task->run);
     list_remove(&task->ready);
+    list_remove(&task->notified);
     list_remove(&task->timer.link);
     pile_release(&task->pile);
     free(task);

@@ -78,6 +78,8 @@ struct synod_task {
     struct list sibling; /* among those, the user's tasks, or the orphans */
     struct list run;     /* in runnable or blocked */
     struct list ready;
+    struct list notified;
+    int notify_fd; /* -1: no notification was asked for */
     struct grpc_timer timer;
     struct pile pile; /* copies of its arguments */
     void *context;
@@ -159,6 +161,8 @@ void task_keep(struct synod_task *task, struct parcel *parcel);
 void task_succeed(struct synod_task *task);
 /* It is over, and so are its children. The first end counts. */
 void task_end(struct synod_task *task, enum synod_status status, int grpc_code, const char *why);
+/* Sends the notification that synod_notify asked for, if any. */
+void task_notify(struct synod_task *task);
 /* Its next reply; NULL: there is none yet. */
 const struct synod_reply *task_take(struct synod_task *task);
 

@@ -6,6 +6,8 @@
 #include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
 #define PATIENCE_MS 20000
 
@@ -82,6 +84,27 @@ static void a_client_with_a_thread_does_not_wait_for_a_name(void **state)
     assert_true(reaches(&answered, 1));
 }
 
+static void a_notification_comes_once_and_ends_with_its_task(void **state)
+{
+    (void)state;
+    struct pollfd event = {eventfd(0, EFD_NONBLOCK), POLLIN, 0};
+    struct synod *client = open_by_name(true, 0);
+    struct synod_task *task = synod_connect(client);
+    synod_notify(task, event.fd);
+    assert_null(synod_notified(client));
+    allowed = INT32_MAX;
+    assert_int_equal(poll(&event, 1, PATIENCE_MS), 1);
+    assert_ptr_equal(synod_notified(client), task);
+    assert_null(synod_notified(client));
+    synod_notify(task, event.fd); /* the reply is still there */
+    assert_ptr_equal(synod_notified(client), task);
+    synod_notify(task, event.fd);
+    synod_end(task);
+    assert_null(synod_notified(client));
+    synod_close(client);
+    close(event.fd);
+}
+
 static void the_timeout_is_written_as_for_the_command_line(void **state)
 {
     (void)state;
@@ -102,6 +125,7 @@ int main(void)
         cmocka_unit_test(the_timeout_is_written_as_for_the_command_line),
         cmocka_unit_test(a_client_with_a_thread_does_not_wait_for_a_name),
         cmocka_unit_test(every_address_of_a_name_is_tried),
+        cmocka_unit_test(a_notification_comes_once_and_ends_with_its_task),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,265 @@
+"""The blocking API. Each class wraps its namesake in `synod.aio`, which has the logic, signatures and method docs."""
+
+import functools
+from collections.abc import Callable, Coroutine, Sequence
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar
+
+from . import _arguments as arguments
+from . import aio
+from ._arguments import File
+from ._results import Event, Leader
+from ._session import Session
+from ._transaction import Compare
+from ._waiting import ThreadAlarm, run
+from .aio._hold import Hold
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Inner = TypeVar("Inner")
+Managed = TypeVar("Managed", bound="Hold | aio.Watch[Any] | aio.Connection")
+H = TypeVar("H", bound=Hold)
+
+
+def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
+    """Returns the blocking form of a coroutine method."""
+
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(method(self._inner, *args, **kwargs))
+
+    functools.update_wrapper(call, method)
+    return call
+
+
+def _wrapping(method: Callable[Concatenate[Any, P], Inner], wrap: Callable[[Inner], T]) -> Callable[Concatenate[Any, P], T]:
+    """Returns a method that gives its result to `wrap`."""
+
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return wrap(method(self._inner, *args, **kwargs))
+
+    functools.update_wrapper(call, method)
+    return call
+
+
+class _Wrapper(Generic[Inner]):
+    def __init__(self, inner: Inner) -> None:
+        self._inner = inner
+
+    def __repr__(self) -> str:
+        return repr(self._inner).replace("synod.aio.", "synod.")
+
+
+class _Block(_Wrapper[Managed]):
+    def __enter__(self) -> "Self":
+        run(self._inner.__aenter__())
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        run(self._inner.__aexit__(kind, error, traceback))
+
+
+class _Hold(_Block[H]):
+    @property
+    def held(self) -> bool:
+        """True while it is yours and, by this machine's clock, cannot have expired. Sends no request."""
+        return self._inner.held
+
+    def check(self) -> None:
+        """Raises LostError unless `held` is true. Call it between the steps of a long task."""
+        self._inner.check()
+
+    wait_lost = _blocking(Hold.wait_lost)
+
+
+class Lock(_Hold[aio.Lock]):
+    """A fair distributed lock, from `Connection.lock`. It is held until it is released or lost, or the connection closes.
+
+    `with` acquires it, and raises BusyError at the timeout. The end of the block releases it, and raises LostError if it
+    was lost meanwhile. One object is one contender: it is not reentrant, and each thread needs its own.
+    """
+
+    @property
+    def token(self) -> int:
+        """The fencing token, which grows from holder to holder. Pass it to the resource that the lock protects."""
+        return self._inner.token
+
+    @property
+    def key(self) -> bytes:
+        """The key that represents this holder."""
+        return self._inner.key
+
+    @property
+    def fence(self) -> Compare:
+        """A comparison that holds only as long as this acquisition does. Put it in `when` to guard a transaction."""
+        return self._inner.fence
+
+    acquire = _blocking(aio.Lock.acquire)
+    release = _blocking(aio.Lock.release)
+
+
+class Election(Lock):
+    """A candidacy, from `Connection.election`: a lock whose holder is the leader and publishes a value."""
+
+    proclaim = _blocking(aio.Election.proclaim)
+
+
+class Lease(_Hold[aio.Lease]):
+    """A lease that is renewed in the background, from `Connection.lease`. Its keys are deleted when it ends.
+
+    The end of a `with` block revokes it, and raises LostError if it is known to be lost.
+    """
+
+    def __init__(self, inner: aio.Lease) -> None:
+        super().__init__(run(inner.__aenter__()))
+
+    @property
+    def id(self) -> int:
+        """The lease's ID."""
+        return self._inner.id
+
+    @property
+    def ttl(self) -> int:
+        """The time to live that the cluster granted, in seconds."""
+        return self._inner.ttl
+
+    revoke = _blocking(aio.Lease.revoke)
+
+
+class Job(_Hold[aio.Job]):
+    """A job that this worker has taken. Its visibility timeout is extended until it is settled.
+
+    The end of a `with` block acknowledges the job. If the block raises, the job is retried. A job that is dropped
+    unsettled returns to the queue. Settling raises LostError if another worker has received the job meanwhile.
+    """
+
+    @property
+    def id(self) -> str:
+        """The entry's ID, which is the same in every delivery."""
+        return self._inner.id
+
+    @property
+    def body(self) -> bytes:
+        """What was pushed. Empty if the entry has several fields."""
+        return self._inner.body
+
+    @property
+    def fields(self) -> dict[bytes, bytes]:
+        """All fields of the entry. Redis clients can add several."""
+        return self._inner.fields
+
+    @property
+    def deliveries(self) -> int:
+        """How often the job has been delivered, including this time."""
+        return self._inner.deliveries
+
+    ack = _blocking(aio.Job.ack)
+    retry = _blocking(aio.Job.retry)
+    reject = _blocking(aio.Job.reject)
+
+
+def _taken(take: Coroutine[Any, Any, aio.Job | None]) -> Job | None:
+    job = run(take)
+    return None if job is None else Job(job)
+
+
+class Queue(_Wrapper[aio.Queue]):
+    """A work queue with at-least-once delivery, from `Connection.queue`. Iteration takes jobs without end."""
+
+    push = _blocking(aio.Queue.push)
+    take = _wrapping(aio.Queue.take, _taken)
+
+    def __iter__(self) -> "Queue":
+        return self
+
+    def __next__(self) -> Job:
+        return Job(run(self._inner.__anext__()))
+
+
+class Watch(_Block[aio.Watch[T]]):
+    """An iterator over changes, from `Connection.watch` or `Connection.observe`. It survives member failures.
+
+    A watch of keys has begun when it is returned, so it sees every later write. Iteration ends when the watch is closed.
+    A slow reader loses nothing: beyond 4 MiB, the changes wait at the cluster.
+    """
+
+    def __init__(self, inner: aio.Watch[T]) -> None:
+        super().__init__(run(inner.__aenter__()))
+
+    def get(self, timeout: float | None = None) -> T | None:
+        """Returns the next change, or None after `timeout` seconds."""
+        return run(self._inner.get(timeout))
+
+    close = _blocking(aio.Watch.close)
+
+    def __iter__(self) -> "Watch[T]":
+        return self
+
+    def __next__(self) -> T:
+        try:
+            return run(self._inner.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+
+class Connection(_Block[aio.Connection]):
+    """A connection to a cluster, from `synod.connect`. Any number of threads may share it.
+
+    Keys and values are str (encoded as UTF-8) or bytes, and come back as bytes. Times are in seconds. A write that is
+    interrupted by Ctrl-C may or may not be applied.
+    """
+
+    @property
+    def closed(self) -> bool:
+        """True once `close` has been called."""
+        return self._inner.closed
+
+    close = _blocking(aio.Connection.close)
+    get = _blocking(aio.Connection.get)
+    get_prefix = _blocking(aio.Connection.get_prefix)
+    get_range = _blocking(aio.Connection.get_range)
+    count = _blocking(aio.Connection.count)
+    put = _blocking(aio.Connection.put)
+    delete = _blocking(aio.Connection.delete)
+    delete_prefix = _blocking(aio.Connection.delete_prefix)
+    delete_range = _blocking(aio.Connection.delete_range)
+    compare_and_swap = _blocking(aio.Connection.compare_and_swap)
+    transaction = _blocking(aio.Connection.transaction)
+    leader = _blocking(aio.Connection.leader)
+    watch = _wrapping(aio.Connection.watch, Watch[Event])
+    observe = _wrapping(aio.Connection.observe, Watch[Leader])
+    lease = _wrapping(aio.Connection.lease, Lease)
+    lock = _wrapping(aio.Connection.lock, Lock)
+    election = _wrapping(aio.Connection.election, Election)
+    queue = _wrapping(aio.Connection.queue, Queue)
+
+
+def connect(
+    endpoints: str | Sequence[str] | None = None,
+    *,
+    user: str | None = None,
+    password: str | None = None,
+    cacert: File | None = None,
+    cert: File | None = None,
+    key: File | None = None,
+    insecure: bool = False,
+    timeout: float | None = None,
+) -> Connection:
+    """Connects to a cluster and logs in. Raises UnavailableError or AuthenticationError if that fails.
+
+    Args:
+        endpoints: Members as `host`, `host:port` or URLs, in a list or separated by commas. Default: 127.0.0.1:2379.
+        user: A user name, or `name:password`.
+        password: The user's password.
+        cacert: A PEM file of trusted CAs. Default: the system's. With this or `cert`, endpoints without a scheme use TLS.
+        cert: The client's certificate, as a PEM file.
+        key: The certificate's private key, as a PEM file.
+        insecure: Skip verification of the server's certificate.
+        timeout: Seconds for one request, including all retries. Default: 5.
+
+    An argument that is None comes from SYNOD_ENDPOINTS, SYNOD_USER, SYNOD_PASSWORD, SYNOD_CACERT, SYNOD_CERT, SYNOD_KEY or
+    SYNOD_TIMEOUT (such as `500ms`), or else from etcdctl's variables.
+    """
+    config = arguments.config(endpoints, timeout, insecure, user=user, password=password, cacert=cacert, cert=cert, key=key)
+    return Connection(run(aio.Connection(Session(config, ThreadAlarm)).__aenter__()))

@@ -1,0 +1,108 @@
+"""The exceptions. Their classes say whether a failed write may have been applied."""
+
+import logging
+from typing import Any
+
+from ._library import ffi
+
+log = logging.getLogger("synod")
+
+
+class Error(Exception):
+    """Base class of the failures that libsynod reports.
+
+    `status` is the name of libsynod's status, such as "SYNOD_LOST". `grpc_code` is the server's gRPC code, or 0.
+    """
+
+    status = "SYNOD_INVALID"
+    grpc_code = 0
+
+    def __init__(self, failure: Any) -> None:
+        """`failure` is a message, or a synod_reply or synod_error from `synod.lib`."""
+        if isinstance(failure, ffi.CData):
+            self.status = _status_of(failure)
+            self.grpc_code = failure.grpc_code
+            failure = ffi.string(failure.message).decode(errors="replace")
+        super().__init__(failure)
+
+
+class UnknownOutcomeError(Error):
+    """A write was sent but not answered. It may have been applied, or may still be. Read before you retry it."""
+
+    status = "SYNOD_UNKNOWN"
+
+
+class LostError(Error):
+    """The lock, lease or job is no longer yours. Stop the work that depends on it."""
+
+    status = "SYNOD_LOST"
+
+
+class NotAppliedError(Error):
+    """The request was not applied and never will be, so a retry cannot apply it twice."""
+
+
+class UnavailableError(NotAppliedError):
+    """No member served the request within the connection's timeout."""
+
+    status = "SYNOD_UNAVAILABLE"
+
+
+class RefusedError(NotAppliedError):
+    """The cluster rejected the request."""
+
+    status = "SYNOD_REFUSED"
+
+
+class AuthenticationError(RefusedError):
+    """The user name or password is missing or wrong."""
+
+
+class PermissionDeniedError(RefusedError):
+    """The user lacks a permission that the request needs."""
+
+
+class BusyError(NotAppliedError):
+    """The lock did not become free in time."""
+
+    status = "SYNOD_BUSY"
+
+
+class CompactedError(NotAppliedError):
+    """The requested revision has been compacted. Start again from the current state."""
+
+    status = "SYNOD_COMPACTED"
+
+
+class InvalidError(NotAppliedError, ValueError):
+    """libsynod rejected an argument or a setting."""
+
+
+class ClosedError(ValueError):
+    """The object was used after it was closed. This is not an `Error`, so that retry loops end."""
+
+
+class ForkError(RuntimeError):
+    """A connection was used in the child of a fork. Connect again in the child."""
+
+
+_BY_STATUS: dict[str, type[Error]] = {
+    kind.status: kind for kind in (UnknownOutcomeError, LostError, UnavailableError, RefusedError, BusyError, CompactedError, InvalidError)
+}
+_PERMISSION_DENIED, _UNAUTHENTICATED = 7, 16
+
+
+def _status_of(failure: Any) -> str:
+    return str(ffi.string(ffi.cast("enum synod_status", failure.status)))
+
+
+def error_from_c(failure: Any) -> Error:
+    """Returns the exception for a failed synod_reply or a synod_error."""
+    kind = _BY_STATUS.get(_status_of(failure), Error)
+    if kind is RefusedError:
+        message = ffi.string(failure.message)
+        if failure.grpc_code == _PERMISSION_DENIED:
+            kind = PermissionDeniedError
+        elif failure.grpc_code == _UNAUTHENTICATED or b"authentication failed" in message or b"user name is empty" in message:
+            kind = AuthenticationError
+    return kind(failure)

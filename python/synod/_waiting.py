@@ -1,0 +1,103 @@
+"""The two ways to wait: by blocking a thread, or by suspending an asyncio task.
+
+All logic is written once, as coroutines that wait only through an Alarm. With a ThreadAlarm they never suspend, so `run`
+can execute them without an event loop.
+"""
+
+import asyncio
+import contextlib
+import threading
+import time
+from collections.abc import Callable, Coroutine
+from typing import Any, Protocol, TypeVar
+
+T = TypeVar("T")
+
+# A thread also wakes up by itself. A finalizer or a signal handler can wait while it holds up the dispatcher.
+_LONGEST_BLOCK = 0.5
+
+
+class Alarm(Protocol):
+    """Wakes one waiter once."""
+
+    def ring(self) -> None:
+        """Any thread may call this, at any time."""
+
+    async def sleep(self, seconds: float | None) -> None:
+        """Returns when the alarm has rung or the time is over. It may return earlier."""
+
+
+class ThreadAlarm:
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._lock.acquire()
+
+    def ring(self) -> None:
+        with contextlib.suppress(RuntimeError):  # it has rung already
+            self._lock.release()
+
+    async def sleep(self, seconds: float | None) -> None:
+        self._lock.acquire(timeout=_LONGEST_BLOCK if seconds is None else min(seconds, _LONGEST_BLOCK))
+
+
+class LoopAlarm:
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._rung: asyncio.Future[None] = self._loop.create_future()
+
+    def _wake(self) -> None:
+        if not self._rung.done():
+            self._rung.set_result(None)
+
+    def ring(self) -> None:
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self._wake)
+
+    async def sleep(self, seconds: float | None) -> None:
+        timer = None if seconds is None else self._loop.call_later(seconds, self._wake)
+        try:
+            await self._rung
+        finally:
+            if timer is not None:
+                timer.cancel()
+
+
+class Waiters:
+    """The callbacks to run when one thing happens."""
+
+    def __init__(self, new_alarm: Callable[[], Alarm]) -> None:
+        self._new_alarm = new_alarm
+        self.callbacks: set[Callable[[], None]] = set()
+
+    def wake(self) -> None:
+        for callback in self.callbacks.copy():
+            callback()
+
+    async def until(self, attempt: Callable[[], T | None], timeout: float | None = None) -> T | None:
+        """Repeats `attempt` after each wake-up until it returns a value. Returns None after `timeout` seconds.
+
+        It never suspends after a successful attempt, so a cancellation cannot drop the value.
+        """
+        deadline = None if timeout is None else time.monotonic() + timeout
+        while True:
+            alarm = self._new_alarm()
+            try:
+                self.callbacks.add(alarm.ring)
+                result = attempt()
+                left = None if deadline is None else deadline - time.monotonic()
+                if result is not None or (left is not None and left <= 0):
+                    return result
+                await alarm.sleep(left)
+            finally:
+                self.callbacks.discard(alarm.ring)
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Executes a coroutine that waits only through ThreadAlarms."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        result: T = stop.value
+        return result
+    coroutine.close()
+    raise RuntimeError("a blocking call tried to suspend")

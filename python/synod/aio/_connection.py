@@ -1,0 +1,213 @@
+"""The connection: keys and transactions, and the source of all other objects."""
+
+import weakref
+from collections.abc import Generator, Iterable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from .. import _arguments as arguments
+from .._arguments import Data, File, LeaseLike
+from .._results import Event, KeyValue, Leader, Range, TransactionResult, read_events, read_leaders, read_range, read_transaction
+from .._session import Session, ignore
+from .._transaction import Compare, Operation, Put, transaction_to_c
+from .._waiting import LoopAlarm
+from ._lease import Lease
+from ._lock import Election, Lock
+from ._queue import Queue
+from ._watch import Watch
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+_NO_END = b"\0"
+
+
+class Connection:
+    """A connection to a cluster, from `synod.aio.connect`. Any number of tasks may share it.
+
+    Keys and values are str (encoded as UTF-8) or bytes, and come back as bytes. Times are in seconds. A write that is
+    cancelled may or may not be applied.
+    """
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        weakref.finalize(self, session.begin_close).atexit = False
+
+    @property
+    def closed(self) -> bool:
+        """True once `close` has been called."""
+        return self._session.closed
+
+    async def close(self) -> None:
+        """Gives back all locks, leases and jobs, and disconnects. Calls that are still waiting raise."""
+        await self._session.close()
+
+    def __await__(self) -> Generator[Any, None, "Connection"]:
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self) -> "Self":
+        try:
+            await self._session.request(ignore, "connect")
+        except BaseException:
+            self._session.begin_close()
+            raise
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if isinstance(error, GeneratorExit):  # a coroutine that is being closed cannot wait
+            self._session.begin_close()
+        else:
+            await self.close()
+
+    async def _read(self, keys: dict[str, Any], revision: int | None, limit: int | None = None, **flags: bool) -> Range:
+        options = {"revision": arguments.optional("revision", revision), "limit": arguments.optional("limit", limit)}
+        return await self._session.request(read_range, "get", keys, {**options, **{name: bool(on) for name, on in flags.items()}})
+
+    async def _delete(self, keys: dict[str, Any]) -> int:
+        return await self._session.request(lambda reply: int(reply.total), "delete", keys, writes=True)
+
+    async def get(self, key: Data, *, revision: int | None = None, stale: bool = False) -> KeyValue | None:
+        """Returns the key, or None if it does not exist.
+
+        `revision` reads the past. `stale` lets one member answer without a quorum, possibly with old data.
+        """
+        found = await self._read(arguments.keys(key), revision, stale=stale)
+        return found[0] if found else None
+
+    async def get_prefix(
+        self, prefix: Data, *, limit: int | None = None, revision: int | None = None, keys_only: bool = False, stale: bool = False
+    ) -> Range:
+        """Returns the keys that begin with `prefix`. An answer can have at most 64 MiB."""
+        return await self._read(arguments.keys(prefix, True), revision, limit, keys_only=keys_only, stale=stale)
+
+    async def get_range(
+        self,
+        start: Data,
+        end: Data | None,
+        *,
+        limit: int | None = None,
+        revision: int | None = None,
+        keys_only: bool = False,
+        stale: bool = False,
+    ) -> Range:
+        """Returns the keys from `start` up to but excluding `end`. With None there is no end."""
+        keys = arguments.keys(start, end=_NO_END if end is None else end)
+        return await self._read(keys, revision, limit, keys_only=keys_only, stale=stale)
+
+    async def count(self, prefix: Data) -> int:
+        """Returns the number of keys that begin with `prefix`."""
+        return (await self._read(arguments.keys(prefix, True), None, count_only=True)).total
+
+    async def put(self, key: Data, value: Data, *, lease: LeaseLike | int | None = None) -> int:
+        """Sets a key and returns the new revision. With a lease, the key is deleted when the lease ends."""
+        fields = arguments.nonempty("key", key), arguments.data("value", value), arguments.lease(lease)
+        return await self._session.request(lambda reply: int(reply.revision), "put", *fields, writes=True)
+
+    async def delete(self, key: Data) -> bool:
+        """Deletes a key and returns whether it existed."""
+        return await self._delete(arguments.keys(key)) > 0
+
+    async def delete_prefix(self, prefix: Data) -> int:
+        """Deletes the keys that begin with `prefix` and returns their number. To delete all keys, use `delete_range("", None)`."""
+        return await self._delete(arguments.keys(arguments.nonempty("prefix", prefix), True))
+
+    async def delete_range(self, start: Data, end: Data | None) -> int:
+        """Deletes the keys from `start` up to but excluding `end`, and returns their number. With None there is no end."""
+        return await self._delete(arguments.keys(start, end=_NO_END if end is None else end))
+
+    async def compare_and_swap(
+        self, key: Data, expected: Data | KeyValue | None, value: Data, *, lease: LeaseLike | int | None = None
+    ) -> bool:
+        """Sets a key only if it is as expected, and returns whether it was.
+
+        `expected` is the current value, None for a missing key, or a result of `get` if the key must not have changed since.
+        """
+        if expected is None:
+            condition = Compare.missing(key)
+        elif isinstance(expected, KeyValue):
+            condition = Compare.mod_revision(key, "==", expected.mod_revision)
+        else:
+            condition = Compare.value(key, "==", expected)
+        return (await self.transaction(when=[condition], then=[Put(key, value, lease=lease)])).succeeded
+
+    async def transaction(
+        self, *, when: Iterable[Compare] = (), then: Iterable[Operation] = (), otherwise: Iterable[Operation] = ()
+    ) -> TransactionResult:
+        """Atomically runs `then` if all comparisons in `when` hold, or else `otherwise`."""
+        return await self._session.request(read_transaction, "txn", transaction_to_c(when, then, otherwise), writes=True)
+
+    def watch(
+        self,
+        key: Data,
+        *,
+        prefix: bool = False,
+        end: Data | None = None,
+        revision: int | None = None,
+        existing: bool = False,
+        previous: bool = False,
+    ) -> Watch[Event]:
+        """Yields every change of a key, a prefix or a range, once and in order.
+
+        It starts now, at `revision`, or, with `existing`, by yielding the current keys. `previous` fills `Event.previous`.
+        It raises CompactedError if the history that it needs is gone.
+        """
+        options = {"revision": arguments.optional("revision", revision), "existing": bool(existing), "before": bool(previous)}
+        return Watch(self._session.start("watch", arguments.keys(key, prefix, end), options), self, read_events, begun=False)
+
+    def lease(self, ttl: float = 10) -> Lease:
+        """Grants a lease. It expires `ttl` seconds (rounded up) after this process stops renewing it."""
+        self._session.check_open()
+        return Lease(self._session, self, arguments.ttl(ttl))
+
+    def lock(
+        self, name: Data, *, ttl: float = 10, timeout: float | None = None, value: Data = b"", permits: int = 1, shared: bool = False
+    ) -> Lock:
+        """Returns a lock that is not yet acquired. It uses the keys below `name` and a slash, as `etcdctl lock` does.
+
+        If the holder dies, the lock is free after `ttl` seconds. `timeout` limits the wait for it; None waits forever.
+        `permits` makes it a semaphore. `shared` acquires it as a reader, alongside other readers. etcd supports neither.
+        """
+        self._session.check_open()
+        options = {"value": arguments.data("value", value), "ttl_s": arguments.ttl(ttl), "permits": arguments.permits(permits, shared)}
+        return Lock(self._session, self, arguments.nonempty("name", name), options, arguments.timeout(timeout))
+
+    def election(self, name: Data, value: Data, *, ttl: float = 10, timeout: float | None = None) -> Election:
+        """Returns a candidacy. Acquiring it waits until this candidate leads, and publishes `value`. Releasing it resigns."""
+        self._session.check_open()
+        options = {"value": arguments.data("value", value), "ttl_s": arguments.ttl(ttl)}
+        return Election(self._session, self, arguments.nonempty("name", name), options, arguments.timeout(timeout))
+
+    async def leader(self, name: Data) -> Leader | None:
+        """Returns the current leader of an election, or None."""
+        leaders = await self._session.request(read_leaders, "leader", arguments.nonempty("name", name))
+        return leaders[0] if leaders else None
+
+    def observe(self, name: Data) -> Watch[Leader]:
+        """Yields the leader of an election, and again whenever the leader or its value changes. It may skip short terms."""
+        return Watch(self._session.start("observe", arguments.nonempty("name", name)), self, read_leaders, begun=True)
+
+    def queue(self, name: Data, *, group: str = "workers", consumer: str | None = None, retry_delay: float = 1) -> Queue:
+        """Returns a queue, which is created at its first use. etcd has no queues.
+
+        Each `group` receives each job. `consumer` names this worker in listings (default: the host name).
+        A job that fails is delivered again after `retry_delay` seconds.
+        """
+        self._session.check_open()
+        arguments.milliseconds("retry_delay", retry_delay)
+        options = {"group": arguments.text("group", group), "consumer": arguments.text("consumer", consumer)}
+        return Queue(self._session, self, arguments.nonempty("name", name), options, retry_delay)
+
+
+def connect(
+    endpoints: str | Sequence[str] | None = None,
+    *,
+    user: str | None = None,
+    password: str | None = None,
+    cacert: File | None = None,
+    cert: File | None = None,
+    key: File | None = None,
+    insecure: bool = False,
+    timeout: float | None = None,
+) -> Connection:
+    """Connects to a cluster and logs in. Use it with `async with` or `await`. The arguments are those of `synod.connect`."""
+    config = arguments.config(endpoints, timeout, insecure, user=user, password=password, cacert=cacert, cert=cert, key=key)
+    return Connection(Session(config, LoopAlarm))

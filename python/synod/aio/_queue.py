@@ -1,0 +1,153 @@
+"""Queues and their jobs."""
+
+import dataclasses
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from .. import _arguments as arguments
+from .._arguments import Data
+from .._convert import bytes_from_c, from_c
+from .._errors import BusyError
+from .._library import lib
+from .._results import TransactionResult, read_transaction
+from .._session import Call, Session, ignore
+from .._transaction import Compare, Operation, transaction_to_c
+from ._hold import Hold
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+def _read_entry(reply: Any) -> object:
+    return from_c(reply.entries[0])
+
+
+class Job(Hold):
+    """A job that this worker has taken. Its visibility timeout is extended until it is settled.
+
+    The end of an `async with` block acknowledges the job. If the block raises, the job is retried. A job that is dropped
+    unsettled returns to the queue. Settling raises LostError if another worker has received the job meanwhile.
+    """
+
+    def __init__(self, call: Call, owner: object, entry: Any, retry_delay: float) -> None:
+        super().__init__(call.session, owner, f"job {entry.id.decode()}")
+        self._call = call
+        self._entry = entry
+        self._retry_delay = retry_delay
+
+    @property
+    def id(self) -> str:
+        """The entry's ID, which is the same in every delivery."""
+        return str(self._entry.id.decode())
+
+    @property
+    def body(self) -> bytes:
+        """What was pushed. Empty if the entry has several fields."""
+        return bytes(self._entry.body)
+
+    @property
+    def fields(self) -> dict[bytes, bytes]:
+        """All fields of the entry. Redis clients can add several."""
+        return {field.name: field.value for field in self._entry.fields or ()}
+
+    @property
+    def deliveries(self) -> int:
+        """How often the job has been delivered, including this time."""
+        return int(self._entry.deliveries)
+
+    async def _settle(self, outcome: int, options: dict[str, Any]) -> TransactionResult:
+        self._session.check_open()
+        call = self._take_call()
+        if call is None:
+            raise RuntimeError(f"{self._description} is already settled")
+        return await call.replace("settle", outcome, options).conclude(read_transaction, f"settle {self._description}")
+
+    async def ack(
+        self, *, when: Iterable[Compare] = (), then: Iterable[Operation] = (), otherwise: Iterable[Operation] = ()
+    ) -> TransactionResult:
+        """Completes the job, whichever branch of the optional transaction runs. Both commit atomically, so exactly once."""
+        transaction = transaction_to_c(when, then, otherwise)
+        if any(transaction.values()):
+            return await self._settle(lib.SYNOD_JOB_DONE, {"transaction": transaction})
+        return dataclasses.replace(await self._settle(lib.SYNOD_JOB_DONE, {}), succeeded=True)
+
+    async def retry(self, delay: float | None = None) -> None:
+        """Returns the job to the queue, to be delivered again after `delay` seconds (default: the queue's `retry_delay`)."""
+        delay_ms = arguments.milliseconds("delay", self._retry_delay if delay is None else delay)
+        await self._settle(lib.SYNOD_JOB_RETRY, {"retry_ms": delay_ms})
+
+    async def reject(self) -> None:
+        """Makes the job a dead letter, which is not delivered again."""
+        await self._settle(lib.SYNOD_JOB_DEAD, {})
+
+    async def __aenter__(self) -> "Self":
+        self.check()
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        delay = None if isinstance(error, Exception) else 0  # a cancellation is not the job's fault
+        await self._leave(error, lambda: self.ack() if error is None else self.retry(delay))
+
+
+class Queue:
+    """A work queue with at-least-once delivery, from `Connection.queue`. `async for` takes jobs without end."""
+
+    def __init__(self, session: Session, owner: object, name: bytes, options: dict[str, Any], retry_delay: float) -> None:
+        self._session = session
+        self._owner = owner  # keeps the connection open
+        self._name = name
+        self._options = options
+        self._retry_delay = retry_delay
+        self._exists = False
+
+    def __repr__(self) -> str:
+        return f"<synod queue {self._name.decode(errors='replace')!r}>"
+
+    async def _create(self) -> None:
+        """Without this, a push would create a topic, which keeps its entries."""
+        if not self._exists:
+            self._exists = await self._session.request(ignore, "make_queue", self._name)
+
+    async def push(self, body: Data, *, delay: float = 0, dedupe_id: Data | None = None) -> str | None:
+        """Adds a job and returns its ID. A job with a `delay` in seconds has no ID yet.
+
+        A second push with the same `dedupe_id` adds nothing within the queue's repeat window (by default 100 seconds).
+        That makes a retry after UnknownOutcomeError safe.
+        """
+        content = arguments.data("body", body)
+        repeat_id = b"" if dedupe_id is None else arguments.nonempty("dedupe_id", dedupe_id)
+        options = {"delay_ms": arguments.milliseconds("delay", delay), "repeat_id": repeat_id}
+        await self._create()
+        entry = await self._session.request(lambda reply: bytes_from_c(reply.bytes), "publish", self._name, content, options, writes=True)
+        return entry.decode() or None
+
+    async def take(self, timeout: float | None = None) -> Job | None:
+        """Waits for a job. Returns None after `timeout` seconds; 0 does not wait.
+
+        A job that is on its way when the wait times out or is cancelled is delivered again, at the latest after its
+        visibility timeout.
+        """
+        limit = arguments.timeout(timeout)
+        await self._create()
+        call = self._session.start("take", self._name, {**self._options, "no_wait": limit == 0})
+        job = None
+        try:
+            entry = await call.next(_read_entry, limit or None)
+            if entry is None:
+                self._session.check_reachable()
+            else:
+                job = Job(call, self._owner, entry, self._retry_delay)
+            return job
+        except BusyError:
+            return None
+        finally:
+            if job is None:
+                call.end()
+
+    def __aiter__(self) -> "Queue":
+        return self
+
+    async def __anext__(self) -> Job:
+        job = await self.take()
+        assert job is not None
+        return job
