@@ -37,6 +37,7 @@ struct command_type {
     void (*describe)(struct text *fields, const struct command *command);
     uint16_t level; /* cluster version that introduced it (quorum/quorum.h); 0: unused kind */
     bool data;      /* changes client data, as opposed to administering the cluster */
+    bool renews;    /* only keeps a session alive, so it is not counted as a write */
     bool timed;     /* reads the log clock (clock.h), so a TICK precedes it in its batch */
     bool bulk;      /* may fill only 75% of the quota, which leaves space for keys and locks */
     /* Adds rows without a cost, because it is needed to free space. It is refused only when the

@@ -46,7 +46,7 @@ struct monitor {
     struct sample samples[HISTORY_S];
     uint64_t syncs[SYNCS_S][HISTOGRAM_BUCKETS]; /* the replica's counters at each, */
     uint64_t commits[HISTOGRAM_BUCKETS];        /* and at the last */
-    uint64_t commands;
+    uint64_t writes;
 
     struct consul_census consul;
 
@@ -144,13 +144,15 @@ static void measure(struct monitor *m, uint64_t elapsed_ms)
     own->sync_p99_us = p99 != 0 ? p99 : own->sync_p99_us;
     own->sync_median_us =
         percentile_us(syncs, m->syncs[(m->samples_count + SYNCS_S - MEDIAN_S) % SYNCS_S], 50);
-    own->write_p99_us = percentile_us(status->counts.commit_ns.buckets, m->commits, 99);
-    own->writes = ((status->counts.commands - m->commands) * 1000 + elapsed_ms / 2) / elapsed_ms;
+    uint64_t writes = status->counts.writes - m->writes;
+    own->write_p99_us =
+        writes > 0 ? percentile_us(status->counts.commit_ns.buckets, m->commits, 99) : 0;
+    own->writes = (writes * 1000 + elapsed_ms / 2) / elapsed_ms;
     /* Asked every second, the kernel answers from its cache of names, however slow the disk is. */
     own->directory_lost = access(m->identity_path, F_OK) != 0 && errno == ENOENT;
     memcpy(oldest, syncs, sizeof m->syncs[0]);
     memcpy(m->commits, status->counts.commit_ns.buckets, sizeof m->commits);
-    m->commands = status->counts.commands;
+    m->writes = status->counts.writes;
 }
 
 /* --- All members ------------------------------------------------------------------------------*/

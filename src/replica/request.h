@@ -208,6 +208,7 @@ struct replica_counts {
     uint64_t applies_slow;     /* entries that took over 100 ms to apply */
     uint64_t batches;          /* of its own, applied */
     uint64_t commands;
+    uint64_t writes; /* commands, without keep-alives, clock ticks and administration */
     uint64_t proposals_failed;
     uint64_t reads;
     uint64_t reads_failed;

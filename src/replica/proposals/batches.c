@@ -27,6 +27,7 @@ struct batch {
     uint64_t sent_ns;   /* last time */
     bool sent;          /* false: to be sent, or sent again */
     uint32_t count;
+    uint32_t writes;
 };
 
 struct forwarded_batch {
@@ -41,7 +42,7 @@ static void open_batch(struct replica *r, size_t size_last)
     blob_begin(&p->open, min_u64(2 * size_last, p->batch_target));
     buffer_extend(&p->open, BATCH_HEADER_SIZE);
     list_init(&p->open_requests);
-    p->open_count = 0;
+    p->open_count = p->open_writes = 0;
     p->open_copies = 0;
 }
 
@@ -113,8 +114,10 @@ static void close_batch(struct replica *r)
                                   .uncertainty_ms = replica_uncertainty(r),
                                   .count = p->open_count};
     struct batch *batch = mem_alloc(r->mem, sizeof *batch);
-    *batch = (struct batch){
-        .sequence = header.sequence, .opened_ns = p->open_ns, .count = p->open_count};
+    *batch = (struct batch){.sequence = header.sequence,
+                            .opened_ns = p->open_ns,
+                            .count = p->open_count,
+                            .writes = p->open_writes};
     batch->entry = blob_end(&p->open);
     batch->weight = batch->entry->size + p->open_copies;
     batch_header_store(batch->entry->data, &header);
@@ -177,6 +180,10 @@ static enum status open_add(struct replica *r, struct request *const *requests,
     p->open_copies += copies;
     p->backlog_bytes += copies;
     p->open_count += count;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct command_type *type = command_type(commands[i].kind);
+        p->open_writes += type->data && !type->renews;
+    }
     return STATUS_OK;
 }
 
@@ -386,6 +393,7 @@ void proposals_on_batch(void *owner, uint64_t sequence, enum batch_outcome outco
         ensure(list_empty(&batch->requests));
         batch_measure(r, batch, now);
         r->counts.commands += batch->count;
+        r->counts.writes += batch->writes;
         r->counts.batches++;
         r->proposals.resend_pause = RESEND_NS;
         batch_free(r, batch);

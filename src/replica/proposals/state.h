@@ -12,6 +12,7 @@ struct proposals {
     struct buffer open;     /* the open batch, as an unfinished blob */
     struct list open_requests;
     uint32_t open_count;
+    uint32_t open_writes; /* of those commands, the ones that change client data */
     uint64_t open_copies; /* operation_copies() of it; already in backlog_bytes */
     uint64_t open_ns;
     uint64_t timed;      /* sequence of the last batch that has a TICK; 0: none */

@@ -64,7 +64,8 @@ enum status snapshots_load_end(void *owner, uint64_t slot);
 void snapshots_init(struct replica *r);
 /* Creates r->machine from the newest intact snapshot, or empty if there is none. */
 enum status snapshots_boot(struct replica *r, struct text *error) MUST_CHECK;
-/* The default rule. In bytes: the log since the last snapshot, that snapshot, the state, the quota. */
+/* The default rule. In bytes: the log since the last snapshot, that snapshot, the state, the quota.
+ */
 bool snapshots_worth_writing(uint64_t log, uint64_t last, uint64_t used, uint64_t quota);
 /* Starts writing a snapshot if one is due. The disk calls `done` with the replica as its owner. */
 void snapshots_start_if_due(struct replica *r,

@@ -266,7 +266,7 @@ static const struct command_type types[] = {
     [INDEX_OF(COMMAND_CONSUL_KV)] = {CLIENT, .cost = cost_keys, .visits = visits_trees,
                                      .describe = describe_keys},
     [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = {SESSION, .cost = cost_records},
-    [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = {SESSION},
+    [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = {SESSION, .renews = true},
     [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = {SESSION, .visits = visits_held},
     [INDEX_OF(COMMAND_CONSUL_REGISTER)] = {CATALOG, .cost = cost_records},
     [INDEX_OF(COMMAND_CONSUL_DEREGISTER)] = {CATALOG},

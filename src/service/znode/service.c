@@ -206,7 +206,7 @@ static uint64_t visits_ephemerals(struct machine *machine, const struct command 
 static const struct command_type types[] = {
     [INDEX_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize,
                                       .apply = znode_apply_seat},
-    [INDEX_OF(COMMAND_ZNODE_TOUCH)] = {SEATED},
+    [INDEX_OF(COMMAND_ZNODE_TOUCH)] = {SEATED, .renews = true},
     [INDEX_OF(COMMAND_ZNODE_CLOSE)] = {SEATED, .visits = visits_ephemerals},
     [INDEX_OF(COMMAND_ZNODE_WRITE)] = {SEATED, .cost = cost, .bulk = true},
     [INDEX_OF(COMMAND_ZNODE_GRAFT)] = {COMMON, .apply = apply, .cost = cost, .bulk = true},

@@ -100,7 +100,10 @@ static void an_allocated_file_reads_as_zeros_and_has_its_space(void **state)
 static void writes_to_an_allocated_file_may_share_a_page(void **state)
 {
     (void)state;
-    enum { PIECE = 9 * 512, PIECES = 3 };
+    enum {
+        PIECE = 9 * 512,
+        PIECES = 3
+    };
     static uint8_t expected[64 * 1024];
     static uint8_t found[sizeof expected];
     struct disk_job job = job_of(DISK_CREATE, "a");
