@@ -150,6 +150,8 @@ bool fronts_open(struct local_member *m)
         .client_urls_count = (uint32_t)c->client_urls.count,
         .hosts = c->dashboard_hosts.of,
         .hosts_count = c->dashboard_hosts.count,
+        .editing = {c->zookeeper.packet_bytes_max, c->consul.value_bytes_max,
+                    c->zookeeper.hard_quotas, c->zookeeper.skip_acls},
         .listen_urls = m->listener_urls,
         .listen_urls_count = m->listeners_count,
         .pages_urls_count = (uint32_t)pages_urls,

@@ -173,6 +173,21 @@ struct lease_info *store_lease_list(const struct store *store, struct arena *are
     return infos;
 }
 
+bool store_lease_next(const struct store *store, struct lease_info *lease)
+{
+    const struct list *all = &store->leases_list;
+    const struct lease *known = lease_find(store, lease->id);
+    bool exists = known != NULL && known->info.generation == lease->generation;
+    for (const struct list *at = exists ? known->link.next : all->next; at != all; at = at->next) {
+        const struct lease_info *next = &container_of(at, struct lease, link)->info;
+        if (next->generation > lease->generation) {
+            *lease = *next;
+            return true;
+        }
+    }
+    return false;
+}
+
 bool store_visit_leased(const struct store *store, uint32_t visits_max,
                         void (*visit)(void *owner, struct bytes key, int64_t lease), void *owner)
 {

@@ -178,6 +178,9 @@ uint64_t store_leases(const struct store *store);
 /* All leases, ordered by id, in the arena. */
 struct lease_info *store_lease_list(const struct store *store, struct arena *arena,
                                     uint32_t *ret_count);
+/* Replaces the lease by the one with the next generation; begin with a zeroed one. False: there is
+ * none. Takes linear time if the given lease no longer exists. */
+bool store_lease_next(const struct store *store, struct lease_info *lease);
 /* The keys of a lease in key order, in the arena. */
 struct bytes *store_lease_keys(const struct store *store, int64_t id, struct arena *arena,
                                uint32_t *ret_count);

@@ -107,7 +107,7 @@ enum limit {
     LIMITS,
 };
 
-#define METHODS_MAX 104
+#define METHODS_MAX 120
 
 /* Statistics: of connections, which have no method, and of each method's calls. */
 enum io_stat {

@@ -158,6 +158,14 @@ enum audit_mode {
     AUDIT_ALL,
 };
 
+/* The settings of ZooKeeper's and Consul's APIs that also bind the dashboard. */
+struct front_editing {
+    uint64_t znode_bytes_max;  /* 0: no limit of its own */
+    uint64_t consul_bytes_max; /* likewise */
+    bool hard_quotas;
+    bool skip_acls;
+};
+
 struct front_config {
     uv_loop_t *loop;
     /* Writes a log line; may be NULL. */
@@ -172,6 +180,7 @@ struct front_config {
     uint32_t client_urls_count;
     const char *const *hosts;
     size_t hosts_count;
+    struct front_editing editing;
     /* SCHEME://HOST:PORT, where HOST is an address or localhost; or unix:///path. One address may
      * be listed both with and without TLS. */
     const char *const *listen_urls;

@@ -5,6 +5,8 @@
 #define ROWS_MAX 100u
 #define VISITS_MAX 5000u /* records per request, including those that the user may not read */
 #define VALUE_SHOWN 1024u
+#define OUTPUT_SHOWN 256u
+#define CHECKS_SHOWN 16u
 
 struct listing {
     struct call *call;
@@ -146,6 +148,60 @@ static void call_nodes(struct call *call, const void *message)
     call_reply(call, &l.reply.base);
 }
 
+static char *health_text(const struct listing *l, enum consul_health health)
+{
+    static const char *const names[] = {"passing", "warning", "critical"};
+    return arena_string(l->arena, bytes_text(names[health]));
+}
+
+/* Adds the failing or the passing checks of an instance, or of its node if `service_id` is empty.
+ */
+static void add_checks(struct listing *l, Synod__V1__ConsulInstanceSummary *row,
+                       struct bytes service_id, bool failing)
+{
+    struct consul_cursor cursor =
+        consul_instance_checks(l->machine, message_bytes(row->node), service_id);
+    struct consul_check check;
+    while (row->n_checks < CHECKS_SHOWN && consul_checks_next(&cursor, &check) && may_visit(l)) {
+        if (failing != (check.status != CONSUL_PASSING))
+            continue;
+        Synod__V1__ConsulCheckSummary *summary = row->checks[row->n_checks++] =
+            message_new(l->arena, &synod__v1__consul_check_summary__descriptor);
+        summary->name = message_data(bytes_take(&check.name, OUTPUT_SHOWN));
+        summary->status = health_text(l, check.status);
+        summary->output = message_data(bytes_take(&check.output, OUTPUT_SHOWN));
+    }
+}
+
+static void call_instances(struct call *call, const void *message)
+{
+    struct listing l = listing_of(call, message);
+    Synod__V1__ConsulInstanceSummary *rows[ROWS_MAX];
+    struct consul_cursor cursor = consul_instances(l.machine, l.prefix);
+    struct consul_instance instance;
+    while (consul_instances_next(&cursor, &instance) && may_visit(&l)) {
+        struct consul_node node;
+        if (!may_read_instance(&l, &instance) || !consul_node(l.machine, instance.node, &node))
+            continue;
+        if (!may_add(&l, l.reply.n_instances))
+            break;
+        Synod__V1__ConsulInstanceSummary *row = rows[l.reply.n_instances++] =
+            message_new(l.arena, &synod__v1__consul_instance_summary__descriptor);
+        row->id = message_data(instance.id);
+        row->node = message_data(instance.node);
+        row->address = message_data(instance.address.size > 0 ? instance.address : node.address);
+        row->port = instance.port;
+        row->status = health_text(&l, consul_instance_health(l.machine, &instance));
+        row->checks = arena_alloc(l.arena, CHECKS_SHOWN * sizeof(void *));
+        for (int failing = 1; failing >= 0; failing--) {
+            add_checks(&l, row, instance.id, failing);
+            add_checks(&l, row, BYTES_EMPTY, failing);
+        }
+    }
+    l.reply.instances = rows;
+    call_reply(call, &l.reply.base);
+}
+
 static bool session_listed(const struct listing *l, const struct consul_session *session)
 {
     char id[CONSUL_UUID_TEXT];
@@ -200,5 +256,7 @@ const struct method consul_browser_methods[] = {
     {"Services", "/synod/v1/consul/services", ACCESS_USER, .fresh = true, .request = call_services},
     {"Nodes", "/synod/v1/consul/nodes", ACCESS_USER, .fresh = true, .request = call_nodes},
     {"Sessions", "/synod/v1/consul/sessions", ACCESS_USER, .fresh = true, .request = call_sessions},
+    {"Instances", "/synod/v1/consul/instances", ACCESS_USER, .fresh = true,
+     .request = call_instances},
     {0},
 };

@@ -32,6 +32,10 @@ static const struct failure refusals[] = {
         {GRPC_INVALID_ARGUMENT,
          "synod: a request needs a stream, and entries with fields; a delay or a repeat ID needs "
          "an empty ID; durations must be from 0 to 139 years; dead letters need a separate stream"},
+    [REFUSAL_NO_SESSION] = {GRPC_UNAVAILABLE,
+                            "synod: the request's session has expired: nothing was changed, retry"},
+    [REFUSAL_SESSION_MOVED] = {GRPC_UNAVAILABLE,
+                               "synod: the member has restarted: nothing was changed, retry"},
     [REFUSAL_ZNODE_INVALID] =
         {GRPC_INVALID_ARGUMENT,
          "synod: a Graft request may have up to 1000 nodes and 1000 sessions; each session needs "

@@ -5,6 +5,7 @@
 #include "front/etcd/handler.h"
 #include "front/synod/synod.h"
 
+#include <synod_browser.pb-c.h>
 #include <synod_clock.pb-c.h>
 #include <synod_consul.pb-c.h>
 #include <synod_consul_browser.pb-c.h>
@@ -15,7 +16,8 @@
 
 extern const struct method stream_methods[], clock_methods[], import_methods[], tree_methods[],
     token_methods[], consul_import_methods[], consul_browser_methods[], agreement_methods[],
-    shard_methods[];
+    shard_methods[], browser_key_methods[], browser_lease_methods[], browser_znode_methods[],
+    znode_editor_methods[], consul_editor_methods[];
 reword_fn stream_reword;
 
 #endif

@@ -575,7 +575,7 @@ static void call_stream_describe(struct call *call, const void *message)
         reply_now(call, &reply.base);
 }
 
-/* --- Delete, Retry --------------------------------------------------------------------------- */
+/* --- Delete, Retry, Purge -------------------------------------------------------------------- */
 
 static void on_deleted(struct call *call, const struct result *result)
 {
@@ -627,6 +627,31 @@ static void call_stream_retry(struct call *call, const void *message)
         call_submit(call, &command, on_retried);
 }
 
+static void on_purged(struct call *call, const struct result *result)
+{
+    Synod__V1__PurgeResponse reply = SYNOD__V1__PURGE_RESPONSE__INIT;
+    reply.count = STREAM_RESULT(result)->count;
+    reply.more = STREAM_RESULT(result)->more;
+    reply_now(call, &reply.base);
+}
+
+static void call_stream_purge(struct call *call, const void *message)
+{
+    const Synod__V1__PurgeRequest *request = message;
+    struct stream_trim trim = {.by = TRIM_LEAST_ID, .references = REFERENCES_DROP};
+    if (!call_stream_name(call, request->stream) ||
+        !call_demands(call, request->upto[0] != '\0',
+                      "synod: `upto` must name the last entry to remove") ||
+        !call_stream_id(call, request->upto, &trim.least))
+        return;
+    if (!stream_id_next(&trim.least))
+        trim.by = TRIM_LENGTH; /* the largest possible ID: keep nothing */
+    const struct command command = {
+        .kind = COMMAND_STREAM_CUT,
+        .payload = STREAM_PAYLOAD(message_bytes(request->stream), .cut = {.trim = trim})};
+    call_submit(call, &command, on_purged);
+}
+
 const struct method stream_methods[] = {
     {"Publish", "/synod/v1/stream/publish", ACCESS_ASKED, .message = call_stream_publish},
     {"Take", "/synod/v1/stream/take", ACCESS_ASKED, .waits = true, .request = call_stream_take},
@@ -639,5 +664,6 @@ const struct method stream_methods[] = {
      .request = call_stream_describe},
     {"Delete", "/synod/v1/stream/delete", ACCESS_ASKED, .request = call_stream_delete},
     {"Retry", "/synod/v1/stream/retry", ACCESS_ASKED, .request = call_stream_retry},
+    {"Purge", "/synod/v1/stream/purge", ACCESS_ASKED, .request = call_stream_purge},
     {0},
 };

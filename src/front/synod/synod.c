@@ -27,6 +27,11 @@ const struct grpc_service synod_services[] = {
     {&synod__v1__consul_import__descriptor, consul_import_methods, NULL},
     {&synod__cluster__descriptor, agreement_methods, NULL},
     {&synod__v1__consul_browser__descriptor, consul_browser_methods, NULL},
+    {&synod__v1__consul_browser__descriptor, consul_editor_methods, NULL},
+    {&synod__v1__browser__descriptor, browser_key_methods, NULL},
+    {&synod__v1__browser__descriptor, browser_lease_methods, NULL},
+    {&synod__v1__browser__descriptor, browser_znode_methods, NULL},
+    {&synod__v1__browser__descriptor, znode_editor_methods, NULL},
     {&grpc__health__v1__health__descriptor, health_methods, NULL},
     {0},
 };

@@ -117,6 +117,34 @@ enum refusal authorize_range(const struct authority *authority, const struct pri
     return reading && writing ? REFUSAL_NONE : REFUSAL_DENIED;
 }
 
+bool authorize_first_readable(const struct authority *authority, const struct principal *who,
+                              struct bytes from, struct key_range *ret_range)
+{
+    const struct user *user;
+    enum refusal refusal = identify(authority, who, &user);
+    *ret_range = (struct key_range){from, bytes_of("", 1)};
+    if (user == NULL)
+        return refusal == REFUSAL_NONE;
+    bool found = false;
+    for (uint32_t i = 0; i < user->roles_count; i++) {
+        const struct user_role *role = users_role(authority->users, user->roles[i]);
+        for (uint32_t j = 0; role != NULL && j < role->permissions_count; j++) {
+            uint32_t kind = role->permissions[j].kind;
+            struct key_range range = role->permissions[j].range;
+            struct edge end = range_end(&range);
+            if (bytes_compare(range.key, from) < 0)
+                range.key = from;
+            if ((kind != PERMISSION_READ && kind != PERMISSION_BOTH) ||
+                edge_compare(&end, &(struct edge){.at = range.key}) <= 0 ||
+                (found && bytes_compare(range.key, ret_range->key) >= 0))
+                continue;
+            *ret_range = range;
+            found = true;
+        }
+    }
+    return found;
+}
+
 enum refusal authorize_lease(const struct authority *authority, const struct principal *who,
                              int64_t id, enum permission_kind kind)
 {

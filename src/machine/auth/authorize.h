@@ -38,7 +38,11 @@ enum refusal authorize_root(const struct authority *authority, const struct prin
 /* Requires READ, WRITE or BOTH for every possible key in the range. */
 enum refusal authorize_range(const struct authority *authority, const struct principal *who,
                              const struct key_range *range, enum permission_kind kind);
-/* The same for every key of a lease. */
+/* Finds the part of a READ permission that begins first at or after `from`. False: there is none.
+ * Borrows `from` and the permission. */
+bool authorize_first_readable(const struct authority *authority, const struct principal *who,
+                              struct bytes from, struct key_range *ret_range);
+/* As authorize_range, for every key of a lease. */
 enum refusal authorize_lease(const struct authority *authority, const struct principal *who,
                              int64_t id, enum permission_kind kind);
 /* `authorize` hooks for command types. The first is for operations on the store. The second allows

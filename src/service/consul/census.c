@@ -104,3 +104,19 @@ void consul_census_step(struct consul_census *census, const struct machine *mach
     if (census->position == 0)
         census->counts = census->partial;
 }
+
+bool consul_entry_from(const struct machine *machine, struct bytes from,
+                       struct consul_entry *ret_entry)
+{
+    struct consul_cursor cursor = consul_entries_after(machine, BYTES_EMPTY, from);
+    return consul_entry(machine, from, ret_entry) || consul_entries_next(&cursor, ret_entry);
+}
+
+uint64_t consul_entries_count(const struct machine *machine, struct bytes folder)
+{
+    struct row_key key;
+    struct bytes bound = key_of(&key, ROW_ENTRY, folder);
+    uint64_t before = keyspace_rank(consul_rows(machine), bound);
+    key.data[key.size - 1]++;
+    return keyspace_rank(consul_rows(machine), bound) - before;
+}

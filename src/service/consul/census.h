@@ -26,6 +26,11 @@ bool consul_session_expires(const struct machine *machine, const struct consul_s
 /* Returns how many keys it holds, and the first of them. Takes logarithmic time. */
 uint64_t consul_session_locks(const struct machine *machine, struct bytes uuid,
                               struct bytes *ret_first);
+/* The first entry whose key is at least `from`. False: there is none. */
+bool consul_entry_from(const struct machine *machine, struct bytes from,
+                       struct consul_entry *ret_entry);
+/* How many keys have this prefix, which ends with a slash. Takes logarithmic time. */
+uint64_t consul_entries_count(const struct machine *machine, struct bytes folder);
 /* Those whose service's name, or whose own name, begins with the prefix in any case. */
 struct consul_cursor consul_instances_with_prefix(const struct machine *machine,
                                                   struct bytes prefix);

@@ -61,6 +61,26 @@ struct znode_names znode_children(const struct machine *machine, struct bytes pa
     return names;
 }
 
+struct znode_names znode_children_from(const struct machine *machine, struct bytes path,
+                                       struct bytes from)
+{
+    const struct keyspace *keys = machine->keyspaces[KEYSPACE_ZNODES];
+    struct znode_names names = znode_children(machine, path);
+    struct znode_key key;
+    struct row pack;
+    size_t stem = znode_key_below(&key, path, 1).size;
+    if (names.rows > 0 && keyspace_seek_floor(keys, znode_key_add(&key, from), &pack) &&
+        bytes_begin(pack.key, bytes_of(key.data, stem))) {
+        names.rows -=
+            (uint32_t)(keyspace_rank(keys, pack.key) - keyspace_rank(keys, names.row.key));
+        names.row = pack;
+    }
+    struct znode_names ahead = names;
+    for (struct bytes name; znode_names_next(&ahead, &name) && bytes_compare(name, from) < 0;)
+        names = ahead;
+    return names;
+}
+
 struct znode_names znode_ephemerals(const struct machine *machine, uint64_t session,
                                     struct bytes prefix)
 {

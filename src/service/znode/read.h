@@ -56,8 +56,12 @@ struct znode_totals {
 uint64_t znode_zxid(const struct machine *machine);
 /* Any bytes may be asked for. False: there is no such node. */
 bool znode_get(const struct machine *machine, struct bytes path, struct znode *ret_node);
-/* The names of a node's children; the paths of a session's ephemeral nodes that begin so. */
+/* The names of a node's children. */
 struct znode_names znode_children(const struct machine *machine, struct bytes path);
+/* The children whose names are at least `from`. `count` is only an upper bound. */
+struct znode_names znode_children_from(const struct machine *machine, struct bytes path,
+                                       struct bytes from);
+/* The paths of a session's ephemeral nodes that have this prefix. */
 struct znode_names znode_ephemerals(const struct machine *machine, uint64_t session,
                                     struct bytes prefix);
 /* The name is valid until the next call. */

@@ -1,0 +1,193 @@
+/* Changes znodes for the dashboard. A request opens a session, writes, and closes it, as a
+ * ZooKeeper client would. So watches, quotas and ACLs work as usual, and members of every release
+ * can apply it. If the call is cancelled in between, the session expires. */
+#include "front/synod/browser.h"
+
+#include <openssl/rand.h>
+
+#define SESSION_TIMEOUT_MS 10000U
+#define DELETIONS_MAX 256U
+
+#define VERB(name) SYNOD__V1__WRITE_ZNODE_REQUEST__VERB__##name
+
+struct znode_edit {
+    Synod__V1__WriteZnodeRequest__Verb verb;
+    int32_t version;
+    bool recursive;
+    struct bytes path;
+    struct bytes data;
+    struct znode_session session;
+    enum znode_error error;
+    bool more;
+    uint8_t bytes[];
+};
+
+struct failure failure_of_znode(enum znode_error error)
+{
+    switch (error) {
+    case ZNODE_NO_NODE:
+        return (struct failure){GRPC_NOT_FOUND, "synod: the znode or its parent does not exist"};
+    case ZNODE_NO_AUTH:
+        return (struct failure){GRPC_PERMISSION_DENIED,
+                                "synod: the znode's ACL denies this: log in as root with "
+                                "authentication enabled, or use a ZooKeeper client"};
+    case ZNODE_BAD_VERSION:
+        return (struct failure){GRPC_ABORTED,
+                                "synod: the znode has another version: read it again and retry"};
+    case ZNODE_NODE_EXISTS:
+        return (struct failure){GRPC_ALREADY_EXISTS, "synod: the znode already exists"};
+    case ZNODE_NOT_EMPTY:
+        return (struct failure){GRPC_FAILED_PRECONDITION,
+                                "synod: the znode has children: read it again and retry"};
+    case ZNODE_NO_CHILDREN_FOR_EPHEMERALS:
+        return (struct failure){GRPC_FAILED_PRECONDITION,
+                                "synod: an ephemeral znode cannot have children"};
+    case ZNODE_INVALID_ACL:
+        return (struct failure){GRPC_FAILED_PRECONDITION,
+                                "synod: the parent's ACL cannot be copied: use a ZooKeeper client"};
+    case ZNODE_QUOTA_EXCEEDED:
+        return (struct failure){GRPC_RESOURCE_EXHAUSTED,
+                                "synod: a ZooKeeper quota would be exceeded: raise it, or delete "
+                                "other znodes"};
+    default:
+        return (struct failure){
+            GRPC_INVALID_ARGUMENT,
+            "synod: ZooKeeper does not allow this path, or the znode is reserved"};
+    }
+}
+
+static struct znode_op creation(struct front *front, struct znode_op op)
+{
+    const struct machine *machine = front_machine(front);
+    struct znode_acl *acl = arena_alloc(&front->arena, ZNODE_ACL_MAX * sizeof *acl);
+    struct znode parent;
+    if (!znode_get(machine, znode_parent(op.path), &parent))
+        return (struct znode_op){.verb = ZNODE_FAIL, .path = op.path, .error = ZNODE_NO_NODE};
+    struct reader list = znode_acl_list(machine, parent.acl);
+    while (op.acl_count < ZNODE_ACL_MAX && znode_acl_next(&list, &acl[op.acl_count]))
+        op.acl_count++;
+    op.verb = ZNODE_CREATE;
+    op.acl = acl;
+    return op;
+}
+
+/* The deepest nodes first. The version is checked with every part, before anything is deleted. */
+static uint32_t deletions(struct front *front, struct znode_edit *edit, struct znode_op *ret_ops)
+{
+    struct bytes paths[DELETIONS_MAX];
+    uint32_t count =
+        znode_leaves(front_machine(front), edit->path, &front->arena, paths, DELETIONS_MAX);
+    ret_ops[0] =
+        (struct znode_op){.verb = ZNODE_CHECK, .path = edit->path, .version = edit->version};
+    for (uint32_t i = 0; i < count; i++)
+        ret_ops[i + 1] =
+            (struct znode_op){.verb = ZNODE_DELETE, .path = paths[i], .version = ZNODE_ANY_VERSION};
+    edit->more = count > 0 && !bytes_equal(paths[count - 1], edit->path);
+    return count + 1;
+}
+
+/* The command borrows from the state and from the front's arena. */
+static struct command write_command(struct call *call)
+{
+    struct front *front = call->front;
+    struct znode_edit *edit = call->state;
+    struct znode_op *ops = arena_alloc(&front->arena, (DELETIONS_MAX + 1) * sizeof *ops);
+    uint32_t count = 1;
+    ops[0] = (struct znode_op){
+        .verb = ZNODE_SET_DATA, .path = edit->path, .data = edit->data, .version = edit->version};
+    if (edit->verb == VERB(CREATE))
+        ops[0] = creation(front, ops[0]);
+    else if (edit->verb == VERB(DELETE) && edit->recursive)
+        count = deletions(front, edit, ops);
+    else if (edit->verb == VERB(DELETE))
+        ops[0] =
+            (struct znode_op){.verb = ZNODE_DELETE, .path = edit->path, .version = edit->version};
+    return (struct command){
+        .kind = COMMAND_ZNODE_WRITE,
+        .payload = ZNODE_PAYLOAD(.session = edit->session, .ids = browser_znode_ids(call),
+                                 .hard_quotas = front->config.editing.hard_quotas, .ops = ops,
+                                 .ops_count = count)};
+}
+
+/* The write has been decided, whatever became of its session. */
+static void on_closed(struct request *request, enum status status, const struct result *result)
+{
+    (void)status;
+    (void)result;
+    struct call *call = container_of(request, struct call, request);
+    const struct znode_edit *edit = call->state;
+    Synod__V1__WriteZnodeResponse reply = SYNOD__V1__WRITE_ZNODE_RESPONSE__INIT;
+    reply.more = edit->more;
+    if (edit->error != ZNODE_OK)
+        call_fail(call, failure_of_znode(edit->error));
+    else
+        call_reply(call, &reply.base);
+}
+
+static void on_written(struct call *call, const struct result *result)
+{
+    struct znode_edit *edit = call->state;
+    const struct command close = {.kind = COMMAND_ZNODE_CLOSE,
+                                  .payload = ZNODE_PAYLOAD(.session = edit->session)};
+    edit->error = ZNODE_RESULT(result)->error;
+    call_ask(call, on_closed);
+    replica_submit(call->front->replica, &call->request, &close);
+}
+
+static void on_seated(struct call *call, const struct result *result)
+{
+    struct znode_edit *edit = call->state;
+    edit->session.id = ZNODE_RESULT(result)->session;
+    edit->session.seat = ZNODE_RESULT(result)->seat;
+    const struct command command = write_command(call);
+    call_submit(call, &command, on_written);
+}
+
+static bool request_valid(struct call *call, const Synod__V1__WriteZnodeRequest *request)
+{
+    struct bytes path = message_bytes(request->path);
+    uint64_t size_max = call->front->config.editing.znode_bytes_max;
+    /* Leaves space for the headers of the response that returns the data to a client. */
+    uint64_t size = request->data.len + sizeof(struct znode_stat) + 32;
+    if (znode_zxid(front_machine(call->front)) == 0)
+        call_fail_text(call, GRPC_FAILED_PRECONDITION,
+                       "synod: this cluster does not serve ZooKeeper's protocol: see "
+                       "--listen-zookeeper-urls");
+    else if (!znode_path_valid(path) || (request->verb == VERB(DELETE) && znode_permanent(path)))
+        call_fail(call, failure_of_znode(ZNODE_BAD_ARGUMENTS));
+    return !call->finished &&
+           call_demands(call, (unsigned)request->verb <= VERB(DELETE),
+                        "synod: the verb must be SET, CREATE or DELETE") &&
+           call_demands(call,
+                        request->data.len <= ZNODE_DATA_MAX && (size_max == 0 || size <= size_max),
+                        "synod: the data is larger than --zookeeper-max-packet-bytes");
+}
+
+static void call_write_znode(struct call *call, const void *message)
+{
+    const Synod__V1__WriteZnodeRequest *request = message;
+    if (!request_valid(call, request))
+        return;
+    struct znode_edit *edit =
+        call_state(call, sizeof *edit + request->path.len + request->data.len);
+    edit->verb = request->verb;
+    edit->version = request->version;
+    edit->recursive = request->recursive;
+    edit->path = bytes_copy(edit->bytes, message_bytes(request->path));
+    edit->data = bytes_copy(edit->bytes + edit->path.size, message_bytes(request->data));
+    edit->session.timeout_ms = SESSION_TIMEOUT_MS;
+    if (RAND_bytes(edit->session.password, ZNODE_PASSWORD_SIZE) != 1)
+        panic("cannot get random bytes for the session password");
+    const struct command write = write_command(call);
+    const struct command seat = {.kind = COMMAND_ZNODE_SEAT,
+                                 .payload = ZNODE_PAYLOAD(.session = edit->session)};
+    /* A request that is going to be refused opens no session. */
+    if (call_may_submit(call, &write) && call_passes(call, access_command(call, &write)))
+        replica_submit(call->front->replica, call_when_applied(call, on_seated), &seat);
+}
+
+const struct method znode_editor_methods[] = {
+    {"WriteZnode", "/synod/v1/browser/write-znode", ACCESS_USER, .fresh = true,
+     .request = call_write_znode},
+    {0},
+};
