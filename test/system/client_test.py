@@ -17,6 +17,7 @@ import subprocess
 import sys
 
 import cluster
+import jute
 import etcd_api as api
 
 
@@ -36,7 +37,7 @@ def ports_in_a_row(run, count):
 
 
 def demonstration(run, check):
-    demo = run.spawn([run.binary, "demo", "--port", ports_in_a_row(run, 15)], text=True,
+    demo = run.spawn([run.binary, "demo", "--port", ports_in_a_row(run, 18)], text=True,
                      stdout=subprocess.PIPE)
     lines = []
     for line in demo.stdout:
@@ -48,6 +49,8 @@ def demonstration(run, check):
     if check("the demonstration prints commands", len(commands) > 3, "".join(lines[-20:])):
         check("one of them lists Consul's services", any(
             command.startswith("curl") and '"consul"' in shell(run, command)[1] for command in commands))
+        zookeeper = next(line for line in lines if line.startswith("ZooKeeper clients")).split(":")[-1]
+        check("it serves ZooKeeper's protocol", jute.Connection(int(zookeeper))("close").error == 0)
         if shutil.which("dig"):
             dig = next(line for line in lines if line.startswith("Consul's DNS")).split(": ")[1]
             check("Consul's DNS answers as printed", ".node.dc1.consul" in shell(run, dig)[1])
@@ -60,7 +63,7 @@ def demonstration(run, check):
                   status == (124 if watches else 0), f"{status}: {output}")
     demo.send_signal(signal.SIGINT)
     check.equal("it ends by Ctrl-C", demo.wait(60), 0)
-    port = ports_in_a_row(run, 15)
+    port = ports_in_a_row(run, 18)
     with socket.create_server(("127.0.0.1", int(port) + 9)):
         status, output = shell(run, f"{run.binary} demo --once --json --port {port}", 180)
     check("it runs without Consul's API if that port is in use", status == 0 and "consul_port" not in output, output)

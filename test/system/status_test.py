@@ -32,7 +32,7 @@ def appears(check, file, pattern):
 
 
 def demonstration(run, check):
-    port = ports_in_a_row(run, 15)
+    port = ports_in_a_row(run, 18)
     screen, terminal = os.openpty()
     demo = run.spawn(["setsid", "--ctty", run.binary, "demo", "--port", port, "--data-dir", "demo", *(["--engine", run.engine] if run.engine else [])],
                      stdin=terminal, stdout=terminal)

@@ -150,6 +150,16 @@ unsigned demo_add_consul(struct demo *demo, unsigned http_port, unsigned dns_por
     return 0;
 }
 
+void demo_add_zookeeper(struct demo *demo, unsigned port)
+{
+    for (unsigned i = 0; i < demo->count; i++) {
+        if (!port_is_free(port + i, SOCK_STREAM))
+            return;
+    }
+    for (unsigned i = 0; i < demo->count; i++)
+        demo->members[i].zookeeper_port = port + i;
+}
+
 /* --- Processes -------------------------------------------------------------------------------- */
 
 /* True in the child, which the kernel kills when this process dies. It has a session of its own:
@@ -202,6 +212,8 @@ static _Noreturn void become_member(struct demo *demo, const struct demo_member 
         text_print(&words,
                    " --listen-consul-urls=http://127.0.0.1:%u --listen-consul-dns=127.0.0.1:%u",
                    member->consul_port, member->dns_port);
+    if (member->zookeeper_port != 0)
+        text_print(&words, " --listen-zookeeper-urls=zk://127.0.0.1:%u", member->zookeeper_port);
     text_add(&words, demo->flags);
     for (char *rest = line; rest != NULL;)
         arguments[count++] = strsep(&rest, " ");

@@ -10,6 +10,7 @@
 #define QUEUE "demo/jobs"
 #define JOBS 10
 #define DEFAULT_PORT 2379u
+#define ZOOKEEPER_PORT 2181u
 #define CONSUL_PORT 8500u
 #define CONSUL_DNS_PORT 8600u
 
@@ -19,8 +20,8 @@ static const struct option flags[] = {
     {"port", OPTION_NUMBER, .preset = "2379", .minimum = 1, .maximum = 65535 - 3 * DEMO_MEMBERS_MAX,
      .help =
          "first port to use; each member needs 3, and member i serves clients on port + 2(i-1). "
-         "Consul's HTTP API starts at 8500 and its DNS at 8600; with another first port, they take "
-         "2 more ports per member"},
+         "ZooKeeper's protocol starts at 2181, Consul's HTTP API at 8500 and its DNS at 8600; with "
+         "another first port, they take 3 more ports per member"},
     {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .hint = "NAME", .choice = engine_choice,
      .help = "consensus algorithm"},
     {"data-dir", OPTION_STRING, .hint = "DIR",
@@ -112,6 +113,11 @@ static void show_connect(const struct demo *demo, unsigned busy_port)
     else
         demo_say(demo, "Consul's API is off, because port %u is in use. Choose others with --port.",
                  busy_port);
+    if (demo->members[0].zookeeper_port != 0)
+        demo_say(demo, "ZooKeeper clients: 127.0.0.1:%u", demo->members[0].zookeeper_port);
+    else
+        demo_say(demo, "ZooKeeper's protocol is off, because its ports are in use. Choose others "
+                       "with --port.");
     demo_say(demo, "Dashboard: http://127.0.0.1:%u/", demo->members[0].port);
     demo_say(demo, "Logs and data: %s%s", demo->directory,
              demo->directory_is_ours ? " (removed at the end)" : "");
@@ -141,6 +147,8 @@ static void show_json(const struct demo *demo)
             json_u64(&json, "consul_port", member->consul_port);
             json_u64(&json, "consul_dns_port", member->dns_port);
         }
+        if (member->zookeeper_port != 0)
+            json_u64(&json, "zookeeper_port", member->zookeeper_port);
         json_i64(&json, "pid", member->pid);
         json_bool(&json, "leader", member == demo->leader);
         json_u64(&json, "term", member->term);
@@ -230,6 +238,8 @@ static enum exit_code run(struct options *options)
                         .quiet = options_bool(options, "quiet") || json};
     unsigned port = (unsigned)options_number(options, "port");
     unsigned busy_port = add_consul(&demo, port);
+    demo_add_zookeeper(&demo,
+                       port == DEFAULT_PORT ? ZOOKEEPER_PORT : port + 5 * (unsigned)demo.count);
     bool held =
         demo_open(&demo, port, options_string(options, "data-dir"), !once) && demonstrate(&demo);
     if (json && !once)

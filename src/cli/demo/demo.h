@@ -20,7 +20,8 @@ struct demo_member {
     unsigned peer_port;   /* which is this one, or the relay's that leads here */
     unsigned consul_port; /* 0: it does not serve Consul's API */
     unsigned dns_port;
-    pid_t pid; /* 0: it does not run, and was waited for */
+    unsigned zookeeper_port; /* 0: none */
+    pid_t pid;               /* 0: it does not run, and was waited for */
     pid_t relay_pid;
     bool killed; /* by us: its end is no surprise */
     bool frozen;
@@ -77,6 +78,8 @@ bool demo_open(struct demo *demo, unsigned port, const char *directory, bool rel
 /* Before the members start: member i serves Consul's HTTP API and DNS on these ports plus i-1.
  * Returns 0; or a port that is not available, and then no member serves them. */
 unsigned demo_add_consul(struct demo *demo, unsigned http_port, unsigned dns_port);
+/* The same for ZooKeeper's protocol. */
+void demo_add_zookeeper(struct demo *demo, unsigned port);
 /* Stops the members, and forgets what they wrote if all went well; returns whether it did. */
 bool demo_close(struct demo *demo);
 bool demo_start(struct demo *demo, struct demo_member *member);
