@@ -102,12 +102,13 @@ def page(visit):
     visit.browser.open(visit.made.members[0].client_url)
     visit.sees("the figures are shown", "#figures", r"^5\s+keys\s+4\s+sessions\s+4\s+locks\s+2\s+blocking.*2\s+critical")
     visit.sees("and the warning with its remedy", "#cautions", "2 Consul locks.*session/destroy")
-    for tab, pattern in (("keys", rf"<b>lock\s+{MARKUP}.*98 KiB"),
-                         ("sessions", rf"{MARKUP}\\x1b\[2J\\u\{{202e.*never\s+<b>lock and 1 more"),
+    visit.act("to-data")
+    for tab, pattern in (("consul-keys", rf"<b>lock locked\s+{MARKUP}.*app/\s+2 keys"),
+                         ("consul-sessions", rf"{MARKUP}\\x1b\[2J\\u\{{202e.*never\s+<b>lock and 1 more"),
                          ("services", r"consul\s+3\s+0\s+0\s+web\s+1\s+1\s+1"), ("nodes", rf"127.0.0.1\s+1\s+1\s+1\s+{MARKUP}")):
-        visit.act(f"consul-{tab}")
+        visit.act(f"tab-{tab}")
         visit.sees(f"{tab} are listed as text", "#rows", pattern)
-        visit.widths(f"consul-{tab}")
+        visit.widths(tab)
     visit.check.equal("no name became markup, and the page threw nothing",
                       (visit.browser.evaluate("window.hit"), visit.browser.errors), (None, []))
     visit.browser.close()

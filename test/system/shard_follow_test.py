@@ -112,9 +112,14 @@ class Scene:
         if login:
             cluster.wait_until("the login form", lambda: "Log in to see keys" in self.browser.text(), pause=0.2)
             self.browser.evaluate("$('user').value = 'root'; $('password').value = 'secret'; $('login').querySelector('button').click()")
-        if prefix:
-            self.browser.evaluate(f"$('prefix').value = {json.dumps(prefix)}")
-        cluster.wait_until(f"the dashboard says {texts}", lambda: all(text in self.browser.text() for text in texts), pause=0.2)
+        seen = []
+
+        def says():
+            for view in ("", f"keys:{prefix or ''}"):
+                self.browser.evaluate(f"location.hash = {json.dumps(view)}; new Promise(done => setTimeout(done, 300))")
+                seen.append(self.browser.text())
+            return all(text in "".join(seen) for text in texts)
+        cluster.wait_until(f"the dashboard says {texts}", says)
         self.check.equal(f"the dashboard of {name} throws nothing", self.browser.errors, [])
         self.browser.screenshot(os.path.join(self.run.folder, f"{name}.png"))
 
@@ -194,7 +199,7 @@ def status(s, move):
     s.check("the advice to drop", "synod shard drop" in s.synod("status", says=s.b.client_url))
     s.page("source", s.a, "Served by cluster", "Moved and not shown: p/.", "synod shard drop", "z\told")
     s.page("source-moved", s.a, f"have moved to {s.b.client_url}", prefix="p/d")
-    s.page("target", s.b, "Served here", "p/deep/1", "serves only the keys under p/")
+    s.page("target", s.b, "Served here", "p/\t", "serves only the keys under p/")
     for state in ("moved", "dropped"):
         metrics = str(cluster.http_get(f"{s.a.client_url}/metrics"))
         s.check(f"the gauge counts it as {state}", f'synod_shard_prefixes{{state="{state}"}} 1' in metrics)

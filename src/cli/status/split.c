@@ -1,5 +1,5 @@
 /* Recognizes two clusters that share a cluster ID. Their members do not talk to each other, so only
- * a client that reaches both sides can tell. dashboard.html applies the same rule. */
+ * a client that reaches both sides can tell. The dashboard applies the same rule. */
 #include "cli/status/survey.h"
 
 static json_int_t number_of(const json_t *object, const char *key)

@@ -5,7 +5,7 @@
 
 #define DAY_MINUTES 1440
 
-extern const struct bytes dashboard_page; /* dashboard.html */
+extern const struct bytes dashboard_page, dashboard_style, dashboard_script; /* dashboard/ */
 
 void http_pages_init(struct http_pages *pages, struct front *front, const char *api_version)
 {
@@ -43,7 +43,7 @@ static void dashboard(struct call *call, const struct route_request *request)
 {
     static const struct http_header headers[] = {
         {"Content-Security-Policy",
-         "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; "
+         "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; "
          "img-src data:; connect-src *; require-trusted-types-for 'script'; "
          "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"},
         {"Cache-Control", "no-cache"},
@@ -51,6 +51,15 @@ static void dashboard(struct call *call, const struct route_request *request)
     (void)request;
     http_respond(call,
                  &(struct http_response){200, "text/html; charset=utf-8", headers, dashboard_page});
+}
+
+static void dashboard_file(struct call *call, const struct route_request *request)
+{
+    static const struct http_header headers[] = {{"Cache-Control", "no-cache"}, {0}};
+    bool style = bytes_is(request->path, "/dashboard.css");
+    const char *type = style ? "text/css; charset=utf-8" : "text/javascript; charset=utf-8";
+    http_respond(call, &(struct http_response){200, type, headers,
+                                               style ? dashboard_style : dashboard_script});
 }
 
 /* The only response that a page of another origin may read: each dashboard queries all members. */
@@ -115,9 +124,16 @@ static void wrong_port(struct call *call, const struct route_request *request)
 
 /* Like etcd, answers OPTIONS with 200 on any path, and serves metrics to any method. */
 const struct http_route http_page_routes[] = {
-    {"OPTIONS", "*", .handle = http_options},    {NULL, "/metrics", .handle = metrics},
-    {"GET", "/", .handle = dashboard},           {"GET", "/status.json", .handle = status_document},
-    {"GET", "/version", .handle = http_version}, {"GET", "/health", .handle = http_health},
-    {NULL, "/v1/*", .handle = wrong_port},       {"GET", "*", .handle = http_probe},
-    {NULL, "*", .handle = not_allowed},          {0},
+    {"OPTIONS", "*", .handle = http_options},
+    {NULL, "/metrics", .handle = metrics},
+    {"GET", "/", .handle = dashboard},
+    {"GET", "/status.json", .handle = status_document},
+    {"GET", "/dashboard.css", .handle = dashboard_file},
+    {"GET", "/dashboard.js", .handle = dashboard_file},
+    {"GET", "/version", .handle = http_version},
+    {"GET", "/health", .handle = http_health},
+    {NULL, "/v1/*", .handle = wrong_port},
+    {"GET", "*", .handle = http_probe},
+    {NULL, "*", .handle = not_allowed},
+    {0},
 };

@@ -1,0 +1,35 @@
+// Consul's services and nodes, with their health.
+
+const healthCells = (instances = {}) => Object.entries(LOOKS).map(([name, look]) => instances[name] ? pill(look, count(instances[name])) : "0");
+
+async function consulList(kind, prefix, titles, cells) {
+  const {[kind]: found = [], more, cut_short} = await call(`synod/v1/consul/${kind}`, {prefix: btoa(prefix)});
+  return {titles, rows: found.map(cells), more, note: cut_short && "There are too many records to read, so the last row may be incomplete."};
+}
+
+function instanceItem({id, node, address, port, status, checks = []}) {
+  return make("div", {class: "item"}, make("div", {class: "ends"}, make("b", {}, preview(id, 160)), pill(LOOKS[status], status)),
+    facts({"Node": preview(node, 160), "Address": preview(address, 160), "Port": port}),
+    ...checks.map(check => make("div", {}, pill(LOOKS[check.status], check.status), " ", preview(check.name), " ", make("small", {}, preview(check.output, 256)))));
+}
+
+async function servicePanel(name) {
+  const {instances = [], more} = await call("synod/v1/consul/instances", {prefix: name});
+  const rank = ({status}) => Object.keys(LOOKS).indexOf(status);
+  return {title: decode(name), content: [
+    make("div", {class: "ends"}, `${more ? "The first " : ""}${plural(instances.length, "instance")}`,
+      button("Refresh", () => showPanel(`service:${name}`, () => servicePanel(name)), {id: "refresh", class: "link"})),
+    ...instances.sort((a, b) => rank(b) - rank(a)).map(instanceItem)]};
+}
+
+tabs.services = {
+  title: "Services", needs: "consul", empty: "No services found.",
+  list: prefix => consulList("services", prefix, ["Service", "Passing", "Warning", "Critical"], ({name, instances}) =>
+    [opener(`service:${name}`, preview(name, 160), () => servicePanel(name)), ...healthCells(instances)]),
+};
+
+tabs.nodes = {
+  title: "Nodes", needs: "consul", empty: "No nodes found.",
+  list: prefix => consulList("nodes", prefix, ["Node", "Passing", "Warning", "Critical"], row =>
+    [make("span", {}, preview(row.name, 160), make("div", {}, make("small", {}, preview(row.address)))), ...healthCells(row.instances)]),
+};

@@ -1,0 +1,124 @@
+// The data view: tabs, the address, and the list with its pages.
+//
+// The visible page is read again every second. A watch would bring every write of a busy cluster into the browser.
+
+const ROWS = 50;
+
+// By the name in the address. Each has a `title`, and `list(prefix, from)`, which gives {titles, rows, next, more, note}.
+// Optional: `needs` an API; `root` of its tree; `tools(folder)`, which gives buttons; `empty`, a text.
+const tabs = {};
+
+let tab, folder = "", cursors = [""], browsing = 0, waiting = 0, overview = {};
+
+const addressOf = (name, path = "") => `#${name}${path && ":"}${path.replace(/[^\w.~/-]/g, c => "%" + c.charCodeAt(0).toString(16).padStart(2, "0"))}`;
+const link = (name, path, text, attributes) => make("a", {href: addressOf(name, path), ...attributes}, text);
+const number = content => make("td", {class: "number"}, content);
+
+// A control in a row that opens the panel. Rows that look alike are reused, so `id` must determine what `open` does.
+const opener = (id, text, open) => button(text, () => openPanel(id, open), {class: "link", "data-id": id});
+
+// The beginning of a value, which may have been cut inside a character.
+function preview(base64 = "", length = 60) {
+  const raw = atob(base64.slice(0, 8 * length));
+  const text = [0, 1, 2, 3].map(cut => cut && raw.length < length ? undefined : textOf(raw.slice(0, raw.length - cut))).find(Boolean);
+  const characters = [...text == undefined ? readable(raw) : visible(text.replace(/\s*\n\s*/g, " ↵ "))];
+  return characters.length > length ? `${characters.slice(0, length).join("")}…` : characters.join("");
+}
+
+function clearList() {
+  browsing++;
+  fillTable($("rows"), [], []);
+  fill($("count"), "Loading…");
+  tell("notice");
+  $("previous").hidden = $("next").hidden = true;
+}
+
+function showCrumbs() {
+  const {root, title} = tabs[tab];
+  const names = folder.slice(root?.length).match(/[^/]*\//g) ?? [];
+  fill($("crumbs"), ...root == undefined ? [] : [link(tab, root, root || title),
+    ...names.map((name, i) => link(tab, root + names.slice(0, i + 1).join(""), readable(name)))]);
+}
+
+function showTabs() {
+  fill($("tabs"), ...Object.entries(tabs).filter(([name, {needs}]) => !needs || overview[needs] || name == tab)
+    .map(([name, {title}]) => link(name, "", title, {id: `tab-${name}`, "aria-current": name == tab})));
+}
+
+// The address is #TAB, or #TAB:PREFIX. Any other one shows the cluster.
+function route() {
+  const [, name, path = ""] = location.hash.match(/^#([a-z-]+)(?::(.*))?$/s) ?? [];
+  const before = tab;
+  tab = Object.hasOwn(tabs, name) ? name : undefined;
+  document.body.classList.toggle("data", !!tab);
+  $("to-cluster").setAttribute("aria-current", !tab);
+  $("to-data").setAttribute("aria-current", !!tab);
+  if (!tab) return;
+  if (!panelHasEdits() && (tab != before || !$("list").checkVisibility())) closePanel();
+  const {root, tools} = tabs[tab];
+  const prefix = utf8(path).replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16))) || (root ?? "");
+  folder = root == undefined ? "" : prefix.slice(0, prefix.lastIndexOf("/") + 1) || root;
+  $("prefix").value = prefix.startsWith(folder) ? textOf(prefix.slice(folder.length)) ?? "" : "";
+  $("to-data").href = location.hash;
+  $("tools").replaceChildren(...tools?.(folder) ?? []);
+  cursors = [""];
+  showTabs();
+  showCrumbs();
+  clearList();
+  browse();
+}
+
+function summary({rows = [], next, more, note = "", message, status}) {
+  if (message) return status == 403 && tabs[tab].denied || `Cannot list this: ${message}.`;
+  if (more) return `Showing the first ${rows.length}. Enter a prefix to filter. ${note}`;
+  if (!rows.length) return note || (next ? "Nothing matches so far. The next page continues the search." : tabs[tab].empty);
+  return `${next || cursors.length > 1 ? `Page ${cursors.length}. ` : ""}Updated every second. ${note}`;
+}
+
+function markSelected() {
+  for (const row of $("rows").tBodies[0].rows) row.classList.toggle("selected", !!panel && row.querySelector(".link")?.dataset.id == panel.id);
+}
+
+async function browse(again) {
+  if (!admitted) await findAccess();
+  if ($("browser").hidden) return;
+  if (token) shardRecords().catch(() => {});  // for showShards
+  if (!tab || again && waiting) return;
+  const turn = ++browsing;
+  waiting++;
+  const [page, features] = await Promise.all([tabs[tab].list(folder + utf8($("prefix").value), cursors.at(-1)).catch(error => error),
+    call("synod/v1/browser/overview").catch(() => overview)]);
+  waiting--;
+  if (turn != browsing || !tab) return;
+  overview = features;
+  showTabs();
+  const {titles = [], rows = [], next} = page;
+  const body = $("rows").tBodies[0], before = new Set(body.rows);
+  fillTable($("rows"), rows.length ? titles : [], rows.map(cells => cells.map(cell => cell?.tagName == "TD" ? cell : make("td", {}, cell))));
+  if (again && before.size) for (const row of body.rows) if (!before.has(row)) row.classList.add("changed");
+  markSelected();
+  fill($("count"), summary(page));
+  $("previous").hidden = cursors.length == 1;
+  $("next").hidden = !next;
+  $("next").onclick = () => turnPage([...cursors, next]);
+}
+
+function turnPage(wanted) {
+  cursors = wanted;
+  $("next").onclick = null;  // until the page has arrived
+  browse().then(() => $("list").getBoundingClientRect().top < 0 && $("list").scrollIntoView());
+}
+
+$("previous").onclick = () => cursors.length > 1 && turnPage(cursors.slice(0, -1));
+$("prefix").oninput = () => turnPage([""]);
+$("prefix").onkeydown = event => {
+  if (event.key != "Enter") return;
+  const typed = utf8($("prefix").value);  // a path opens its folder
+  location.hash = addressOf(tab, typed.startsWith("/") && folder.startsWith("/") ? typed : folder + typed);
+};
+onhashchange = route;
+document.onkeydown = event => {
+  if (event.key != "/" || event.target.matches("input, textarea") || !$("prefix").checkVisibility()) return;
+  event.preventDefault();
+  $("prefix").focus();
+};

@@ -1,0 +1,173 @@
+// The three trees: etcd's keys, ZooKeeper's znodes and Consul's keys.
+
+const VERSIONS = 10;  // in one step of a history
+
+const hex = id => BigInt.asUintN(64, BigInt(id)).toString(16);
+const unlessMissing = error => error.code == NOT_FOUND ? undefined : Promise.reject(error);
+const children = (method, prefix, from) => call(`synod/v1/browser/${method}`, {prefix: btoa(prefix), from, limit: ROWS});
+const valueCell = ({value, value_size}) => value || !value_size ? preview(value) : make("small", {}, exactSize(value_size));
+const shortened = raw => preview(btoa(raw), 160);
+
+// Keys are binary strings here. The empty end is no end.
+const endOf = prefix => prefix.replace(/\xff+$/, "").replace(/.$/s, c => String.fromCharCode(c.charCodeAt(0) + 1));
+
+function keyRows(store, found = [], held) {
+  return found.map(child => {
+    const key = atob(child.key), name = shortened(key.slice(folder.length)) || "(this folder’s own key)";
+    if (child.folder) return [link(store.name, key, name, {class: "folder"}), make("small", {}, child.count ? plural(child.count, "key") : ""), ""];
+    return [make("span", {}, openKey(store, key, name), ...child.held ? [" ", pill("plain", held)] : []), valueCell(child), number(child.revision)];
+  });
+}
+
+function folderTools(store, path, method, removeTree) {
+  async function remove() {
+    const {children: [own] = []} = await children(method, path.slice(0, -1), btoa(path));
+    if (own?.key != btoa(path)) throw refusal("the folder is empty");
+    if (!await confirmed("Delete this folder?", readable(path),
+      `All keys that begin with this are deleted${own.count ? `: ${plural(own.count, "key")}` : ""}. This cannot be undone.`, "Delete")) return;
+    await removeTree(path);
+    if (panel?.id.startsWith(`${store.name}:`) && !panelHasEdits()) closePanel();
+    return `Deleted the keys under ${readable(path)}.`;
+  }
+  return [newButton(store, path), path ? command("Delete folder…", {id: "delete-folder", class: "danger"}, remove) : ""];
+}
+
+// --- etcd ---
+
+// Whether this cluster serves any keys under the prefix, and a note about those that it does not.
+async function served(prefix) {
+  const {own, moves} = await shardRecords();
+  const mine = atob(own?.prefix ?? ""), gone = moves.filter(move => move.phase != "FROZEN").map(move => ({...move, raw: atob(move.prefix ?? "")}));
+  const only = `This cluster serves only the keys under ${decode(own?.prefix)}.`;
+  if (own?.phase == "RECEIVING") return {note: "This cluster is receiving its keys. They can be read when the move ends."};
+  if (!prefix.startsWith(mine) && !mine.startsWith(prefix)) return {note: only};
+  const root = prefix.length < mine.length ? mine : prefix;
+  const away = gone.find(move => root.startsWith(move.raw));
+  if (away) return {note: `The keys under ${decode(away.prefix)} have moved to ${away.endpoints}.`};
+  const inside = gone.filter(move => move.raw.startsWith(root));
+  return {any: true, moved: inside.map(move => move.raw),
+    note: [root != prefix ? only : [], inside.length ? `Moved and not shown: ${inside.map(move => decode(move.prefix)).join(", ")}.` : []].flat().join(" ")};
+}
+
+async function swap(key, seen, operation) {
+  const compare = [{key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: seen?.mod_revision ?? 0}];
+  const {succeeded} = await call("v3/kv/txn", {compare, success: [operation]});
+  if (!succeeded) throw Object.assign(refusal("the key has changed"), {code: ABORTED});
+}
+
+const versionAt = async (key, revision = 0) => (await call("v3/kv/range", {key: btoa(key), revision})).kvs?.[0];
+
+// Each version is read at the revision before its successor.
+function historyOf(key, newest, input) {
+  let version = newest;
+  return moreButton("Show history", "history", async () => {
+    const items = [];
+    let at = version;
+    while (at && items.length < VERSIONS) {
+      const {mod_revision, version: ordinal, value = ""} = at, raw = atob(value);
+      const older = ordinal == 1 ? undefined : await versionAt(key, String(BigInt(mod_revision) - 1n))
+        .catch(error => error.message.includes("compacted") ? undefined : Promise.reject(error));
+      const restore = button("Copy to the editor", () => { input.set(raw); $("value").focus(); }, {class: "link"});
+      items.push(make("div", {class: "item version"},
+        make("div", {class: "ends"}, make("b", {}, `Version ${ordinal}, revision ${mod_revision}`), at == newest ? make("small", {}, "current") : restore),
+        older ? difference(atob(older.value ?? ""), raw) : excerpt(raw), older || ordinal == 1 ? "" : make("small", {}, "Earlier versions have been compacted.")));
+      at = older;
+    }
+    version = at;
+    if ($("history")) fill($("history"), "Show older versions");
+    return {items, more: !!version};
+  });
+}
+
+const etcd = {
+  name: "keys", noun: "key",
+  async read(key) {
+    const pair = await versionAt(key);
+    return pair && {pair, mod_revision: pair.mod_revision, value: atob(pair.value ?? ""), facts: {"Version": pair.version,
+      "Modified": `revision ${pair.mod_revision}`, "Created": `revision ${pair.create_revision}`, "Lease": pair.lease && hex(pair.lease)}};
+  },
+  write: (key, value, seen) => swap(key, seen, {request_put: {key: btoa(key), value: btoa(value), ignore_lease: !!seen}}),
+  remove: (key, seen) => swap(key, seen, {request_delete_range: {key: btoa(key)}}),
+  warning: ({pair}) => pair.lease ? "It is attached to a lease, so it may be a client’s lock or registration." : "",
+  extras: (key, {pair}, input) => [historyOf(key, pair, input)],
+};
+
+tabs.keys = {
+  title: "Keys", root: "", empty: "No keys found.",
+  tools: path => folderTools(etcd, path, "keys", () => call("v3/kv/deleterange", {key: btoa(path), range_end: btoa(endOf(path))})),
+  async list(prefix, from) {
+    const {any, moved, note} = await served(prefix);
+    if (!any) return {note};
+    const {children: found = [], next} = await children("keys", prefix, from);
+    const here = found.filter(child => !moved.some(gone => atob(child.key).startsWith(gone)));
+    return {titles: ["Key", "Value", "Revision"], rows: keyRows(etcd, here, "lease"), next, note};
+  },
+};
+
+// --- ZooKeeper ---
+
+const aclText = ({scheme, id, rights = 0}) => `${decode(scheme)}:${decode(id)}:${[..."cdrwa"].filter((_, i) => rights & [4, 8, 1, 2, 16][i]).join("")}`;
+const timeAndZxid = (ms, zxid) => zxid && `${ms ? `${new Date(Number(ms)).toLocaleString("en-GB")}, ` : ""}zxid 0x${hex(zxid)}`;
+const writeZnode = (verb, path, fields) => call("synod/v1/browser/write-znode", {verb, path: btoa(path), ...fields});
+
+const zookeeper = {
+  name: "znodes", noun: "znode",
+  async read(path) {
+    const node = await call("synod/v1/browser/get-znode", {path: btoa(path)}).catch(unlessMissing);
+    if (!node) return;
+    const {version = 0, children = 0, ephemeral_owner: owner, acl = []} = node;
+    return {version, children, owner, value: atob(node.data ?? ""), facts: {"Version": version,
+      "Children": !owner && link("znodes", path.replace(/\/?$/, "/"), children ? `Show ${count(children)}` : "None; open it to add one"),
+      "Modified": timeAndZxid(node.mtime, node.mzxid), "Created": timeAndZxid(node.ctime, node.czxid),
+      "Ephemeral": owner && `session 0x${hex(owner)}`, "ACL": acl.map(aclText).join(", ")}};
+  },
+  write: (path, value, seen) => writeZnode(seen ? "SET" : "CREATE", path, {data: btoa(value), version: seen?.version}),
+  async remove(path, {version, children}) {
+    while ((await writeZnode("DELETE", path, {version, recursive: children > 0})).more) tell("result", "degraded", "Deleting… Keep this page open.");
+    if (tab == "znodes" && folder.startsWith(`${path}/`)) history.replaceState(null, "", addressOf(tab, path.replace(/[^/]*$/, ""))), route();
+  },
+  warning: ({children, owner}) => children ? `It has ${plural(children, "child", "children")}. Everything below it is deleted too.`
+    : owner ? "It is ephemeral, so it may be a client’s lock or registration." : "",
+};
+
+tabs.znodes = {
+  title: "Znodes", needs: "zookeeper", root: "/", empty: "No child znodes found.",
+  tools: path => [newButton(zookeeper, path),
+    button("Edit this znode", () => openPanel("parent", () => keyPanel(zookeeper, path.slice(0, -1) || "/")), {id: "edit-parent"})],
+  async list(prefix, from) {
+    const {children: found = [], next} = await children("znodes", prefix, from);
+    const rows = found.map(child => {
+      const path = atob(child.key), name = shortened(path.slice(folder.length));
+      if (child.hidden) return [link("znodes", `${path}/`, name), make("small", {}, "no permission to read it"), "", ""];
+      const cells = child.count ? [link("znodes", `${path}/`, name, {class: "folder"}), openKey(zookeeper, path, preview(child.value) || "(empty)")]
+        : [make("span", {}, openKey(zookeeper, path, name), ...child.held ? [" ", pill("plain", "ephemeral")] : []), valueCell(child)];
+      return [...cells, number(count(child.count)), number(child.revision ?? 0)];
+    });
+    return {titles: ["Znode", "Data", "Children", "Version"], rows, next};
+  },
+};
+
+// --- Consul ---
+
+const writeConsul = (verb, key, fields) => call("synod/v1/consul/write-key", {verb, key: btoa(key), ...fields});
+
+const consulKeys = {
+  name: "consul-keys", noun: "key",
+  async read(key) {
+    const entry = await call("synod/v1/consul/get-key", {key: btoa(key)}).catch(unlessMissing);
+    return entry && {...entry, value: atob(entry.value ?? ""),
+      facts: {"Modified": `index ${entry.modify_index}`, "Created": `index ${entry.create_index}`, "Flags": entry.flags, "Locked by": entry.session}};
+  },
+  write: (key, value, seen) => writeConsul("SET", key, {value: btoa(value), flags: seen?.flags, index: seen?.modify_index}),
+  remove: (key, seen) => writeConsul("DELETE", key, {index: seen.modify_index}),
+  warning: ({session}) => session ? "A session holds it as a lock." : "",
+};
+
+tabs["consul-keys"] = {
+  title: "Consul keys", needs: "consul", root: "", empty: "No keys found.",
+  tools: path => folderTools(consulKeys, path, "consul-keys", () => writeConsul("DELETE_TREE", path)),
+  async list(prefix, from) {
+    const {children: found, next} = await children("consul-keys", prefix, from);
+    return {titles: ["Key", "Value", "Index"], rows: keyRows(consulKeys, found, "locked"), next};
+  },
+};

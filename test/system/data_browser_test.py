@@ -1,0 +1,265 @@
+#!/usr/bin/python3
+"""The dashboard's data browser in Chromium. Every change is checked through the protocol that clients use.
+
+With --keep, screenshots at 1280 and 390 pixels stay.
+"""
+import json
+import sys
+
+import cluster
+import jute
+from browser_api_test import Api, b64, raw, start
+from consul_dashboard_test import put
+from dashboard_test import MARKUP, Visit
+
+
+class Tour(Visit):
+    def __init__(self, run, check, made):
+        super().__init__(run, check, made)
+        self.member = made.members[0]
+        self.api, self.zk = Api(self.member), jute.Connection(self.member.zk_port)
+
+    def click(self, selector, text=""):
+        """Waits for the control. Like a user, it cannot click one that is hidden, disabled or behind a dialog."""
+        script = f"""[...(document.querySelector('dialog[open]') ?? document).querySelectorAll({json.dumps(selector)})].some(e =>
+            e.checkVisibility() && !e.closest('[inert], :disabled, [aria-busy]') && e.innerText.includes({json.dumps(text)}) &&
+            (e.focus(), e.click(), true))"""
+        try:
+            cluster.wait_until(f"{selector} {text}", lambda: self.browser.evaluate(script), pause=0.05)
+        except cluster.Failure as failure:
+            raise cluster.Failure(f"{failure}\n{self.browser.text()}\n{self.browser.errors}") from None
+
+    def enter(self, selector, text):
+        self.click(selector)
+        self.browser.evaluate("document.activeElement.select()")
+        self.browser.type(text)
+
+    def open_row(self, text):
+        self.click("#rows .link", text)
+        cluster.wait_until("the panel", lambda: self.browser.evaluate("!$('panel').hidden && !$('panel').inert"), pause=0.05)
+
+    def look(self, name):
+        for width in (390, 1280):
+            self.browser.resize(width)
+            self.check.equal(f"{name}: nothing is wider than {width} pixels", self.browser.evaluate(
+                "[...document.querySelectorAll('html, section, dialog')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.id)"), [])
+            if self.run.arguments.keep:
+                self.browser.screenshot(f"{self.run.folder}/{name}-{width}.png")
+
+    def put(self, key, value, **fields):
+        self.api.must("/v3/kv/put", key=key, value=value, **fields)
+
+    def pair(self, key):
+        return self.api.must("/v3/kv/range", key=key).get("kvs", [{}])[0]
+
+    def value(self, key):
+        return raw(self.pair(key).get("value"))
+
+    def tree(self):
+        self.api.must("/v3/lease/grant", ID="255", TTL=3600)
+        for port in (80, 8080):
+            self.put(b"app/config", b"host: example.org\nport: %d\ndebug: false\n" % port, lease="255")
+        for key, value in ((b"app/db/url", b"postgres://db/app"), (b"app/" + MARKUP.encode(), MARKUP.encode()), (b"app/crlf", b"a\r\nb"),
+                           (b"app/\xff\x1b", b"\0\xff"), (b"app/large", bytes(1 << 20)), *((b"many/%03d" % i, b"") for i in range(120))):
+            self.put(key, value)
+        self.browser.open(self.member.client_url)
+        self.click("#to-data")
+        self.sees("keys are grouped into folders", "#rows", r"app/\s+6 keys\s+many/\s+120 keys")
+        self.click("#rows a", "many/")
+        for first in ("000", "050"):
+            self.sees(f"a page begins at {first}", "#rows tbody", f"^{first}")
+            self.click("#next")
+        self.sees("the last page ends the folder", "#rows tbody", r"^100.*119\s+\d+\s*$")
+        self.click("#previous")
+        self.sees("the previous page returns", "#rows tbody", "^050")
+        self.enter("#prefix", "11")
+        self.sees("a prefix filters", "#rows tbody", r"^110(\s+\d+){19}\s*$")
+        self.click("#delete-folder")
+        self.sees("deleting a folder asks first, and counts all its keys", "#confirm", "many/.*120 keys")
+        self.click("#cancel")
+        self.check("Cancel deletes nothing", self.pair(b"many/000"))
+        self.click("#delete-folder")
+        self.click("#proceed")
+        self.sees("the folder is deleted", "#notice", "Deleted the keys under many/")
+        self.check.equal("and nothing else", self.api("/v3/kv/range", key=b"\0", range_end=b"\0", count_only=True)["count"], "6")
+        self.browser.evaluate("history.back()")
+        self.click("#rows a", "app/")
+        self.sees("names and values are text", "#rows", rf"{MARKUP}\s+{MARKUP}.*db/\s+1 key.*large\s+1 MiB.*\\xff\\x1b")
+        self.look("keys")
+
+    def editing(self):
+        self.open_row("config")
+        self.enter("#value", "host: example.org\nport: 443\ndebug: false\n")
+        self.click("#store")
+        self.sees("a key is saved", "#result", "Saved")
+        self.check.equal("with its lease", (b"443" in self.value(b"app/config"), self.pair(b"app/config").get("lease")), (True, "255"))
+        self.click("#history")
+        self.sees("its history shows differences", "#panel", r"Version 3.*− port: 8080\s+\+ port: 443.*Version 2.*Version 1")
+        self.look("history")
+        self.enter("#value", "mine")
+        self.put(b"app/config", b"theirs")
+        self.click("#store")
+        self.sees("a concurrent change is reported", "#panel", r"Not saved.*− theirs\s+\+ mine")
+        self.check.equal("and not overwritten", self.value(b"app/config"), b"theirs")
+        self.look("conflict")
+        self.click("#overwrite")
+        self.click("#proceed")
+        self.sees("until the user confirms", "#result", "Saved")
+        self.api.must("/v3/kv/compaction", revision=self.pair(b"app/config")["mod_revision"])
+        self.click("#history")
+        self.sees("the history ends at a compaction", "#panel", r"mine\s+Earlier versions have been compacted")
+        self.put(b"app/config", b"again")
+        self.click("#delete")
+        self.look("confirmation")
+        self.click("#proceed")
+        self.sees("a changed key is not deleted", "#result", "Not deleted")
+        self.enter("#value", "draft")
+        self.click("#rows .link", "crlf")
+        self.sees("leaving an edit asks first", "#confirm", "Discard")
+        self.click("#proceed")
+        self.sees("the other key opens", "#panel h2", "crlf")
+        self.enter("#value", "é\nc")
+        self.click("#store")
+        self.sees("a value with CRLF is saved", "#result", "Saved")
+        self.check.equal("with its line endings", self.value(b"app/crlf"), "é\r\nc".encode())
+        self.open_row("\\xff")
+        self.enter("#value", "%")
+        self.click("#store")
+        self.sees("a binary value is edited as Base64", "#result", "not valid Base64")
+        self.enter("#value", b64(b"\1\xfe"))
+        self.click("#store")
+        self.sees("and saved", "#result", "Saved")
+        self.check.equal("under its binary key", self.value(b"app/\xff\x1b"), b"\1\xfe")
+        self.create("crlf", "x", "already exists")
+        self.enter("#name", "new")
+        self.click("#store")
+        self.sees("a key is created", "#result", "Created")
+        self.check.equal("in the folder", self.value(b"app/new"), b"x")
+        self.delete("app/new")
+        self.check.equal("and is gone", self.pair(b"app/new"), {})
+
+    def create(self, name, value, outcome="Created"):
+        self.click("#new")
+        self.enter("#name", name)
+        self.enter("#value", value)
+        self.click("#store")
+        self.sees(f"creating {name}: {outcome}", "#result", outcome)
+
+    def delete(self, name):
+        self.click("#delete")
+        self.click("#proceed")
+        self.sees(f"{name} is deleted", "#notice", f"Deleted {name}")
+
+    def znodes(self):
+        self.zk.pipeline(*(("create", path, data, jute.OPEN, mode) for path, data, mode in (
+            ("/kafka", b"", 0), ("/kafka/brokers", b"", 0), ("/kafka/controller", b'{"brokerid":1}', 1), ("/kafka/config", b"old", 0),
+            *((f"/kafka/brokers/{i}", b"", 0) for i in range(300)))))
+        self.click("#tab-znodes")
+        self.click("#rows a", "kafka")
+        self.sees("znodes are listed", "#rows", r"brokers\s+\(empty\)\s+300\s+0\s+config\s+old.*controller ephemeral")
+        self.open_row("config")
+        self.enter("#value", "new")
+        self.click("#store")
+        self.sees("a znode is saved", "#panel", r"Version\s+1.*world:anyone:cdrwa.*Saved")
+        self.check.equal("and a client reads it", self.zk("getData", "/kafka/config", False).fields[0], b"new")
+        self.look("znodes")
+        self.zk("setData", "/kafka/config", b"theirs", -1)
+        self.click("#store")
+        self.sees("a concurrent change of a znode is reported", "#result", "Not saved")
+        self.create("topics", "t")
+        self.open_row("(empty)")
+        self.delete("/kafka/brokers")
+        self.check.equal("with its subtree", self.zk("getChildren", "/kafka", False).fields[0], [b"config", b"controller", b"topics"])
+        self.click("#tab-zookeeper-sessions")
+        self.sees("ZooKeeper's sessions are listed", "#rows", rf"{self.zk.session:#x}.*/kafka/controller")
+
+    def consul(self):
+        session = put(self.member, "session/create", {"Name": "deploy"}).json()["ID"]
+        put(self.member, f"kv/web/leader?acquire={session}&flags=7", "old")
+        for name, status in (("web-1", "passing"), ("web-2", "critical")):
+            put(self.member, "catalog/register", {
+                "Node": name, "Address": "127.0.0.2", "Service": {"Service": "web", "ID": name, "Port": 80},
+                "Check": {"Name": "HTTP", "Status": status, "ServiceID": name, "Output": MARKUP}})
+        self.click("#tab-consul-keys")
+        self.click("#rows a", "web/")
+        self.open_row("leader")
+        self.enter("#value", "new")
+        self.click("#store")
+        self.sees("a Consul key is saved", "#panel", rf"Flags\s+7\s+Locked by\s+{session}.*Saved")
+        self.check.equal("and a client reads it", self.member.http.get("kv/web/leader?raw").body, b"new")
+        self.create("other", "o")
+        self.delete("web/other")
+        self.click("#tab-consul-sessions")
+        self.open_row(session)
+        self.look("consul-sessions")
+        self.click("#destroy")
+        self.click("#proceed")
+        self.sees("a Consul session is destroyed", "#count", "No sessions")
+        self.click("#tab-services")
+        self.open_row("web")
+        self.sees("a service shows its failing instances first", "#panel", rf"web-2\s+critical.*HTTP {MARKUP}.*web-1\s+passing")
+        self.look("services")
+
+    def queues(self):
+        self.synod("queue", "push", "mail", MARKUP, *(f"job {i}" for i in range(14)))
+        self.synod("queue", "set", "mail", "--hold", "30s", "--dead", "mail.dead")
+        [job] = self.api.must("stream/take", streams=[b64("mail")], group=b"workers", consumer=b"one")["deliveries"]
+        self.api.must("stream/settle", stream=b"mail", group=b"workers", items=[{"id": job["entry"]["id"], "outcome": "DEAD"}])
+        self.click("#tab-queues")
+        self.open_row("mail")
+        self.click("#peek")
+        self.sees("a queue can be peeked at", "#panel", r"Waiting\s+14.*Dead letters\s+1.*job 0.*job 9\s+Show more")
+        self.look("queues")
+        self.click("#peek")
+        self.sees("to its end", "#panel", r"job 13\s*$")
+        self.click(".retry")
+        self.sees("dead letters are retried", "#panel", r"Requeued 1 dead letter.*Waiting\s+15")
+        self.click("#purge")
+        self.sees("a purge asks first", "#confirm", "15 entries")
+        self.synod("queue", "push", "mail", "later")
+        self.click("#proceed")
+        self.sees("and spares what was added meanwhile", "#panel", r"Entries\s+1\s.*Purged 15 entries")
+
+    def leases(self):
+        self.put(b"app/alive", b"", lease="255")
+        self.click("#tab-leases")
+        self.open_row("ff")
+        self.sees("a lease shows its keys", "#panel", r"3,600 s.*app/alive")
+        self.look("leases")
+        self.click("#revoke")
+        self.click("#proceed")
+        self.sees("it is revoked", "#notice", "Revoked")
+        self.check.equal("with its keys", self.pair(b"app/alive"), {})
+
+    def permissions(self):
+        self.put(b"secret/key", b"hidden")
+        self.api.add_user("root")
+        self.api.add_user("app", (b"app/db/", b"app/db0", "READ"))
+        self.api.must("/v3/auth/enable")
+        self.click("#tab-keys")
+        self.sees("enabling authentication asks for a login", "#login", "Log in")
+        self.log_in("app", "secret")
+        self.sees("a user sees only the folders that lead to its keys", "#rows tbody", r"^app/\s*$")
+        self.click("#rows a", "app/")
+        self.click("#rows a", "db/")
+        self.open_row("url")
+        self.click("#store")
+        self.sees("and cannot write without permission", "#result", "Permission denied")
+        self.click("#logout")
+        self.sees("it logs out", "#login", "Log in")
+        self.check("which leaves no data in the page", "postgres" not in self.browser.evaluate(
+            "document.body.textContent + ($('value')?.value ?? '')"))
+        self.check.equal("no name became markup", self.browser.evaluate("window.hit"), None)
+
+
+def test(run):
+    check = cluster.Checks()
+    tour = Tour(run, check, start(run, 1))
+    tour.member.metrics_port = tour.member.client_port
+    for part in (tour.tree, tour.editing, tour.znodes, tour.consul, tour.queues, tour.leases, tour.permissions, tour.end):
+        part()
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
