@@ -2,6 +2,7 @@
 
 import functools
 import types
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from ._library import PARAMETERS, ffi, lib
@@ -70,16 +71,26 @@ def to_c(kind: Any, value: Any, keep: list[Any]) -> Any:
     return 0 if value is None else value
 
 
-def call_c(name: str, handle: Any, *arguments: object) -> Any:
-    """Calls synod_NAME(handle, ...) with converted arguments."""
+def call_into(results: list[Any], name: str, handles: Iterable[Any], arguments: Sequence[object]) -> None:
+    """Appends synod_NAME(handle, ...) to `results`, for the one handle in `handles`.
+
+    No Python code runs between taking the handle and storing the result, so Ctrl-C cannot make a task lose its owner.
+    """
     function = getattr(lib, f"synod_{name}")
     keep: list[Any] = []
     converted = []
     for parameter, kind, value in zip(PARAMETERS[name][1:], ffi.typeof(function).args[1:], arguments, strict=True):
-        converted.append(to_c(kind, value, keep))
+        converted.append([to_c(kind, value, keep)])
         if parameter in _NEVER_NULL and (value is None or value in ([], ())):
             raise TypeError(f"{name}() requires `{parameter}`")
-    return function(handle, *converted)
+    results.extend(map(function, handles, *converted))
+
+
+def call_c(name: str, handle: Any, *arguments: object) -> Any:
+    """Calls synod_NAME(handle, ...) with converted arguments."""
+    results: list[Any] = []
+    call_into(results, name, [handle], arguments)
+    return results[0]
 
 
 def bytes_from_c(value: Any) -> bytes:

@@ -35,3 +35,12 @@ except OSError as error:
 PARAMETERS: dict[str, list[str]] = {
     name: re.findall(r"(\w+)(?:,|$)", parameters) for name, parameters in re.findall(r"(?m)^\w.*?synod_(\w+)\(([^)]*)\);", _header)
 }
+
+# cffi resolves names at their first use, with a lock and a parser that survive neither Ctrl-C nor a fork. So use them all now.
+for _symbol in dir(lib):
+    getattr(lib, _symbol)
+for _struct in re.findall(r"(?m)^(struct \w+) \{", _header):
+    ffi.typeof(f"{_struct} *")
+    ffi.typeof(f"{_struct}[]")
+for _type in "char[]", "enum synod_status", "struct synod_task **":
+    ffi.typeof(_type)

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._convert import call_c, from_c, to_c
+from ._convert import call_c, call_into, from_c, to_c
 from ._errors import ClosedError, Error, ForkError, UnknownOutcomeError, error_from_c, log
 from ._library import ffi, lib
 from ._waiting import Alarm, Waiters
@@ -91,7 +91,13 @@ class Session:
 
     def start(self, name: str, *arguments: object) -> "Call":
         """Starts the task synod_NAME(client, ...)."""
-        return Call(self, self.invoke(name, *arguments))
+        self.check_process()
+        call = Call(self)
+        with self.lock:
+            self.check_open()
+            call_into(call.slot, name, [self.handle], arguments)
+            call.register()
+        return call
 
     async def request(self, read: Callable[[Any], T], name: str, *arguments: object, writes: bool = False) -> T:
         """Runs a task that has one reply."""
@@ -163,16 +169,22 @@ class Session:
 class Call:
     """A `struct synod_task`. It ends with its last reference."""
 
-    def __init__(self, session: Session, handle: Any) -> None:
+    def __init__(self, session: Session, duty: str | None = None) -> None:
+        """A task with a `duty`, such as "release the lock", runs to its end even if nobody waits for it."""
         self.session = session
-        self.ended = False
-        self._handle = handle  # NULL is valid: its reply is SYNOD_NO_MEMORY
+        self.slot: list[Any] = []  # the pointer, until it is freed. NULL is valid: its reply is SYNOD_NO_MEMORY
+        self.waiters = Waiters(session.new_alarm)
+        self._duty = duty
         self._in_use = False
-        self.waiters = session.waiters[handle] = Waiters(session.new_alarm)
+        self.ended = False
+
+    def register(self) -> None:
+        """Lets the dispatcher find the waiters, once `slot` is filled."""
+        self.session.waiters[self.slot[0]] = self.waiters
 
     @property
     def handle(self) -> Any:
-        return None if self.ended or self.session.handle is None else self._handle
+        return None if self.ended or self.session.handle is None or not self.slot else self.slot[0]
 
     def use(self, action: Callable[[Any], T]) -> T:
         """Runs `action` on the task's pointer. A signal handler that ends the task meanwhile takes effect afterwards."""
@@ -184,7 +196,7 @@ class Call:
                 self._in_use = True
                 if self.handle is None:
                     raise ClosedError("the connection is closed" if self.session.closed else "the task has ended")
-                return action(self._handle)
+                return action(self.slot[0])
             finally:
                 self._in_use = False
                 if self.ended:
@@ -221,23 +233,25 @@ class Call:
         except ClosedError:
             raise UnknownOutcomeError("the connection was closed before the write was answered") from None
 
-    def replace(self, name: str, *arguments: object) -> "Call":
+    def replace(self, name: str, *arguments: object, duty: str | None = None) -> "Call":
         """Calls synod_release or synod_settle, which free this task and return another."""
 
         def consume(handle: Any) -> Call:
-            pointer, self._handle = self._handle, None  # if this is interrupted, a leak is better than a second free
+            successor = Call(self.session, duty)
             try:
-                successor = call_c(name, handle, *arguments)
-            except Exception:
-                self._handle = pointer
-                raise
-            self.ended = True
-            self.session.waiters.pop(pointer, None)
-            return Call(self.session, successor)
+                call_into(successor.slot, name, map(list.pop, [self.slot]), arguments)
+            finally:
+                if successor.slot:
+                    self.ended = True
+                    self.session.waiters.pop(handle, None)
+                    successor.register()
+                else:  # an argument was wrong
+                    self.slot = [handle]
+            return successor
 
         return self.use(consume)
 
-    async def conclude(self, read: Callable[[Any], T], what: str) -> T:
+    async def conclude(self, read: Callable[[Any], T]) -> T:
         """Like `outcome`, but the request goes on in the background if the wait is cancelled or interrupted."""
         try:
             result = await self.outcome(read)
@@ -245,19 +259,19 @@ class Call:
             self.end()
             raise
         except BaseException:
-            self._detach(what)
+            self._detach()
             raise
         self.end()
         return result
 
-    def _detach(self, what: str) -> None:
+    def _detach(self) -> None:
         def look() -> None:
             try:
                 if self.poll(ignore) is None:
                     return
             except (Error, ClosedError) as error:
                 if not self.ended:
-                    log.warning("could not %s: %s", what, error)
+                    log.warning("could not %s: %s", self._duty, error)
             except NoMoreReplies:
                 pass
             self.waiters.callbacks.discard(look)
@@ -271,21 +285,26 @@ class Call:
         """Frees the task. libsynod gives back its lock, lease or job in the background."""
         self.ended = True
         self.session.detached.discard(self)
-        if self._handle is None or self.session.handle is None or self.session.forked:
+        if not self.slot or self.session.handle is None or self.session.forked:
             return
         with self.session.lock:
             if not self._in_use:
                 self._free()
 
     def _free(self) -> None:
-        handle, self._handle = self._handle, None
-        if handle is not None and self.session.handle is not None:
-            self.session.waiters.pop(handle, None)
-            lib.synod_end(handle)
+        if self.slot and self.session.handle is not None:
+            self.session.waiters.pop(self.slot[0], None)
+            list(map(lib.synod_end, map(list.pop, [self.slot])))  # in one step, as in call_into
         self.session.pinned.discard(self)
         self.waiters.wake()
 
-    __del__ = end
+    def __del__(self) -> None:
+        if "ended" not in vars(self):  # __init__ was interrupted
+            return
+        if self._duty is not None and self.handle is not None and not self.session.forked:
+            self._detach()
+        else:
+            self.end()
 
 
 @atexit.register

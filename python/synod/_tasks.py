@@ -109,8 +109,9 @@ class Client(_Handle):
     def _invoke(self, name: str, arguments: list[Any]) -> Any:
         self._session.check_open()
         self._ledger.finish_dropped()
-        result = self._session.invoke(name, *arguments)
-        return Task(self, result)._classify(name, arguments) if isinstance(result, ffi.CData) else result
+        if ffi.typeof(getattr(lib, f"synod_{name}")).result.cname != Task._C_TYPE:
+            return self._session.invoke(name, *arguments)
+        return Task(self, self._session.start(name, *arguments))._classify(name, arguments)
 
     def _close(self) -> list[Write]:
         """Returns the writes that failed unseen."""
@@ -154,7 +155,12 @@ class Task(_Handle):
         self.client = client
         self._write: Write | None = None
         self._unused: str | None = None  # the function that made it, if that is pointless without wait()
-        self._call = Call(client._session, handle)
+        if isinstance(handle, Call):
+            self._call = handle
+        else:
+            self._call = Call(client._session)
+            self._call.slot.append(ffi.new("struct synod_task **", handle)[0])  # checks its type
+            self._call.register()
 
     @property
     def handle(self) -> Any:
@@ -197,9 +203,7 @@ class Task(_Handle):
         self.client._ledger.wait_for_dropped()  # they may depend on this lock
         successor = self._call.replace(name, *arguments)
         self._write = self._unused = None
-        task = object.__new__(Task)
-        vars(task).update(vars(self), _call=successor)
-        return task._classify(name, arguments)
+        return Task(self.client, successor)._classify(name, arguments)
 
     def wait(self, timeout_ms: int | None = None) -> Any:
         """Returns a copy of the next reply, or None if there is none in time, or no more. Raises a failure."""

@@ -80,7 +80,7 @@ class Hold(abc.ABC):
                 await verify()
             if loss := self._loss(call):
                 raise loss
-            await call.replace("release").conclude(ignore, f"release {self._description}")
+            await call.replace("release", duty=f"release {self._description}").conclude(ignore)
         finally:
             call.end()
 

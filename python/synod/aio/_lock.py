@@ -52,7 +52,10 @@ class Lock(Hold):
 
     async def acquire(self, timeout: float | None = None) -> bool:
         """Waits for the lock and returns True, or False after `timeout` seconds (default: the lock's). 0 does not wait."""
-        limit = self._timeout if timeout is None else arguments.timeout(timeout)
+        return await self._acquire(self._timeout if timeout is None else arguments.timeout(timeout), pin=True)
+
+    async def _acquire(self, limit: float | None, *, pin: bool) -> bool:
+        """A `with` block does not pin the lock, so that it is released even if Ctrl-C keeps __exit__ from running."""
         self._session.check_open()
         with self._session.lock:
             if self._acquiring or self._call is not None:
@@ -65,7 +68,8 @@ class Lock(Hold):
             if grant is None:
                 self._session.check_reachable()
                 return False
-            self._session.pinned.add(call)
+            if pin:
+                self._session.pinned.add(call)
             self._grant, self._call, call = grant, call, None
             return True
         except BusyError:
@@ -91,7 +95,7 @@ class Lock(Hold):
         await self._give_back(call, verify)
 
     async def __aenter__(self) -> "Self":
-        if not await self.acquire():
+        if not await self._acquire(self._timeout, pin=False):
             raise BusyError(f"{self._description} was not acquired within {self._timeout} s")
         return self
 

@@ -60,7 +60,7 @@ class Job(Hold):
         call = self._take_call()
         if call is None:
             raise RuntimeError(f"{self._description} is already settled")
-        return await call.replace("settle", outcome, options).conclude(read_transaction, f"settle {self._description}")
+        return await call.replace("settle", outcome, options, duty=f"settle {self._description}").conclude(read_transaction)
 
     async def ack(
         self, *, when: Iterable[Compare] = (), then: Iterable[Operation] = (), otherwise: Iterable[Operation] = ()

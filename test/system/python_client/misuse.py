@@ -42,6 +42,30 @@ FORK = """
 WAITS = ["db.lock('taken').acquire()", "next(db.watch('quiet'))", "db.queue('quiet').take()",
          "synod.Client().await_deletion('stays', 0).wait()",
          "import asyncio\n  async def f(): await (await synod.aio.connect()).lock('taken').acquire()\n  asyncio.run(f())"]
+INTERRUPTS = """
+    import gc, random, signal, sys, time
+    def interrupt(*_):
+        raise KeyboardInterrupt
+    signal.signal(signal.SIGALRM, interrupt)
+    db = synod.connect()
+    def once(name):
+        with db.lock(name, ttl=3600):
+            pass
+    once("warm-up")
+    start = time.monotonic()
+    once("warm-up")
+    duration = min(time.monotonic() - start, 0.02)
+    for i in range(200):
+        try:
+            signal.setitimer(signal.ITIMER_REAL, random.uniform(1e-5, duration))
+            once(f"interrupted/{i}")
+            signal.setitimer(signal.ITIMER_REAL, 0)
+        except KeyboardInterrupt:
+            pass
+    gc.collect()
+    while db.count("interrupted/"):
+        time.sleep(0.05)
+"""
 
 
 def arguments(rig):
@@ -66,6 +90,8 @@ def processes(rig, db):
     rig.check.equal("a child cannot use or release its parent's lock", (status, output, errors), (0, 3 * "refused\n" + "1\n0 True\n", ""))
     outcome = rig.program("db = synod.connect(); db.lock('exit', ttl=3600).acquire(); watch = db.watch('k')")
     rig.check.equal("exit releases a lock", (outcome, db.count("exit/")), ((0, "", ""), 0))
+    status, _, errors = rig.program(INTERRUPTS)
+    rig.check("Ctrl-C at random points leaks no lock", status == 0, errors)
     db.put("stays", "")
     db.lock("taken").acquire()
     children = [rig.start(f"db = synod.connect()\nwith db.lock('held/{i}', ttl=3600):\n  print()\n  {wait}")
