@@ -57,7 +57,8 @@ static bool went_wrong(const struct story *story)
 /* The name of a test's file is its claim. */
 static const char *claim_of(struct story *story)
 {
-    const char *file = basename(story->name);
+    const char *slash = strrchr(story->name, '/');
+    const char *file = slash != NULL ? slash + 1 : story->name;
     char *claim = story_text(story, "%.*s", (int)strcspn(file, "."), file);
     for (char *dash = claim; (dash = strchr(dash, '-')) != NULL;)
         *dash = ' ';

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/signalfd.h>
+#include <sys/ttydefaults.h>
 #include <termios.h>
 #include <unistd.h>
 

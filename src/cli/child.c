@@ -12,12 +12,14 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <uv.h>
 
-#define LIMIT_STEP_MS 2 /* less may come from rounding */
+#define LIMIT_STEP_MS 2  /* less may come from rounding */
+#define CLOSED_MAX 65536 /* descriptors that are closed one by one, before Linux 5.9 */
 
 struct launch {
     char *const *argv;
@@ -102,6 +104,17 @@ static bool guard_wait(const struct launch *launch, const sigset_t *all)
     return number != SIGALRM || info.si_code != SI_KERNEL;
 }
 
+/* musl has no closefrom. */
+static void close_all(void)
+{
+#ifdef SYS_close_range
+    if (syscall(SYS_close_range, 0U, ~0U, 0U) == 0)
+        return;
+#endif
+    for (int fd = 0; fd < CLOSED_MAX; fd++)
+        close(fd);
+}
+
 /* All signals are blocked: those for the group are meant for the command. */
 static _Noreturn void become_guard(const struct launch *launch, const sigset_t *all)
 {
@@ -114,7 +127,7 @@ static _Noreturn void become_guard(const struct launch *launch, const sigset_t *
     if (command == 0)
         become_command(launch);
     (void)prctl(PR_SET_NAME, "guard"); /* or who kills synod by name would kill this too */
-    closefrom(0);
+    close_all();
     while (waitpid(command, &status, WNOHANG) != command) {
         if (getppid() != launch->parent || !guard_wait(launch, all))
             signal_session(getpid(), SIGKILL);

@@ -98,7 +98,7 @@ static void await_thread(struct synod *client, uint64_t ms)
     uint64_t ns = (uint64_t)at.tv_nsec + min_u64(ms, INT32_MAX) * MILLISECOND;
     at.tv_sec += (time_t)(ns / SECOND);
     at.tv_nsec = (long)(ns % SECOND);
-    pthread_cond_clockwait(&client->replied, &client->mutex, CLOCK_MONOTONIC, &at);
+    pthread_cond_timedwait(&client->replied, &client->mutex, &at);
 }
 
 static bool has_reply(const struct synod *client, const struct synod_task *task)
@@ -403,6 +403,22 @@ static bool start_thread(struct synod *client)
     return client->bell >= 0;
 }
 
+/* None of these calls allocates or fails on Linux. */
+static void init_locks(struct synod *client)
+{
+    pthread_mutexattr_t recursive;
+    pthread_mutexattr_init(&recursive);
+    pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
+    pthread_mutex_init(&client->mutex, &recursive);
+    pthread_mutexattr_destroy(&recursive);
+
+    pthread_condattr_t monotonic;
+    pthread_condattr_init(&monotonic);
+    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    pthread_cond_init(&client->replied, &monotonic);
+    pthread_condattr_destroy(&monotonic);
+}
+
 struct synod *synod_open(const struct synod_config *config, struct synod_error *ret_error)
 {
     struct synod_config chosen = config != NULL ? *config : synod_environment();
@@ -411,8 +427,7 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
     if (client == NULL)
         return NULL;
     client->bell = -1;
-    client->mutex = (pthread_mutex_t)PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
-    pthread_cond_init(&client->replied, NULL);
+    init_locks(client);
     list_init(&client->tasks);
     list_init(&client->orphans);
     list_init(&client->runnable);

@@ -235,8 +235,8 @@ int net_address_resolve(const struct net_address *address, struct sockaddr_stora
 
 void net_errno_text(int number, struct text *text)
 {
-    char room[128];
     char *first = text->data + text->size;
-    text_add(text, strerror_r(number, room, sizeof room));
-    *first = (char)tolower((unsigned char)*first);
+    text_add(text, strerror(number)); /* thread-safe in glibc and musl, whose strerror_r differ */
+    if (*first != '\0' && first[1] != '/') /* musl's "I/O error" */
+        *first = (char)tolower((unsigned char)*first);
 }

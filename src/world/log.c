@@ -6,6 +6,7 @@
 
 #include "base/unicode.h"
 #include "world/log_outputs.h"
+#include "world/retry.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -114,7 +115,7 @@ static bool log_put(struct log *log, const char *level, const char *caller, cons
     int patience = log->dropped > 0 ? 0 : LOG_PATIENCE_MS;
     if (poll(&ready, 1, patience) != 1 || (ready.revents & POLLOUT) == 0)
         return false;
-    return TEMP_FAILURE_RETRY(write(log->fd, line.data, line.size)) == (ssize_t)line.size;
+    return RETRY_ON_EINTR(write(log->fd, line.data, line.size)) == (ssize_t)line.size;
 }
 
 static void log_put_counted(struct log *log, const char *level, const char *caller,

@@ -74,10 +74,15 @@ def test(run):
     for zone in (None, datetime.timezone(datetime.timedelta(hours=-3.5))):
         check.equal(f"a date, zone {zone}", value(datetime.datetime.fromtimestamp(times["green"], zone).isoformat()),
                     "green")
+    for hours, zone in ((0, "Z"), (2, "+02"), (-3.5, "-0330"), (5.75, " +05:45")):
+        date = datetime.datetime.fromtimestamp(times["green"], datetime.timezone(datetime.timedelta(hours=hours)))
+        check.equal(f"a date, zone {zone}", value(f"{date:%Y-%m-%d %H:%M:%S.%f}{zone}"), "green")
     check.equal("a moment as it is printed", value(synod("moment", "3").split()[3]), "green")
     check.equal("the present", value("0"), "blue")
     for when, words in (("1h", "no key"), ("2999-01-01T00:00:00Z", "is in the future"), ("soon", "takes a time"),
-                        ("2026-02-30T00:00:00Z", "takes a time"), ("@" + "9" * 18, "takes a time")):
+                        ("2026-02-30T00:00:00Z", "takes a time"), ("@" + "9" * 18, "takes a time"),
+                        ("@", "takes a time"), ("@1x", "takes a time"), ("2026-01-01T00:00:00+1", "takes a time"),
+                        ("2026-01-01T00:00:00+01:60", "takes a time"), ("2026-01-01T00:00:00 ", "takes a time")):
         said = synod("get", "colour", "--as-of", when, fails=True)
         check(f"as of {when}", words in said, said)
     check("a revision to come", "future" in synod("moment", "99", fails=True))

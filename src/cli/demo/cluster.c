@@ -69,7 +69,10 @@ static bool read_token(struct demo *demo)
     snprintf(path, sizeof path, "%s/token", demo->directory);
     FILE *file = fopen(path, "a+");
     if (file != NULL && fscanf(file, "%39s", demo->token) != 1) {
-        snprintf(demo->token, sizeof demo->token, "demo-%08x%08x", arc4random(), arc4random());
+        uint32_t drawn[2];
+        if (getentropy(drawn, sizeof drawn) != 0)
+            panic("the kernel provides no random numbers");
+        snprintf(demo->token, sizeof demo->token, "demo-%08x%08x", drawn[0], drawn[1]);
         fprintf(file, "%s\n", demo->token);
     }
     return (file != NULL && fclose(file) == 0) ||

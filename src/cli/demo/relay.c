@@ -96,7 +96,7 @@ static void *carry(void *descriptor)
         bool ours = ends.from <= DEMO_MEMBERS_MAX && ends.to <= DEMO_MEMBERS_MAX;
         there.link = ours ? &door.relay->links[ends.from][ends.to] : &door.relay->links[0][0];
         struct way back = {.from = there.to, .to = there.from, .link = there.link};
-        if (pthread_create(&thread, NULL, way_run, &back) == 0) {
+        if (grpc_thread_start(&thread, way_run, &back)) {
             way_run(&there);
             pthread_join(thread, NULL);
         }
@@ -112,7 +112,7 @@ void relay_run(const struct relay *relay, int listener, unsigned port)
     door.port = port;
     for (pthread_t thread;; pthread_detach(thread)) {
         intptr_t descriptor = accept(listener, NULL, NULL);
-        if (descriptor < 0 || pthread_create(&thread, NULL, carry, (void *)descriptor) != 0)
+        if (descriptor < 0 || !grpc_thread_start(&thread, carry, (void *)descriptor))
             panic("cannot accept a connection between members");
     }
 }

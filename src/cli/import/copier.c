@@ -163,8 +163,9 @@ Mvccpb__KeyValue **changes_of(const struct buffer *list, size_t *ret_count)
     return (void *)list->data;
 }
 
-static int by_revision(const void *left, const void *right)
+static int by_revision(const void *left, const void *right, const void *context)
 {
+    (void)context;
     const Mvccpb__KeyValue *a = *(Mvccpb__KeyValue *const *)left;
     const Mvccpb__KeyValue *b = *(Mvccpb__KeyValue *const *)right;
     if (a->mod_revision == b->mod_revision)
@@ -176,8 +177,12 @@ void changes_sort(struct buffer *list)
 {
     size_t count;
     Mvccpb__KeyValue **kvs = changes_of(list, &count);
-    if (count > 0)
-        qsort((void *)kvs, count, sizeof(Mvccpb__KeyValue *), by_revision);
+    if (count == 0)
+        return;
+    /* Stable, so that the changes of one revision keep their order. */
+    void *scratch = allocated(malloc(list->size));
+    sort_stable((void *)kvs, scratch, count, sizeof(Mvccpb__KeyValue *), by_revision, NULL);
+    free(scratch);
 }
 
 void copier_add_list(struct copier *c, const struct buffer *list)

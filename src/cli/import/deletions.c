@@ -64,6 +64,8 @@ static int by_lease(const void *left, const void *right)
 {
     const struct noted_key *a = *(struct noted_key *const *)left;
     const struct noted_key *b = *(struct noted_key *const *)right;
+    if (a->lease == b->lease) /* qsort need not be stable */
+        return (a > b) - (a < b);
     return (a->lease > b->lease) - (a->lease < b->lease);
 }
 

@@ -5,6 +5,8 @@
 #include <synod_clock.pb-c.h>
 #include <time.h>
 
+#define YEAR_10000_S INT64_C(253402300800)
+
 const struct rpc_method rpc_moment = {"/synod.v1.Clock/Moment",
                                       &synod__v1__moment_response__descriptor, NULL};
 static const struct rpc_method rpc_as_of = {"/synod.v1.Clock/AsOf",
@@ -35,27 +37,70 @@ static int64_t read_fraction(const char **text)
     return ms;
 }
 
+static bool read_two_digits(const char **text, int *ret_value)
+{
+    const char *at = *text;
+    if (!isdigit((unsigned char)at[0]) || !isdigit((unsigned char)at[1]))
+        return false;
+    *ret_value = (at[0] - '0') * 10 + (at[1] - '0');
+    *text += 2;
+    return true;
+}
+
+/* Z, +01, +0100 or +01:00. musl's strptime has no %z, %s or %F. */
+static bool parse_zone(const char *text, int *ret_offset_s)
+{
+    int hours = 0;
+    int minutes = 0;
+    *ret_offset_s = 0;
+    while (isspace((unsigned char)*text))
+        text++;
+    if (strcmp(text, "Z") == 0)
+        return true;
+    char sign = *text++;
+    if ((sign != '+' && sign != '-') || !read_two_digits(&text, &hours))
+        return false;
+    text += *text == ':';
+    if (*text != '\0' && !read_two_digits(&text, &minutes))
+        return false;
+    *ret_offset_s = (sign == '-' ? -60 : 60) * (hours * 60 + minutes);
+    return *text == '\0' && minutes < 60;
+}
+
+static bool parse_epoch(const char *text, int64_t *ret_ms)
+{
+    int64_t seconds = 0;
+    if (!isdigit((unsigned char)*text))
+        return false;
+    for (; isdigit((unsigned char)*text) && seconds < YEAR_10000_S; text++)
+        seconds = seconds * 10 + (*text - '0');
+    *ret_ms = seconds * 1000 + read_fraction(&text);
+    return *text == '\0' && seconds < YEAR_10000_S;
+}
+
 static bool parse_date(const char *text, int64_t *ret_ms)
 {
     struct tm parts = {.tm_isdst = -1};
-    const char *format = text[0] == '@' ? "@%s" : strchr(text, 'T') != NULL ? "%FT%T" : "%F %T";
+    const char *format = strchr(text, 'T') != NULL ? "%Y-%m-%dT%T" : "%Y-%m-%d %T";
     const char *rest = strlen(text) < 40 ? strptime(text, format, &parts) : NULL;
-    if (rest == NULL || parts.tm_year > 9999 - 1900)
+    if (rest == NULL)
         return false;
     int64_t ms = read_fraction(&rest);
     int day = parts.tm_mday;
-    struct tm zone = {0};
-    bool local = *rest == '\0' || text[0] == '@';
-    if (!local)
-        rest = strptime(rest, "%z", &zone);
-    *ret_ms = (local ? mktime(&parts) : timegm(&parts) - zone.tm_gmtoff) * 1000 + ms;
-    return rest != NULL && *rest == '\0' && parts.tm_mday == day; /* no 30th of February */
+    int offset_s = 0;
+    bool local = *rest == '\0';
+    if (!local && !parse_zone(rest, &offset_s))
+        return false;
+    *ret_ms = (local ? mktime(&parts) : timegm(&parts) - offset_s) * 1000 + ms;
+    return parts.tm_mday == day; /* no 30th of February */
 }
 
 static bool parse_time(const char *text, int64_t *ret_ms)
 {
     struct timespec now;
     int64_t ago_ns;
+    if (text[0] == '@')
+        return parse_epoch(text + 1, ret_ms);
     if (!duration_parse(text + (text[0] == '-'), &ago_ns))
         return parse_date(text, ret_ms);
     clock_gettime(CLOCK_REALTIME, &now);

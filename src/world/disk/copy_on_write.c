@@ -2,6 +2,8 @@
  * no space for what is written into it later. A check of the free space takes its place. */
 #include "world/disk/disk.h"
 
+#include "world/retry.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/vfs.h>
@@ -32,7 +34,7 @@ int disk_reserve_zeros(int file, uint64_t size)
     if ((uint64_t)found.f_bavail * (uint64_t)found.f_frsize / SIZES_FREE < size)
         return ENOSPC;
     /* On btrfs the allocation holds space, which the log frees when the disk is full. */
-    long failed = TEMP_FAILURE_RETRY(fallocate(file, 0, 0, (off_t)size));
+    long failed = RETRY_ON_EINTR(fallocate(file, 0, 0, (off_t)size));
     if (failed != 0 && errno == EOPNOTSUPP)
         failed = ftruncate(file, (off_t)size);
     return failed != 0 ? errno : disk_sync(file);

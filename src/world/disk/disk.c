@@ -88,19 +88,6 @@ static int disk_sync_parent(const struct disk *disk, const char name[DISK_NAME_M
     return disk_sync_directory(disk, parent);
 }
 
-/* statx is missing or forbidden in old kernels and some sandboxes; the inode alone must do there.
- */
-static struct file_origin disk_origin(int file)
-{
-    struct statx extended;
-    struct stat plain;
-    struct file_origin origin = {.inode = fstat(file, &plain) == 0 ? plain.st_ino : 0};
-    if (statx(file, "", AT_EMPTY_PATH, STATX_BTIME, &extended) == 0 &&
-        (extended.stx_mask & STATX_BTIME) != 0)
-        origin.birth_ns = (uint64_t)extended.stx_btime.tv_sec * SECOND + extended.stx_btime.tv_nsec;
-    return origin;
-}
-
 static int disk_do_create(const struct disk *disk, struct disk_job *job)
 {
     int file = openat(disk->root, job->name, O_RDWR | O_CREAT | O_EXCL | DISK_FLAGS, 0600);
@@ -188,28 +175,70 @@ static int disk_do_make_directory(const struct disk *disk, const struct disk_job
     return disk_sync_parent(disk, job->name);
 }
 
-static int disk_compare_names(const struct dirent **a, const struct dirent **b)
+static int disk_compare_names(const void *a, const void *b)
 {
-    return strcmp((*a)->d_name, (*b)->d_name);
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* The names of a directory's regular files, from malloc. */
+struct disk_names {
+    char **all;
+    size_t count;
+    size_t capacity;
+};
+
+static bool disk_names_add(struct disk_names *names, const char *name)
+{
+    if (names->count == names->capacity) {
+        size_t capacity = 2 * names->capacity + 16;
+        char **all = (char **)realloc((void *)names->all, capacity * sizeof *all);
+        if (all == NULL)
+            return false;
+        names->all = all;
+        names->capacity = capacity;
+    }
+    char *copy = strdup(name);
+    if (copy != NULL)
+        names->all[names->count++] = copy;
+    return copy != NULL;
+}
+
+static int disk_names_read(DIR *directory, struct disk_names *names)
+{
+    for (;;) {
+        struct stat stat;
+        errno = 0;
+        const struct dirent *entry = readdir(directory);
+        if (entry == NULL)
+            return errno;
+        if (fstatat(dirfd(directory), entry->d_name, &stat, AT_SYMLINK_NOFOLLOW) == 0 &&
+            S_ISREG(stat.st_mode) && !disk_names_add(names, entry->d_name))
+            return ENOMEM;
+    }
 }
 
 static int disk_do_list(const struct disk *disk, struct disk_job *job)
 {
-    int directory = openat(disk->root, job->name, DIRECTORY_FLAGS);
-    if (directory < 0)
+    int file = openat(disk->root, job->name, DIRECTORY_FLAGS);
+    if (file < 0)
         return errno;
-    struct dirent **entries = NULL;
-    int count = scandirat(directory, ".", &entries, NULL, disk_compare_names);
-    int error = count < 0 ? errno : 0;
-    for (int i = 0; i < count; i++) {
-        struct stat stat;
-        if (fstatat(directory, entries[i]->d_name, &stat, AT_SYMLINK_NOFOLLOW) == 0 &&
-            S_ISREG(stat.st_mode))
-            job->listed(job->owner, entries[i]->d_name);
-        free(entries[i]);
+    DIR *directory = fdopendir(file);
+    if (directory == NULL) {
+        int error = errno;
+        close(file);
+        return error;
     }
-    free(entries);
-    close(directory);
+    struct disk_names names = {0};
+    int error = disk_names_read(directory, &names);
+    closedir(directory);
+    if (names.count > 0)
+        qsort((void *)names.all, names.count, sizeof *names.all, disk_compare_names);
+    for (size_t i = 0; i < names.count; i++) {
+        if (error == 0)
+            job->listed(job->owner, names.all[i]);
+        free(names.all[i]);
+    }
+    free((void *)names.all);
     return error;
 }
 

@@ -27,6 +27,10 @@ struct disk_inode {
     uint64_t number;
 };
 
+bool disk_identify(int file, struct disk_inode *ret_inode);
+/* The birth time is 0 if the kernel or the file system does not report one. */
+struct file_origin disk_origin(int file);
+
 /* What one thread keeps for its direct writes. Zero is its first state. */
 struct disk_direct {
     bool open;

@@ -4,6 +4,8 @@
  * what was refused (EINVAL) or came back short is left to the write through the cache. */
 #include "world/disk/disk.h"
 
+#include "world/retry.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -25,7 +27,7 @@ _Static_assert(DISK_PARTS_MAX <= IOV_MAX, "the parts of a job go in one system c
 
 int disk_sync(int file)
 {
-    return TEMP_FAILURE_RETRY(fdatasync(file)) != 0 ? errno : 0;
+    return RETRY_ON_EINTR(fdatasync(file)) != 0 ? errno : 0;
 }
 
 void disk_direct_close(struct disk_direct *direct)
@@ -33,17 +35,6 @@ void disk_direct_close(struct disk_direct *direct)
     if (direct->open)
         close(direct->file);
     direct->open = false;
-}
-
-/* Which inode a descriptor is of. Times are not asked for: a system that keeps them finely writes
- * the inode anew at the sync after somebody has looked at them, one more request to the disk. */
-static bool direct_identify(int file, struct disk_inode *ret_inode)
-{
-    struct statx found;
-    if (statx(file, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &found) != 0)
-        return false;
-    *ret_inode = (struct disk_inode){found.stx_dev_major, found.stx_dev_minor, found.stx_ino};
-    return true;
 }
 
 static bool same_inode(struct disk_inode a, struct disk_inode b)
@@ -55,7 +46,7 @@ static bool same_inode(struct disk_inode a, struct disk_inode b)
 static bool direct_open(struct disk_direct *direct, int root, const struct disk_job *job)
 {
     struct disk_inode wanted;
-    if (!direct_identify(job->file, &wanted))
+    if (!disk_identify(job->file, &wanted))
         return false;
     if (direct->open && same_inode(direct->inode, wanted))
         return true;
@@ -66,7 +57,7 @@ static bool direct_open(struct disk_direct *direct, int root, const struct disk_
         return false;
     }
     direct->open = true;
-    if (direct_identify(direct->file, &direct->inode) && same_inode(direct->inode, wanted))
+    if (disk_identify(direct->file, &direct->inode) && same_inode(direct->inode, wanted))
         return true;
     disk_direct_close(direct);
     return false;
@@ -95,7 +86,7 @@ static int write_cached(struct disk_job *job, uint64_t end)
         struct iovec iov[DISK_PARTS_MAX];
         int count = disk_vector(job, job->moved, end, iov);
         ssize_t written =
-            TEMP_FAILURE_RETRY(pwritev(job->file, iov, count, (off_t)(job->offset + job->moved)));
+            RETRY_ON_EINTR(pwritev(job->file, iov, count, (off_t)(job->offset + job->moved)));
         if (written <= 0)
             return written < 0 ? errno : EIO;
         job->moved += (uint64_t)written;
@@ -117,7 +108,7 @@ static int write_direct(struct disk_direct *direct, int root, struct disk_job *j
         struct buffer piece = buffer_over(direct->bounce, DISK_PIECE_SIZE);
         for (int i = 0; i < count; i++)
             buffer_append(&piece, bytes_of(iov[i].iov_base, iov[i].iov_len));
-        ssize_t written = TEMP_FAILURE_RETRY(
+        ssize_t written = RETRY_ON_EINTR(
             pwrite(direct->file, piece.data, piece.size, (off_t)(job->offset + job->moved)));
         direct->refused = written < 0 && errno == EINVAL;
         if (written < 0)
@@ -179,7 +170,7 @@ static int write_zeros(int file, uint64_t *at, uint64_t end)
     static _Alignas(DIRECT_MEMORY) const uint8_t zeros[DISK_PIECE_SIZE];
     while (*at < end) {
         size_t size = min_u64(end - *at, sizeof zeros);
-        ssize_t written = TEMP_FAILURE_RETRY(pwrite(file, zeros, size, (off_t)*at));
+        ssize_t written = RETRY_ON_EINTR(pwrite(file, zeros, size, (off_t)*at));
         if (written <= 0)
             return written < 0 ? errno : EIO;
         *at += (uint64_t)written;
@@ -215,7 +206,7 @@ static int read_pieces(struct disk_job *job, uint64_t end)
         uint8_t *into = (uint8_t *)job->into + job->moved;
         size_t size = min_u64(end - job->moved, DISK_PIECE_SIZE);
         ssize_t read =
-            TEMP_FAILURE_RETRY(pread(job->file, into, size, (off_t)(job->offset + job->moved)));
+            RETRY_ON_EINTR(pread(job->file, into, size, (off_t)(job->offset + job->moved)));
         if (read <= 0)
             return read < 0 ? errno : 0;
         job->moved += (uint64_t)read;

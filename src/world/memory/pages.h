@@ -7,6 +7,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+/* Linux 5.14 has it, but the headers of glibc 2.34 and musl do not. Older kernels refuse it. */
+#ifndef MADV_POPULATE_WRITE
+#define MADV_POPULATE_WRITE 23
+#endif
+
 /* Returns the memory of all whole pages inside the range to the system; they read as zeros
  * afterwards. The kernel rounds a length up, which would clear bytes behind the range. */
 static inline void pages_release(void *at, size_t size)

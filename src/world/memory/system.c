@@ -47,6 +47,18 @@ static struct slabs slabs;
 static _Atomic size_t blocks_used;
 static _Atomic size_t blocks_resident;
 
+/* musl has no such settings: it has one arena, and unmaps what is free. */
+static void tune_malloc(uint32_t threads)
+{
+#ifdef M_ARENA_MAX
+    mallopt(M_ARENA_MAX, (int)(MEM_ARENAS + threads));
+    mallopt(M_MMAP_THRESHOLD, MEM_MMAP_THRESHOLD);
+    mallopt(M_TRIM_THRESHOLD, MEM_TRIM_THRESHOLD);
+#else
+    (void)threads;
+#endif
+}
+
 static bool accounted(size_t size)
 {
     return size >= BLOCK_MIN && size < MEM_MMAP_THRESHOLD;
@@ -118,9 +130,7 @@ struct mem *mem_system(void)
     if (!tuned) {
         tuned = true;
         slabs_init(&slabs);
-        mallopt(M_ARENA_MAX, MEM_ARENAS);
-        mallopt(M_MMAP_THRESHOLD, MEM_MMAP_THRESHOLD);
-        mallopt(M_TRIM_THRESHOLD, MEM_TRIM_THRESHOLD);
+        tune_malloc(0);
     }
     return &mem;
 }
@@ -133,6 +143,6 @@ static void *mem_thread_resize(struct mem *mem, void *at, size_t size_old, size_
 
 struct mem mem_for_threads(uint32_t threads)
 {
-    mallopt(M_ARENA_MAX, (int)(MEM_ARENAS + threads));
+    tune_malloc(threads);
     return (struct mem){.resize = mem_thread_resize};
 }

@@ -5,8 +5,12 @@
  * not at all: when the queue is full it is the new frame that is dropped. */
 #include "world/real_internal.h"
 
-#include <linux/sockios.h>
 #include <sys/ioctl.h>
+
+/* From <linux/sockios.h>, which a musl toolchain may lack. The same on every architecture. */
+#ifndef SIOCOUTQNSD
+#define SIOCOUTQNSD 0x894B
+#endif
 
 /* An empty socket is not checked again for this long. Every client request reads the state of the
  * links, but a backlog matters only if it lasts for a good part of a timeout. */

@@ -303,6 +303,55 @@ static void bad_queries_are_classified(void **state)
     assert_false(dns_query_parse(bytes_of(packet, sizeof packet), &query));
 }
 
+#define PACKET(text) bytes_of(text, sizeof(text) - 1)
+#define ONE_QUESTION "\0\0\0\0\0\1\0\0\0\0\0\0"
+
+static void pointers_in_a_question_are_checked(void **state)
+{
+    (void)state;
+    struct dns_query query;
+    assert_true(dns_query_parse(PACKET(ONE_QUESTION "\1x\300\0\0\1\0\1"), &query));
+    assert_int_equal(query.problem, ns_r_noerror);
+    assert_int_equal(bytes_compare(dns_name_bytes(&query.name), PACKET("\1x\0")), 0);
+    const struct bytes bad[] = {PACKET(ONE_QUESTION "\1x\300\14\0\1\0\1"), /* a loop */
+                                PACKET(ONE_QUESTION "\1x\300\77\0\1\0\1"), /* outside */
+                                PACKET(ONE_QUESTION "\1x\100\0\0\1\0\1")}; /* reserved */
+    for (size_t i = 0; i < COUNT_OF(bad); i++) {
+        assert_true(dns_query_parse(bad[i], &query));
+        assert_int_equal(query.problem, ns_r_formerr);
+    }
+}
+
+static bool add_owner(struct dns_response *response, const char *text, size_t data_size)
+{
+    static const uint8_t zeros[NS_PACKETSZ];
+    struct dns_name owner;
+    assert_true(dns_name_parse(T(text), &owner));
+    return dns_response_add(response, ns_s_an, &owner, ns_t_a, bytes_of(zeros, data_size));
+}
+
+#define EMPTY_A "\0\1\0\1\0\0\0\0\0\0"
+
+static void names_are_compressed(void **state)
+{
+    (void)state;
+    uint8_t storage[NS_PACKETSZ];
+    struct dns_query query;
+    struct dns_response response;
+    assert_true(dns_query_parse(PACKET(ONE_QUESTION "\1x\1Y\0\0\1\0\1"), &query));
+    dns_response_begin(&response, &query, feed.arena.mem, 1, storage, sizeof storage);
+    assert_true(add_owner(&response, "x.y", 0));
+    assert_false(add_owner(&response, "z.y", NS_PACKETSZ)); /* nothing may point to this one */
+    assert_true(add_owner(&response, "z.y", 0));
+    assert_true(add_owner(&response, "w.z.y", 0));
+    assert_true(add_owner(&response, "x", 0));
+    struct bytes message = dns_response_end(&response, ns_r_noerror);
+    bytes_take(&message, NS_HFIXEDSZ + 5 + NS_QFIXEDSZ);
+    struct bytes expected =
+        PACKET("\300\14" EMPTY_A "\1z\300\16" EMPTY_A "\1w\300\41" EMPTY_A "\1x\0" EMPTY_A);
+    assert_int_equal(bytes_compare(message, expected), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -316,6 +365,8 @@ int main(void)
         TEST(invalid_names_do_not_break_an_answer),
         TEST(the_transport_limits_the_answer),
         TEST(bad_queries_are_classified),
+        TEST(pointers_in_a_question_are_checked),
+        TEST(names_are_compressed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,14 +7,17 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+
+#define MAGIC_EXT4 0xef53
+#define MAGIC_XFS 0x58465342
 
 #define MODEL_SIZE ((size_t)4 * 1024 * 1024)
 
@@ -115,24 +118,31 @@ static void direct_reads_bring_what_is_in_the_file(void **state)
     shut(file);
 }
 
+/* preadv2 with RWF_NOWAIT, which musl has only since 1.2.5. */
+static ssize_t read_cached_page(int file)
+{
+    const long nowait = 8;
+    struct iovec iov = {found, DISK_PAGE};
+    return syscall(SYS_preadv2, file, &iov, 1L, 0L, 0L, nowait);
+}
+
 /* After a failed sync the cache holds what the disk does not: it is not asked, nor left there. */
 static void a_direct_read_clears_the_cache(void **state)
 {
     (void)state;
     struct statfs system;
     assert_int_equal(fstatfs(disk.root, &system), 0);
-    if (system.f_type != EXT4_SUPER_MAGIC && system.f_type != XFS_SUPER_MAGIC)
+    if (system.f_type != MAGIC_EXT4 && system.f_type != MAGIC_XFS)
         skip_because("the file system is neither ext4 nor XFS");
     int file = create("snap", 0);
     struct bytes part = bytes_of(model, MODEL_SIZE);
     write_parts("snap", file, 0, &part, 1, true);
-    struct iovec iov = {found, DISK_PAGE};
-    assert_int_equal(preadv2(file, &iov, 1, 0, RWF_NOWAIT), DISK_PAGE);
+    assert_int_equal(read_cached_page(file), DISK_PAGE);
     /* The kernel keeps a page that it is busy with, so that once may not be enough. */
     ssize_t cached = 0;
     for (int tries = 0; tries < 100 && cached >= 0; tries++) {
         expect_read(file, 0, 0, MODEL_SIZE, MODEL_SIZE);
-        cached = preadv2(file, &iov, 1, 0, RWF_NOWAIT);
+        cached = read_cached_page(file);
     }
     assert_int_equal(cached, -1);
     assert_int_equal(errno, EAGAIN);

@@ -1,6 +1,8 @@
-/* The wire format. The C library's resolver parses messages and compresses names. */
+/* The wire format. The C library's resolver parses messages. Name compression is done here,
+ * because musl has no ns_name_pack or ns_name_unpack. */
 #include "front/consul/dns/message.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #define FLAG_RESPONSE 0x8000u
@@ -9,6 +11,7 @@
 #define FLAG_TRUNCATED 0x0200u
 #define FLAG_RECURSION_DESIRED 0x0100u
 #define FLAG_CHECKING_DISABLED 0x0010u
+#define POINTER_OFFSET_MAX 0x3fffu
 #define OPT_SIZE (1u + NS_RRFIXEDSZ)
 
 bool dns_name_parse(struct bytes text, struct dns_name *ret_name)
@@ -51,6 +54,16 @@ void dns_write_u32(struct writer *w, uint32_t value)
     write_u32(w, __builtin_bswap32(value));
 }
 
+static bool is_pointer(uint8_t first)
+{
+    return (first & NS_CMPRSFLGS) == NS_CMPRSFLGS;
+}
+
+static size_t pointer_offset(const uint8_t *pointer)
+{
+    return ns_get16(pointer) & POINTER_OFFSET_MAX;
+}
+
 /* --- Queries ---------------------------------------------------------------------------------- */
 
 /* RFC 6891: the class of the OPT record is a size, and the second byte of its TTL the version. */
@@ -72,14 +85,33 @@ static ns_rcode parse_edns(ns_msg *message, struct dns_query *query)
     return version == 0 ? ns_r_noerror : ns_r_badvers;
 }
 
+/* False: the name leaves the packet, is too long, has a reserved label type, or loops. */
+static bool read_name(struct bytes packet, size_t at, struct dns_name *ret_name)
+{
+    struct writer w = writer_of(ret_name->wire, sizeof ret_name->wire);
+    for (size_t steps = 0; steps < packet.size && at < packet.size && !w.failed; steps++) {
+        uint8_t first = packet.data[at];
+        if (is_pointer(first) && at + 1 < packet.size) {
+            at = pointer_offset(packet.data + at);
+            continue;
+        }
+        if (first > NS_MAXLABEL || at + first >= packet.size)
+            return false;
+        write_bytes(&w, bytes_of(packet.data + at, 1u + first));
+        if (first == 0)
+            return !w.failed;
+        at += 1u + first;
+    }
+    return false;
+}
+
 static ns_rcode parse_body(struct bytes packet, struct dns_query *query)
 {
     ns_msg message;
     ns_rr question;
     if (packet.size > DNS_QUERY_MAX || ns_initparse(packet.data, (int)packet.size, &message) != 0 ||
         ns_msg_count(message, ns_s_qd) != 1 || ns_parserr(&message, ns_s_qd, 0, &question) != 0 ||
-        ns_name_unpack(packet.data, packet.data + packet.size, packet.data + NS_HFIXEDSZ,
-                       query->name.wire, sizeof query->name.wire) < 0)
+        !read_name(packet, NS_HFIXEDSZ, &query->name))
         return ns_r_formerr;
     query->has_question = true;
     query->type = question.type;
@@ -108,15 +140,50 @@ bool dns_query_parse(struct bytes packet, struct dns_query *ret_query)
 
 /* --- Responses -------------------------------------------------------------------------------- */
 
+/* Compares a name in the response with an uncompressed one, ignoring case. */
+static bool name_equals(const uint8_t *message, const uint8_t *written, const uint8_t *name)
+{
+    for (;; written += 1 + *written, name += 1 + *name) {
+        while (is_pointer(*written))
+            written = message + pointer_offset(written);
+        if (*written != *name || *name == 0)
+            return *written == *name;
+        for (size_t i = 1; i <= *name; i++)
+            if (written[i] != name[i] && tolower(written[i]) != tolower(name[i]))
+                return false;
+    }
+}
+
+/* The offset of the name, if it ends one of the remembered names; otherwise 0. */
+static size_t find_name(const struct dns_response *response, const uint8_t *name)
+{
+    const uint8_t *message = response->out.begin;
+    for (size_t i = 0; i < response->names_count; i++)
+        for (size_t at = response->names[i];
+             at <= POINTER_OFFSET_MAX && message[at] != 0 && !is_pointer(message[at]);
+             at += 1u + message[at])
+            if (name_equals(message, message + at, name))
+                return at;
+    return 0;
+}
+
+/* RFC 1035, 4.1.4: the longest suffix that the response has already becomes a pointer. */
 static void write_name(struct dns_response *response, const struct dns_name *name)
 {
     struct writer *out = &response->out;
-    int size = ns_name_pack(name->wire, out->at, (int)(out->end - out->at), response->names,
-                            response->names + COUNT_OF(response->names));
-    if (size < 0)
-        out->failed = true;
+    size_t start = (size_t)(out->at - out->begin);
+    const uint8_t *suffix = name->wire;
+    size_t found = 0;
+    while (*suffix != 0 && (found = find_name(response, suffix)) == 0)
+        suffix += 1 + *suffix;
+    write_bytes(out, bytes_of(name->wire, (size_t)(suffix - name->wire)));
+    if (found != 0)
+        dns_write_u16(out, (uint16_t)(NS_CMPRSFLGS << 8 | found));
     else
-        out->at += size;
+        write_u8(out, 0);
+    if (!out->failed && suffix != name->wire && start <= POINTER_OFFSET_MAX &&
+        response->names_count < COUNT_OF(response->names))
+        response->names[response->names_count++] = (uint16_t)start;
 }
 
 void dns_response_begin(struct dns_response *response, const struct dns_query *query,
@@ -125,7 +192,6 @@ void dns_response_begin(struct dns_response *response, const struct dns_query *q
     *response = (struct dns_response){
         .query = query,
         .out = writer_of(storage, limit - (query->edns_size != 0 ? OPT_SIZE : 0)),
-        .names = {storage},
         .seed = seed};
     map_init(&response->records, mem);
     response->out.at += NS_HFIXEDSZ;
@@ -146,6 +212,7 @@ bool dns_response_add(struct dns_response *response, ns_sect section, const stru
         return true;
     struct writer *out = &response->out;
     struct writer before = *out;
+    size_t names_before = response->names_count;
     write_name(response, owner);
     dns_write_u16(out, (uint16_t)type);
     dns_write_u16(out, ns_c_in);
@@ -154,7 +221,7 @@ bool dns_response_add(struct dns_response *response, ns_sect section, const stru
     write_bytes(out, data);
     if (out->failed) {
         *out = before;
-        ns_name_rollback(out->at, response->names, response->names + COUNT_OF(response->names));
+        response->names_count = names_before;
         return false;
     }
     map_put(&response->records, hash, response);

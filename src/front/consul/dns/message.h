@@ -46,10 +46,11 @@ struct dns_response {
     struct writer out;
     uint16_t counts[ns_s_max];
     bool authoritative;
-    bool truncated;          /* sets the TC bit */
-    const uint8_t *names[8]; /* for compression; few, because each name is compared with all */
-    struct map records;      /* by their hashes, to drop duplicates */
-    uint64_t seed;           /* of those hashes */
+    bool truncated;    /* sets the TC bit */
+    uint16_t names[6]; /* offsets, for compression; few, because each name is compared with all */
+    size_t names_count;
+    struct map records; /* by their hashes, to drop duplicates */
+    uint64_t seed;      /* of those hashes */
 };
 
 /* Writes the question. `limit` is at least NS_PACKETSZ, and `storage` has that many bytes. */

@@ -10,7 +10,7 @@
 #define WAITING_OF_HOST_MAX 256U
 #define WAITING_OF_CONNECTION_MAX 128U
 #define RUNNING_MAX 4U
-#define SALT_SIZE 16
+#define SALT_DIGITS 22
 #define PREFIX_SIZE ((size_t)4) /* "$2b$" */
 
 struct password_job {
@@ -29,18 +29,30 @@ struct password_job {
 
 /* --- On a thread of the pool ------------------------------------------------------------------*/
 
+/* The prefix, the cost and a new salt of 128 bits. musl has no crypt_gensalt. */
+static bool draw_setting(unsigned cost, char ret_setting[PASSWORD_HASH_SIZE + 1])
+{
+    static const char digits[] = "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+    uint8_t salt[SALT_DIGITS];
+    if (RAND_bytes(salt, SALT_DIGITS) != 1)
+        return false;
+    salt[SALT_DIGITS - 1] &= 0x30; /* the last digit holds 2 bits */
+    struct text setting = text_of(ret_setting, PASSWORD_HASH_SIZE + 1);
+    text_print(&setting, "$2b$%02u$", cost);
+    for (size_t i = 0; i < SALT_DIGITS; i++)
+        text_bytes(&setting, bytes_of(&digits[salt[i] % 64], 1));
+    return true;
+}
+
 static void on_work(uv_work_t *work)
 {
     struct password_job *job = container_of(work, struct password_job, work);
     struct crypt_data data = {.initialized = 0};
-    char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-    char salt[SALT_SIZE];
+    char setting[sizeof job->hash];
     if (job->compares) {
         memcpy(setting, job->hash, sizeof job->hash);
         setting[2] = 'b';
-    } else if (RAND_bytes((unsigned char *)salt, SALT_SIZE) != 1 ||
-               crypt_gensalt_rn("$2b$", job->cost, salt, SALT_SIZE, setting, sizeof setting) ==
-                   NULL) {
+    } else if (!draw_setting(job->cost, setting)) {
         return;
     }
     const char *hash = crypt_r(job->password, setting, &data);
