@@ -68,8 +68,11 @@ async def cancellation(rig, db):
             async with job:
                 await asyncio.sleep(0.002)
                 done.add(job.body)
-    while len(done) < 60:
+    for _ in range(30):
         await asyncio.gather(*(cancelled(rig, work()) for _ in range(3)))
+    while len(done) < 60 and (job := await queue.take(PATIENCE)):
+        async with job:
+            done.add(job.body)
     rig.check.equal("cancelled workers lose no job", done, {b"%d" % i for i in range(60)})
 
 
