@@ -39,9 +39,7 @@ static void call_leases(struct call *call, const void *message)
         struct bytes first = BYTES_EMPTY;
         uint64_t keys = store_lease_keys_count(store, lease.id);
         if (page_full(&page, reply.n_leases)) {
-            /* Knowing the ID of a lease is enough to renew it, so a hidden one is not named. */
-            bool listed = reply.n_leases > 0 && rows[reply.n_leases - 1]->id == last.id;
-            reply.next = cursor_of(&page, listed ? (uint64_t)last.id : 0, last.generation);
+            reply.next = cursor_of(&page, (uint64_t)last.id, last.generation);
             break;
         }
         (void)store_lease_first_key(store, lease.id, &first);

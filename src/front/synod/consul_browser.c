@@ -7,6 +7,7 @@
 #define VALUE_SHOWN 1024u
 #define OUTPUT_SHOWN 256u
 #define CHECKS_SHOWN 16u
+#define ITEMS_SHOWN 32u
 
 struct listing {
     struct call *call;
@@ -173,6 +174,16 @@ static void add_checks(struct listing *l, Synod__V1__ConsulInstanceSummary *row,
     }
 }
 
+static size_t list_items(const struct listing *l, struct bytes list,
+                         ProtobufCBinaryData **ret_items)
+{
+    size_t count = 0;
+    *ret_items = arena_alloc(l->arena, ITEMS_SHOWN * sizeof **ret_items);
+    for (struct bytes item; count < ITEMS_SHOWN && consul_list_next(&list, &item);)
+        (*ret_items)[count++] = message_data(bytes_take(&item, OUTPUT_SHOWN));
+    return count;
+}
+
 static void call_instances(struct call *call, const void *message)
 {
     struct listing l = listing_of(call, message);
@@ -191,6 +202,8 @@ static void call_instances(struct call *call, const void *message)
         row->node = message_data(instance.node);
         row->address = message_data(instance.address.size > 0 ? instance.address : node.address);
         row->port = instance.port;
+        row->n_tags = list_items(&l, instance.tags, &row->tags);
+        row->n_meta = list_items(&l, instance.meta, &row->meta);
         row->status = health_text(&l, consul_instance_health(l.machine, &instance));
         row->checks = arena_alloc(l.arena, CHECKS_SHOWN * sizeof(void *));
         for (int failing = 1; failing >= 0; failing--) {

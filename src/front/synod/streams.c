@@ -649,7 +649,13 @@ static void call_stream_purge(struct call *call, const void *message)
     const struct command command = {
         .kind = COMMAND_STREAM_CUT,
         .payload = STREAM_PAYLOAD(message_bytes(request->stream), .cut = {.trim = trim})};
-    call_submit(call, &command, on_purged);
+    /* The first command of a stream could raise the cluster version. */
+    struct stream_info stream;
+    if (access_command(call, &command) == REFUSAL_NONE &&
+        !streams_find(call_streams(call), message_bytes(request->stream), &stream))
+        call_refuse(call, REFUSAL_NO_STREAM);
+    else
+        call_submit(call, &command, on_purged);
 }
 
 const struct method stream_methods[] = {
@@ -664,6 +670,6 @@ const struct method stream_methods[] = {
      .request = call_stream_describe},
     {"Delete", "/synod/v1/stream/delete", ACCESS_ASKED, .request = call_stream_delete},
     {"Retry", "/synod/v1/stream/retry", ACCESS_ASKED, .request = call_stream_retry},
-    {"Purge", "/synod/v1/stream/purge", ACCESS_ASKED, .request = call_stream_purge},
+    {"Purge", "/synod/v1/stream/purge", ACCESS_ASKED, .fresh = true, .request = call_stream_purge},
     {0},
 };

@@ -13,6 +13,7 @@
 struct znode_edit {
     Synod__V1__WriteZnodeRequest__Verb verb;
     int32_t version;
+    uint64_t czxid;
     bool recursive;
     struct bytes path;
     struct bytes data;
@@ -95,7 +96,12 @@ static struct command write_command(struct call *call)
     uint32_t count = 1;
     ops[0] = (struct znode_op){
         .verb = ZNODE_SET_DATA, .path = edit->path, .data = edit->data, .version = edit->version};
-    if (edit->verb == VERB(CREATE))
+    struct znode node;
+    if (edit->czxid != 0 && znode_get(front_machine(front), edit->path, &node) &&
+        node.stat.czxid != edit->czxid)
+        ops[0] =
+            (struct znode_op){.verb = ZNODE_FAIL, .path = edit->path, .error = ZNODE_BAD_VERSION};
+    else if (edit->verb == VERB(CREATE))
         ops[0] = creation(front, ops[0]);
     else if (edit->verb == VERB(DELETE) && edit->recursive)
         count = deletions(front, edit, ops);
@@ -130,6 +136,10 @@ static void on_written(struct call *call, const struct result *result)
     const struct command close = {.kind = COMMAND_ZNODE_CLOSE,
                                   .payload = ZNODE_PAYLOAD(.session = edit->session)};
     edit->error = ZNODE_RESULT(result)->error;
+    if (edit->error == ZNODE_NO_NODE && ZNODE_RESULT(result)->failed > 0) {
+        edit->error = ZNODE_OK; /* a client has deleted a descendant meanwhile */
+        edit->more = true;
+    }
     call_ask(call, on_closed);
     replica_submit(call->front->replica, &call->request, &close);
 }
@@ -173,6 +183,7 @@ static void call_write_znode(struct call *call, const void *message)
     edit->verb = request->verb;
     edit->version = request->version;
     edit->recursive = request->recursive;
+    edit->czxid = request->czxid;
     edit->path = bytes_copy(edit->bytes, message_bytes(request->path));
     edit->data = bytes_copy(edit->bytes + edit->path.size, message_bytes(request->data));
     edit->session.timeout_ms = SESSION_TIMEOUT_MS;

@@ -198,7 +198,7 @@ void journal_flush(struct journal *journal)
         journal->batch_first = journal->batch_last = batch_get(journal);
     batch->next = NULL;
     struct segment *segment = journal_active(journal);
-    /* No sector with an acknowledged record is written again. */
+    /* No sector with an acknowledged record changes again. */
     ensure(segment->used % SECTOR_SIZE == 0);
     journal->chain = batch_seal(batch, segment->seed, journal->chain);
     journal->flying = batch;

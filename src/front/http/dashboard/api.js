@@ -18,7 +18,8 @@ const readable = raw => visible(textOf(raw) ?? raw.replace(/[^ -~]/g, escaped));
 const decode = (base64 = "") => readable(atob(base64));
 
 async function post(path, body, signal) {
-  const response = await fetch(path, {method: "POST", body: JSON.stringify(body), headers: token ? {Authorization: token} : {}, signal});
+  const response = await fetch(path, {method: "POST", body: JSON.stringify(body), headers: token ? {Authorization: token} : {}, signal})
+    .catch(() => Promise.reject(Error(`${location.host} does not answer. If it stays down, open another member’s dashboard`)));
   if (response.ok) return response;
   const answer = await response.json().catch(() => ({}));
   const {message = response.statusText, code} = answer.error?.message ? answer.error : answer;  // a stream nests its error

@@ -7,9 +7,10 @@ async function consulList(kind, prefix, titles, cells) {
   return {titles, rows: found.map(cells), more, note: cut_short && "There are too many records to read, so the last row may be incomplete."};
 }
 
-function instanceItem({id, node, address, port, status, checks = []}) {
+function instanceItem({id, node, address, port, status, checks = [], tags = [], meta = []}) {
   return make("div", {class: "item"}, make("div", {class: "ends"}, make("b", {}, preview(id, 160)), pill(LOOKS[status], status)),
-    facts({"Node": preview(node, 160), "Address": preview(address, 160), "Port": port}),
+    facts({"Node": preview(node, 160), "Address": preview(address, 160), "Port": port, "Tags": tags.map(tag => preview(tag)).join(", "),
+      "Meta": meta.map((text, i) => preview(text) + (i % 2 == 0 ? "=" : i + 1 < meta.length ? ", " : "")).join("")}),
     ...checks.map(check => make("div", {}, pill(LOOKS[check.status], check.status), " ", preview(check.name), " ", make("small", {}, preview(check.output, 256)))));
 }
 
@@ -25,7 +26,7 @@ async function servicePanel(name) {
 tabs.services = {
   title: "Services", needs: "consul", empty: "No services found.",
   list: prefix => consulList("services", prefix, ["Service", "Passing", "Warning", "Critical"], ({name, instances}) =>
-    [opener(`service:${name}`, preview(name, 160), () => servicePanel(name)), ...healthCells(instances)]),
+    [opener(`service:${name}`, preview(name, 160), () => servicePanel(name), atob(name)), ...healthCells(instances)]),
 };
 
 tabs.nodes = {

@@ -1,10 +1,11 @@
 // The tree of a store, and the editor for its values. Every change is a compare-and-swap.
 //
-// A store (stores.js) has a `name`, which is that of its tab, a `noun`, and these functions:
+// A store (stores.js) has a `name`, which is that of its tab, a `noun`, a `kind`, the method of its `listing`, and these functions:
 //   read(key)                 gives {value, facts, ...}, with what the next three need; undefined if it does not exist
 //   write(key, value, seen)   fails with a conflict if the key has changed since `seen`; without `seen`, if it exists
 //   remove(key, seen)         likewise
 //   warning(seen)             what else a deletion does
+//   checkName(key)            optional; throws if a new one may not have this name
 //   extras(key, seen, input)  optional further content
 
 const ABORTED = 10, ALREADY_EXISTS = 6, NOT_FOUND = 5;
@@ -65,7 +66,7 @@ const showKey = (store, key) => showPanel(keyId(store, key), () => keyPanel(stor
 async function explainConflict(store, key, input, place) {
   const current = await store.read(key);
   const overwrite = async () => {
-    if (!await confirmed(current ? "Overwrite the other change?" : `Create the ${store.noun} again?`, readable(key), "Your value will be stored.", "Save"))
+    if (!await confirmed(current ? "Overwrite the other change?" : `Create the ${store.noun} again?`, readable(key), "Your value will be stored.", current ? "Overwrite" : "Create"))
       return;
     return save(store, key, input, current, place);
   };
@@ -96,8 +97,19 @@ async function keyPanel(store, key) {
     });
     return `Deleted ${readable(key)}.`;
   }
-  return {title: readable(key), edited: input.edited, content: [facts({"Size": exactSize(seen.value.length), ...seen.facts}), ...input.elements,
-    make("div", {class: "row"}, command("Save", {id: "store", class: "primary"}, () => save(store, key, input, seen, conflict), () => showKey(store, key)),
+  const outdated = make("p", {id: "outdated", role: "status"});
+  async function watch() {
+    if (key.endsWith("/")) return;  // a listing would show its children
+    const {children: [now] = []} = await call(`synod/v1/browser/${store.listing}`, {prefix: btoa(key), limit: 1});
+    const deleted = now?.key != btoa(key), changed = !deleted && BigInt(now.revision ?? 0) > BigInt(seen.revision);
+    fill(outdated, ...conflict.firstChild ? [] : deleted ? [`This ${store.noun} has been deleted.`] : changed
+      ? [`This ${store.noun} has changed. `, button("Load it again", () => openPanel(keyId(store, key), () => keyPanel(store, key)), {class: "link"})] : []);
+  }
+  const binary = editableText(seen.value) ? "" : make("details", {}, make("summary", {}, "Show with escapes"), excerpt(seen.value));
+  const saveEdit = () => input.edited() ? save(store, key, input, seen, conflict) : Promise.reject(refusal("there are no changes to save"));
+  return {title: readable(key), edited: input.edited, watch, content: [outdated, facts({"Kind": store.kind, "Size": exactSize(seen.value.length), ...seen.facts}),
+    ...input.elements, binary,
+    make("div", {class: "row"}, command("Save", {id: "store", class: "primary"}, saveEdit, () => showKey(store, key)),
       command("Delete…", {id: "delete", class: "danger"}, remove)),
     resultLine(), conflict, ...store.extras?.(key, seen, input) ?? []]};
 }
@@ -108,15 +120,18 @@ async function creationPanel(store, parent) {
   async function create() {
     if (!name.value) throw refusal("enter a name");
     key = parent + utf8(name.value);
+    store.checkName?.(key);
     await store.write(key, input.get()).catch(error => {
-      throw isConflict(error) ? refusal(`not created: the ${store.noun} already exists`) : error;
+      throw isConflict(error) ? refusal(`not created: the ${store.noun} already exists`)
+        : error.code == NOT_FOUND ? refusal(`create the parent ${readable(key.replace(/\/[^/]*$/, ""))} first`) : error;
     });
     return "Created.";
   }
-  return {title: `New ${store.noun}`, edited: input.edited, content: [
-    make("label", {for: "name"}, parent ? `Name, after ${readable(parent)}` : "Name"), name, ...input.elements,
+  name.onkeydown = event => event.key == "Enter" && $("store").click();
+  return {title: `New ${store.noun} ${parent ? `in ${readable(parent)}` : "at the top level"}`, edited: input.edited, content: [
+    make("label", {for: "name"}, "Name"), name, ...input.elements,
     make("div", {class: "row"}, command("Create", {id: "store", class: "primary"}, create, () => showKey(store, key))), resultLine()]};
 }
 
-const openKey = (store, key, text) => opener(keyId(store, key), text, () => keyPanel(store, key));
+const openKey = (store, key, text) => opener(keyId(store, key), text, () => keyPanel(store, key), key.endsWith("/") ? undefined : key);
 const newButton = (store, parent) => button(`New ${store.noun}`, () => openPanel("new", () => creationPanel(store, parent)), {id: "new"});

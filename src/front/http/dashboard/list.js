@@ -9,13 +9,25 @@ const ROWS = 50;
 const tabs = {};
 
 let tab, folder = "", cursors = [""], browsing = 0, waiting = 0, overview = {};
+let addressed;  // the item to open when the first page arrives
 
 const addressOf = (name, path = "") => `#${name}${path && ":"}${path.replace(/[^\w.~/-]/g, c => "%" + c.charCodeAt(0).toString(16).padStart(2, "0"))}`;
 const link = (name, path, text, attributes) => make("a", {href: addressOf(name, path), ...attributes}, text);
 const number = content => make("td", {class: "number"}, content);
 
 // A control in a row that opens the panel. Rows that look alike are reused, so `id` must determine what `open` does.
-const opener = (id, text, open) => button(text, () => openPanel(id, open), {class: "link", "data-id": id});
+// With a `path`, the item has an address.
+function opener(id, text, open, path) {
+  const control = button(text, async () => {
+    if (await openPanel(id, open) && path && $("rows").contains(control)) setAddress(path);
+  }, {class: "link", "data-id": id});
+  return Object.assign(control, {path});
+}
+
+function setAddress(path) {
+  history.replaceState(null, "", addressOf(tab, path));
+  $("to-data").href = location.hash;
+}
 
 // The beginning of a value, which may have been cut inside a character.
 function preview(base64 = "", length = 60) {
@@ -45,16 +57,15 @@ function showTabs() {
     .map(([name, {title}]) => link(name, "", title, {id: `tab-${name}`, "aria-current": name == tab})));
 }
 
-// The address is #TAB, or #TAB:PREFIX. Any other one shows the cluster.
+// The address is #TAB, or #TAB:PREFIX, which also opens an item of exactly that name. Any other address shows the cluster.
 function route() {
   const [, name, path = ""] = location.hash.match(/^#([a-z-]+)(?::(.*))?$/s) ?? [];
-  const before = tab;
   tab = Object.hasOwn(tabs, name) ? name : undefined;
   document.body.classList.toggle("data", !!tab);
   $("to-cluster").setAttribute("aria-current", !tab);
   $("to-data").setAttribute("aria-current", !!tab);
   if (!tab) return;
-  if (!panelHasEdits() && (tab != before || !$("list").checkVisibility())) closePanel();
+  if (!panelHasEdits()) closePanel();
   const {root, tools} = tabs[tab];
   const prefix = utf8(path).replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16))) || (root ?? "");
   folder = root == undefined ? "" : prefix.slice(0, prefix.lastIndexOf("/") + 1) || root;
@@ -62,6 +73,7 @@ function route() {
   $("to-data").href = location.hash;
   $("tools").replaceChildren(...tools?.(folder) ?? []);
   cursors = [""];
+  addressed = $("prefix").value && prefix;
   showTabs();
   showCrumbs();
   clearList();
@@ -69,9 +81,10 @@ function route() {
 }
 
 function summary({rows = [], next, more, note = "", message, status}) {
-  if (message) return status == 403 && tabs[tab].denied || `Cannot list this: ${message}.`;
+  if (message) return status == 403 && tabs[tab].denied || `${capitalized(message)}.`;
   if (more) return `Showing the first ${rows.length}. Enter a prefix to filter. ${note}`;
-  if (!rows.length) return note || (next ? "Nothing matches so far. The next page continues the search." : tabs[tab].empty);
+  if (!rows.length) return note || (next ? "Nothing matches so far. The next page continues the search." : tabs[tab].empty +
+    (admitted == "browser" ? " You see only what your roles may read." : ""));
   return `${next || cursors.length > 1 ? `Page ${cursors.length}. ` : ""}Updated every second. ${note}`;
 }
 
@@ -97,6 +110,9 @@ async function browse(again) {
   fillTable($("rows"), rows.length ? titles : [], rows.map(cells => cells.map(cell => cell?.tagName == "TD" ? cell : make("td", {}, cell))));
   if (again && before.size) for (const row of body.rows) if (!before.has(row)) row.classList.add("changed");
   markSelected();
+  if (addressed && !panel) [...body.querySelectorAll(".link")].find(control => control.path == addressed)?.click();
+  if (!page.message) addressed = undefined;
+  if (again) panel?.watch?.().catch(() => {});
   fill($("count"), summary(page));
   $("previous").hidden = cursors.length == 1;
   $("next").hidden = !next;
@@ -114,7 +130,9 @@ $("prefix").oninput = () => turnPage([""]);
 $("prefix").onkeydown = event => {
   if (event.key != "Enter") return;
   const typed = utf8($("prefix").value);  // a path opens its folder
-  location.hash = addressOf(tab, typed.startsWith("/") && folder.startsWith("/") ? typed : folder + typed);
+  const address = addressOf(tab, typed.startsWith("/") && folder.startsWith("/") ? typed : folder + typed);
+  if (location.hash == address) route();
+  else location.hash = address;
 };
 onhashchange = route;
 document.onkeydown = event => {

@@ -1,6 +1,6 @@
 // The panel beside the list, which shows one item. On a narrow screen it replaces the list.
 
-let panel;  // {id, edited, back}; undefined while it is closed
+let panel;  // {id, edited, watch, back}; undefined while it is closed
 
 function tell(id, look = "", text = "") {
   if (!$(id)) return;
@@ -13,6 +13,7 @@ const mayLeavePanel = async () => !panelHasEdits() || confirmed("Discard your ch
 
 function closePanel() {
   const back = panel?.back, focused = $("panel").contains(document.activeElement);
+  if (tab && back?.path && location.hash == addressOf(tab, back.path) && !$("prefix").value) setAddress(folder);
   panel = undefined;
   $("panel").hidden = true;
   $("panel").replaceChildren();
@@ -26,7 +27,7 @@ function fillPanel(title, ...content) {
   $("panel").replaceChildren(make("div", {class: "ends"}, make("h2", {class: "name"}, title), close), ...content);
 }
 
-// `load()` gives {title, content, edited}. Resolves to false if another item was opened meanwhile.
+// `load()` gives {title, content, edited, watch}. `watch()` runs every second. Resolves to false if another item was opened meanwhile.
 async function showPanel(id, load) {
   const own = panel = {id, back: $("panel").contains(document.activeElement) ? panel?.back : document.activeElement};
   if ($("panel").hidden) fillPanel("Loading…");
@@ -35,10 +36,10 @@ async function showPanel(id, load) {
   $("browser").classList.add("split");
   tell("notice");
   markSelected();
-  const {title, content, edited} = await load().catch(({message}) =>
+  const {title, content, edited, watch} = await load().catch(({message}) =>
     ({title: "Cannot open this", content: [make("p", {id: "result", class: "unavailable"}, `${capitalized(message)}.`)]}));
   if (panel != own) return false;
-  own.edited = edited;
+  Object.assign(own, {edited, watch});
   fillPanel(title, ...content);
   $("panel").inert = false;
   ($("name") ?? $("panel")).focus();
@@ -51,7 +52,7 @@ const resultLine = () => make("p", {id: "result", role: "status"});
 
 // What to say about a failed change. Without an answer, it may have been applied.
 function failureText({message, status, code}) {
-  const unknown = !status || [2, 4, 14].includes(code) || status > 501;
+  const unknown = (!status || [2, 4, 14].includes(code) || status > 501) && !message.includes("nothing was changed");
   return `${capitalized(message)}.${unknown ? " The change may have been applied: check before you retry." : ""}`;
 }
 
@@ -63,20 +64,25 @@ function command(label, attributes, work, reopen) {
     if (busy) return;
     const own = panel, inPanel = $("panel").contains(currentTarget);
     const line = () => inPanel && panel == own ? "result" : "notice";
+    const fields = inPanel ? [...$("panel").querySelectorAll("textarea, #name")] : [];
     busy = true;
+    fields.forEach(field => field.readOnly = true);  // what is typed now would be lost
     currentTarget.setAttribute("aria-busy", true);
     tell(line());
+    const slow = setInterval(() => $("confirm").open || $(line())?.textContent || tell(line(), "degraded", "Waiting for the member…"), 1e3);
     try {
       const text = await work();
-      if (!text) return;
+      if (!text) return tell(line());
       const here = line() == "result";
-      if (here && !reopen) closePanel();
+      if (here && !reopen) closePanel(), $("notice").focus();
       tell(here && await reopen?.() ? "result" : "notice", "healthy", text);
       browse();
     } catch (error) {
       tell(line(), "unavailable", failureText(error));
     } finally {
+      clearInterval(slow);
       busy = false;
+      fields.forEach(field => field.readOnly = false);
       currentTarget.removeAttribute("aria-busy");
     }
   }, attributes);

@@ -65,7 +65,7 @@ async function streamPanel(stream) {
     make("h3", {}, "Entries"), peekButton(stream)]};
 }
 
-const openStream = name => opener(`stream:${name}`, preview(name, 160), () => streamPanel(name));
+const openStream = name => opener(`stream:${name}`, preview(name, 160), () => streamPanel(name), atob(name));
 
 tabs.queues = {
   title: "Queues", empty: "No queues or topics found.", denied: "Permission denied: enter a prefix that you have permission to read.",

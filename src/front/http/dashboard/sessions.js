@@ -3,12 +3,13 @@
 const LEASE_KEYS_MAX = 1000;  // the member returns all keys of a lease, or none
 
 tabs.locks = {
-  title: "Locks", empty: "No locks found.",
+  title: "Locks", empty: "No locks of etcd’s or Synod’s clients found.",
   async list(prefix) {
     const {locks = [], more} = await call("synod/v1/lock/list", {prefix: btoa(prefix)});
     const rows = locks.map(({name, length, first = {}}) =>
       [preview(name, 160), preview(first.value ?? first.key), number(first.create_revision ?? "–"), number(count(length - 1))]);
-    return {titles: ["Lock or election", "Holder", "Token", "Other clients"], rows, more};
+    return {titles: ["Lock or election", "Holder", "Token", "Other clients"], rows, more,
+      note: rows.length && (overview.zookeeper || overview.consul) ? "ZooKeeper’s and Consul’s locks are listed with their sessions." : ""};
   },
 };
 

@@ -6,7 +6,7 @@ const hex = id => BigInt.asUintN(64, BigInt(id)).toString(16);
 const unlessMissing = error => error.code == NOT_FOUND ? undefined : Promise.reject(error);
 const children = (method, prefix, from) => call(`synod/v1/browser/${method}`, {prefix: btoa(prefix), from, limit: ROWS});
 const valueCell = ({value, value_size}) => value || !value_size ? preview(value) : make("small", {}, exactSize(value_size));
-const shortened = raw => preview(btoa(raw), 160);
+const shortened = raw => preview(btoa(raw), 160).replace(/^ | $/g, escaped);
 
 // Keys are binary strings here. The empty end is no end.
 const endOf = prefix => prefix.replace(/\xff+$/, "").replace(/.$/s, c => String.fromCharCode(c.charCodeAt(0) + 1));
@@ -50,7 +50,7 @@ async function served(prefix) {
 }
 
 async function swap(key, seen, operation) {
-  const compare = [{key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: seen?.mod_revision ?? 0}];
+  const compare = [{key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: seen?.revision ?? 0}];
   const {succeeded} = await call("v3/kv/txn", {compare, success: [operation]});
   if (!succeeded) throw Object.assign(refusal("the key has changed"), {code: ABORTED});
 }
@@ -67,7 +67,11 @@ function historyOf(key, newest, input) {
       const {mod_revision, version: ordinal, value = ""} = at, raw = atob(value);
       const older = ordinal == 1 ? undefined : await versionAt(key, String(BigInt(mod_revision) - 1n))
         .catch(error => error.message.includes("compacted") ? undefined : Promise.reject(error));
-      const restore = button("Copy to the editor", () => { input.set(raw); $("value").focus(); }, {class: "link"});
+      const restore = button("Copy to the editor", async () => {
+        if (!await mayLeavePanel()) return;
+        input.set(raw);
+        $("value").focus();
+      }, {class: "link"});
       items.push(make("div", {class: "item version"},
         make("div", {class: "ends"}, make("b", {}, `Version ${ordinal}, revision ${mod_revision}`), at == newest ? make("small", {}, "current") : restore),
         older ? difference(atob(older.value ?? ""), raw) : excerpt(raw), older || ordinal == 1 ? "" : make("small", {}, "Earlier versions have been compacted.")));
@@ -80,10 +84,10 @@ function historyOf(key, newest, input) {
 }
 
 const etcd = {
-  name: "keys", noun: "key",
+  name: "keys", noun: "key", kind: "etcd key", listing: "keys",
   async read(key) {
     const pair = await versionAt(key);
-    return pair && {pair, mod_revision: pair.mod_revision, value: atob(pair.value ?? ""), facts: {"Version": pair.version,
+    return pair && {pair, revision: pair.mod_revision, value: atob(pair.value ?? ""), facts: {"Version": pair.version,
       "Modified": `revision ${pair.mod_revision}`, "Created": `revision ${pair.create_revision}`, "Lease": pair.lease && hex(pair.lease)}};
   },
   write: (key, value, seen) => swap(key, seen, {request_put: {key: btoa(key), value: btoa(value), ignore_lease: !!seen}}),
@@ -111,19 +115,27 @@ const timeAndZxid = (ms, zxid) => zxid && `${ms ? `${new Date(Number(ms)).toLoca
 const writeZnode = (verb, path, fields) => call("synod/v1/browser/write-znode", {verb, path: btoa(path), ...fields});
 
 const zookeeper = {
-  name: "znodes", noun: "znode",
+  name: "znodes", noun: "znode", kind: "znode", listing: "znodes",
   async read(path) {
     const node = await call("synod/v1/browser/get-znode", {path: btoa(path)}).catch(unlessMissing);
     if (!node) return;
     const {version = 0, children = 0, ephemeral_owner: owner, acl = []} = node;
-    return {version, children, owner, value: atob(node.data ?? ""), facts: {"Version": version,
-      "Children": !owner && link("znodes", path.replace(/\/?$/, "/"), children ? `Show ${count(children)}` : "None; open it to add one"),
+    return {version, revision: version, czxid: node.czxid, children, owner, value: atob(node.data ?? ""), facts: {"Version": version,
+      "Children": !owner && link("znodes", path.replace(/\/?$/, "/"), children ? `Show ${count(children)}` : "Show (none yet)"),
       "Modified": timeAndZxid(node.mtime, node.mzxid), "Created": timeAndZxid(node.ctime, node.czxid),
       "Ephemeral": owner && `session 0x${hex(owner)}`, "ACL": acl.map(aclText).join(", ")}};
   },
-  write: (path, value, seen) => writeZnode(seen ? "SET" : "CREATE", path, {data: btoa(value), version: seen?.version}),
-  async remove(path, {version, children}) {
-    while ((await writeZnode("DELETE", path, {version, recursive: children > 0})).more) tell("result", "degraded", "Deleting… Keep this page open.");
+  write: (path, value, seen) => writeZnode(seen ? "SET" : "CREATE", path, {data: btoa(value), version: seen?.version, czxid: seen?.czxid}),
+  async remove(path, {version, czxid, children}) {
+    let begun = false;
+    try {
+      while ((await writeZnode("DELETE", path, {version, czxid, recursive: children > 0})).more) {
+        begun = true;
+        tell("result", "degraded", "Deleting… Keep this page open.");
+      }
+    } catch (error) {
+      throw begun ? refusal(`only part of the subtree was deleted: ${error.message}`) : error;
+    }
     if (tab == "znodes" && folder.startsWith(`${path}/`)) history.replaceState(null, "", addressOf(tab, path.replace(/[^/]*$/, ""))), route();
   },
   warning: ({children, owner}) => children ? `It has ${plural(children, "child", "children")}. Everything below it is deleted too.`
@@ -152,14 +164,17 @@ tabs.znodes = {
 const writeConsul = (verb, key, fields) => call("synod/v1/consul/write-key", {verb, key: btoa(key), ...fields});
 
 const consulKeys = {
-  name: "consul-keys", noun: "key",
+  name: "consul-keys", noun: "Consul key", kind: "Consul key", listing: "consul-keys",
   async read(key) {
     const entry = await call("synod/v1/consul/get-key", {key: btoa(key)}).catch(unlessMissing);
-    return entry && {...entry, value: atob(entry.value ?? ""),
+    return entry && {...entry, revision: entry.modify_index, value: atob(entry.value ?? ""),
       facts: {"Modified": `index ${entry.modify_index}`, "Created": `index ${entry.create_index}`, "Flags": entry.flags, "Locked by": entry.session}};
   },
   write: (key, value, seen) => writeConsul("SET", key, {value: btoa(value), flags: seen?.flags, index: seen?.modify_index}),
   remove: (key, seen) => writeConsul("DELETE", key, {index: seen.modify_index}),
+  checkName(key) {
+    if (/^\/|\/\/|(^|\/)\.\.?(\/|$)/.test(key)) throw refusal("Consul’s clients cannot read a key that begins with / or contains //, /./ or /../");
+  },
   warning: ({session}) => session ? "A session holds it as a lock." : "",
 };
 
