@@ -47,7 +47,7 @@ set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_C_FLAGS_RELEASE "-O2 -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
 add_compile_options(-fno-strict-aliasing -fstack-protector-strong -Werror=implicit-function-declaration)
 add_compile_definitions(_GNU_SOURCE SYNOD_VERSION="${PROJECT_VERSION}")
-include_directories(without_libuv ${root}/src ${NGHTTP2_INCLUDE_DIRS} ${PROTOBUFC_INCLUDE_DIRS} ${SSL_INCLUDE_DIRS})
+include_directories(${root}/src ${NGHTTP2_INCLUDE_DIRS} ${PROTOBUFC_INCLUDE_DIRS} ${SSL_INCLUDE_DIRS})
 
 # Only the messages that the library lists as its sources are generated.
 set(generated ${PROJECT_BINARY_DIR}/proto)

@@ -58,7 +58,7 @@ void dial_open_as(struct dial *dial, struct cli_host *host, const struct net_add
                                              on_writable, on_lost, on_closed};
     struct sockaddr_storage found[NET_ADDRESSES_MAX];
     uint32_t count;
-    int error = net_address_resolve(address, found, &count);
+    int error = net_address_resolve(address, found, &count) == 0 ? 0 : UV_EAI_NONAME;
     *dial = (struct dial){.open = error == 0};
     buffer_init(&dial->input, cli_mem(), INT32_MAX);
     struct net_address named = *address;

@@ -1,5 +1,5 @@
 /* Addresses: from URLs to what sockets take, and back to text. */
-#include "net/net.h"
+#include "net/address.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -227,10 +227,10 @@ int net_address_resolve(const struct net_address *address, struct sockaddr_stora
         return 0;
     *ret_count = 0;
     if (getaddrinfo(address->host, NULL, &hints, &found) != 0)
-        return UV_EAI_NONAME;
+        return -1;
     *ret_count = net_address_collect(found, address->port, ret_addresses);
     freeaddrinfo(found);
-    return *ret_count > 0 ? 0 : UV_EAI_NODATA;
+    return *ret_count > 0 ? 0 : -1;
 }
 
 void net_errno_text(int number, struct text *text)

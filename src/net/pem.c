@@ -1,6 +1,6 @@
 #include "net/pem.h"
 
-#include "net/net.h"
+#include "net/address.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -356,3 +356,33 @@ void secure_take(struct net_stream *stream, struct bytes bytes)
     if (waits < 0 || (error != 0 && error != UV_EAGAIN))
         stream->events->lost(stream, waits < 0 ? waits : error);
 }
+
+/* The other side's certificate, if it was asked for and is good. */
+static X509 *verified(const struct net_stream *stream)
+{
+    const SSL *ssl = stream->secure != NULL ? stream->secure->ssl : NULL;
+    bool good = ssl != NULL && (SSL_get_verify_mode(ssl) & SSL_VERIFY_PEER) != 0 &&
+                SSL_get_verify_result(ssl) == X509_V_OK;
+    return good ? SSL_get0_peer_certificate(ssl) : NULL;
+}
+
+bool net_stream_name(const struct net_stream *stream, struct text *name)
+{
+    return verified(stream) != NULL && !tls_config_of(stream->secure->ssl)->ignores_name &&
+           verify_common_name(verified(stream), name);
+}
+
+bool net_stream_subject(const struct net_stream *stream, struct text *subject)
+{
+    const unsigned long in_utf8 = XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
+    BIO *printed = verified(stream) != NULL ? BIO_new(BIO_s_mem()) : NULL;
+    char *data = NULL;
+    bool good =
+        printed != NULL &&
+        X509_NAME_print_ex(printed, X509_get_subject_name(verified(stream)), 0, in_utf8) > 0;
+    long size = good ? BIO_get_mem_data(printed, &data) : 0;
+    if (good)
+        text_bytes(subject, bytes_of(data, (size_t)size));
+    BIO_free(printed);
+    return good && !subject->truncated;
+}

@@ -8,8 +8,7 @@
 #define SYNOD_NET_SECURE_H
 
 #include "net/net.h"
-
-#include <openssl/ssl.h>
+#include "net/verify.h"
 
 struct secure {
     SSL *ssl;
@@ -20,7 +19,6 @@ struct secure {
     bool plain_too; /* who does not begin with a handshake may speak plainly */
 };
 
-/* secure.c */
 /* A connection that begins now, as the files are now; `to` is NULL if it was accepted. */
 SSL *secure_begin(struct net_tls *tls, const struct net_address *to);
 void secure_attach(struct net_stream *stream, SSL *ssl);
@@ -36,22 +34,5 @@ void secure_greet(struct net_stream *stream);
 int secure_write(struct net_stream *stream, const uv_buf_t *vectors, unsigned count);
 /* Says that nothing more will come, if the system takes it at once. */
 void secure_farewell(struct net_stream *stream);
-
-/* tls.c */
-/* The context for a new connection: the files are looked at. */
-SSL_CTX *tls_context(struct net_tls *tls);
-const struct net_tls_config *tls_config_of(const SSL *ssl);
-bool tls_is_revoked(const SSL *ssl, X509 *certificate);
-
-/* verify.c */
-/* For SSL_CTX_set_cert_verify_callback: verifies the chain, then extended key usage, revocation
- * and names. */
-int verify_certificate(X509_STORE_CTX *store, void *unused);
-/* The certificate of the other side has to be for this host. False: there is no memory. */
-bool verify_expect(SSL *ssl, const struct net_address *to);
-/* False: it has none, or one that is not whole. */
-bool verify_common_name(X509 *certificate, struct text *name);
-/* Why the last call on `ssl` failed, for a person; empties OpenSSL's queue of errors. */
-void verify_explain(const SSL *ssl, struct text *reason);
 
 #endif

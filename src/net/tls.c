@@ -1,7 +1,7 @@
 /* From the files of TLS to OpenSSL's context, at first and whenever they change. */
 #include "net/chain.h"
 #include "net/pem.h"
-#include "net/secure.h"
+#include "net/verify.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>

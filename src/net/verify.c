@@ -1,7 +1,7 @@
 /* What OpenSSL does not know about certificates: who is meant by one, which names are let in, and
  * how to tell people why somebody was not. */
+#include "net/verify.h"
 #include "net/chain.h"
-#include "net/secure.h"
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
@@ -154,15 +154,6 @@ int verify_certificate(X509_STORE_CTX *store, void *unused)
                         X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
 }
 
-/* The other side's certificate, if it was asked for and is good. */
-static X509 *verified(const struct net_stream *stream)
-{
-    const SSL *ssl = stream->secure != NULL ? stream->secure->ssl : NULL;
-    bool good = ssl != NULL && (SSL_get_verify_mode(ssl) & SSL_VERIFY_PEER) != 0 &&
-                SSL_get_verify_result(ssl) == X509_V_OK;
-    return good ? SSL_get0_peer_certificate(ssl) : NULL;
-}
-
 bool verify_expect(SSL *ssl, const struct net_address *to)
 {
     const char *host = to->local ? "localhost" : to->host;
@@ -174,27 +165,6 @@ bool verify_expect(SSL *ssl, const struct net_address *to)
     char bare[HOST_SIZE]; /* Go's servers refuse a server name with a final dot */
     return SSL_set1_host(ssl, host) == 1 &&
            (!bare_host(host, bare) || SSL_set_tlsext_host_name(ssl, bare) == 1);
-}
-
-bool net_stream_name(const struct net_stream *stream, struct text *name)
-{
-    return verified(stream) != NULL && !tls_config_of(stream->secure->ssl)->ignores_name &&
-           verify_common_name(verified(stream), name);
-}
-
-bool net_stream_subject(const struct net_stream *stream, struct text *subject)
-{
-    const unsigned long in_utf8 = XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
-    BIO *printed = verified(stream) != NULL ? BIO_new(BIO_s_mem()) : NULL;
-    char *data = NULL;
-    bool good =
-        printed != NULL &&
-        X509_NAME_print_ex(printed, X509_get_subject_name(verified(stream)), 0, in_utf8) > 0;
-    long size = good ? BIO_get_mem_data(printed, &data) : 0;
-    if (good)
-        text_bytes(subject, bytes_of(data, (size_t)size));
-    BIO_free(printed);
-    return good && !subject->truncated;
 }
 
 /* --- Reasons ----------------------------------------------------------------------------------*/

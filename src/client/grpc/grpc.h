@@ -9,8 +9,9 @@
 #ifndef SYNOD_CLIENT_GRPC_GRPC_H
 #define SYNOD_CLIENT_GRPC_GRPC_H
 
+#include "net/address.h"
 #include "net/grpc_code.h"
-#include "net/net.h"
+#include "net/tls.h"
 
 #include <protobuf-c/protobuf-c.h>
 #include <pthread.h>

@@ -5,7 +5,7 @@
  * what OpenSSL has made of them. */
 #include "client/grpc/internal.h"
 
-#include "net/secure.h"
+#include "net/verify.h"
 
 #include <errno.h>
 #include <netinet/tcp.h>

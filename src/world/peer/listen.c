@@ -77,7 +77,7 @@ static int listen_on_name(struct real_world *real, const struct net_address *add
     uint32_t count;
     uint32_t good = 0;
     int missing = 0;
-    int error = net_address_resolve(address, addresses, &count);
+    int error = net_address_resolve(address, addresses, &count) == 0 ? 0 : UV_EAI_NONAME;
     for (uint32_t i = 0; error == 0 && i < count; i++) {
         if (!demands.ipv6_taken)
             net_address_dual_stack(&addresses[i]);
