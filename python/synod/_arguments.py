@@ -5,6 +5,8 @@ import os
 from collections.abc import Sequence
 from typing import Any, Protocol, TypeAlias
 
+from ._errors import InvalidError
+
 Data: TypeAlias = str | bytes | bytearray | memoryview
 File: TypeAlias = str | os.PathLike[str]
 
@@ -75,7 +77,7 @@ def milliseconds(name: str, value: object, most: int = _INT64_MAX) -> int:
 
 
 def ttl(value: object) -> int:
-    if not 0 < seconds("ttl", value) <= _UINT32_MAX:
+    if (isinstance(value, (int, float)) and value <= 0) or seconds("ttl", value) > _UINT32_MAX:
         raise ValueError(f"ttl must be more than 0 and at most {_UINT32_MAX} seconds, not {value}")
     return math.ceil(seconds("ttl", value))
 
@@ -110,6 +112,9 @@ def config(endpoints: object, request_timeout: object, insecure: object, **texts
     if not isinstance(insecure, bool):
         raise TypeError(f"insecure must be True or False, not {type(insecure).__name__}")
     fields: dict[str, Any] = {name: text(name, value) for name, value in {"endpoints": endpoints, **texts}.items() if value is not None}
+    for name in fields.keys() & {"cacert", "cert", "key"}:
+        if fields[name] and not os.access(fields[name], os.R_OK):  # libsynod would keep retrying
+            raise InvalidError(f"cannot read {name} {os.fsdecode(fields[name])!r}: check the path and its permissions")
     if request_timeout is not None:
         fields["timeout_ms"] = milliseconds("timeout", request_timeout, _UINT32_MAX)
         if fields["timeout_ms"] == 0:

@@ -1,6 +1,8 @@
 """The blocking API. Each class wraps its namesake in `synod.aio`, which has the logic, signatures and method docs."""
 
 import functools
+import inspect
+import re
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar
 
@@ -40,6 +42,9 @@ def _wrapping(method: Callable[Concatenate[Any, P], Inner], wrap: Callable[[Inne
         return wrap(method(self._inner, *args, **kwargs))
 
     functools.update_wrapper(call, method)
+    signature = inspect.signature(method)  # for help(), which would name the asyncio class
+    result = re.sub(r"synod\.aio\.(_\w+\.)?", "synod.", inspect.formatannotation(signature.return_annotation))
+    vars(call)["__signature__"] = signature.replace(return_annotation=result)
     return call
 
 
@@ -167,6 +172,8 @@ def _taken(take: Coroutine[Any, Any, aio.Job | None]) -> Job | None:
 class Queue(_Wrapper[aio.Queue]):
     """A work queue with at-least-once delivery, from `Connection.queue`. Iteration takes jobs without end."""
 
+    configure = _blocking(aio.Queue.configure)
+    retry_dead = _blocking(aio.Queue.retry_dead)
     push = _blocking(aio.Queue.push)
     take = _wrapping(aio.Queue.take, _taken)
 

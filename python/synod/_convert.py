@@ -37,7 +37,7 @@ def _struct_to_c(kind: Any, value: Any, keep: list[Any]) -> Any:
         value = {"key": value}
     if not isinstance(value, dict):
         wanted = "str or bytes" if "data" in fields or "prefix" in fields else "a dictionary"
-        raise TypeError(f"expected {wanted} for {kind.cname}, not {type(value).__name__}")
+        raise TypeError(f"expected {wanted}, not {type(value).__name__}")
     for name in value.keys() - fields.keys():
         raise TypeError(f"{kind.cname} has no field {name!r}; it has {', '.join(fields)}")
     members = {name: to_c(fields[name], one, keep) for name, one in value.items()}

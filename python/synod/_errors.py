@@ -63,7 +63,7 @@ class PermissionDeniedError(RefusedError):
 
 
 class BusyError(NotAppliedError):
-    """The lock did not become free in time."""
+    """The lock was not acquired in time. It may be held, or the cluster may be slow or without a quorum."""
 
     status = "SYNOD_BUSY"
 

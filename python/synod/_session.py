@@ -8,15 +8,18 @@ task that another one reads, and Ctrl-C always finds the interpreter in control.
 """
 
 import atexit
+import ctypes
 import os
 import select
 import sys
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._convert import call_c, call_into, from_c, to_c
+from . import _protobuf
+from ._convert import bytes_from_c, call_c, call_into, from_c, to_c
 from ._errors import ClosedError, Error, ForkError, UnknownOutcomeError, error_from_c, log
 from ._library import ffi, lib
 from ._waiting import Alarm, Waiters
@@ -25,6 +28,7 @@ T = TypeVar("T")
 
 _linux: Any = os  # older type stubs lack eventfd
 _DEFAULT_TIMEOUT_MS = 5000  # libsynod's
+_DRAIN_POLL_MS = 20
 _open_sessions: set["Session"] = set()
 
 
@@ -51,6 +55,8 @@ class Session:
         self.waiters: dict[Any, Waiters] = {}  # by task pointer
         self.pinned: set[Call] = set()  # locks, leases and writes that outlive the user's references
         self.detached: set[Call] = set()  # requests that run to their end without a waiter
+        self.duties: weakref.WeakSet[Call] = weakref.WeakSet()  # releases and acknowledgements in flight
+        self.closes_at_exit = False
         self._pid = os.getpid()
         self._finished = False
         self._closers = Waiters(new_alarm)
@@ -107,6 +113,12 @@ class Session:
         finally:
             call.end()
 
+    async def call(self, method: str, *fields: tuple[int, int | bytes]) -> tuple[dict[int, int], dict[int, bytes]]:
+        """Calls a gRPC method that may safely be repeated. See `_protobuf` for the fields and the result."""
+        request = _protobuf.encode(*fields)
+        reply = await self.request(lambda one: bytes_from_c(one.bytes), "call", method, request, lib.SYNOD_CALL_REPEATABLE, writes=True)
+        return _protobuf.decode(reply)
+
     def check_reachable(self) -> None:
         """Raises UnavailableError if no member has been reachable for a whole timeout."""
         error = ffi.new("struct synod_error *")
@@ -122,12 +134,23 @@ class Session:
                 _linux.eventfd_write(self.event_fd, 1)
 
     async def close(self) -> None:
-        """Returns when everything held has been given back, or libsynod has given up."""
+        """Returns when everything held has been released, or libsynod has given up."""
         self.begin_close()
         # A finalizer or a signal handler must not wait for the code that it has interrupted.
         interrupts = threading.current_thread() is self._thread or self.lock._is_owned()  # type: ignore[attr-defined]
         if not self.forked and not interrupts and not sys.is_finalizing():
             await self._closers.until(lambda: self._finished or None)
+
+    def close_after_interpreter(self) -> None:
+        """Keeps the session usable for exit handlers and finalizers. A C exit handler then releases what is held."""
+        if self.forked:
+            return
+        with self.lock:
+            if not self.closed:
+                self.closes_at_exit = True
+                _open_sessions.discard(self)
+                function, handle = (ctypes.c_void_p(int(ffi.cast("uintptr_t", one))) for one in (lib.synod_close, self.handle))
+                ctypes.CDLL(None)["__cxa_atexit"](function, handle, None)
 
     def join(self) -> None:
         self._thread.join()
@@ -147,8 +170,8 @@ class Session:
             while not self.closed:
                 self._deliver(poller, None)
             deadline = time.monotonic() + self.timeout
-            while self.detached and (left := deadline - time.monotonic()) > 0:
-                self._deliver(poller, left * 1000)
+            while (self.detached or self.duties) and time.monotonic() < deadline:
+                self._deliver(poller, _DRAIN_POLL_MS)
         finally:
             self._free()
 
@@ -158,8 +181,9 @@ class Session:
             handle, self.handle = self.handle, None
         for waiters in self.waiters.copy().values():
             waiters.wake()
-        lib.synod_close(handle)
-        os.close(self.event_fd)
+        if not self.closes_at_exit:
+            lib.synod_close(handle)
+            os.close(self.event_fd)
         self.pinned.clear()
         _open_sessions.discard(self)
         self._finished = True
@@ -245,6 +269,8 @@ class Call:
                     self.ended = True
                     self.session.waiters.pop(handle, None)
                     successor.register()
+                    if duty is not None:
+                        self.session.duties.add(successor)
                 else:  # an argument was wrong
                     self.slot = [handle]
             return successor
@@ -282,9 +308,10 @@ class Call:
         look()
 
     def end(self) -> None:
-        """Frees the task. libsynod gives back its lock, lease or job in the background."""
+        """Frees the task. libsynod releases its lock, lease or job in the background."""
         self.ended = True
         self.session.detached.discard(self)
+        self.session.duties.discard(self)
         if not self.slot or self.session.handle is None or self.session.forked:
             return
         with self.session.lock:
@@ -309,7 +336,7 @@ class Call:
 
 @atexit.register
 def _close_all() -> None:
-    """Gives back locks, leases and jobs, so that others need not wait for them to expire."""
+    """Releases locks, leases and jobs, so that others need not wait for them to expire."""
     sessions = [session for session in _open_sessions.copy() if not session.forked]
     for session in sessions:
         session.begin_close()

@@ -27,6 +27,12 @@ _clients: "weakref.WeakSet[Client]" = weakref.WeakSet()
 _failed_processes: set[int] = set()  # a write failed there, and no call could raise it
 
 
+def _report(failed: list[Write]) -> None:
+    for write in failed:
+        write.log_failure()
+        _failed_processes.add(os.getpid())
+
+
 def _bind(name: str, given: tuple[Any, ...], keywords: dict[str, Any]) -> list[Any]:
     """Orders the arguments of synod_NAME. A keyword names a parameter, a field of the last one, or a field of `keys`."""
     names, kinds = PARAMETERS[name][1:], ffi.typeof(getattr(lib, f"synod_{name}")).args[1:]
@@ -74,7 +80,12 @@ class _Handle:
                 result._started_by(sys._getframe().f_back)
             return result
 
+        call.__name__ = name
+        call.__doc__ = f"{name}({', '.join(PARAMETERS[name][1:])}): see synod_{name} in synod.h, or `man libsynod`."
         return call
+
+    def __dir__(self) -> list[str]:
+        return sorted({*super().__dir__(), *(name for name in PARAMETERS if hasattr(self, name))})
 
     def __enter__(self) -> "Self":
         return self
@@ -123,7 +134,7 @@ class Client(_Handle):
             run(self._session.close())
 
     def close(self) -> None:
-        """Completes the writes that are under way, gives back what is held, and disconnects. Raises if such a write fails."""
+        """Completes the writes that are under way, releases what is held, and disconnects. Raises if such a write fails."""
         failed = self._close()
         for write in failed[1:]:
             write.log_failure()
@@ -138,9 +149,8 @@ class Client(_Handle):
             self.close()
 
     def __del__(self) -> None:
-        for write in self._close():
-            write.log_failure()
-            _failed_processes.add(os.getpid())
+        exiting = "_session" in vars(self) and self._session.closes_at_exit  # other finalizers may still use it
+        _report(self._ledger.finish_all() if exiting else self._close())
 
 
 class Task(_Handle):
@@ -220,6 +230,7 @@ class Task(_Handle):
         try:
             answered = run(self._call.waiters.until(write.poll, timeout))
         finally:
+            write.timed_out = not answered
             if answered or write.may_wait_forever:
                 self._write = None
                 self.client._ledger.forget(write)
@@ -251,9 +262,12 @@ class Task(_Handle):
             warnings.warn(message, RuntimeWarning, stacklevel=3)
 
     def end(self) -> None:
-        """Ends the task, and gives back its lock, lease or job. A write is completed first, and its failure raised."""
+        """Ends the task, and releases its lock, lease or job. A write is completed first, and its failure raised."""
         if self.client._session.forked or self.client._session.closed:
             return
+        if self._write is not None and self._write.timed_out:
+            self.client._ledger.drop(self._write)
+            self._write, self._call = None, Call(self.client._session)
         try:
             self._complete()
             self.client._ledger.wait_for_dropped()  # they may depend on this lock
@@ -276,9 +290,12 @@ class Task(_Handle):
 
 
 @atexit.register
-def _close_clients() -> None:
-    """Runs before the sessions' own handler, which was registered earlier."""
-    for client in list(_clients):
-        client.__del__()
+def _finish_writes() -> None:
+    """Runs before the sessions' own handler, which was registered earlier. Later handlers may still use the clients."""
+    clients = [client for client in _clients if not client._session.forked]
+    for client in clients:
+        _report(client._ledger.finish_all())
     if os.getpid() in _failed_processes:
-        fail_at_exit()
+        fail_at_exit()  # C's handlers run in reverse order, so this one comes last
+    for client in clients:
+        client._session.close_after_interpreter()

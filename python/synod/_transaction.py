@@ -116,6 +116,8 @@ def _operation(operation: object) -> dict[str, Any]:
         return {"verb": lib.SYNOD_PUT, "keys": arguments.keys(operation.key), "value": value, "lease": lease}
     if not isinstance(operation, (Get, Delete)):
         raise TypeError(f"an operation must be synod.Get, synod.Put or synod.Delete, not {type(operation).__name__}")
+    if isinstance(operation, Delete) and operation.prefix:
+        arguments.nonempty("prefix", operation.key)
     keys = arguments.keys(operation.key, operation.prefix, operation.end)
     if isinstance(operation, Delete):
         return {"verb": lib.SYNOD_DELETE, "keys": keys}

@@ -6,6 +6,7 @@
 | calls `end()`, or leaves the task's `with` block | there | is raised there |
 | drops the task later | by the client's next call | is logged at once, and raised by that call |
 | keeps the task | by `close()` | is raised there |
+| gives up after `wait(timeout)` | by `close()` | is only logged: the program knows that it has no answer |
 
 If no call is left that could raise a failure, it is logged and the process exits with status 1.
 """
@@ -46,21 +47,22 @@ class Write:
         self.may_wait_forever = may_wait_forever
         self.reply: Any = None
         self.error: Error | None = None
-        self._answered = False
+        self.timed_out = False  # the program's own wait
+        self.answered = False
         self._logged = False
 
     def poll(self) -> bool | None:
         self.call.session.check_process()
         with self.call.session.lock:
-            if not self._answered:
+            if not self.answered:
                 try:
                     self.reply = self.call.poll(from_c)
-                    self._answered = self.reply is not None
+                    self.answered = self.reply is not None
                 except NoMoreReplies:
-                    self._answered = True
+                    self.answered = True
                 except Error as error:
-                    self._answered, self.error = True, error.with_traceback(None)
-        return self._answered or None
+                    self.answered, self.error = True, error.with_traceback(None)
+        return self.answered or None
 
     def failure(self) -> Error | None:
         error = self.error
@@ -110,7 +112,17 @@ class Ledger:
 
     def drop(self, write: Write) -> None:
         """Called by a finalizer, so it does not wait."""
-        if write in self._unseen:
+        if write in self._unseen and write.timed_out:
+
+            def look() -> None:
+                write.log_failure()
+                if write.answered:
+                    write.call.waiters.callbacks.discard(look)
+                    self.forget(write)
+
+            write.call.waiters.callbacks.add(look)
+            look()
+        elif write in self._unseen:
             self._dropped[write] = None
             write.call.waiters.callbacks.add(write.log_failure)
             write.log_failure()
@@ -134,7 +146,11 @@ class Ledger:
 
     def finish_all(self) -> list[Write]:
         """Waits for all unseen writes, and returns those that failed."""
-        return [write for write in self._unseen.copy() if self._finish(write) is not None]
+        failed = [write for write in self._unseen.copy() if self._finish(write) is not None]
+        for write in failed:
+            if write.timed_out:
+                write.log_failure()
+        return [write for write in failed if not write.timed_out]
 
 
 def fail_at_exit() -> None:

@@ -38,7 +38,7 @@ class Connection:
         return self._session.closed
 
     async def close(self) -> None:
-        """Gives back all locks, leases and jobs, and disconnects. Calls that are still waiting raise."""
+        """Releases all locks, leases and jobs, and disconnects. Calls that are still waiting raise."""
         await self._session.close()
 
     def __await__(self) -> Generator[Any, None, "Connection"]:
@@ -97,10 +97,15 @@ class Connection:
         """Returns the number of keys that begin with `prefix`."""
         return (await self._read(arguments.keys(prefix, True), None, count_only=True)).total
 
-    async def put(self, key: Data, value: Data, *, lease: LeaseLike | int | None = None) -> int:
-        """Sets a key and returns the new revision. With a lease, the key is deleted when the lease ends."""
-        fields = arguments.nonempty("key", key), arguments.data("value", value), arguments.lease(lease)
-        return await self._session.request(lambda reply: int(reply.revision), "put", *fields, writes=True)
+    async def put(self, key: Data, value: Data, *, lease: LeaseLike | int | None = None, ttl: float | None = None) -> int:
+        """Sets a key and returns the new revision. The key is deleted when its `lease` ends, or after `ttl` seconds (rounded up)."""
+        fields, lease_id = (arguments.nonempty("key", key), arguments.data("value", value)), arguments.lease(lease)
+        if ttl is not None and lease is not None:
+            raise ValueError("give either lease or ttl, not both")
+        if ttl is not None:  # a lease of its own, which nobody renews
+            granted, _ = await self._session.call("/etcdserverpb.Lease/LeaseGrant", (1, arguments.ttl(ttl)))
+            lease_id = granted[2]
+        return await self._session.request(lambda reply: int(reply.revision), "put", *fields, lease_id, writes=True)
 
     async def delete(self, key: Data) -> bool:
         """Deletes a key and returns whether it existed."""

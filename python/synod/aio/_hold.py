@@ -47,7 +47,7 @@ class Hold(abc.ABC):
             raise LostError(f"{self._description} is not held")
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
-        """Waits until it is lost, and returns True. Returns False after `timeout` seconds, or once you have given it back."""
+        """Waits until it is lost, and returns True. Returns False after `timeout` seconds, or once you have released it."""
         limit, call = arguments.timeout(timeout), self._call
         if call is None:
             return False

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from .. import _arguments as arguments
+from .. import _protobuf
 from .._arguments import Data
 from .._convert import bytes_from_c, from_c
 from .._errors import BusyError
@@ -59,13 +60,16 @@ class Job(Hold):
         self._session.check_open()
         call = self._take_call()
         if call is None:
-            raise RuntimeError(f"{self._description} is already settled")
+            raise RuntimeError(f"{self._description} is already settled, or an attempt to settle it has failed")
         return await call.replace("settle", outcome, options, duty=f"settle {self._description}").conclude(read_transaction)
 
     async def ack(
         self, *, when: Iterable[Compare] = (), then: Iterable[Operation] = (), otherwise: Iterable[Operation] = ()
     ) -> TransactionResult:
-        """Completes the job, whichever branch of the optional transaction runs. Both commit atomically, so exactly once."""
+        """Completes the job, whichever branch of the optional transaction runs. Both commit atomically, so exactly once.
+
+        If the cluster refuses the transaction, the job is delivered again after its visibility timeout.
+        """
         transaction = transaction_to_c(when, then, otherwise)
         if any(transaction.values()):
             return await self._settle(lib.SYNOD_JOB_DONE, {"transaction": transaction})
@@ -77,7 +81,7 @@ class Job(Hold):
         await self._settle(lib.SYNOD_JOB_RETRY, {"retry_ms": delay_ms})
 
     async def reject(self) -> None:
-        """Makes the job a dead letter, which is not delivered again."""
+        """Makes the job a dead letter, which is not delivered again until `Queue.retry_dead`."""
         await self._settle(lib.SYNOD_JOB_DEAD, {})
 
     async def __aenter__(self) -> "Self":
@@ -97,6 +101,7 @@ class Queue:
         self._owner = owner  # keeps the connection open
         self._name = name
         self._options = options
+        self._group: bytes = options["group"] or b"workers"
         self._retry_delay = retry_delay
         self._exists = False
 
@@ -107,6 +112,31 @@ class Queue:
         """Without this, a push would create a topic, which keeps its entries."""
         if not self._exists:
             self._exists = await self._session.request(ignore, "make_queue", self._name)
+
+    async def configure(self, *, visibility_timeout: float | None = None, max_deliveries: int | None = None) -> None:
+        """Changes the given settings of this group, for all its workers.
+
+        The job of a worker that dies is delivered again after `visibility_timeout` seconds (at first 30). After
+        `max_deliveries` deliveries, a job becomes a dead letter (at first 0: never).
+        """
+        hold_ms = 30_000 if visibility_timeout is None else arguments.milliseconds("visibility_timeout", visibility_timeout)
+        if hold_ms == 0:
+            raise ValueError("visibility_timeout must be more than 0 seconds")
+        most = 0 if max_deliveries is None else arguments.integer("max_deliveries", max_deliveries, 0, 2**32 - 1)
+        given = {b"hold_ms": visibility_timeout, b"max_deliveries": max_deliveries}
+        changes = [(7, name) for name, value in given.items() if value is not None]
+        settings = _protobuf.encode((1, hold_ms), (2, most))
+        await self._create()
+        await self._session.call("/synod.v1.Stream/Configure", (1, self._name), (3, self._group), (4, settings), (6, True), *changes)
+
+    async def retry_dead(self) -> int:
+        """Returns this group's dead letters to the queue, and gives their number. `synod queue show` counts them."""
+        total, after = 0, b""
+        while True:
+            numbers, strings = await self._session.call("/synod.v1.Stream/Retry", (1, self._name), (2, self._group), (4, after))
+            total += numbers.get(2, 0)
+            if not (after := strings.get(3, b"")):
+                return total
 
     async def push(self, body: Data, *, delay: float = 0, dedupe_id: Data | None = None) -> str | None:
         """Adds a job and returns its ID. A job with a `delay` in seconds has no ID yet.

@@ -166,10 +166,28 @@ def mirror(rig):
     rig.check.equal("so has connect", *(inspect.signature(package.connect).parameters for package in (synod, synod.aio)))
 
 
+def expiry_and_dead_letters(rig, db):
+    db.put("expiring", "v", ttl=3)
+    rig.check("a key with a TTL expires", cluster.wait_until("its expiry", lambda: db.get("expiring") is None, PATIENCE, 0.1))
+    queue = db.queue("poison", retry_delay=0)
+    queue.configure(max_deliveries=2)
+    queue.configure(visibility_timeout=90)
+    queue.push("bad")
+    for _ in range(2):
+        queue.take(PATIENCE).retry()
+    rig.check.equal("a job becomes a dead letter, and can be retried",
+                    (queue.take(0), queue.retry_dead(), queue.take(PATIENCE).body), (None, 1, b"bad"))
+    rig.check("the settings are stored", "--hold 1m30s --max-deliveries 2" in (shown := rig.command("queue", "show", "poison")), shown)
+    rig.raises("a transaction cannot delete the empty prefix", ValueError, lambda: db.transaction(then=[synod.Delete("", prefix=True)]))
+
+
 def test(rig):
     status, _, errors = rig.program("\n".join(readme_blocks("python")))
     rig.check.equal("the examples of the README", (status, errors), (0, ""))
+    [example] = readme_blocks("python", "README.md")
+    rig.check.equal("and that of the project's README", rig.program(example.replace("127.0.0.1:2379", rig.endpoints)),
+                    (0, "b'cat.png'\n", ""))
     mirror(rig)
     with synod.connect(rig.cluster.endpoints, timeout=PATIENCE) as db:
-        for part in keys, watches, locks, queues, threads:
+        for part in keys, watches, locks, queues, expiry_and_dead_letters, threads:
             part(rig, db)

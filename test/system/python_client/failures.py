@@ -1,5 +1,6 @@
 """The leader is killed, and then the cluster stops answering. This part runs last."""
 import signal
+import threading
 
 import cluster
 import synod
@@ -34,6 +35,19 @@ def leader_dies(rig):
         rig.check.equal("the watch saw each once", sorted(watch.get(PATIENCE).key for _ in stored), stored)
 
 
+def close_during_ack(rig):
+    living = rig.cluster.living()
+    with synod.connect(living[0].endpoint, timeout=PATIENCE) as db:
+        db.queue("closing").push("job")
+        job = db.queue("closing").take(PATIENCE)
+        for member in living:
+            member.send(signal.SIGSTOP)
+        acknowledged = rig.background(job.ack)
+        cluster.wait_until("the request", lambda: db._inner._session.duties)
+        threading.Timer(0.3, lambda: [member.send(signal.SIGCONT) for member in living]).start()
+    rig.check.equal("close() completes another thread's acknowledgement", acknowledged.exception(PATIENCE), None)
+
+
 def cluster_freezes(rig):
     living = rig.cluster.living()
     with synod.connect(living[0].endpoint, timeout=2) as db:
@@ -59,5 +73,6 @@ def cluster_freezes(rig):
 
 
 def test(rig):
+    close_during_ack(rig)
     leader_dies(rig)
     cluster_freezes(rig)

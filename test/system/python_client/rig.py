@@ -12,8 +12,8 @@ import cluster
 PATIENCE = 60  # seconds, for what should take milliseconds
 
 
-def readme_blocks(language):
-    return re.findall(rf"(?s)```{language}\n(.*?)```", Path(cluster.ROOT, "python/README.md").read_text())
+def readme_blocks(language, page="python/README.md"):
+    return re.findall(rf"(?s)```{language}\n(.*?)```", Path(cluster.ROOT, page).read_text())
 
 
 class Rig:
@@ -35,15 +35,15 @@ class Rig:
         self.check(name, isinstance(outcome, kind) and words in str(outcome), repr(outcome))
         return outcome
 
-    def start(self, program, endpoints=None):
+    def start(self, program, endpoints=None, imported=True):
         environment = {**self.run.environment(), "PYTHONPATH": self.packages, "SYNOD_ENDPOINTS": endpoints or self.endpoints,
                        "SYNOD_TIMEOUT": f"{PATIENCE}s"}
-        return self.run.spawn([sys.executable, "-u", "-c", "import synod\n" + textwrap.dedent(program)], env=environment, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        return self.run.spawn([sys.executable, "-u", "-c", "import synod\n" * imported + textwrap.dedent(program)],
+                              env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
-    def program(self, program, endpoints=None):
+    def program(self, program, endpoints=None, imported=True):
         """Returns (exit status, standard output, standard error)."""
-        process = self.start(program, endpoints)
+        process = self.start(program, endpoints, imported)
         output, errors = process.communicate(timeout=2 * PATIENCE)
         return process.returncode, output, errors
 

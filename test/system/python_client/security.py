@@ -34,7 +34,7 @@ def test(rig):
     rig.raises("no user", synod.AuthenticationError, lambda: synod.connect(made.endpoints, timeout=PATIENCE).get("app/k"))
     rig.raises("an untrusted server", synod.UnavailableError,
                lambda: synod.connect(made.endpoints, timeout=1, **{**tls, "cacert": other.path}), "certificate")
-    rig.raises("a missing file", synod.NotAppliedError, lambda: synod.connect(made.endpoints, timeout=0.5, cacert="no.pem"), "no.pem")
+    rig.raises("a missing file", synod.InvalidError, lambda: synod.connect(made.endpoints, timeout=0.5, cacert="no.pem"), "no.pem")
 
     async def read():
         async with synod.aio.connect() as db:

@@ -80,7 +80,40 @@ def repairs(rig, db):
         check("or fails the program", status == 1 and "lease not found" in errors, (status, errors))
 
 
+LATE = """
+import atexit
+def goodbye():
+    db.put("late/handler", "").wait()
+atexit.register(goodbye)
+import synod
+class Last:
+    def __init__(self, db):
+        self.db = db
+    def __del__(self):
+        self.db.put("late/finalizer", "").wait()
+db = synod.Client()
+last, lock = Last(db), db.lock("late-lock", ttl_s=600)
+lock.wait()
+"""
+
+
+def shutdown(rig, db):
+    rig.check.equal("exit handlers and finalizers can use a client",
+                    (rig.program(LATE, imported=False), db.get("late/", prefix=True).wait().count), ((0, "", ""), 2))
+    rig.check.equal("and its lock is released", db.get("late-lock", prefix=True).wait().count, 0)
+    status, output, errors = rig.program("""
+        db = synod.Client(timeout_ms=1000)
+        print(db.put("k", "v").wait(10))
+        with db.put("k", "v") as task:
+            print(task.wait(10))
+        print(db.get("k").wait(10))
+        """, rig.nowhere)
+    rig.check("a write that the program gave up on is only logged", (status, output) == (0, "None\n" * 3) and "put() failed" in errors,
+              (status, output, errors))
+
+
 def test(rig):
     with synod.Client(endpoints=rig.endpoints, timeout_ms=PATIENCE * 1000) as db:
         release_0_3(rig, db)
         repairs(rig, db)
+        shutdown(rig, db)
