@@ -107,7 +107,8 @@ def znode_edits(check, api, zk):
         return api("browser/write-znode", verb=verb, path=path, **fields)
     check.equal("a znode is created", (write("CREATE", b"/edit", data=b"one"), zk("getData", "/edit", True).fields[0]), ({}, b"one"))
     check.equal("a write with another version fails", write("SET", b"/edit", data=b"x", version=1), ABORTED)
-    check.equal("a write with its version succeeds, and fires watches", (write("SET", b"/edit", data=b"two"), zk.next().fields[2]), ({}, b"/edit"))
+    check.equal("a write with its version succeeds, and fires watches",
+                (write("SET", b"/edit", data=b"two"), zk.next().fields[2]), ({}, b"/edit"))
     check.equal("a write for an earlier znode of that name fails", write("SET", b"/edit", version=1, czxid=1), ABORTED)
     zk("create", "/edit/live", b"", jute.OPEN, 1)
     check.equal("what ZooKeeper refuses is refused", [

@@ -189,7 +189,8 @@ class Tour(Visit):
         put(self.member, f"kv/web/leader?acquire={session}&flags=7", "old")
         for name, status in (("web-1", "passing"), ("web-2", "critical")):
             put(self.member, "catalog/register", {
-                "Node": name, "Address": "127.0.0.2", "Service": {"Service": "web", "ID": name, "Port": 80, "Tags": ["v1"], "Meta": {"a": "b"}},
+                "Node": name, "Address": "127.0.0.2",
+                "Service": {"Service": "web", "ID": name, "Port": 80, "Tags": ["v1"], "Meta": {"a": "b"}},
                 "Check": {"Name": "HTTP", "Status": status, "ServiceID": name, "Output": MARKUP}})
         self.click("#tab-consul-keys")
         self.click("#rows a", "web/")

@@ -23,7 +23,9 @@ static bool find_readable(struct call *call, struct bytes path, struct znode *re
         call_fail(call, failure_of_znode(ZNODE_NO_NODE));
     else if (!acl_allows_reading(call, ret_node))
         call_fail(call, failure_of_znode(ZNODE_NO_AUTH));
-    return !call->finished;
+    else
+        return true;
+    return false;
 }
 
 /* Is there a permission for some path that begins with the prefix? */
