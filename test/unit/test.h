@@ -7,6 +7,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* cmocka 2 deprecates assertions that have no replacement in cmocka 1. The spelling is cmocka's. */
+#define CMOCKA_DISABLE_DEPRECTATION_WARNINGS
+#define CMOCKA_DISABLE_DEPRECATION_WARNINGS
 #include <cmocka.h>
+#undef stop /* a macro of cmocka 2, and a function in several tests */
 
 #endif

@@ -1,11 +1,10 @@
 /* One description of a format, in both directions; and the helpers for text around it. */
+#include "test.h"
+
 #include "base/codec.h"
 #include "base/text.h"
 
-#include <setjmp.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 struct sample {
     uint16_t node;

@@ -1,16 +1,15 @@
 /* Members in one process, on Unix sockets in a temporary directory. After each test no memory,
  * descriptor or libuv handle may be left. */
+#include "test.h"
+
 #include "member/member.h"
 #include "member/offline.h"
 #include "world/real.h"
 
 #include <ftw.h>
-#include <setjmp.h>
 #include <stdlib.h>
 #include <sys/un.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define DEADLINE_MS 60000
 #define PUT "{\"key\":\"a2V5\",\"value\":\"dmFsdWU=\"}"
