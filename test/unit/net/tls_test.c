@@ -156,9 +156,10 @@ static void vectors_are_gathered_into_full_records(void **state)
         data[i] = (uint8_t)prng_next(&prng);
     open_both(pair, false);
     const struct sockaddr_storage at = pair_listen(pair, false);
+    /* Newer versions of OpenSSL report records only to a callback set before the handshake. */
+    SSL_CTX_set_msg_callback(tls_context(pair->client_tls), count_record);
+    SSL_CTX_set_msg_callback_arg(tls_context(pair->client_tls), &records);
     pair_connect(pair, &at);
-    SSL_set_msg_callback(pair->client.stream.secure->ssl, count_record);
-    SSL_set_msg_callback_arg(pair->client.stream.secure->ssl, &records);
     for (unsigned round = 0; round < 200; round++) {
         uv_buf_t vectors[VECTORS];
         unsigned count = 1 + round % VECTORS;
