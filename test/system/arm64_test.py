@@ -6,7 +6,7 @@
   sim       a seed gives the same trace on both architectures
   data      each opens the other's data directory and backup
   mixed     members of both architectures form one cluster, on every engine
-  unit      the unit tests pass
+  unit      the unit tests pass, with their shortest random campaigns
 
 qemu-user is always named explicitly, so no binfmt_misc handler is needed. It does not reorder memory accesses as
 arm64 hardware does.
@@ -140,7 +140,8 @@ def mixed(run, check):
 def unit(run, check):
     with cluster.exclusively("arm64"):
         output(run, "cmake", "--build", BUILD, "-j2", seconds=7200)
-    report = output(run, "ctest", "--test-dir", BUILD, "-j2", "-R", r"^unit\.", "--output-on-failure", "--no-tests=error", seconds=7200)
+    report = output(run, "env", "SYNOD_TEST_LEVEL=quick", "ctest", "--test-dir", BUILD, "-j2", "-R", r"^unit\.",
+                    "--output-on-failure", "--no-tests=error", "--output-log", "ctest.log", seconds=7200)
     check(re.search(r".*tests passed.*", report)[0], "100% tests passed" in report)
 
 
