@@ -25,6 +25,17 @@ enum directive {
 static const char *const directive_names[DIRECTIVES] = {
     "username", "realm", "digest-uri", "nonce", "cnonce", "nc", "response", "qop", "authzid"};
 
+/* GNU SASL 1.x, which Fedora has, reports no failure. */
+static int property_set(Gsasl_session *session, Gsasl_property property, const char *value)
+{
+#if GSASL_VERSION_MAJOR >= 2
+    return gsasl_property_set(session, property, value);
+#else
+    gsasl_property_set(session, property, value);
+    return gsasl_property_fast(session, property) != NULL ? GSASL_OK : GSASL_MALLOC_ERROR;
+#endif
+}
+
 bool digest_md5_open(struct zookeeper_sasl *sasl, struct text *error)
 {
     int code = gsasl_init(&sasl->digest_md5);
@@ -120,7 +131,7 @@ static const char *prepare_response(struct sasl_exchange *exchange, struct bytes
     }
     if (response->truncated)
         return "malformed DIGEST-MD5 response";
-    int code = gsasl_property_set(exchange->context, GSASL_PASSWORD, password);
+    int code = property_set(exchange->context, GSASL_PASSWORD, password);
     return code == GSASL_OK ? NULL : gsasl_strerror(code);
 }
 
@@ -135,7 +146,7 @@ static const char *start(struct sasl_exchange *exchange, struct bytes token)
     int code = gsasl_server_start(exchange->sasl->digest_md5, "DIGEST-MD5", &session);
     if (code == GSASL_OK) {
         exchange->context = session;
-        code = gsasl_property_set(session, GSASL_REALM, REALM);
+        code = property_set(session, GSASL_REALM, REALM);
     }
     return code == GSASL_OK ? NULL : gsasl_strerror(code);
 }
