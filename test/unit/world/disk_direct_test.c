@@ -134,6 +134,8 @@ static void a_direct_read_clears_the_cache(void **state)
     assert_int_equal(fstatfs(disk.root, &system), 0);
     if (system.f_type != MAGIC_EXT4 && system.f_type != MAGIC_XFS)
         skip_because("the file system is neither ext4 nor XFS");
+    if (read_cached_page(-1) < 0 && errno == ENOSYS)
+        skip_because("there is no preadv2, as under qemu-user");
     int file = create("snap", 0);
     struct bytes part = bytes_of(model, MODEL_SIZE);
     write_parts("snap", file, 0, &part, 1, true);

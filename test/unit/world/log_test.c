@@ -163,7 +163,8 @@ static void a_panic_is_one_line_and_an_abort(void **state)
     assert_int_equal(strncmp(room, "{\"level\":\"fatal\",\"ts\":\"", 23), 0);
     assert_non_null(strstr(room, "log_test.c:"));
     assert_non_null(strstr(room, "\"msg\":\"the \\\"sky\\\" fell\"}\n"));
-    assert_ptr_equal(strchr(room, '\n'), room + size - 1);
+    const char *rest = strchr(room, '\n') + 1; /* qemu-user reports the signal there */
+    assert_true(*rest == '\0' || strncmp(rest, "qemu: ", 6) == 0);
 }
 
 int main(void)

@@ -50,6 +50,17 @@ static void skip_with_sanitizers(void)
 #endif
 }
 
+/* Without brk, glibc extends the heap by separate mappings, and each keeps a remainder resident. */
+static void skip_if_the_heap_cannot_grow(void)
+{
+#if defined(__GLIBC__)
+    const intptr_t size = (intptr_t)256 * 1024 * 1024;
+    if ((intptr_t)sbrk(size) == -1)
+        skip_because("brk cannot grow the heap by 256 MiB, as under qemu-user");
+    assert_true((intptr_t)sbrk(-size) != -1);
+#endif
+}
+
 /* What waited for clients that did not read, with something between that stays. */
 static void freed_blocks_go_back_to_the_system_from_between_others(struct mem *mem)
 {
@@ -80,6 +91,7 @@ static void what_was_freed_goes_back_to_the_system(void **state)
 {
     (void)state;
     skip_with_sanitizers();
+    skip_if_the_heap_cannot_grow();
     freed_blocks_go_back_to_the_system_from_between_others(mem_system());
     struct mem mem = mem_for_threads(1);
     freed_blocks_go_back_to_the_system_from_between_others(&mem);
