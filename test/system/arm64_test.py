@@ -71,7 +71,7 @@ def demo(run, check):
     static = f"{run.folder}/package/image/synod"
     for name, program in (("the program", ARM), ("the static program", [QEMU[0], static]),
                           ("pages of 16 KiB", [QEMU[0], "-p", "16384", static]), ("pages of 64 KiB", [QEMU[0], "-p", "65536", static])):
-        report = output(run, *program, "demo", "--once", "--json", "--port", client_test.ports_in_a_row(run, 15))
+        report = output(run, *program, "demo", "--once", "--json", "--port", client_test.ports_in_a_row(run, 18))
         check(f"the demo passes with {name}", report.startswith("{"), report)
 
 
