@@ -32,7 +32,11 @@ class Tour(Visit):
     def enter(self, selector, text):
         self.click(selector)
         self.browser.evaluate("document.activeElement.select()")
-        self.browser.type(text)
+        for character in text:  # as keystrokes, which a handler could swallow
+            if character.isascii() and character.isalnum():
+                self.browser.press(character)
+            else:
+                self.browser.type(character)
 
     def open_row(self, text):
         self.click("#rows .link", text)

@@ -214,6 +214,18 @@ static void a_token_that_is_not_used_becomes_too_old(void **state)
     guarded_close(&g);
 }
 
+/* These are open to every user, but check the permission for the key or session that is named. */
+static bool needs_a_name(const struct method *method)
+{
+    static const char *const names[] = {"Znodes", "GetZnode", "WriteZnode",
+                                        "GetKey", "WriteKey", "DestroySession"};
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
+        if (strcmp(method->name, names[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* Every method there is, with an empty request. */
 static void no_method_answers_whom_it_should_not(void **state)
 {
@@ -234,7 +246,8 @@ static void no_method_answers_whom_it_should_not(void **state)
             assert_denied(call_as(g.rig, g.u1, path, &empty.base));
         /* The test's replica keeps no time of day, so nothing has a moment. */
         if (method->access == ACCESS_USER && strcmp(method->service, "synod.v1.Clock") != 0)
-            assert_fine(call_as(g.rig, g.u1, path, &empty.base));
+            assert_int_equal(call_as(g.rig, g.u1, path, &empty.base)->grpc_status != 0,
+                             needs_a_name(method));
     }
     guarded_close(&g);
 }

@@ -161,6 +161,6 @@ function showHistory(history) {
     return [x, changes];
   });
   showCurve("writes", "Writes", samples.map(s => [s.x, s.writes]), count, "per second", {span, gaps});
-  showCurve("latency", "Write latency", samples.filter(s => s.p99).map(s => [s.x, s.p99 / 1e3]), duration, "p99", {span, gaps});
+  showCurve("latency", "Write latency", samples.map(s => [s.x, s.p99 / 1e3]), ms => ms ? duration(ms) : "–", "p99", {span, gaps});
   showCurve("changes", "Leader changes", steps, count, "in 10 minutes", {span, gaps});
 }

@@ -127,7 +127,7 @@ async function creationPanel(store, parent) {
     });
     return "Created.";
   }
-  name.onkeydown = event => event.key == "Enter" && $("store").click();
+  name.addEventListener("keydown", event => event.key == "Enter" && $("store").click());
   return {title: `New ${store.noun} ${parent ? `in ${readable(parent)}` : "at the top level"}`, edited: input.edited, content: [
     make("label", {for: "name"}, "Name"), name, ...input.elements,
     make("div", {class: "row"}, command("Create", {id: "store", class: "primary"}, create, () => showKey(store, key))), resultLine()]};

@@ -138,6 +138,9 @@ const zookeeper = {
     }
     if (tab == "znodes" && folder.startsWith(`${path}/`)) history.replaceState(null, "", addressOf(tab, path.replace(/[^/]*$/, ""))), route();
   },
+  checkName(path) {
+    if (/\/\/|\/$/.test(path)) throw refusal("enter the name without a leading, trailing or double slash");
+  },
   warning: ({children, owner}) => children ? `It has ${plural(children, "child", "children")}. Everything below it is deleted too.`
     : owner ? "It is ephemeral, so it may be a client’s lock or registration." : "",
 };
