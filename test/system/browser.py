@@ -18,7 +18,8 @@ class Browser:
         if not shutil.which("chromium"):
             raise cluster.Unavailable("chromium is not installed (script/deps test)")
         self.process = run.spawn(
-            ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 </dev/null >chromium.log 2>&1', "sh", "--headless", "--no-sandbox",
+            ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 </dev/null >chromium.log 2>&1', "sh", "--headless",
+             *(["--no-sandbox"] if os.geteuid() == 0 else []), "--disable-quic", "--disable-sync",
              "--disable-gpu", "--disable-dev-shm-usage", "--disable-background-networking", "--disable-component-update",
              "--no-proxy-server", "--no-first-run", "--hide-scrollbars", "--remote-debugging-pipe",
              f"--user-data-dir={run.folder}/chromium", *flags, "about:blank"],
