@@ -13,7 +13,7 @@ add_library(library_objects OBJECT ${sources} ${messages} ${src}/net/address.c $
 target_include_directories(library_objects PRIVATE ${root}/include ${generated})
 target_compile_options(library_objects PRIVATE -fPIC -fvisibility=hidden -ffunction-sections -fdata-sections)
 
-# Before 1.0, every minor version may change the structures. nodelete: the lookup of a name may outlive its client.
+# nodelete: the lookup of a name may outlive its client.
 add_library(library_shared SHARED $<TARGET_OBJECTS:library_objects>)
 target_link_libraries(library_shared PRIVATE PkgConfig::NGHTTP2 PkgConfig::PROTOBUFC PkgConfig::SSL PkgConfig::CRYPTO)
 # The soname never changes: every release keeps the ABI of 0.2.

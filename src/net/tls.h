@@ -19,9 +19,9 @@ struct net_tls_config {
     /* Passwords for files that are PKCS #12 stores or have an encrypted key; NULL: none. */
     const char *key_password; /* of `certificate` and `key` */
     const char *trusted_password;
-    bool asks;         /* whoever comes in must have a certificate of a trusted authority */
+    bool asks;         /* clients must present a certificate from a trusted CA */
     bool ignores_name; /* a certificate admits a client, but net_stream_name gives no name */
-    bool trusts_all;   /* whoever answers is believed: no protection but against listeners */
+    bool trusts_all;   /* skips verification of the server's certificate */
     /* If any are given, the certificate of the other side must have one of them: as its common
      * name, or as a host that it is for. */
     const char *const *names;

@@ -78,7 +78,8 @@ bool demo_open(struct demo *demo, unsigned port, const char *directory, bool rel
 /* Before the members start: member i serves Consul's HTTP API and DNS on these ports plus i-1.
  * Returns 0; or a port that is not available, and then no member serves them. */
 unsigned demo_add_consul(struct demo *demo, unsigned http_port, unsigned dns_port);
-/* The same for ZooKeeper's protocol. */
+/* Before the members start: member i serves ZooKeeper's protocol on this port plus i-1, if all
+ * those ports are free. */
 void demo_add_zookeeper(struct demo *demo, unsigned port);
 /* Stops the members, and forgets what they wrote if all went well; returns whether it did. */
 bool demo_close(struct demo *demo);
