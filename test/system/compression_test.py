@@ -191,6 +191,18 @@ def transfer(run, check):
     made.stop()
 
 
+def lost_quorum(run, check):
+    made = run.cluster(name="recover", extra=SNAPSHOTS).start()
+    member = made.members[0]
+    revisions = write(member, range(5))
+    cluster.wait_until("a snapshot", lambda: metric(member, "synod_snapshot_slot") > 0)
+    made.stop()
+    synod(run, "recover", member.data, "--force")
+    member.start()
+    check("disaster recovery keeps every edition", all(has_edition(member, edition, at) for edition, at in enumerate(revisions)))
+    member.stop()
+
+
 def existing_cluster(run, check, old):
     made = run.cluster(name="existing", extra=SNAPSHOTS, server=[old, "serve"]).start()
     one, two, three = made.members
@@ -234,6 +246,7 @@ def test(run):
     old = upgrade_test.release()
     new_cluster(run, check, old)
     transfer(run, check)
+    lost_quorum(run, check)
     existing_cluster(run, check, old)
     check.finish()
 

@@ -8,6 +8,7 @@
  * refuse that generation, so this member never rejoins them, even if recovery is interrupted. */
 #include "member/internal.h"
 
+#include "compress/compress.h"
 #include "journal/journal.h"
 #include "service/local/part.h"
 
@@ -63,6 +64,7 @@ static bool load(struct recovery *recovery, const char *directory, struct text *
                                     .mem = mem_system(),
                                     .identity = &recovery->identity,
                                     .alone = true,
+                                    .compressor = compressor_zstd(),
                                     .heartbeat_ns = HEARTBEAT_NS,
                                     .election_ns = ELECTION_NS,
                                     .observer = &recovery->observer,
