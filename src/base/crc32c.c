@@ -4,8 +4,7 @@
 #include "base/hash.h"
 
 #if defined(__x86_64__)
-#include <nmmintrin.h>
-#include <wmmintrin.h>
+#include <immintrin.h>
 #endif
 
 /* One nibble at a time: 16 words of table, fast enough where there is no instruction. */
@@ -69,6 +68,41 @@ __attribute__((target("sse4.2,pclmul"))) static uint32_t crc_instruction(uint32_
         crc = _mm_crc32_u8(crc, *at);
     return crc;
 }
+
+/* With AVX-512, carry-less multiplication folds each stripe of LANE bytes into the next. The last
+ * stripe then has the checksum of them all. */
+#define FOLDING_TARGET __attribute__((target("sse4.2,pclmul,avx512f,vpclmulqdq")))
+#define FOLDING_MIN 2048U
+#define FOLD_LOW 0xdcb17aa4U /* x^(8 * LANE + 31); the high half of 16 bytes needs OVER_ONE */
+#define PREFETCH_AHEAD 4096U /* the processor does not prefetch across pages by itself */
+
+FOLDING_TARGET static inline __m512i crc_fold(__m512i sum, const uint8_t *next, size_t ahead)
+{
+    __m512i factors = _mm512_set4_epi64(OVER_ONE, FOLD_LOW, OVER_ONE, FOLD_LOW);
+    __builtin_prefetch(next + ahead);
+    return _mm512_clmulepi64_epi128(sum, factors, 0x00) ^
+           _mm512_clmulepi64_epi128(sum, factors, 0x11) ^ _mm512_loadu_si512(next);
+}
+
+FOLDING_TARGET static uint32_t crc_folding(uint32_t crc, struct bytes bytes)
+{
+    const uint8_t *at = bytes.data;
+    size_t left = bytes.size - LANE;
+    __m512i a = _mm512_loadu_si512(at) ^ _mm512_maskz_set1_epi64(1, crc);
+    __m512i b = _mm512_loadu_si512(at + 64);
+    __m512i c = _mm512_loadu_si512(at + 128);
+    __m512i d = _mm512_loadu_si512(at + 192);
+    for (at += LANE; left >= LANE; left -= LANE, at += LANE) {
+        size_t ahead = min_u64(left - LANE, PREFETCH_AHEAD);
+        a = crc_fold(a, at, ahead);
+        b = crc_fold(b, at + 64, ahead);
+        c = crc_fold(c, at + 128, ahead);
+        d = crc_fold(d, at + 192, ahead);
+    }
+    const __m512i stripe[] = {a, b, c, d};
+    _mm256_zeroupper(); /* otherwise the SSE code that follows may be slow */
+    return crc_instruction(crc_instruction(0, bytes_of(stripe, LANE)), bytes_of(at, left));
+}
 #elif defined(__aarch64__)
 /* In assembly, because gcc and clang enable the intrinsics for one function in different ways. */
 static uint32_t crc_instruction(uint32_t crc, struct bytes bytes)
@@ -95,6 +129,9 @@ void crc32c_use_instruction(void)
 uint32_t crc32c(uint32_t crc, struct bytes bytes)
 {
 #if defined(__x86_64__)
+    if (bytes.size >= FOLDING_MIN && __builtin_cpu_supports("avx512f") &&
+        __builtin_cpu_supports("vpclmulqdq"))
+        return ~crc_folding(~crc, bytes);
     if (__builtin_cpu_supports("sse4.2") && __builtin_cpu_supports("pclmul"))
         return ~crc_instruction(~crc, bytes);
 #elif defined(__aarch64__)

@@ -60,12 +60,12 @@ static void the_instruction_and_the_table_agree(void **state)
     uint64_t seed = (uint64_t)time(NULL);
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
-    static uint8_t raw[4096];
+    static uint8_t raw[12288];
     for (size_t i = 0; i < sizeof raw; i++)
         raw[i] = (uint8_t)prng_next(&prng);
     for (int i = 0; i < 20000; i++) {
         size_t begin = (size_t)prng_below(&prng, 64); /* any alignment */
-        size_t size = (size_t)prng_below(&prng, prng_below(&prng, 10) == 0 ? 4000 : 40);
+        size_t size = (size_t)prng_below(&prng, prng_below(&prng, 10) == 0 ? 12000 : 40);
         uint32_t crc = (uint32_t)prng_next(&prng);
         struct bytes bytes = bytes_of(raw + begin, size);
         assert_int_equal(crc_portable(crc, bytes), crc_instruction(crc, bytes));
