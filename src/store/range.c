@@ -89,8 +89,9 @@ static void walk_begin(const struct store *store, const struct range_query *quer
     *ret_walk = (struct range_walk){.query = *query, .from = query->range.key};
     if (query->revision <= 0 || query->revision == current) {
         ret_walk->query.revision = current;
-        ret_walk->count = (int64_t)store_count(store, &query->range);
-        ret_walk->counted = true;
+        /* The walk finds a single key anyway. */
+        ret_walk->counted = !key_range_single(&query->range);
+        ret_walk->count = ret_walk->counted ? (int64_t)store_count(store, &query->range) : 0;
     }
 }
 
@@ -116,6 +117,8 @@ static uint64_t walk_expects(const struct range_walk *walk)
 /* Nothing that is still to come would change the answer. */
 static bool walk_enough(const struct range_walk *walk)
 {
+    if (walk->begun && key_range_single(&walk->query.range))
+        return true;
     return walk->counted &&
            (walk->more || walk->query.count_only || walk->given == (uint64_t)walk->count);
 }
