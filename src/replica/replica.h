@@ -35,9 +35,10 @@ struct replica_observer {
 };
 
 enum compression_mode {
-    COMPRESSION_AUTO, /* a new cluster takes the cluster version that compression needs */
-    COMPRESSION_ON,   /* an existing one does too */
+    COMPRESSION_AUTO, /* a new cluster takes the newest compression that its members support */
+    COMPRESSION_ON,   /* an existing one also takes ERA_LEVEL_COMPRESSION */
     COMPRESSION_OFF,  /* this member compresses nothing, but reads what is compressed */
+    COMPRESSION_FAST, /* any cluster takes ERA_LEVEL_FAST_COMPRESSION */
 };
 
 /* Everything that it points to must outlive the replica. */
@@ -75,6 +76,7 @@ struct replica_config {
     uint64_t snapshot_slots; /* or after so many slots, whichever comes first; 0: default */
     uint64_t segment_bytes;  /* of a log segment; 0: default */
     uint64_t record_bytes;   /* the maximum size of a log record; 0: default */
+    uint64_t chunk_bytes;    /* of a snapshot transfer, the same on all members; for tests */
     uint64_t pending_bytes;  /* may wait for the disk before work is held back; 0: default */
     uint64_t log_keep_bytes; /* of log kept before a snapshot, for lagging peers; 0: default */
     uint64_t
@@ -93,6 +95,7 @@ struct replica_config {
     /* The state in memory is lost, and the one on disk is intact. The owner closes the replica and
      * opens it again. If this is NULL, on_fatal is called instead. */
     void (*on_reopen)(void *owner);
+    bool reopened; /* after on_reopen: the state is then kept until a snapshot has fully arrived */
     /* The member has caught up with a leader for the first time, and can serve. */
     void (*on_ready)(void *owner);
 };

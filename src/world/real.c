@@ -185,6 +185,12 @@ static void real_disk_submit(struct world *world, enum disk_queue queue, struct 
     disk_queue_submit(&real->workers[queue], job);
 }
 
+static void real_keep_memory(struct world *world, bool keep)
+{
+    if (world->mem == mem_system())
+        mem_system_keep(keep);
+}
+
 static void real_log(struct world *world, enum log_level level, const char *message,
                      const char *fields)
 {
@@ -206,6 +212,7 @@ static const struct world_ops real_ops = {
     .disk_run = real_disk_run,
     .disk_ahead = real_disk_ahead,
     .disk_submit = real_disk_submit,
+    .keep_memory = real_keep_memory,
     .log = real_log,
 };
 

@@ -88,6 +88,9 @@ enum status link_ask(const char *url, struct net_tls *tls, struct bytes question
 
 /* Always the same one; the first call tunes malloc for a small resident size. */
 struct mem *mem_system(void);
+/* See world_ops.keep_memory. Returning pages and faulting them in again would double the CPU time
+ * of loading a snapshot. */
+void mem_system_keep(bool keep);
 /* What threads copy that need memory: malloc as it is, for so many of them. */
 struct mem mem_for_threads(uint32_t threads);
 

@@ -155,6 +155,9 @@ struct world_ops {
     void (*disk_ahead)(struct world *world, struct disk_job *job);
     /* Calls job->done on the core thread when it is done, never from inside this call. */
     void (*disk_submit)(struct world *world, enum disk_queue queue, struct disk_job *job);
+    /* While this is on, memory that is freed will soon be needed again, and need not go back to the
+     * system. NULL in a world where nothing is gained. */
+    void (*keep_memory)(struct world *world, bool keep);
     /* One line of the log: a message and key=value fields that are already formatted as JSON
      * members (",\"key\":value"...) or empty. */
     void (*log)(struct world *world, enum log_level level, const char *message, const char *fields);

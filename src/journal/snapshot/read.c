@@ -208,7 +208,6 @@ static void on_verification_step(struct disk_job *job)
         status = snapshot_stream_take(&v->stream, snapshot_stream_arrived(&v->stream, job));
     if (status == STATUS_OK && !v->stream.whole) {
         snapshot_stream_next(&v->stream, job);
-        job->direct = false; /* the file is being served through the page cache */
         disk_start(config->world, job, DISK_READ, on_verification_step);
         return;
     }
@@ -240,7 +239,7 @@ static void on_chunk(struct disk_job *job)
     struct mem *mem = read->mem;
     struct bytes bytes = bytes_of(chunk, job->status == STATUS_OK ? job->moved : 0);
     read->done(read, job->status, bytes);
-    mem_free(mem, chunk, size);
+    disk_pages_free(mem, chunk, size);
 }
 
 static void on_opened(struct disk_job *job)
@@ -251,7 +250,8 @@ static void on_opened(struct disk_job *job)
         return;
     }
     job->size = read->size;
-    job->into = mem_alloc(read->mem, read->size);
+    job->into = disk_pages_alloc(read->mem, read->size);
+    job->direct = true;
     disk_start(read->world, job, DISK_READ, on_chunk);
 }
 

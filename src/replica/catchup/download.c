@@ -6,7 +6,8 @@
  * are requested again. The footer ends with the checksum of the whole file, which identifies it.
  *
  * If memory allows a second state, the snapshot is loaded as it arrives. Otherwise it is read back
- * from the disk, after loop/install.c has freed the old state.
+ * from the disk, after loop/install.c has freed the old state. A member that is still starting
+ * saves that read if the transfer is fast: it frees the old state early, and loads in its place.
  *
  * Invariant: a partial file is continued only from the same source, slot, size and checksum.
  * Members' snapshots of the same slot differ. */
@@ -29,6 +30,11 @@
  * with every source that is given up, so that slow sources cannot displace each other forever. */
 #define GRACE_NS (3 * SECOND)
 #define GRACE_DOUBLINGS_MAX 4
+/* A member cannot vote while it loads in place. So it does that only if the first part of the file
+ * predicts a short transfer, and gives up if the transfer stalls or takes much longer. */
+#define TRIAL_FRACTION 32U
+#define IN_PLACE_NS (30 * SECOND)
+#define IN_PLACE_NS_MAX (2 * IN_PLACE_NS)
 
 void download_init(struct replica *r)
 {
@@ -50,6 +56,11 @@ bool download_active(const struct replica *r)
     return r->download->receiver != NULL;
 }
 
+bool download_receiving(const struct replica *r)
+{
+    return download_active(r) && !r->download->complete;
+}
+
 uint64_t download_unwritten(const struct replica *r)
 {
     return download_active(r) ? snapshot_receive_unwritten(r->download->receiver) : 0;
@@ -60,17 +71,24 @@ static void download_reset(struct download *d)
     *d = (struct download){.given_up = d->given_up, .id_last = d->id_last};
 }
 
+static void load_drop(struct replica *r)
+{
+    struct load *load = &r->download->load;
+    if (load->replica == NULL)
+        return;
+    enum status incomplete = machine_load_end(load->loader);
+    (void)incomplete;
+    discard_machine(r, load->machine);
+    *load = (struct load){0};
+}
+
 void download_cancel(struct replica *r)
 {
     struct download *d = r->download;
     if (d->receiver == NULL || d->ending)
         return;
     snapshot_receive_cancel(d->receiver);
-    if (d->load.replica != NULL) {
-        enum status incomplete = machine_load_end(d->load.loader);
-        (void)incomplete;
-        discard_machine(r, d->load.machine);
-    }
+    load_drop(r);
     download_reset(d);
 }
 
@@ -123,11 +141,40 @@ static void load_begin(struct replica *r)
     snapshots_load_begin(&d->load, d->slot);
 }
 
+static enum load_plan plan_load(const struct replica *r, uint64_t size)
+{
+    if (!quota_excludes_second(r, size))
+        return LOAD_BESIDE;
+    return r->ready_told || r->config.reopened ? LOAD_AFTER : LOAD_ON_TRIAL;
+}
+
+static void judge_trial(struct replica *r)
+{
+    struct download *d = r->download;
+    if (d->plan != LOAD_ON_TRIAL || snapshot_receive_offset(d->receiver) < d->size / TRIAL_FRACTION)
+        return;
+    if (replica_now(r) - d->began_ns <= IN_PLACE_NS / TRIAL_FRACTION) {
+        d->plan = LOAD_IN_PLACE;
+        return;
+    }
+    d->plan = LOAD_AFTER;
+    snapshot_receive_consume(d->receiver, NULL, NULL);
+    load_drop(r);
+}
+
+static bool waits_for_memory(const struct replica *r)
+{
+    return r->download->plan == LOAD_IN_PLACE && (!r->installing || discard_pending(r));
+}
+
 bool download_needs_memory(const struct replica *r)
 {
     const struct download *d = r->download;
-    return d->complete && d->load.replica == NULL && snapshot_receive_sound(d->receiver) &&
-           d->slot > machine_slot(r->machine);
+    if (d->receiver == NULL || d->slot <= machine_slot(r->machine))
+        return false;
+    if (d->plan == LOAD_IN_PLACE)
+        return !d->complete && !snapshot_receive_failed(d->receiver);
+    return d->complete && d->load.replica == NULL && snapshot_receive_sound(d->receiver);
 }
 
 /* A large state takes a while to read back, so the disk delivers it a piece at a time. */
@@ -219,7 +266,8 @@ static void advance(struct replica *r)
     if (snapshot_receive_failed(d->receiver) || offset == d->size) {
         d->complete = true;
         d->deadline = TIME_NEVER;
-    } else if (download_unwritten(r) <= max_u64(UNWRITTEN_MAX, window_bytes(r))) {
+    } else if (!waits_for_memory(r) &&
+               download_unwritten(r) <= max_u64(UNWRITTEN_MAX, window_bytes(r))) {
         request_chunks(r);
     } else if (d->requested <= offset) {
         d->waiting = true;
@@ -237,7 +285,8 @@ void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t si
     d->id = download_next_id(r);
     d->began_ns = replica_now(r);
     d->receiver = snapshot_receive(&r->snapshot_config, slot, size);
-    if (!quota_excludes_second(r, size)) {
+    d->plan = plan_load(r, size);
+    if (d->plan != LOAD_AFTER) {
         load_begin(r);
         snapshot_receive_consume(d->receiver, &d->load, snapshots_load_piece);
     }
@@ -280,6 +329,7 @@ static void on_chunk(struct replica *r, uint64_t offset, struct bytes chunk)
     if (offset == expected) {
         d->deadline = replica_now(r) + CATCHUP_TIMEOUT_NS;
         snapshot_receive_chunk(d->receiver, chunk);
+        judge_trial(r);
         advance(r);
     } else if (offset > expected && d->probe_id == 0) {
         probe(r); /* one is missing */
@@ -290,7 +340,7 @@ bool download_on_answer(struct replica *r, uint16_t from, const struct message *
                         struct blob *payload)
 {
     struct download *d = r->download;
-    if (d->receiver == NULL || d->complete || from != d->from || m->id < d->id)
+    if (!download_receiving(r) || from != d->from || m->id < d->id)
         return true;
     if (m->kind == MESSAGE_NOTHING) {
         download_abandon(r, "the source no longer has this snapshot; starting again");
@@ -311,13 +361,22 @@ bool download_on_answer(struct replica *r, uint16_t from, const struct message *
 
 void download_resume(struct replica *r)
 {
-    if (r->download->waiting)
+    if (!r->download->waiting)
+        return;
+    if (r->download->slot <= machine_slot(r->machine))
+        download_cancel(r); /* the log has overtaken it */
+    else
         advance(r);
 }
 
 void download_tick(struct replica *r, uint64_t now)
 {
     struct download *d = r->download;
+    /* An installing member's timer fires once per heartbeat. */
+    if (r->installing && download_receiving(r) &&
+        (d->timeouts >= STALLED_TIMEOUTS || now - d->began_ns > IN_PLACE_NS_MAX))
+        download_abandon(
+            r, "the snapshot transfer has stalled or slowed down; check the link to its source");
     if (now < download_wake(r))
         return;
     if (d->slot <= machine_slot(r->machine)) {

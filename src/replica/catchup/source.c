@@ -20,7 +20,7 @@
 /* It also grows to what the peer has just taken in this time, by doubling. */
 #define ANSWER_NS (100 * MILLISECOND)
 #define ANSWER_BYTES_MAX (8u * 1024 * 1024)
-#define CHUNKS_JOINED_MAX 8 /* in one read */
+#define CHUNK_READS_MAX 4 /* at a time, for one peer */
 /* A pin ends when its peer has asked for nothing for this long, which includes the installation, */
 #define PIN_IDLE_NS (600 * SECOND)
 /* or when the log exceeds twice the snapshot's size by this much. */
@@ -54,10 +54,10 @@ struct serve {
     uint64_t log_asked_ns;
     struct journal_read log;
     struct pin pin;
-    struct chunk_request chunks[CHUNK_REQUESTS_MAX]; /* a ring; the first are being read */
+    struct chunk_request chunks[CHUNK_REQUESTS_MAX]; /* a ring of those that wait to be read */
     uint32_t chunks_first;
     uint32_t chunks_count;
-    struct snapshot_read chunk;
+    uint32_t chunks_reading;
 };
 
 struct source {
@@ -77,10 +77,11 @@ void source_init(struct replica *r)
     r->source = arena_zero(&r->parts, sizeof *r->source);
 }
 
-/* Only simulated clusters have smaller records. Their small snapshots then have several chunks. */
+/* Only simulated clusters have smaller chunks, so that their small snapshots have several. */
 uint32_t source_chunk_size(const struct replica *r)
 {
-    return (uint32_t)min_u64(CHUNK_SIZE, r->config.record_bytes);
+    uint64_t size = r->config.chunk_bytes != 0 ? r->config.chunk_bytes : CHUNK_SIZE;
+    return (uint32_t)min_u64(max_u64(size, SNAPSHOT_FOOTER_SIZE), r->config.record_bytes);
 }
 
 void source_adopt(struct replica *r, uint64_t slot)
@@ -337,27 +338,16 @@ static void verify(struct replica *r)
     snapshot_verify(&r->snapshot_config, r->snapshot.slot, r, on_verified_piece, on_verified);
 }
 
-static void chunk_read(struct serve *s);
+struct chunk_read {
+    struct snapshot_read read;
+    uint64_t id; /* of the request */
+};
 
-static const struct chunk_request *chunk_at(const struct serve *s, uint32_t index)
-{
-    return &s->chunks[(s->chunks_first + index) % CHUNK_REQUESTS_MAX];
-}
-
-static void chunk_send(struct serve *s, struct bytes bytes)
-{
-    const struct chunk_request *request = chunk_at(s, 0);
-    struct message reply = {MESSAGE_SNAPSHOT_CHUNK, .id = request->id, .slot = request->slot,
-                            .offset = request->offset};
-    struct blob *payload = blob_copy(s->replica->mem, bytes);
-    replica_send(s->replica, s->node, &reply, payload);
-    blob_drop(payload);
-    s->chunks_first = (s->chunks_first + 1) % CHUNK_REQUESTS_MAX;
-    s->chunks_count--;
-}
+static void read_chunks(struct serve *s);
 
 static void on_chunk_read(struct snapshot_read *read, enum status status, struct bytes bytes)
 {
+    struct chunk_read *chunk = container_of(read, struct chunk_read, read);
     struct serve *s = read->owner;
     struct replica *r = s->replica;
     if (status != STATUS_OK)
@@ -367,34 +357,37 @@ static void on_chunk_read(struct snapshot_read *read, enum status status, struct
     if (bytes.size == 0 || (r->source->damaged && read->slot == r->snapshot.slot)) {
         s->chunks_count = 0;
         s->pin = (struct pin){0};
-        replica_send(r, s->node, &(struct message){MESSAGE_NOTHING, .id = chunk_at(s, 0)->id},
-                     NULL);
-        return;
+        replica_send(r, s->node, &(struct message){MESSAGE_NOTHING, .id = chunk->id}, NULL);
+    } else {
+        struct message reply = {MESSAGE_SNAPSHOT_CHUNK, .id = chunk->id, .slot = read->slot,
+                                .offset = read->offset};
+        struct blob *payload = blob_copy(r->mem, bytes);
+        replica_send(r, s->node, &reply, payload);
+        blob_drop(payload);
     }
-    while (bytes.size > 0)
-        chunk_send(s, bytes_take(&bytes, source_chunk_size(r)));
-    if (r->failed)
-        s->chunks_count = 0;
-    if (s->chunks_count > 0)
-        chunk_read(s);
+    mem_free(r->mem, chunk, sizeof *chunk);
+    s->chunks_reading--;
+    read_chunks(s);
 }
 
-/* Requests for consecutive chunks share one read. */
-static void chunk_read(struct serve *s)
+/* The disk reads the next chunks while one is sent, and finishes them in order. */
+static void read_chunks(struct serve *s)
 {
-    const struct chunk_request *next = chunk_at(s, 0);
-    uint32_t size = source_chunk_size(s->replica);
-    uint32_t count = 1;
-    while (count < min_u64(s->chunks_count, CHUNKS_JOINED_MAX) &&
-           chunk_at(s, count)->slot == next->slot &&
-           chunk_at(s, count)->offset == next->offset + (uint64_t)count * size)
-        count++;
-    s->chunk = (struct snapshot_read){.slot = next->slot,
-                                      .offset = next->offset,
-                                      .size = count * size,
-                                      .owner = s,
-                                      .done = on_chunk_read};
-    snapshot_read(&s->replica->snapshot_config, &s->chunk);
+    struct replica *r = s->replica;
+    while (!r->failed && s->chunks_count > 0 && s->chunks_reading < CHUNK_READS_MAX) {
+        const struct chunk_request *next = &s->chunks[s->chunks_first];
+        struct chunk_read *chunk = mem_alloc(r->mem, sizeof *chunk);
+        chunk->id = next->id;
+        chunk->read = (struct snapshot_read){.slot = next->slot,
+                                             .offset = next->offset,
+                                             .size = source_chunk_size(r),
+                                             .owner = s,
+                                             .done = on_chunk_read};
+        s->chunks_first = (s->chunks_first + 1) % CHUNK_REQUESTS_MAX;
+        s->chunks_count--;
+        s->chunks_reading++;
+        snapshot_read(&r->snapshot_config, &chunk->read);
+    }
 }
 
 /* Requests are answered in order: the receiver's probes rely on that. */
@@ -405,8 +398,7 @@ static void serve_chunk(struct replica *r, struct serve *s, const struct message
     pin(s, m->slot, true);
     s->chunks[(s->chunks_first + s->chunks_count++) % CHUNK_REQUESTS_MAX] =
         (struct chunk_request){m->id, m->slot, m->offset};
-    if (s->chunks_count == 1)
-        chunk_read(s);
+    read_chunks(s);
     if (m->offset == 0 && m->slot != 0 && m->slot == r->snapshot.slot)
         verify(r);
 }
@@ -423,7 +415,7 @@ static struct serve *serve_of(struct replica *r, uint16_t node)
         if (s->node == node)
             return s;
         bool stays = members_index(r, s->node) >= 0;
-        if (!stays && !s->log_busy && s->chunks_count == 0 &&
+        if (!stays && !s->log_busy && s->chunks_reading == 0 &&
             (free == NULL || s->pin.until < free->pin.until))
             free = s;
     }

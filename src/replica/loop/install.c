@@ -1,6 +1,7 @@
 /* Acts on finished snapshots: publishes this member's own, and installs those of peers.
  *
- * If two states do not fit in memory, the old one is freed once the file is checked and durable.
+ * If two states do not fit in memory, the old one is freed once the file is checked and durable,
+ * or during the transfer if the member is still starting (catchup/download.c decides).
  * Until the new one is loaded the member is `installing`. It serves nothing, and to its engine it
  * is a paused process: messages are lost, and time, durable records and links are reported
  * afterwards. The old snapshot and the log stay untouched, so a crash or a failed load is an
@@ -16,6 +17,13 @@
 #include "replica/reads/reads.h"
 #include "replica/recovery/recovery.h"
 #include "replica/storage/storage.h"
+
+static void set_installing(struct replica *r, bool installing)
+{
+    r->installing = installing;
+    if (r->world->ops->keep_memory != NULL)
+        r->world->ops->keep_memory(r->world, installing);
+}
 
 void install_adopt(struct replica *r, const struct snapshot_info *info)
 {
@@ -62,7 +70,7 @@ void install_vacate_if_needed(struct replica *r)
                      "refuses requests until then",
                      ",\"bytes\":%" PRIu64, quota_used(r));
     replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
-    r->installing = true;
+    set_installing(r, true);
     r->vacated = (struct state_size){.store = store_size(machine_store(r->machine)),
                                      .logical = store_logical_size(machine_store(r->machine)),
                                      .keyspaces = machine_keyspaces_size(r->machine)};
@@ -71,8 +79,9 @@ void install_vacate_if_needed(struct replica *r)
 
 static void reopen(struct replica *r)
 {
-    static const char why[] = "cannot load the received snapshot after freeing the old state: "
-                              "restarting from this member's own data; check the disk";
+    static const char why[] =
+        "cannot receive or load the snapshot after freeing the old state: "
+        "restarting from this member's own data; check the disk and the network";
     if (r->config.on_reopen == NULL) {
         replica_fail(r, why);
         return;
@@ -82,6 +91,12 @@ static void reopen(struct replica *r)
     r->config.on_reopen(r->config.owner);
 }
 
+void install_reopen_if_abandoned(struct replica *r)
+{
+    if (r->installing && !r->failed && !download_active(r))
+        reopen(r);
+}
+
 static void install(struct replica *r, const struct snapshot_info *info, struct machine *machine)
 {
     ensure(machine_slot(machine) > machine_slot(r->machine));
@@ -89,7 +104,7 @@ static void install(struct replica *r, const struct snapshot_info *info, struct 
     store_adopt_watchers(machine_store(machine), machine_store(r->machine));
     discard_machine(r, r->machine);
     r->machine = machine;
-    r->installing = false;
+    set_installing(r, false);
     install_adopt(r, info);
     if (configuration_ended(r))
         configuration_switch(r, false);
@@ -124,6 +139,5 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
     replica_log_with(r, LOG_WARN, "cannot store or load the received snapshot; requesting it again",
                      ",\"reason\":\"%s\"", status_text(status != STATUS_OK ? status : loaded));
     fetch_on_download(r, NODE_NONE);
-    if (r->installing)
-        reopen(r);
+    install_reopen_if_abandoned(r);
 }

@@ -175,10 +175,21 @@ void *slabs_alloc(struct slabs *slabs, size_t size)
 static void page_empty(struct slabs *slabs, struct page *page)
 {
     list_remove(&page->link);
-    if (slabs->warm_count < EMPTY_KEPT) {
+    if (slabs->warm_count < EMPTY_KEPT || slabs->keep) {
         list_push(&slabs->warm, &page->link);
         slabs->warm_count++;
     } else {
+        pages_release(page, SLAB_PAGE);
+        cold_push(slabs, page);
+    }
+}
+
+void slabs_trim(struct slabs *slabs, size_t bytes)
+{
+    for (size_t freed = 0; freed < bytes && slabs->warm_count > EMPTY_KEPT; freed += SLAB_PAGE) {
+        struct page *page = container_of(slabs->warm.next, struct page, link);
+        list_remove(&page->link);
+        slabs->warm_count--;
         pages_release(page, SLAB_PAGE);
         cold_push(slabs, page);
     }

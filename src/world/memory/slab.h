@@ -29,6 +29,7 @@ struct slabs {
     size_t warm_count;
     struct cold_pages *cold; /* the other empty pages */
     size_t regions;          /* mapped, never unmapped */
+    bool keep;               /* all empty pages stay warm */
 };
 
 void slabs_init(struct slabs *slabs);
@@ -40,5 +41,7 @@ static inline bool slabs_take(size_t size)
 void *slabs_alloc(struct slabs *slabs, size_t size);
 /* `size` is the size that was asked for. */
 void slabs_free(struct slabs *slabs, void *at, size_t size);
+/* Returns about this much memory of empty pages to the system, if more than usual are kept. */
+void slabs_trim(struct slabs *slabs, size_t bytes);
 
 #endif

@@ -20,7 +20,7 @@
 
 #define MEM_ARENAS 2
 #define MEM_MMAP_THRESHOLD (1024 * 1024)
-#define MEM_TRIM_THRESHOLD (4 * 1024 * 1024)
+#define MEM_TRIM_THRESHOLD (8 * 1024 * 1024) /* a snapshot transfer reuses this much */
 /* Blocks from this size on, up to those that are mapped, are accounted for: so much of what they
  * took stays for others when it was freed. */
 #define BLOCK_MIN (SLAB_MAX + 1)
@@ -117,9 +117,30 @@ static inline void *resize(bool with_slabs, void *at, size_t size_old, size_t si
     return moved;
 }
 
+/* While empty pages are kept: how far the blocks of malloc are below their peak. */
+static size_t below_peak;
+
+/* Empty pages cannot hold the blocks of malloc, so they are released as those grow. */
+static void make_way(size_t size_old, size_t size_new)
+{
+    size_t wanted = slabs_take(size_new) ? 0 : size_new;
+    below_peak = min_u64(below_peak + (slabs_take(size_old) ? 0 : size_old), BLOCKS_KEPT);
+    if (wanted > below_peak)
+        slabs_trim(&slabs, wanted - below_peak);
+    below_peak -= min_u64(wanted, below_peak);
+}
+
+void mem_system_keep(bool keep)
+{
+    slabs.keep = keep;
+    slabs_trim(&slabs, SIZE_MAX);
+}
+
 static void *mem_system_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
 {
     (void)mem;
+    if (slabs.keep)
+        make_way(size_old, size_new);
     return resize(MEM_SLABS, at, size_old, size_new);
 }
 

@@ -94,12 +94,31 @@ static void what_is_too_large_or_nothing_is_not_taken(void **state)
     assert_false(slabs_take(SLAB_MAX + 1));
 }
 
+static void kept_pages_stay_warm_until_they_are_trimmed(void **state)
+{
+    (void)state;
+    struct slabs slabs;
+    static void *all[4000];
+    slabs_init(&slabs);
+    for (size_t i = 0; i < COUNT_OF(all); i++)
+        all[i] = slabs_alloc(&slabs, SLAB_MAX);
+    slabs.keep = true;
+    for (size_t i = 0; i < COUNT_OF(all); i++)
+        slabs_free(&slabs, all[i], SLAB_MAX);
+    assert_int_equal(slabs.warm_count, COUNT_OF(all) / 4);
+    slabs_trim(&slabs, 10 * SLAB_PAGE);
+    assert_int_equal(slabs.warm_count, COUNT_OF(all) / 4 - 10);
+    slabs_trim(&slabs, SIZE_MAX);
+    assert_in_range(slabs.warm_count, 1, 64);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(blocks_of_all_sizes_keep_to_themselves),
         cmocka_unit_test(pages_without_blocks_serve_every_size),
         cmocka_unit_test(what_is_too_large_or_nothing_is_not_taken),
+        cmocka_unit_test(kept_pages_stay_warm_until_they_are_trimmed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
