@@ -88,9 +88,11 @@ struct totals {
     uint64_t crashes;
     uint64_t restarts;
     uint64_t vacated;
+    uint64_t vacated_early;
     uint64_t loads_failed;
     uint64_t halted;
-    uint64_t compressed; /* runs */
+    uint64_t compressed;              /* runs */
+    uint64_t lost_before_compression; /* runs */
     uint64_t eras;
     uint64_t changed[CHANGES]; /* runs that changed their engine, quorums, members, an address */
     struct workload_counts workload;
@@ -233,10 +235,12 @@ static void add(struct totals *t, const struct sim_result *r)
     t->faults += r->faults;
     t->crashes += r->crashes;
     t->restarts += r->restarts;
+    t->vacated_early += r->vacated_early;
     t->vacated += r->vacated;
     t->loads_failed += r->loads_failed;
     t->halted += r->halted;
     t->compressed += r->compressed;
+    t->lost_before_compression += r->unrecoverable && !r->compressed;
     t->eras += r->eras > 0 ? r->eras - 1 : 0;
     for (uint32_t i = 0; i < CHANGES; i++)
         t->changed[i] += r->changes >> i & 1;
@@ -303,8 +307,9 @@ static void print_summary(const struct campaign *c)
     printf("members     %" PRIu64 " slots chosen, %" PRIu64 " deliveries, %" PRIu64
            " leader changes, %" PRIu64 " promises checked\n",
            t->oracle.slots, t->oracle.deliveries, t->oracle.leader_changes, t->oracle.releases);
-    printf("snapshots   %" PRIu64 " loaded in place of the old state, %" PRIu64 " of them failed\n",
-           t->vacated, t->loads_failed);
+    printf("snapshots   %" PRIu64 " loaded in place of the old state, %" PRIu64
+           " while they arrived, %" PRIu64 " of them failed\n",
+           t->vacated, t->vacated_early, t->loads_failed);
     printf("eras        %" PRIu64 " begun; %" PRIu64 " runs changed their engine, %" PRIu64
            " quorums, %" PRIu64 " members, %" PRIu64 " addresses\n",
            t->eras, t->changed[0], t->changed[1], t->changed[2], t->changed[3]);
@@ -318,7 +323,9 @@ static void print_summary(const struct campaign *c)
            " refused; %" PRIu64 " watch events, %" PRIu64 " leases\n",
            t->workload.operations, t->workload.unknown, t->workload.refused, t->workload.events,
            t->workload.leases);
-    printf("values      compressed in %" PRIu64 " runs\n", t->compressed);
+    printf("values      compressed in %" PRIu64 " runs; %" PRIu64
+           " lost their quorum for good before that\n",
+           t->compressed, t->lost_before_compression);
     printf("locks       %" PRIu64 " grants, victories and open phases checked\n",
            t->workload.grants);
     printf("histories   %" PRIu64 " operations by revisions, %" PRIu64

@@ -21,6 +21,7 @@ module  libssl           openssl-devel       openssl-dev                openssl
 module  jansson          jansson-devel       jansson-dev                jansson
 module  yaml-0.1         libyaml-devel       yaml-dev                   libyaml
 module  zlib             zlib-devel          zlib-dev                   zlib
+module  liblz4           lz4-devel           lz4-dev                    lz4
 module  libzstd          libzstd-devel       zstd-dev                   zstd
 module  libgsasl         libgsasl-devel      libgsasl-dev               gsasl
 module  mit-krb5-gssapi  krb5-devel          krb5-dev                   krb5'

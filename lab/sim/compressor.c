@@ -1,7 +1,8 @@
-/* The simulator's compressor. Zstandard's output depends on its version, and a trace must depend
+/* The simulator's compressor. A library's output depends on its version, and a trace must depend
  * only on the seed. This one also works on the short values of the workload.
  *
- * The value is XORed with its base, and written as runs: a count and a byte. */
+ * The value is XORed with its base, and written as runs: a count and a byte. The fast format has
+ * one more byte at its end, which older releases do not accept. */
 #include "sim/compressor.h"
 
 #include "sim/internal.h"
@@ -36,37 +37,56 @@ static bool runs_decompress(struct compressor *self, struct bytes input, struct 
                             uint8_t *out, size_t size)
 {
     size_t at = 0;
-    (void)self;
+    if (input.size % 2 != 0 && self->compress_fast == NULL)
+        panic("a member of an older release has a value in the fast format");
     for (size_t i = 0; i + 1 < input.size; i += 2) {
         if (input.data[i] > size - at)
             return false;
         for (size_t end = at + input.data[i]; at < end; at++)
             out[at] = input.data[i + 1] ^ base_at(base, at);
     }
-    return at == size && input.size % 2 == 0;
+    return at == size;
 }
 
-struct compressor *sim_compressor(void)
+static size_t fast_compress(struct compressor *self, struct bytes value, struct bytes base,
+                            uint8_t *out, size_t capacity)
 {
-    static struct compressor runs = {
+    size_t size = runs_compress(self, value, base, out, capacity);
+    if (size == 0 || size == capacity)
+        return 0;
+    out[size] = 0;
+    return size + 1;
+}
+
+struct compressor *sim_compressor(uint16_t level)
+{
+    static struct compressor older = {
         .size_min = 1, .compress = runs_compress, .decompress = runs_decompress};
-    return &runs;
+    static struct compressor current = {.size_min = 1,
+                                        .compress = runs_compress,
+                                        .compress_fast = fast_compress,
+                                        .decompress = runs_decompress};
+    return level == 0 || level >= ERA_LEVEL_FAST_COMPRESSION ? &current : &older;
 }
 
-enum compression_mode sim_compression_mode(const struct sim_options *options, uint32_t place)
+enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t place)
 {
-    static const enum compression_mode modes[] = {COMPRESSION_ON, COMPRESSION_ON, COMPRESSION_ON,
+    const struct sim_options *options = &sim->options;
+    static const enum compression_mode modes[] = {COMPRESSION_ON, COMPRESSION_ON, COMPRESSION_FAST,
                                                   COMPRESSION_AUTO, COMPRESSION_OFF};
     if (!options->compression)
         return COMPRESSION_OFF;
+    if (sim->compression_forced)
+        return COMPRESSION_FAST;
     return place == 0 ? COMPRESSION_ON : modes[hash_fold(options->seed, place) % COUNT_OF(modes)];
 }
 
 void compression_upgrade_all(struct sim *sim)
 {
+    sim->compression_forced = !sim->result->compressed && sim->options.clients > 0;
     for (uint32_t i = 0; i < sim->options.members && sim->options.compression; i++) {
         struct sim_member *m = &sim->members[i];
-        if (m->level != 0)
+        if (m->level != 0 || sim->compression_forced)
             member_die(m, DEATH_KILL);
         m->level = 0;
     }

@@ -4,6 +4,7 @@
  * its disk remains. A start that fails must say why; and it may fail only where its disk did. */
 #include "sim/internal.h"
 
+#include "replica/catchup/catchup.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/state.h"
@@ -190,6 +191,8 @@ static void after_turn(struct sim_member *m)
     if (m->installing != m->replica->installing) {
         m->installing = m->replica->installing;
         m->sim->result->vacated += m->installing;
+        if (m->installing && download_receiving(m->replica))
+            nemesis_on_early_vacate(m);
         member_faults_changed(m);
     }
     if (++m->turns % CHECK_EVERY == 0 && m->replica->ops->check != NULL)
@@ -279,6 +282,7 @@ static void on_fatal(void *owner, const char *what)
     if (m->sim->running != m)
         panic("a replica fails while nothing of it runs");
     m->sim->fatals++;
+    m->reopened = m->replica->installing;
     m->sim->result->loads_failed += m->replica->installing;
     member_vanish(m, DEATH_KILL);
 }
@@ -387,8 +391,8 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .staleness_ns = o->staleness_ns,
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,
-                                    .compressor = sim_compressor(),
-                                    .compression = sim_compression_mode(o, m->place),
+                                    .compressor = sim_compressor(m->level),
+                                    .compression = sim_compression_mode(m->sim, m->place),
                                     .compression_backlog_bytes = o->compression_backlog_bytes,
                                     .snapshot_bytes = o->snapshot_bytes,
                                     .snapshot_slots = o->snapshot_slots,
@@ -397,6 +401,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .pending_bytes = o->pending_bytes,
                                     .log_keep_bytes = o->log_keep_bytes,
                                     .vacate_bytes = o->vacate_bytes,
+                                    .chunk_bytes = o->chunk_bytes,
                                     .absent = m->absent,
                                     .moved = m->moved,
                                     .seeds = m->sim->seeds,
@@ -408,10 +413,11 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .owner = m,
                                     .on_fatal = on_fatal,
                                     .on_removed = on_removed,
-                                    .on_ready = on_ready};
+                                    .on_ready = on_ready,
+                                    .reopened = m->reopened};
     struct local_config local_config = {
         .wait_bytes = 1u << 20, .checkpoint_ns = o->checkpoint_ns, .checkpoint_consent = true};
-    m->installing = false;
+    m->installing = m->reopened = false;
     enum status status = replica_open(&config, error, &m->replica);
     if (status == STATUS_OK)
         local_parts_open(m->replica, &local_config);

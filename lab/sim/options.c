@@ -111,6 +111,7 @@ static const struct field fields[] = {
     WIDE(record_bytes, 4096, 1 << 24),
     WIDE(pending_bytes, 0, UINT64_MAX),
     WIDE(log_keep_bytes, 0, UINT64_MAX),
+    WIDE(chunk_bytes, 0, 1 << 19),
     WIDE(vacate_bytes, 0, UINT64_MAX),
     WIDE(quota_bytes, 0, UINT64_MAX),
     WIDE(compression_backlog_bytes, 0, UINT64_MAX),
@@ -319,6 +320,7 @@ static void draw_limits(struct prng *prng, struct sim_options *o)
     o->compression_backlog_bytes = draw_percent(&own, 20) ? 0 : draw_logarithmic(&own, 1, 20000);
     o->vacate_bytes = draw_percent(&own, 75) ? 1 : 0;
     o->install_faults = draw_percent(&own, 30) ? 50000 : 0;
+    o->chunk_bytes = draw_percent(&own, 60) ? draw_logarithmic(&own, 512, 4096) : 0;
 }
 
 static void draw_workload(struct prng *prng, struct sim_options *o)

@@ -94,6 +94,7 @@ struct sim_options {
     uint64_t pending_bytes;
     uint64_t log_keep_bytes;
     uint64_t vacate_bytes;
+    uint64_t chunk_bytes;
     uint64_t quota_bytes;
     uint64_t compression_backlog_bytes;
     bool compression;       /* on in every drawn run */

@@ -20,6 +20,7 @@ struct codec {
     struct buffer *out;
     struct reader in;
     struct arena *arena; /* for the lists that are read */
+    void *context;       /* for the format's own functions; may be NULL */
 };
 
 static inline bool codec_reads(const struct codec *c)

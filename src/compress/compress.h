@@ -1,4 +1,4 @@
-/* Zstandard as the store's compressor. */
+/* LZ4 and Zstandard as the store's compressor. */
 #ifndef SYNOD_COMPRESS_COMPRESS_H
 #define SYNOD_COMPRESS_COMPRESS_H
 
@@ -9,6 +9,6 @@
 
 /* The process's compressor. Only one thread may use it. It allocates its contexts, about 1.5 MiB at
  * most, when it first needs them. */
-struct compressor *compressor_zstd(void);
+struct compressor *compressor_system(void);
 
 #endif

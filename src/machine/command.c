@@ -18,6 +18,12 @@ const struct command_type *command_type(enum command_kind kind)
 
 void command_encode(struct buffer *buffer, const struct command *command)
 {
+    command_encode_with(buffer, command, NULL);
+}
+
+void command_encode_with(struct buffer *buffer, const struct command *command,
+                         struct command_values *values)
+{
     const struct command_type *type = command_type(command->kind);
     size_t at = buffer->size;
     buffer_u32(buffer, 0);
@@ -32,14 +38,15 @@ void command_encode(struct buffer *buffer, const struct command *command)
     }
     buffer_u16(buffer, (uint16_t)command->kind);
     if (type != NULL && type->code != NULL)
-        type->code(&(struct codec){.out = buffer}, (struct command *)command);
+        type->code(&(struct codec){.out = buffer, .context = values}, (struct command *)command);
     if (!buffer->failed)
         store_u32(buffer->data + at, (uint32_t)(buffer->size - at - 4));
 }
 
-enum status command_decode(struct bytes encoded, struct arena *arena, struct command *ret_command)
+static enum status decode(struct bytes encoded, struct arena *arena, struct command_values *values,
+                          struct command *ret_command)
 {
-    struct codec c = {.in = reader_of(encoded), .arena = arena};
+    struct codec c = {.in = reader_of(encoded), .arena = arena, .context = values};
     memset(ret_command, 0, sizeof *ret_command);
     ret_command->kind = read_u16(&c.in);
     if (ret_command->kind == COMMAND_SCOPE) {
@@ -60,6 +67,18 @@ enum status command_decode(struct bytes encoded, struct arena *arena, struct com
     if (type->code != NULL)
         type->code(&c, ret_command);
     return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
+}
+
+enum status command_decode(struct bytes encoded, struct arena *arena, struct command *ret_command)
+{
+    return decode(encoded, arena, NULL, ret_command);
+}
+
+enum status command_decode_with(struct bytes encoded, struct compressor *algorithm,
+                                struct arena *arena, struct command *ret_command)
+{
+    struct command_values values = {.algorithm = algorithm, .arena = arena};
+    return decode(encoded, arena, &values, ret_command);
 }
 
 uint16_t command_level(const struct command *command)

@@ -133,12 +133,29 @@ struct command {
 #define COMMAND_TXN_DEPTH_MAX 129
 #define COMMAND_TXN_DEPTH_USUAL 8
 
+/* Compresses or decompresses the values of one command's puts. */
+struct command_values {
+    struct compressor
+        *algorithm; /* NULL: nothing is compressed, and a compressed value is INVALID */
+    struct arena *arena;
+    size_t logical; /* bytes that the compressed values so far stand for */
+    size_t saved;   /* how much shorter that has made the command */
+};
+
 /* Appends the encoded command, preceded by its length. */
 void command_encode(struct buffer *buffer, const struct command *command);
+/* The same with compressed values, which need ERA_LEVEL_FAST_COMPRESSION. */
+void command_encode_with(struct buffer *buffer, const struct command *command,
+                         struct command_values *values);
 /* Decodes a command without its length prefix. Its pointers refer to the arena or to the input.
- * Returns INVALID for malformed bytes, and UNSUPPORTED for an unknown kind. */
+ * Returns INVALID for malformed bytes, and UNSUPPORTED for an unknown kind. A put whose value
+ * is compressed gets an empty `value`. */
 enum status command_decode(struct bytes encoded, struct arena *arena,
                            struct command *ret_command) MUST_CHECK;
+/* The same, but compressed values are decompressed and checked. Only such a command may be applied.
+ */
+enum status command_decode_with(struct bytes encoded, struct compressor *algorithm,
+                                struct arena *arena, struct command *ret_command) MUST_CHECK;
 /* The cluster version (quorum/quorum.h) that the command requires. Below it, every member refuses
  * the command, even one that knows it. */
 uint16_t command_level(const struct command *command);

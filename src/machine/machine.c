@@ -122,7 +122,9 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
     struct command command;
     memset(&machine->result, 0, sizeof machine->result);
     /* A command above the cluster version is refused, because some members may not know it. */
-    if (command_decode(encoded, &machine->scratch, &command) != STATUS_OK ||
+    struct compressor *compressor =
+        machine->era.level >= ERA_LEVEL_FAST_COMPRESSION ? store_compressor(machine->store) : NULL;
+    if (command_decode_with(encoded, compressor, &machine->scratch, &command) != STATUS_OK ||
         command_level(&command) > machine->era.level)
         return REFUSAL_UNKNOWN_COMMAND;
     machine->result.kind = command.kind;

@@ -3,8 +3,10 @@
 
 const char *compression_mode_name(size_t mode)
 {
-    static const char *const names[] = {
-        [COMPRESSION_AUTO] = "auto", [COMPRESSION_ON] = "on", [COMPRESSION_OFF] = "off"};
+    static const char *const names[] = {[COMPRESSION_AUTO] = "auto",
+                                        [COMPRESSION_ON] = "on",
+                                        [COMPRESSION_OFF] = "off",
+                                        [COMPRESSION_FAST] = "lz4"};
     return mode < COUNT_OF(names) ? names[mode] : NULL;
 }
 

@@ -213,7 +213,7 @@ static bool open_replica(struct local_member *m)
         .uncertainty_ms = c->uncertainty_ms,
         .learners_max = c->learners_max,
         .quota_bytes = m->quota_bytes,
-        .compressor = compressor_zstd(),
+        .compressor = compressor_system(),
         .compression = compression_mode_of(c->compression),
         .absent = m->absent,
         .moved = c->directory_moved,

@@ -142,8 +142,9 @@ member_set configuration_all(const struct configuration *configuration);
  * with 1 and rises when somebody wants more (command_level in machine/command.h,
  * replica/proposals/version.c).
  */
-#define ERA_LEVEL 7
+#define ERA_LEVEL 8
 /* 2: users, more engines; 3: log clock, locks, streams; 5: Consul; 6: shards */
+#define ERA_LEVEL_FAST_COMPRESSION 8 /* LZ4, and compressed values in the log */
 #define ERA_LEVEL_COMPRESSION 7
 #define ERA_LEVEL_LEASE_CHECKPOINTS 4
 #define ERA_LEVEL_DIRECT_ACKS 3

@@ -130,6 +130,11 @@ void store_work_boost(struct store *store, uint32_t factor)
     store->compaction.boost = factor;
 }
 
+void store_skip_compaction_hash(struct store *store)
+{
+    store->compaction.latest.revision = 0;
+}
+
 /* The target of the next pass, when its hash is made; 0 until then. A store that is behind by more
  * than one compaction makes none: memory has to come back however fast they come. */
 static int64_t compaction_hashed(struct store *store, uint32_t budget)

@@ -13,6 +13,16 @@ void store_use_compressor(struct store *store, const struct store_compressor *co
     store->compression.host = *compressor;
 }
 
+struct compressor *store_compressor(const struct store *store)
+{
+    return store->compression.host.algorithm;
+}
+
+void store_prefer_fast_compression(struct store *store)
+{
+    store->compression.fast |= list_empty(&store->savers);
+}
+
 void store_enable_compression(struct store *store)
 {
     ensure(store->compression.host.algorithm != NULL);
@@ -45,11 +55,19 @@ static bool is_candidate(const struct compression *compression, const struct ver
     return v->form == VALUE_PLAIN && has_suitable_size(compression, v);
 }
 
+/* What the version adds to the backlog. One that arrived compressed may still turn its predecessor,
+ * which has about its size, into a delta. */
+static uint64_t backlog_of(const struct compression *compression, const struct version *v)
+{
+    bool supersedes = v->form == VALUE_COMPRESSED && version_lives(v->prev);
+    return supersedes || is_candidate(compression, v) ? v->size : 0;
+}
+
 void compression_on_append(struct store *store, const struct version *v)
 {
     struct compression *compression = &store->compression;
     compression->saved += version_saving(v);
-    if (compression->host.algorithm == NULL || !is_candidate(compression, v) ||
+    if (compression->host.algorithm == NULL || backlog_of(compression, v) == 0 ||
         v->mod < compression->mod || (v->mod == compression->mod && v->sub < compression->sub))
         return;
     if (compression->backlog == 0) {
@@ -90,7 +108,9 @@ bool compression_encode(const struct store *store, const struct version *v,
     struct bytes value = store_value(store, v, arena);
     struct bytes similar = base != NULL ? store_value(store, base, arena) : BYTES_EMPTY;
     uint8_t *out = arena_alloc(arena, capacity);
-    size_t size = algorithm->compress(algorithm, value, similar, out, capacity);
+    size_t size = store->compression.fast
+                      ? algorithm->compress_fast(algorithm, value, similar, out, capacity)
+                      : algorithm->compress(algorithm, value, similar, out, capacity);
     *change = version_change(v);
     change->kv.value = size == 0 ? value : bytes_of(out, size);
     change->stored = (struct stored_form){.form = VALUE_PLAIN};
@@ -152,7 +172,7 @@ bool store_compress(struct store *store, uint64_t budget)
             compression->backlog = 0;
             break;
         }
-        uint64_t size = is_candidate(compression, v) ? v->size : 0;
+        uint64_t size = backlog_of(compression, v);
         spent += VISIT_COST + max_u64(size, v->prev != NULL ? version_value_size(v->prev) : 0);
         compression->backlog -= min_u64(size, compression->backlog - 1); /* 0 only at the end */
         compression->mod = v->mod;

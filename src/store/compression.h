@@ -1,5 +1,6 @@
-/* Compressed values. Applying a command stores a value as it is. A cursor then follows the history,
- * compresses current values, and replaces superseded ones with deltas against their successors.
+/* Compressed values. Applying a put stores its value as the log has it. A cursor then follows the
+ * history, compresses current values that are still plain, and replaces superseded ones with deltas
+ * against their successors.
  *
  * Invariant: how far a member has come changes only its memory use and the bytes of its snapshots.
  * Reads, hashes and digests see the logical value. */
@@ -20,10 +21,30 @@ struct compressor {
     /* Returns the size of the output, or 0 if it would exceed `capacity`. */
     size_t (*compress)(struct compressor *self, struct bytes value, struct bytes base, uint8_t *out,
                        size_t capacity);
-    /* False unless the input, which may be arbitrary, yields exactly `size` bytes. */
+    /* The same in a faster format, which needs a later cluster version. */
+    size_t (*compress_fast)(struct compressor *self, struct bytes value, struct bytes base,
+                            uint8_t *out, size_t capacity);
+    /* Reads both formats. False unless the input, which may be arbitrary, yields exactly `size`
+     * bytes. */
     bool (*decompress)(struct compressor *self, struct bytes input, struct bytes base, uint8_t *out,
                        size_t size);
 };
+
+/* A value that was compressed before it reached the store. */
+struct compressed_value {
+    struct bytes bytes; /* empty: there is none */
+    uint32_t size;      /* of the logical value */
+    uint32_t checksum;  /* CRC-32C of the key and the logical value */
+};
+
+/* Compresses into the arena, in the fast format. Empty if the store would keep the value plain. */
+struct compressed_value value_compress(struct compressor *algorithm, struct bytes key,
+                                       struct bytes value, struct arena *arena);
+/* Decompresses untrusted bytes into the arena. False unless the store may hold them for this key.
+ */
+bool value_decompress(struct compressor *algorithm, struct bytes key,
+                      const struct compressed_value *compressed, struct arena *arena,
+                      struct bytes *ret_value) MUST_CHECK;
 
 struct store_compressor {
     struct compressor *algorithm; /* must outlive the store */
@@ -35,9 +56,14 @@ struct store_compressor {
 
 /* Call on an empty store. It can then load compressed values, but does not create any yet. */
 void store_use_compressor(struct store *store, const struct store_compressor *compressor);
+/* NULL if it has none. */
+struct compressor *store_compressor(const struct store *store);
 /* From now on values may be compressed, and snapshots have a format that earlier releases reject.
  */
 void store_enable_compression(struct store *store);
+/* From now on the cursor uses the fast format. This has no effect while the store is being saved,
+ * because that snapshot may name a cluster version whose members cannot read it. */
+void store_prefer_fast_compression(struct store *store);
 bool store_compression_enabled(const struct store *store);
 /* An estimate of the bytes that the cursor has yet to pass. 0 exactly if it has nothing to do, or
  * compression is not enabled. */

@@ -219,8 +219,15 @@ void store_put(struct store *store, const struct put *put)
                           .mod_revision = revision,
                           .version = past != NULL ? past->version : before.version + 1,
                           .lease = put->ignore_lease ? before.lease : put->lease};
-    const struct version *v =
-        store_append(store, key, &path, &(struct store_change){.kv = kv, .sub = store->sub++});
+    struct store_change change = {.kv = kv, .sub = store->sub++};
+    if (put->compressed.bytes.size > 0) {
+        ensure(store->folds_checksums && !put->ignore_value);
+        store_enable_compression(store);
+        change.kv.value = put->compressed.bytes;
+        change.stored =
+            (struct stored_form){VALUE_COMPRESSED, put->compressed.size, put->compressed.checksum};
+    }
+    const struct version *v = store_append(store, key, &path, &change);
     if (kv.lease != before.lease) {
         lease_detach(store, before.lease, v->key);
         lease_attach(store, kv.lease, v->key);

@@ -127,7 +127,8 @@ struct put {
     /* NULL; or a key that is new here has this create_revision and version from elsewhere. The
      * caller then compacts, since the history does not lead to them. */
     const struct kv *past;
-    bool past_replaces; /* `past` also counts for a key that exists */
+    bool past_replaces;                 /* `past` also counts for a key that exists */
+    struct compressed_value compressed; /* if present, it is stored in place of `value` */
 };
 /* Would this put be refused? KEY_NOT_FOUND (ignore_* on a missing key), LEASE_NOT_FOUND. */
 enum refusal store_put_check(const struct store *store, const struct put *put);
@@ -147,6 +148,8 @@ bool store_work(struct store *store, uint32_t budget);
 bool store_work_blocked(const struct store *store);
 /* From now on store_work multiplies its budget by this factor, which is 1 at first. */
 void store_work_boost(struct store *store, uint32_t factor);
+/* Does not hash the revision of the last compaction, unless that has already begun. */
+void store_skip_compaction_hash(struct store *store);
 
 /* --- Leases (the durable half: existence, TTL, attached keys; who times them is the host) --------
  */

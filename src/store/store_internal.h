@@ -32,6 +32,7 @@ struct compaction {
 struct compression {
     struct store_compressor host; /* all zero: none */
     bool enabled;
+    bool fast;   /* see store_prefer_fast_compression */
     int64_t mod; /* the cursor is before this place */
     uint32_t sub;
     uint64_t backlog;     /* kept also while it is not enabled */

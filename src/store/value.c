@@ -1,5 +1,32 @@
-/* Reading a version's logical value, which may have to be decompressed and checked. */
+/* Converting between logical and compressed values. Every decompression is checked. */
 #include "store/store_internal.h"
+
+struct compressed_value value_compress(struct compressor *algorithm, struct bytes key,
+                                       struct bytes value, struct arena *arena)
+{
+    size_t capacity = compression_capacity(value.size);
+    if (value.size < algorithm->size_min || value.size > COMPRESSED_VALUE_MAX || capacity == 0)
+        return (struct compressed_value){0};
+    uint8_t *out = arena_alloc(arena, capacity);
+    size_t size = algorithm->compress_fast(algorithm, value, BYTES_EMPTY, out, capacity);
+    if (size == 0)
+        return (struct compressed_value){0};
+    return (struct compressed_value){bytes_of(out, size), (uint32_t)value.size,
+                                     pair_checksum(key, value)};
+}
+
+bool value_decompress(struct compressor *algorithm, struct bytes key,
+                      const struct compressed_value *compressed, struct arena *arena,
+                      struct bytes *ret_value)
+{
+    size_t size = compressed->size;
+    if (size > COMPRESSED_VALUE_MAX || compressed->bytes.size + VERSION_COMPRESSED_OVERHEAD > size)
+        return false;
+    uint8_t *out = arena_alloc(arena, size);
+    *ret_value = bytes_of(out, size);
+    return algorithm->decompress(algorithm, compressed->bytes, BYTES_EMPTY, out, size) &&
+           pair_checksum(key, *ret_value) == compressed->checksum;
+}
 
 /* Recurses along the bases, of which there are fewer than VERSIONS_PER_FULL_VALUE. */
 static bool decompress_version(const struct store *store, const struct version *v, uint8_t *out)

@@ -18,6 +18,7 @@ import grpc
 import upgrade_test
 
 KEYS, EDITIONS, SIZE = 60, 20, 6000
+ZSTD_RELEASE = "273cfc53"  # supports cluster version 7
 PREFIX = b"pods/"
 ALL = {"key": PREFIX, "range_end": api.prefix_end(PREFIX)}
 SNAPSHOTS = ["--snapshot-count", "200"]
@@ -149,7 +150,7 @@ def new_cluster(run, check, old):
     two.start()
     plain.start("--value-compression", "off")
     made.wait_ready()
-    revisions = write(one, range(EDITIONS))
+    revisions = write(plain, range(EDITIONS))  # other members would send it compressed values
     made.settle()
     check.equal("a new cluster compresses, except where that is off", [metric(m, ENABLED) for m in made.members], [1, 1, 0])
     check("history shrinks at least 10 times", ratio(one) > 10 and ratio(plain) == 1, (ratio(one), ratio(plain)))
@@ -203,15 +204,45 @@ def lost_quorum(run, check):
     member.stop()
 
 
+def install(member, program, *flags):
+    member.stop()
+    member.cluster.server = [program, "serve"]
+    member.start(*flags)
+    member.cluster.wait_ready()
+
+
+def from_zstd_to_lz4(run, check):
+    old = upgrade_test.release(ZSTD_RELEASE)
+    made = run.cluster(name="lz4", extra=SNAPSHOTS, server=[old, "serve"]).start()
+    one, two, three = made.members
+    revisions = write(one, range(4))
+    for member in made.members:
+        install(member, run.binary, "--value-compression", "on")
+    revisions += write(one, range(4, 8))
+    install(three, old)
+    check_reads(check, three, revisions)
+    install(one, run.binary, "--value-compression", "lz4")
+    cluster.wait_until("a warning that names the old member", lambda: f"upgrade {three.name} first" in one.log_tail(1000))
+    revisions += write(one, range(8, 10))
+    check("with an old member, LZ4 waits", has_edition(three, 9) and '"lz4"' not in one.log_tail(1000))
+    install(three, run.binary, "--value-compression", "off")
+    cluster.wait_until("the switch to LZ4", lambda: '"algorithm":"lz4"' in two.log_tail(1000))
+    before = metric(three, PHYSICAL)
+    revisions += write(two, range(10, EDITIONS))
+    made.settle()
+    check("values then arrive compressed", metric(three, PHYSICAL) - before < 10 * KEYS * SIZE * 2 / 3)
+    check("and their history shrinks", ratio(one) > 10, ratio(one))
+    for member in made.members:
+        install(member, run.binary)
+        check_reads(check, member, revisions)
+    check.equal("the members' hashes are equal", len({call(member, "HashKV").hash for member in made.members}), 1)
+    check_writes_that_read(check, two, EDITIONS - 1)
+    made.stop()
+
+
 def existing_cluster(run, check, old):
     made = run.cluster(name="existing", extra=SNAPSHOTS, server=[old, "serve"]).start()
     one, two, three = made.members
-
-    def install(member, program, *flags):
-        member.stop()
-        made.server = [program, "serve"]
-        member.start(*flags)
-        made.wait_ready()
     revisions = write(one, range(4))
     for member in made.members:
         install(member, run.binary)
@@ -248,6 +279,7 @@ def test(run):
     transfer(run, check)
     lost_quorum(run, check)
     existing_cluster(run, check, old)
+    from_zstd_to_lz4(run, check)
     check.finish()
 
 

@@ -46,7 +46,7 @@ def test(run):
     status, text = deps("ID=arch", bare)
     words = text.partition("--needed")[2].split()
     check("a bare system is told every package once",
-          status == 1 and {"cmake", "gcc", "protobuf-c", "snappy", "zstd"} <= set(words) and len(set(words)) == len(words), text)
+          status == 1 and {"cmake", "gcc", "lz4", "protobuf-c", "snappy", "zstd"} <= set(words) and len(set(words)) == len(words), text)
     check("the build needs no cmocka", "cmocka" not in text, text)
     check.equal("script/quickstart stops at the hint", deps("ID=fedora", path, "quickstart", "--once"), deps("ID=fedora", path))
     status, text = deps("ID=fedora", argument="test")

@@ -1,6 +1,8 @@
 /* The stages of a run with a move, and the demands for progress in each. */
 #include "sim/move/internal.h"
 
+#include "sim/compressor.h"
+
 #define TICK_NS (50 * MS)
 #define STREAM_MOVE 61
 #define MOVED_NS (700 * MS) /* for which clients go on after the move */
@@ -109,6 +111,8 @@ void move_start(struct sim *source, struct sim *target)
         struct sim *sim = move->sims[side] != NULL ? move->sims[side] : target;
         sim->move = move;
         move->machines[side] = machine_new(move->mem, &sim->newest);
+        store_use_compressor(machine_store(move->machines[side]),
+                             &(struct store_compressor){.algorithm = sim_compressor(0)});
         list_init(&move->waiting[side]);
     }
     clients_start(move);

@@ -167,7 +167,7 @@ void judge_snapshot(struct move *move, enum side side)
     struct machine *machine = move->machines[side];
     struct machine *loaded = machine_new(move->mem, machine_era(machine));
     store_use_compressor(machine_store(loaded),
-                         &(struct store_compressor){.algorithm = sim_compressor()});
+                         &(struct store_compressor){.algorithm = sim_compressor(0)});
     demand(move, transfer(move, machine_save(machine), machine_load(loaded, ERA_LEVEL)), "boot",
            "the %s cannot load its own snapshot", side_names[side]);
     machine_free(loaded);

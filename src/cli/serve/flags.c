@@ -69,6 +69,8 @@ const struct option serve_flags[] = {
      .help =
          "compress values of 1 KiB to 4 MiB and their history, which rules out a rollback to 0.3. "
          "auto: in a new cluster, and in one that already does. on: also in an existing cluster. "
+         "lz4: also switch an existing cluster from Zstandard to the faster LZ4, which new ones "
+         "use. "
          "off: not on this member"},
 
     {"initial-cluster", OPTION_STRING, .group = "Bootstrap", .hint = "NAME=URL,...",

@@ -8,12 +8,53 @@
  * operations in the largest request. */
 #define TXN_SEARCH_MAX (UINT64_C(129) * 32 * 1024 * 1024)
 
+/* A value that shrinks more enters the log as it is, and is compressed in the background. */
+#define COMPRESSION_RATIO_MAX 16U
+
 #define PUT_OVERHEAD 256u
 /* The minimum encoded sizes of a comparison, and of an operation with its length. */
 #define COMPARE_SIZE_MIN 5u
 #define OPERATION_SIZE_MIN 6u
 
 /* --- Encoding --------------------------------------------------------------------------------- */
+
+/* Queues, snapshots and catch-up measure the log in bytes, so a byte must not stand for much work.
+ */
+static bool may_carry(const struct command_values *values, const struct compressed_value *value)
+{
+    return value->bytes.size > 0 && value->size <= COMPRESSION_RATIO_MAX * value->bytes.size &&
+           values->logical + value->size <= COMPRESSED_VALUE_MAX;
+}
+
+/* Empty if the value is written as it is. */
+static struct compressed_value compress_put(const struct codec *c, const struct put *put)
+{
+    struct command_values *values = c->context;
+    if (codec_reads(c) || values == NULL || values->algorithm == NULL ||
+        values->logical + put->value.size > COMPRESSED_VALUE_MAX)
+        return (struct compressed_value){0};
+    struct compressed_value value =
+        value_compress(values->algorithm, put->key, put->value, values->arena);
+    return may_carry(values, &value) ? value : (struct compressed_value){0};
+}
+
+static void code_compressed(struct codec *c, struct put *put, struct compressed_value *value)
+{
+    struct command_values *values = c->context;
+    code_varint32(c, &value->size, COMPRESSED_VALUE_MAX);
+    code_u32(c, &value->checksum);
+    code_sized(c, &value->bytes);
+    if (values == NULL || c->in.failed)
+        return;
+    if (codec_reads(c))
+        code_check(c, values->algorithm != NULL && may_carry(values, value) &&
+                          value_decompress(values->algorithm, put->key, value, values->arena,
+                                           &put->value));
+    else
+        values->saved += value->size - sizeof value->checksum - varint_size(value->bytes.size) -
+                         value->bytes.size;
+    values->logical += value->size;
+}
 
 /* Most commands are puts, so this function is flattened and does not use code_flags. */
 __attribute__((flatten)) static void code_put(struct codec *c, struct put *put)
@@ -22,12 +63,15 @@ __attribute__((flatten)) static void code_put(struct codec *c, struct put *put)
         IGNORE_VALUE = 1,
         IGNORE_LEASE = 2,
         WANT_PREVIOUS = 4,
-        LEASED = 8
+        LEASED = 8,
+        COMPRESSED = 16
     };
+    struct compressed_value compressed = compress_put(c, put);
     unsigned flags = (put->ignore_value ? IGNORE_VALUE : 0u) |
                      (put->ignore_lease ? IGNORE_LEASE : 0u) |
-                     (put->want_previous ? WANT_PREVIOUS : 0u) | (put->lease != 0 ? LEASED : 0u);
-    code_byte(c, &flags, 2 * LEASED - 1);
+                     (put->want_previous ? WANT_PREVIOUS : 0u) | (put->lease != 0 ? LEASED : 0u) |
+                     (compressed.bytes.size > 0 ? COMPRESSED : 0U);
+    code_byte(c, &flags, 2 * COMPRESSED - 1);
     if (codec_reads(c)) {
         put->ignore_value = flags & IGNORE_VALUE;
         put->ignore_lease = flags & IGNORE_LEASE;
@@ -37,7 +81,10 @@ __attribute__((flatten)) static void code_put(struct codec *c, struct put *put)
     if (leased)
         code_u64(c, (uint64_t *)&put->lease);
     code_sized(c, &put->key);
-    code_sized(c, &put->value);
+    if (flags & COMPRESSED)
+        code_compressed(c, put, codec_reads(c) ? &put->compressed : &compressed);
+    else
+        code_sized(c, &put->value);
     code_check(c, leased == (put->lease != 0) && put->key.size <= COMMAND_BYTES_MAX &&
                       put->value.size <= COMMAND_BYTES_MAX);
 }
@@ -82,14 +129,15 @@ static void code_branch(struct codec *c, const struct command **branch, uint32_t
         return;
     if (!codec_reads(c)) {
         for (uint32_t i = 0; i < count; i++)
-            command_encode(c->out, &(*branch)[i]);
+            command_encode_with(c->out, &(*branch)[i], c->context);
         return;
     }
     code_check(c, count <= reader_left(&c->in) / OPERATION_SIZE_MIN);
     struct command *commands = arena_alloc(c->arena, c->in.failed ? 0 : count * sizeof *commands);
     *branch = commands;
     for (uint32_t i = 0; i < count && !c->in.failed; i++) {
-        struct codec inner = {.in = reader_of(read_bytes(&c->in, read_u32(&c->in))), c->arena};
+        struct codec inner = {
+            .in = reader_of(read_bytes(&c->in, read_u32(&c->in))), c->arena, c->context};
         memset(&commands[i], 0, sizeof *commands);
         commands[i].kind = read_u16(&inner.in);
         if (commands[i].kind == COMMAND_TXN)

@@ -64,7 +64,7 @@ static bool load(struct recovery *recovery, const char *directory, struct text *
                                     .mem = mem_system(),
                                     .identity = &recovery->identity,
                                     .alone = true,
-                                    .compressor = compressor_zstd(),
+                                    .compressor = compressor_system(),
                                     .heartbeat_ns = HEARTBEAT_NS,
                                     .election_ns = ELECTION_NS,
                                     .observer = &recovery->observer,

@@ -30,8 +30,8 @@ static bool fail(struct text *error, const char *what, const char *why)
 static bool compresses(const struct database *database, const struct database_change *change)
 {
     enum compression_mode mode = compression_mode_of(change->compression);
-    return mode == COMPRESSION_ON ||
-           (mode == COMPRESSION_AUTO && database_history_bytes(database) >= COMPRESSED_FROM_BYTES);
+    return mode == COMPRESSION_AUTO ? database_history_bytes(database) >= COMPRESSED_FROM_BYTES
+                                    : mode != COMPRESSION_OFF;
 }
 
 /* The state machine at FIRST_SLOT; NULL on failure. */
@@ -43,7 +43,7 @@ static struct machine *machine_of(const struct database *database,
     struct users users;
     users_init(&users, mem_system());
     store_use_compressor(machine_store(machine),
-                         &(struct store_compressor){.algorithm = compressor_zstd()});
+                         &(struct store_compressor){.algorithm = compressor_system()});
     if (compresses(database, change))
         machine_enable_compression(machine);
     bool good = database_restore(database, change, machine_store(machine), error) == STATUS_OK &&

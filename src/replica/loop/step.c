@@ -106,6 +106,8 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     r->mark.size = (uint8_t)fx->head.size;
     bytes_copy(r->mark.data, fx->head);
     r->apply_began_ns = replica_now(r);
+    const struct store *store = machine_store(r->machine);
+    uint64_t put_before = store_counts(store).put_bytes;
     machine_apply(r->machine, fx->slot, entry);
     if (version_exceeded(r))
         return;
@@ -120,7 +122,7 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     }
     snapshots_on_applied(r, entry.size);
     compaction_on_applied(r);
-    compression_on_applied(r, entry.size);
+    compression_on_applied(r, max_u64(entry.size, store_counts(store).put_bytes - put_before));
     if (fx->slot % MACHINE_DIGEST_INTERVAL == 0 && !fetch_active(r)) {
         uint64_t slot;
         uint64_t digest;

@@ -21,7 +21,7 @@ struct batch {
     struct list link;
     struct list requests; /* those still waiting, in index order */
     struct blob *entry;
-    uint64_t weight; /* in backlog_bytes: the entry, and the values that it will copy */
+    uint64_t weight; /* in backlog_bytes: the uncompressed entry, and the values it will copy */
     uint64_t sequence;
     uint64_t opened_ns; /* when its first command came */
     uint64_t sent_ns;   /* last time */
@@ -43,13 +43,14 @@ static void open_batch(struct replica *r, size_t size_last)
     buffer_extend(&p->open, BATCH_HEADER_SIZE);
     list_init(&p->open_requests);
     p->open_count = p->open_writes = 0;
-    p->open_copies = 0;
+    p->open_copies = p->open_saved = 0;
 }
 
 void proposals_init(struct replica *r)
 {
     struct proposals *p = &r->proposals;
     buffer_init(&p->open, r->mem, 2 * (size_t)BACKLOG_BYTES_MAX);
+    arena_init(&p->scratch, r->mem);
     list_init(&p->batches);
     list_init(&p->forwarded);
     p->sequence_next = 1;
@@ -100,6 +101,7 @@ void proposals_release(struct replica *r)
     while (!list_empty(&r->proposals.forwarded))
         blob_drop(forwarded_take(r));
     buffer_release(&r->proposals.open);
+    arena_release(&r->proposals.scratch);
 }
 
 /* Gives the open batch its sequence number, queues it for sending, and opens the next. */
@@ -119,7 +121,7 @@ static void close_batch(struct replica *r)
                             .count = p->open_count,
                             .writes = p->open_writes};
     batch->entry = blob_end(&p->open);
-    batch->weight = batch->entry->size + p->open_copies;
+    batch->weight = batch->entry->size + p->open_saved + p->open_copies;
     batch_header_store(batch->entry->data, &header);
     list_init(&batch->requests);
     list_splice(&batch->requests, &p->open_requests);
@@ -129,16 +131,22 @@ static void close_batch(struct replica *r)
     open_batch(r, batch->entry->size);
 }
 
-/* Encodes a command into the open batch; `request` may be NULL. */
-static void open_encode(struct replica *r, struct request *request, const struct command *command)
+/* Encodes a command into the open batch; `request` may be NULL. Returns the bytes that compression
+ * saved. All limits count them, so what is accepted does not depend on how well it compresses. */
+static size_t open_encode(struct replica *r, struct request *request, const struct command *command)
 {
     struct command asked = *command;
     if (request != NULL && request->who != NULL)
         asked.who = request->who;
     if (command_type(command->kind)->capped)
         asked.ceiling = quota_ceiling(r, services[SERVICE_OF(command->kind)]->keyspace);
-    command_encode(&r->proposals.open, &asked);
+    struct command_values values = {.algorithm = compression_for_log(r),
+                                    .arena = &r->proposals.scratch};
+    command_encode_with(&r->proposals.open, &asked, &values);
     ensure(!r->proposals.open.failed);
+    if (values.arena->used > 0)
+        arena_reset(values.arena);
+    return values.saved;
 }
 
 /* A batch below its target size always has space for the largest command. */
@@ -146,20 +154,21 @@ static enum status open_add(struct replica *r, struct request *const *requests,
                             const struct command *commands, uint32_t count, size_t entry_max)
 {
     struct proposals *p = &r->proposals;
-    if (p->open_count > 0 &&
-        (blob_begun(&p->open) >= p->batch_target || p->open_count + count >= BATCH_COMMANDS_MAX))
+    if (p->open_count > 0 && (blob_begun(&p->open) + p->open_saved >= p->batch_target ||
+                              p->open_count + count >= BATCH_COMMANDS_MAX))
         close_batch(r);
     if (p->open_count == 0)
         p->open_ns = replica_now(r);
     size_t before = p->open.size;
+    size_t saved = 0;
     bool tick = false;
     for (uint32_t i = 0; i < count && p->timed != p->sequence_next; i++)
         tick |= command_type(commands[i].kind)->timed;
     if (tick)
         command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
     for (uint32_t i = 0; i < count; i++) {
-        open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
-        if (p->open.size - before > entry_max - p->batch_target) {
+        saved += open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
+        if (p->open.size - before + saved > entry_max - p->batch_target) {
             p->open.size = before;
             return STATUS_TOO_LARGE;
         }
@@ -178,7 +187,8 @@ static enum status open_add(struct replica *r, struct request *const *requests,
     }
     uint64_t copies = operation_copies(machine_store(r->machine), commands, count);
     p->open_copies += copies;
-    p->backlog_bytes += copies;
+    p->open_saved += saved;
+    p->backlog_bytes += copies + saved;
     p->open_count += count;
     for (uint32_t i = 0; i < count; i++) {
         const struct command_type *type = command_type(commands[i].kind);

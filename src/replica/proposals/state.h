@@ -14,6 +14,8 @@ struct proposals {
     uint32_t open_count;
     uint32_t open_writes; /* of those commands, the ones that change client data */
     uint64_t open_copies; /* operation_copies() of it; already in backlog_bytes */
+    uint64_t open_saved;  /* bytes that compression took out of it; also in backlog_bytes */
+    struct arena scratch; /* for compressing; empty between commands */
     uint64_t open_ns;
     uint64_t timed;      /* sequence of the last batch that has a TICK; 0: none */
     uint64_t timed_ns;   /* when that batch was opened */

@@ -94,35 +94,47 @@ static void note_lowest(struct replica *r)
     }
 }
 
-static bool wants_compression(struct replica *r)
+/* The version that this member wants for compression; 0 if the cluster has it already. */
+static uint16_t compression_level(struct replica *r)
 {
     enum compression_mode mode = r->config.compression;
-    uint16_t level = ERA_LEVEL_COMPRESSION;
-    if (r->config.compressor == NULL || mode == COMPRESSION_OFF || r->config.level < level ||
-        machine_era(r->machine)->level >= level)
-        return false;
+    uint16_t current = machine_era(r->machine)->level;
+    uint16_t requested = mode == COMPRESSION_FAST ? ERA_LEVEL_FAST_COMPRESSION
+                         : mode == COMPRESSION_ON ? ERA_LEVEL_COMPRESSION
+                                                  : 0;
+    if (mode == COMPRESSION_OFF)
+        return 0;
     note_lowest(r);
-    return mode == COMPRESSION_ON || replica_born_with(r, level);
+    for (uint16_t level = (uint16_t)min_u64(r->config.level, ERA_LEVEL_FAST_COMPRESSION);
+         level >= ERA_LEVEL_COMPRESSION && level > current; level--) {
+        if (level <= requested || replica_born_with(r, level))
+            return level;
+    }
+    return 0;
 }
 
 bool version_awaits_compression(struct replica *r)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    return wants_compression(r) && version_supported(r, ERA_LEVEL_COMPRESSION, &why);
+    uint16_t level = compression_level(r);
+    return level != 0 && version_supported(r, level, &why);
 }
 
 bool version_raise_for_compression(struct replica *r)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    if (!wants_compression(r))
+    uint16_t level = compression_level(r);
+    if (level == 0)
         return false;
-    text_add(&why, "value compression stays off, because ");
-    if (version_supported(r, ERA_LEVEL_COMPRESSION, &why))
+    text_add(&why, machine_era(r->machine)->level < ERA_LEVEL_COMPRESSION
+                       ? "value compression stays off, because "
+                       : "value compression cannot switch to LZ4, because ");
+    if (version_supported(r, level, &why))
         return time_for(&r->version->raise_ns, replica_now(r), r->request_timeout_ns) &&
-               replica_raise_level(r, ERA_LEVEL_COMPRESSION) == STATUS_OK;
-    if (r->config.compression == COMPRESSION_ON && !will_be_told(r))
+               replica_raise_level(r, level) == STATUS_OK;
+    if (r->config.compression != COMPRESSION_AUTO && !will_be_told(r))
         complain(r, line);
     return false;
 }

@@ -15,9 +15,13 @@ void compaction_init(struct replica *r)
     r->compaction = arena_zero(&r->parts, sizeof *r->compaction);
 }
 
-/* The loop does not run during replay, and the log may hold more versions than fit in memory. */
 void compaction_on_applied(struct replica *r)
 {
+    /* Each hash reads the whole store. etcd also has none for compactions from before its start. */
+    if (!r->ready_told)
+        store_skip_compaction_hash(machine_store(r->machine));
+    /* The loop does not run during replay, and the log may hold more versions than fit in memory.
+     */
     r->store_work = !r->booting || store_work(machine_store(r->machine), STORE_WORK_BUDGET);
 }
 

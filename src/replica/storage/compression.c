@@ -10,7 +10,8 @@
 #define SLICE_PAUSE_NS MILLISECOND
 
 struct compression_pace {
-    uint64_t next_ns; /* no slice runs before */
+    uint64_t next_ns;      /* no slice runs before */
+    const char *announced; /* the algorithm that was last logged */
 };
 
 void compression_init(struct replica *r)
@@ -39,8 +40,14 @@ void compression_attach(struct replica *r, struct store *store)
 
 bool compression_active(const struct replica *r)
 {
-    return r->config.compressor != NULL && r->config.compression != COMPRESSION_OFF &&
+    return r->config.compression != COMPRESSION_OFF &&
            machine_era(r->machine)->level >= ERA_LEVEL_COMPRESSION;
+}
+
+struct compressor *compression_for_log(const struct replica *r)
+{
+    bool allowed = machine_era(r->machine)->level >= ERA_LEVEL_FAST_COMPRESSION;
+    return allowed && compression_active(r) ? r->config.compressor : NULL;
 }
 
 uint64_t compression_backlog(const struct replica *r)
@@ -60,16 +67,29 @@ static bool is_overdue(const struct replica *r)
     return compression_backlog(r) > limit;
 }
 
+/* Logs the algorithm once after each start, and when it changes. */
+static void announce(struct replica *r)
+{
+    static const char *const names[] = {"zstd", "lz4"};
+    const char *name = names[compression_for_log(r) != NULL];
+    if (r->booting || r->compression->announced == name)
+        return;
+    r->compression->announced = name;
+    replica_log_with(
+        r, LOG_INFO,
+        "value compression is on; the cluster cannot be rolled back to a release without it",
+        ",\"algorithm\":\"%s\"", name);
+}
+
 void compression_on_applied(struct replica *r, size_t size)
 {
     struct store *store = machine_store(r->machine);
     if (!compression_active(r))
         return;
-    if (!store_compression_enabled(store) && !r->booting)
-        replica_log(
-            r, LOG_INFO,
-            "value compression is on; the cluster cannot be rolled back to a release without it");
+    announce(r);
     store_enable_compression(store);
+    if (compression_for_log(r) != NULL)
+        store_prefer_fast_compression(store);
     /* Usually the first step is enough. The others make up for a cursor that had to wait. */
     for (unsigned i = 0; i < 4 && is_overdue(r); i++)
         (void)store_compress(store, size / 2 + 1);

@@ -109,8 +109,11 @@ void compression_init(struct replica *r);
 void compression_attach(struct replica *r, struct store *store);
 /* Do the flag and the cluster version let this member compress? */
 bool compression_active(const struct replica *r);
+/* For the values of this member's own commands; NULL if they enter the log uncompressed. */
+struct compressor *compression_for_log(const struct replica *r);
 /* Bytes that it has yet to compress; 0 if it is not active. */
 uint64_t compression_backlog(const struct replica *r);
+/* `size` counts the values of the entry uncompressed. */
 void compression_on_applied(struct replica *r, size_t size);
 /* Runs one slice, if that is due. */
 void compression_tick(struct replica *r);

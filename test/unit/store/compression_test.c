@@ -14,8 +14,9 @@ struct fixture {
     struct mem mem;
     struct arena arena;
     struct store *store;
-    struct compressor counting; /* Zstandard, counting its calls */
+    struct compressor counting; /* the real one, counting its calls */
     unsigned compressions;
+    unsigned fast_compressions;
     unsigned decompressions;
     int64_t damaged;
 };
@@ -24,14 +25,21 @@ static size_t count_compress(struct compressor *self, struct bytes value, struct
                              uint8_t *out, size_t capacity)
 {
     container_of(self, struct fixture, counting)->compressions++;
-    return compressor_zstd()->compress(compressor_zstd(), value, base, out, capacity);
+    return compressor_system()->compress(compressor_system(), value, base, out, capacity);
+}
+
+static size_t count_compress_fast(struct compressor *self, struct bytes value, struct bytes base,
+                                  uint8_t *out, size_t capacity)
+{
+    container_of(self, struct fixture, counting)->fast_compressions++;
+    return compressor_system()->compress_fast(compressor_system(), value, base, out, capacity);
 }
 
 static bool count_decompress(struct compressor *self, struct bytes input, struct bytes base,
                              uint8_t *out, size_t size)
 {
     container_of(self, struct fixture, counting)->decompressions++;
-    return compressor_zstd()->decompress(compressor_zstd(), input, base, out, size);
+    return compressor_system()->decompress(compressor_system(), input, base, out, size);
 }
 
 static void on_damage(void *owner, int64_t revision)
@@ -48,7 +56,8 @@ static struct store *new_store(struct fixture *f)
 
 static void fixture_init(struct fixture *f)
 {
-    *f = (struct fixture){.counting = {COMPRESS_SIZE_MIN, count_compress, count_decompress}};
+    *f = (struct fixture){
+        .counting = {COMPRESS_SIZE_MIN, count_compress, count_compress_fast, count_decompress}};
     test_mem_init(&f->mem);
     arena_init(&f->arena, &f->mem);
     f->store = new_store(f);
@@ -404,6 +413,44 @@ static void damage_is_reported_and_never_read(void **state)
     fixture_release(&f);
 }
 
+static void the_fast_format_waits_for_a_snapshot_that_has_begun(void **state)
+{
+    (void)state;
+    struct fixture f;
+    fixture_init(&f);
+    put_all(&f, f.store, 0);
+    struct store_saver *saver = store_save(f.store);
+    store_prefer_fast_compression(f.store);
+    drain(f.store);
+    (void)finish_saving(&f, saver);
+    assert_int_equal(f.fast_compressions, 0);
+    store_prefer_fast_compression(f.store);
+    int64_t revision = put(&f, f.store, 0, 1);
+    drain(f.store);
+    assert_int_equal(f.fast_compressions, 2);
+    assert_edition(&f, f.store, 0, revision - 1, 0);
+    assert_edition(&f, f.store, 0, revision, 1);
+    fixture_release(&f);
+}
+
+static void a_compaction_without_its_hash_decompresses_nothing(void **state)
+{
+    (void)state;
+    struct fixture f;
+    fixture_init(&f);
+    put_all(&f, f.store, 0);
+    put_all(&f, f.store, 1);
+    drain(f.store);
+    f.decompressions = 0;
+    assert_int_equal(store_compact(f.store, store_revision(f.store)), REFUSAL_NONE);
+    store_skip_compaction_hash(f.store);
+    while (store_work(f.store, 10))
+        continue;
+    assert_int_equal(f.decompressions, 0);
+    assert_int_equal(store_size_in_use(f.store), store_size(f.store));
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -417,6 +464,8 @@ int main(void)
         cmocka_unit_test(a_backup_measures_and_then_reads_logical_values),
         cmocka_unit_test(sorting_by_value_decompresses_a_bounded_amount_in_each_step),
         cmocka_unit_test(damage_is_reported_and_never_read),
+        cmocka_unit_test(the_fast_format_waits_for_a_snapshot_that_has_begun),
+        cmocka_unit_test(a_compaction_without_its_hash_decompresses_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

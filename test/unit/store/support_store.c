@@ -299,7 +299,7 @@ struct store *test_store_new(struct mem *mem)
 {
     static struct compressor eager;
     struct store *store = store_new(mem);
-    eager = *compressor_zstd();
+    eager = *compressor_system();
     eager.size_min = 40;
     store_use_compressor(store, &(struct store_compressor){.algorithm = &eager});
     return store;
