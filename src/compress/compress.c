@@ -12,6 +12,9 @@
 #define FAST_BASE_MAX ((size_t)48 * 1024)
 /* In repetitive text, LZ4 can miss that counterpart. Zstandard takes a delta that shrinks less. */
 #define FAST_DELTA_RATIO 16U
+/* For a larger base. By default, the level looks back only 512 KiB, and forgets most of that. */
+#define FAR_WINDOW_LOG 23
+#define FAR_HASH_LOG 17
 #define CACHE_LINE 64U
 #define PREFETCH_MAX 16384U
 #define SAMPLE_WINDOWS 8U
@@ -79,6 +82,9 @@ static size_t zstd_compress(struct bytes value, struct bytes base, uint8_t *out,
     if (!open_encoder())
         return 0;
     (void)ZSTD_CCtx_reset(encoder, ZSTD_reset_session_only); /* the last frame may have failed */
+    bool far = base.size > FAST_BASE_MAX;
+    (void)ZSTD_CCtx_setParameter(encoder, ZSTD_c_windowLog, far ? FAR_WINDOW_LOG : 0);
+    (void)ZSTD_CCtx_setParameter(encoder, ZSTD_c_hashLog, far ? FAR_HASH_LOG : 0);
     if (ZSTD_isError(ZSTD_CCtx_refPrefix(encoder, base.data, base.size)))
         return 0;
     size_t size = ZSTD_compress2(encoder, out, capacity, value.data, value.size);

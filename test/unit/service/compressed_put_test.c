@@ -26,7 +26,8 @@ static struct command put_of(struct feed *feed, const char *key, size_t size, si
     for (size_t i = 0; i < size; i++)
         value[i] = i % run < 8 ? (uint8_t)prng_next(&prng) : value[i - 8];
     value[0] = edition;
-    return (struct command){.kind = COMMAND_PUT, .put = {bytes_text(key), bytes_of(value, size)}};
+    return (struct command){.kind = COMMAND_PUT,
+                            .put = {.key = bytes_text(key), .value = bytes_of(value, size)}};
 }
 
 /* Into the feed's buffer, as a batch of one command. Returns the bytes that were saved. */
@@ -96,7 +97,9 @@ static void values_stay_compressed_and_their_history_becomes_deltas(void **state
 {
     (void)state;
     check_history(VALUE_SIZE);
-    check_history(200000); /* beyond the reach of LZ4 */
+    check_history(200000);  /* beyond the reach of LZ4 */
+    check_history(1000000); /* beyond Zstandard's default window */
+    check_history(COMPRESSED_VALUE_MAX);
 }
 
 static void an_earlier_cluster_version_refuses_them(void **state)
