@@ -782,7 +782,7 @@ void nemesis_on_early_vacate(struct sim_member *m)
     if (sim->nemesis.phase != PHASE_SAFETY || sim->options.clog == 0 ||
         !draw_percent(prng_of(sim), 50))
         return;
-    uint64_t until = sim->now + draw_between(prng_of(sim), MS, 5 * SECONDS);
+    uint64_t until = sim->now + draw_between(prng_of(sim), MS, 15 * SECONDS);
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
         if (peer != m->place)
             network_clog(sim, m->place, peer, until);

@@ -5,6 +5,7 @@
 
 #if defined(__x86_64__)
 #include <immintrin.h>
+#include <string.h>
 #endif
 
 /* One nibble at a time: 16 words of table, fast enough where there is no instruction. */
@@ -99,7 +100,8 @@ FOLDING_TARGET static uint32_t crc_folding(uint32_t crc, struct bytes bytes)
         c = crc_fold(c, at + 128, ahead);
         d = crc_fold(d, at + 192, ahead);
     }
-    const __m512i stripe[] = {a, b, c, d};
+    uint8_t stripe[LANE];
+    memcpy(stripe, (const __m512i[]){a, b, c, d}, LANE);
     _mm256_zeroupper(); /* otherwise the SSE code that follows may be slow */
     return crc_instruction(crc_instruction(0, bytes_of(stripe, LANE)), bytes_of(at, left));
 }

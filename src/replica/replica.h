@@ -69,7 +69,7 @@ struct replica_config {
     uint16_t uncertainty_ms; /* of the wall clock; 0: the world's estimate */
     uint32_t learners_max;   /* not counting those that await promotion; 0: one */
     uint64_t quota_bytes;
-    struct compressor *compressor; /* NULL, in tests only: values stay plain */
+    struct compressor *compressor; /* NULL: no cluster version with compression is supported */
     enum compression_mode compression;
     uint64_t compression_backlog_bytes; /* may stay uncompressed under load; 0: default */
     uint64_t snapshot_bytes;            /* take a snapshot after so many bytes of log, */

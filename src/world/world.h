@@ -49,7 +49,7 @@ struct disk_job {
     struct bytes *parts;
     uint32_t parts_count;
     bool sync;
-    bool direct;   /* of a read: nobody else uses the file meanwhile, so it may go round the page
+    bool direct;   /* of a read: nothing writes to the file meanwhile, so it may go round the page
                     * cache; it does if offset and memory are multiples of DISK_PAGE */
     bool allocate; /* of a creation: allocating is enough, if the file system can. The file reads as
                     * zeros and its space is reserved, but a sync into it also writes metadata.

@@ -184,6 +184,7 @@ def transfer(run, check):
     shutil.rmtree(wiped.data)
     wiped.start("--value-compression", "off")
     cluster.wait_until("an installed snapshot", lambda: "installed a snapshot" in wiped.log_tail(1000))
+    made.wait_ready()
     received = [json.loads(line)["bytes"] for line in wiped.log_tail(1000).splitlines() if "receiving a snapshot" in line]
     check("a transfer is compressed", 0 < max(received) < 32 << 20, received)
     check("a member with compression off reads what it received",
@@ -200,6 +201,7 @@ def lost_quorum(run, check):
     made.stop()
     synod(run, "recover", member.data, "--force")
     member.start()
+    cluster.wait_until("the recovered member", lambda: member.status(5, patient=True))
     check("disaster recovery keeps every edition", all(has_edition(member, edition, at) for edition, at in enumerate(revisions)))
     member.stop()
 

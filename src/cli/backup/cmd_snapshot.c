@@ -27,7 +27,8 @@ static const struct option flags[] = {
      .choice = compression_mode_name,
      .help = "compress values while restoring, which needs less memory and rules out a rollback to "
              "0.3. "
-             "auto: if the backup has at least 256 MiB. Use the same mode for all members"},
+             "auto: if the backup has at least 256 MiB. on and lz4: always. A restore always uses "
+             "Zstandard. Use the same mode for all members"},
     {"skip-hash-check", OPTION_BOOL, .help = "accept a file whose checksum is wrong or missing"},
     {.name = NULL},
 };

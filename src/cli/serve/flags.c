@@ -68,9 +68,9 @@ const struct option serve_flags[] = {
      .choice = compression_mode_name,
      .help =
          "compress values of 1 KiB to 4 MiB and their history, which rules out a rollback to 0.3. "
-         "auto: in a new cluster, and in one that already does. on: also in an existing cluster. "
-         "lz4: also switch an existing cluster from Zstandard to the faster LZ4, which new ones "
-         "use. "
+         "auto: LZ4 in a new cluster, and no change in an existing one. "
+         "lz4: switch an existing cluster to LZ4. "
+         "on: like auto, but switch an uncompressed cluster to the slower Zstandard. "
          "off: not on this member"},
 
     {"initial-cluster", OPTION_STRING, .group = "Bootstrap", .hint = "NAME=URL,...",

@@ -30,11 +30,11 @@
  * with every source that is given up, so that slow sources cannot displace each other forever. */
 #define GRACE_NS (3 * SECOND)
 #define GRACE_DOUBLINGS_MAX 4
-/* A member cannot vote while it loads in place. So it does that only if the first part of the file
- * predicts a short transfer, and gives up if the transfer stalls or takes much longer. */
+/* A member cannot vote while it loads in place. So it does that only if the others are a quorum,
+ * and the first part of the file predicts a short transfer. */
 #define TRIAL_FRACTION 32U
 #define IN_PLACE_NS (30 * SECOND)
-#define IN_PLACE_NS_MAX (2 * IN_PLACE_NS)
+#define IN_PLACE_TIMEOUTS 10
 
 void download_init(struct replica *r)
 {
@@ -148,12 +148,24 @@ static enum load_plan plan_load(const struct replica *r, uint64_t size)
     return r->ready_told || r->config.reopened ? LOAD_AFTER : LOAD_ON_TRIAL;
 }
 
+/* True unless the peers that have a link can elect a leader and commit. */
+static bool vote_is_needed(struct replica *r)
+{
+    const struct configuration *c = &r->era.configuration;
+    member_set up = 0;
+    for (uint32_t i = 0; i < c->count; i++) {
+        if (c->members[i].node != r->self && links_state(r, c->members[i].node).up)
+            up |= (member_set)1 << i;
+    }
+    return !quorum_phase1(&c->quorums, up) || !quorum_phase2(&c->quorums, up);
+}
+
 static void judge_trial(struct replica *r)
 {
     struct download *d = r->download;
     if (d->plan != LOAD_ON_TRIAL || snapshot_receive_offset(d->receiver) < d->size / TRIAL_FRACTION)
         return;
-    if (replica_now(r) - d->began_ns <= IN_PLACE_NS / TRIAL_FRACTION) {
+    if (replica_now(r) - d->began_ns <= IN_PLACE_NS / TRIAL_FRACTION && !vote_is_needed(r)) {
         d->plan = LOAD_IN_PLACE;
         return;
     }
@@ -369,21 +381,31 @@ void download_resume(struct replica *r)
         advance(r);
 }
 
+/* Giving up a load in place costs a restart and all that has arrived. */
+static bool takes_too_long(struct replica *r, uint64_t now)
+{
+    const struct download *d = r->download;
+    bool overdue = now - d->began_ns > 2 * IN_PLACE_NS;
+    if (vote_is_needed(r))
+        return d->timeouts >= STALLED_TIMEOUTS || overdue;
+    return d->timeouts >= IN_PLACE_TIMEOUTS ||
+           (overdue && snapshot_receive_offset(d->receiver) < d->size / 2);
+}
+
 void download_tick(struct replica *r, uint64_t now)
 {
     struct download *d = r->download;
     /* An installing member's timer fires once per heartbeat. */
-    if (r->installing && download_receiving(r) &&
-        (d->timeouts >= STALLED_TIMEOUTS || now - d->began_ns > IN_PLACE_NS_MAX))
-        download_abandon(
-            r, "the snapshot transfer has stalled or slowed down; check the link to its source");
+    if (r->installing && download_receiving(r) && takes_too_long(r, now))
+        download_abandon(r, "the snapshot transfer has stalled or slowed down; check its source, "
+                            "the link and both disks");
     if (now < download_wake(r))
         return;
     if (d->slot <= machine_slot(r->machine)) {
         download_cancel(r); /* the log has overtaken it */
         return;
     }
-    if (!links_receiving(r, d->from, CATCHUP_TIMEOUT_NS) && d->timeouts < STALLED_TIMEOUTS)
+    if (!links_receiving(r, d->from, CATCHUP_TIMEOUT_NS) && d->timeouts < IN_PLACE_TIMEOUTS)
         d->timeouts++;
     probe(r);
 }

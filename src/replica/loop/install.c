@@ -67,7 +67,7 @@ void install_vacate_if_needed(struct replica *r)
         return;
     replica_log_with(r, LOG_INFO,
                      "freeing the old state to load the snapshot within the quota; this member "
-                     "refuses requests until then",
+                     "refuses requests until the snapshot is loaded",
                      ",\"bytes\":%" PRIu64, quota_used(r));
     replica_notify(r, NOTICE_BEFORE_SNAPSHOT);
     set_installing(r, true);
@@ -81,7 +81,7 @@ static void reopen(struct replica *r)
 {
     static const char why[] =
         "cannot receive or load the snapshot after freeing the old state: "
-        "restarting from this member's own data; check the disk and the network";
+        "restarting from this member's own data; the previous warning has the cause";
     if (r->config.on_reopen == NULL) {
         replica_fail(r, why);
         return;

@@ -77,7 +77,8 @@ static void announce(struct replica *r)
     r->compression->announced = name;
     replica_log_with(
         r, LOG_INFO,
-        "value compression is on; the cluster cannot be rolled back to a release without it",
+        "value compression is on; the cluster cannot be rolled back to a release without "
+        "this algorithm",
         ",\"algorithm\":\"%s\"", name);
 }
 

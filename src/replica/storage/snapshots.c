@@ -4,7 +4,7 @@
 
 #define SNAPSHOT_BYTES_DEFAULT (UINT64_C(64) * 1024 * 1024)
 #define LOG_PER_SNAPSHOT UINT64_C(4)
-#define LONGER_LOG_MAX (UINT64_C(1024) * 1024 * 1024) /* takes a few seconds to replay */
+#define LONGER_LOG_MAX (UINT64_C(1024) * 1024 * 1024) /* as stored; replays in seconds */
 #define PACE_BYTES_PER_MS (UINT64_C(16) * 1024)
 #define PACE_MS_MAX UINT64_C(60000) /* a large snapshot is written faster, to end in this time */
 #define LEAD_MAX UINT64_C(16)

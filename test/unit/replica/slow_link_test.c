@@ -424,6 +424,30 @@ static void a_slow_transfer_keeps_the_old_state_until_it_ends(void **state)
     finish(&s);
 }
 
+static void a_member_whose_vote_is_needed_keeps_its_old_state(void **state)
+{
+    (void)state;
+    struct scene s = miss_a_snapshot();
+    uint64_t slot = cluster_slot(s.c, s.leader);
+    s.sim->options.vacate_bytes = 1;
+    cluster_crash(s.c, s.third, false);
+    cluster_restart(s.c, s.lags);
+    catch_up(&s, slot, 60);
+    assert_int_equal(s.sim->result->vacated, 1);
+    assert_int_equal(s.sim->result->vacated_early, 0);
+    finish(&s);
+}
+
+static void loading_in_place_survives_a_pause(void **state)
+{
+    (void)state;
+    struct scene s = miss_a_snapshot();
+    (void)begin_loading_in_place(&s);
+    hold_messages(&s, 6 * SECONDS);
+    complete_the_download(&s, 0);
+    finish(&s);
+}
+
 static void loading_in_place_ends_when_the_source_dies(void **state)
 {
     (void)state;
@@ -438,7 +462,7 @@ static void loading_in_place_ends_when_the_link_slows_down(void **state)
     (void)state;
     struct scene s = miss_a_snapshot();
     (void)begin_loading_in_place(&s);
-    throttle(&s, 1U << s.lags, SLOW);
+    throttle(&s, 1U << s.lags, SLOW / 4);
     expect_a_second_attempt(&s, 61);
     finish(&s);
 }
@@ -470,6 +494,8 @@ int main(void)
         cmocka_unit_test(a_source_replaces_its_damaged_snapshot),
         cmocka_unit_test(a_starting_member_loads_a_fast_transfer_in_place),
         cmocka_unit_test(a_slow_transfer_keeps_the_old_state_until_it_ends),
+        cmocka_unit_test(a_member_whose_vote_is_needed_keeps_its_old_state),
+        cmocka_unit_test(loading_in_place_survives_a_pause),
         cmocka_unit_test(loading_in_place_ends_when_the_source_dies),
         cmocka_unit_test(loading_in_place_ends_when_the_link_slows_down),
         cmocka_unit_test(loading_in_place_ends_at_a_damaged_block),
