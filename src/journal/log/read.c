@@ -8,13 +8,22 @@
 
 #define STRETCH_MIN (64u << 10)
 #define STRETCH_MAX (1u << 20)
+#define LOOK_BACK (256U << 10) /* once a slot has been found before its predecessor */
+
+/* A part of a segment, in memory. */
+struct stretch {
+    struct disk_job job;
+    uint64_t segment;
+    uint64_t wanted;   /* the offset of the record for which it was read */
+    uint64_t capacity; /* of job.into */
+};
 
 struct reading {
     struct journal *journal;
     struct journal_read *read;
-    struct disk_job job;           /* has read the stretch in memory, */
-    uint64_t segment;              /* of this one */
-    uint64_t capacity;             /* of job.into */
+    /* With several proposers, slots are not written in order, and alternate between two segments.
+     */
+    struct stretch stretches[2];
     struct journal_entry *entries; /* until the end only the sizes of their heads are known */
     struct buffer heads;           /* one after the other */
     uint32_t count;
@@ -37,7 +46,8 @@ static void reading_end(struct reading *reading, enum status status)
         blob_drop(reading->entries[i].entry);
     buffer_release(&reading->heads);
     mem_free(mem, reading->entries, entries_size);
-    mem_free(mem, reading->job.into, reading->capacity);
+    for (size_t i = 0; i < COUNT_OF(reading->stretches); i++)
+        mem_free(mem, reading->stretches[i].job.into, reading->stretches[i].capacity);
     mem_free(mem, reading, sizeof *reading);
 }
 
@@ -54,21 +64,31 @@ static void on_stretch(struct disk_job *job)
         reading_step(reading);
 }
 
+static struct stretch *stretch_of(struct reading *reading, const struct segment *segment)
+{
+    return &reading->stretches[segment->number % COUNT_OF(reading->stretches)];
+}
+
 static void stretch_fetch(struct reading *reading, const struct segment *segment, uint64_t offset,
                           uint64_t size)
 {
     struct journal *journal = reading->journal;
-    size = min_u64(size, segment->size - offset);
-    if (size > reading->capacity) {
-        mem_free(journal->config.mem, reading->job.into, reading->capacity);
-        reading->job.into = mem_alloc(journal->config.mem, size);
-        reading->capacity = size;
+    struct stretch *stretch = stretch_of(reading, segment);
+    bool backward = stretch->segment == segment->number && offset < stretch->job.offset;
+    uint64_t before = backward ? min_u64(offset - SEGMENT_RECORDS_AT, LOOK_BACK) : 0;
+    size = before + min_u64(size, segment->size - offset);
+    if (size > stretch->capacity) {
+        mem_free(journal->config.mem, stretch->job.into, stretch->capacity);
+        stretch->job.into = mem_alloc(journal->config.mem, size);
+        stretch->capacity = size;
     }
-    reading->segment = segment->number;
-    reading->job.file = segment->file;
-    reading->job.offset = offset;
-    reading->job.size = size;
-    disk_start(journal->config.world, &reading->job, DISK_READ, on_stretch);
+    stretch->segment = segment->number;
+    stretch->wanted = offset;
+    stretch->job.owner = reading;
+    stretch->job.file = segment->file;
+    stretch->job.offset = offset - before;
+    stretch->job.size = size;
+    disk_start(journal->config.world, &stretch->job, DISK_READ, on_stretch);
 }
 
 /* Verifies the record at `at`, of which `left` bytes are in memory. TRUNCATED: ret_size bytes are
@@ -114,16 +134,17 @@ static void reading_step(struct reading *reading)
         /* As much as the request may need: many small reads cost more than one larger. */
         uint64_t size =
             min_u64(max_u64(read->bytes_max - reading->bytes, STRETCH_MIN), STRETCH_MAX);
-        uint64_t skip = position.offset - reading->job.offset;
-        bool inside = segment->number == reading->segment &&
-                      position.offset >= reading->job.offset && skip < reading->job.moved;
+        const struct stretch *stretch = stretch_of(reading, segment);
+        uint64_t skip = position.offset - stretch->job.offset;
+        bool inside = segment->number == stretch->segment &&
+                      position.offset >= stretch->job.offset && skip < stretch->job.moved;
         uint64_t needed = 0;
         status = STATUS_TRUNCATED;
         if (inside)
-            status = take_entry(reading, segment, (uint8_t *)reading->job.into + skip,
-                                reading->job.moved - skip, slot, &needed);
+            status = take_entry(reading, segment, (uint8_t *)stretch->job.into + skip,
+                                stretch->job.moved - skip, slot, &needed);
         /* A stretch fetched for an earlier slot may be older than this record. */
-        bool stale = status == STATUS_CORRUPT && skip > 0;
+        bool stale = status == STATUS_CORRUPT && position.offset != stretch->wanted;
         if (stale || (status == STATUS_TRUNCATED && needed <= segment->size - position.offset)) {
             stretch_fetch(reading, segment, position.offset, max_u64(needed, size));
             return;
@@ -143,7 +164,7 @@ void journal_read(struct journal *journal, struct journal_read *read)
         return;
     }
     struct reading *reading = mem_alloc(journal->config.mem, sizeof *reading);
-    *reading = (struct reading){.journal = journal, .read = read, .job.owner = reading};
+    *reading = (struct reading){.journal = journal, .read = read};
     reading->entries = mem_zero(journal->config.mem, read->count_max * sizeof reading->entries[0]);
     buffer_init(&reading->heads, journal->config.mem, SIZE_MAX);
     reading_step(reading);
