@@ -783,6 +783,7 @@ void nemesis_on_early_vacate(struct sim_member *m)
         !draw_percent(prng_of(sim), 50))
         return;
     uint64_t until = sim->now + draw_between(prng_of(sim), MS, 15 * SECONDS);
+    until = min_u64(until, sim->options.safety_ns + SECONDS); /* healing does not release packets */
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
         if (peer != m->place)
             network_clog(sim, m->place, peer, until);
