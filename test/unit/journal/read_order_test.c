@@ -12,7 +12,7 @@ static uint32_t found;
 static void count_reads(void *owner, enum fake_stage stage, const struct disk_job *job)
 {
     (void)owner;
-    reads += stage == FAKE_REPORTED && job->op == DISK_READ;
+    reads += stage == FAKE_BEGUN && job->op == DISK_READ;
 }
 
 static void on_read(struct journal_read *read, enum status status,
