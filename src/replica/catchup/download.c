@@ -385,11 +385,9 @@ void download_resume(struct replica *r)
 static bool takes_too_long(struct replica *r, uint64_t now)
 {
     const struct download *d = r->download;
-    bool overdue = now - d->began_ns > 2 * IN_PLACE_NS;
-    if (vote_is_needed(r))
-        return d->timeouts >= STALLED_TIMEOUTS || overdue;
-    return d->timeouts >= IN_PLACE_TIMEOUTS ||
-           (overdue && snapshot_receive_offset(d->receiver) < d->size / 2);
+    bool half_done = snapshot_receive_offset(d->receiver) >= d->size / 2;
+    return d->timeouts >= (vote_is_needed(r) ? STALLED_TIMEOUTS : IN_PLACE_TIMEOUTS) ||
+           now - d->began_ns > (half_done ? 4 : 2) * IN_PLACE_NS;
 }
 
 void download_tick(struct replica *r, uint64_t now)

@@ -465,6 +465,14 @@ static void loading_in_place_ends_when_the_link_slows_down(void **state)
     throttle(&s, 1U << s.lags, SLOW / 4);
     expect_a_second_attempt(&s, 61);
     finish(&s);
+
+    s = miss_a_snapshot();
+    (void)begin_loading_in_place(&s);
+    while (received(&s) < download(&s)->size / 2)
+        cluster_run(s.c, MS);
+    throttle(&s, 1U << s.lags, SLOW / 10);
+    expect_a_second_attempt(&s, 121);
+    finish(&s);
 }
 
 static void loading_in_place_ends_at_a_damaged_block(void **state)
