@@ -193,10 +193,10 @@ static uint64_t received(struct scene *s)
 }
 
 /* The lagging member is down and needs a snapshot of about 25 chunks. */
-static struct scene miss_a_snapshot(void)
+static struct scene miss_a_snapshot(uint32_t puts_before)
 {
     struct scene s = begin(40);
-    put(&s, s.leader, 5, 100);
+    put(&s, s.leader, puts_before, 100);
     cluster_crash(s.c, s.lags, false);
     cluster_run(s.c, 3 * SECONDS);
     put(&s, s.leader, 200, 16000);
@@ -240,7 +240,7 @@ static void isolate(struct scene *s, bool cut)
 static void pauses_do_not_repeat_any_chunk(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(0);
     uint64_t before = bytes_to(&s, s.lags);
     s.sim->options.stall_ns = 3 * SECONDS;
     s.sim->options.flow_ns = 4 * SECONDS;
@@ -260,7 +260,7 @@ static void pauses_do_not_repeat_any_chunk(void **state)
 static void a_transfer_resumes_after_the_connection_broke(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(0);
     uint32_t source = download_a_third(&s);
     isolate(&s, true);
     cluster_run(s.c, 90 * SECONDS);
@@ -278,7 +278,7 @@ static void a_transfer_resumes_after_the_connection_broke(void **state)
 static void another_source_starts_from_the_first_byte(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(0);
     uint32_t source = download_a_third(&s);
     cluster_crash(s.c, source, false);
     for (uint32_t i = 0; i < 3000 && download(&s)->from == source + 1; i++)
@@ -307,7 +307,7 @@ static void damage_snapshot(struct scene *s, uint32_t member, uint64_t from_end)
 static void a_file_with_another_checksum_is_not_continued(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(0);
     uint32_t source = download_a_third(&s);
     isolate(&s, true);
     cluster_run(s.c, 5 * SECONDS);
@@ -325,7 +325,7 @@ static void a_file_with_another_checksum_is_not_continued(void **state)
 static void one_snapshot_is_enough_while_clients_write(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(0);
     uint32_t source = download_a_third(&s);
     uint64_t slot = download(&s)->slot;
     s.sim->options.safety_ns = 0; /* only chunks are slow */
@@ -346,7 +346,7 @@ static void one_snapshot_is_enough_while_clients_write(void **state)
 static void a_pin_ends_at_the_byte_limit(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(0);
     struct replica *source = cluster_replica(s.c, download_a_third(&s));
     uint64_t limit = (UINT64_C(256) << 20) + 2 * source->snapshot.size;
     source_limit_pins(source, &(struct journal_stats){.disk_bytes = limit});
@@ -360,7 +360,7 @@ static void a_pin_ends_at_the_byte_limit(void **state)
 static void a_source_replaces_its_damaged_snapshot(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(0);
     const struct replica *source = cluster_replica(s.c, s.leader);
     for (uint32_t i = 0; i < 200 && source->snapshot.slot < cluster_slot(s.c, s.leader); i++) {
         put(&s, s.leader, 1, 2000);
@@ -405,7 +405,7 @@ static void expect_a_second_attempt(struct scene *s, uint32_t seconds)
 static void a_starting_member_loads_a_fast_transfer_in_place(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(5);
     (void)begin_loading_in_place(&s);
     complete_the_download(&s, 2);
     catch_up(&s, cluster_slot(s.c, s.leader), 20);
@@ -415,7 +415,7 @@ static void a_starting_member_loads_a_fast_transfer_in_place(void **state)
 static void a_slow_transfer_keeps_the_old_state_until_it_ends(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(5);
     s.sim->options.vacate_bytes = 1;
     (void)download_a_third(&s);
     assert_false(cluster_replica(s.c, s.lags)->installing);
@@ -427,7 +427,7 @@ static void a_slow_transfer_keeps_the_old_state_until_it_ends(void **state)
 static void a_member_whose_vote_is_needed_keeps_its_old_state(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(5);
     uint64_t slot = cluster_slot(s.c, s.leader);
     s.sim->options.vacate_bytes = 1;
     cluster_crash(s.c, s.third, false);
@@ -441,7 +441,7 @@ static void a_member_whose_vote_is_needed_keeps_its_old_state(void **state)
 static void loading_in_place_survives_a_pause(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(5);
     (void)begin_loading_in_place(&s);
     hold_messages(&s, 6 * SECONDS);
     complete_the_download(&s, 0);
@@ -451,7 +451,7 @@ static void loading_in_place_survives_a_pause(void **state)
 static void loading_in_place_ends_when_the_source_dies(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(5);
     cluster_crash(s.c, begin_loading_in_place(&s), false);
     expect_a_second_attempt(&s, 5);
     finish(&s);
@@ -460,13 +460,13 @@ static void loading_in_place_ends_when_the_source_dies(void **state)
 static void loading_in_place_ends_when_the_link_slows_down(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(5);
     (void)begin_loading_in_place(&s);
     throttle(&s, 1U << s.lags, SLOW / 4);
     expect_a_second_attempt(&s, 61);
     finish(&s);
 
-    s = miss_a_snapshot();
+    s = miss_a_snapshot(5);
     (void)begin_loading_in_place(&s);
     while (received(&s) < download(&s)->size / 2)
         cluster_run(s.c, MS);
@@ -478,7 +478,7 @@ static void loading_in_place_ends_when_the_link_slows_down(void **state)
 static void loading_in_place_ends_at_a_damaged_block(void **state)
 {
     (void)state;
-    struct scene s = miss_a_snapshot();
+    struct scene s = miss_a_snapshot(5);
     damage_snapshot(&s, begin_loading_in_place(&s), 1000);
     expect_a_second_attempt(&s, 10);
     finish(&s);
