@@ -1,6 +1,6 @@
 /* Commands: what enters the log. A request in any protocol becomes a command, and its encoding is
- * replicated (doc/formats/command.md). Encoding is canonical. Decoding checks every bound, because
- * the bytes may come from a damaged or newer peer.
+ * replicated (doc/formats/command.md). Encoding is canonical, except for compressed values.
+ * Decoding checks every bound, because the bytes may come from a damaged or newer peer.
  *
  * This header has the commands that the machine itself knows: operations on the store, and changes
  * to the cluster. A service defines its own kinds, and keeps their fields in `payload`. */
@@ -135,8 +135,8 @@ struct command {
 
 /* Compresses or decompresses the values of one command's puts. */
 struct command_values {
-    struct compressor
-        *algorithm; /* NULL: nothing is compressed, and a compressed value is INVALID */
+    /* NULL: nothing is compressed, and a compressed value is INVALID. */
+    struct compressor *algorithm;
     struct arena *arena;
     size_t logical; /* bytes that the compressed values so far stand for */
     size_t saved;   /* how much shorter that has made the command */
