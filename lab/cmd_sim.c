@@ -88,7 +88,6 @@ struct totals {
     uint64_t crashes;
     uint64_t restarts;
     uint64_t vacated;
-    uint64_t vacated_early;
     uint64_t loads_failed;
     uint64_t halted;
     uint64_t compressed;              /* runs */
@@ -235,7 +234,6 @@ static void add(struct totals *t, const struct sim_result *r)
     t->faults += r->faults;
     t->crashes += r->crashes;
     t->restarts += r->restarts;
-    t->vacated_early += r->vacated_early;
     t->vacated += r->vacated;
     t->loads_failed += r->loads_failed;
     t->halted += r->halted;
@@ -307,9 +305,8 @@ static void print_summary(const struct campaign *c)
     printf("members     %" PRIu64 " slots chosen, %" PRIu64 " deliveries, %" PRIu64
            " leader changes, %" PRIu64 " promises checked\n",
            t->oracle.slots, t->oracle.deliveries, t->oracle.leader_changes, t->oracle.releases);
-    printf("snapshots   %" PRIu64 " loaded in place of the old state, %" PRIu64
-           " while they arrived, %" PRIu64 " of them failed\n",
-           t->vacated, t->vacated_early, t->loads_failed);
+    printf("snapshots   %" PRIu64 " loaded in place of the old state, %" PRIu64 " of them failed\n",
+           t->vacated, t->loads_failed);
     printf("eras        %" PRIu64 " begun; %" PRIu64 " runs changed their engine, %" PRIu64
            " quorums, %" PRIu64 " members, %" PRIu64 " addresses\n",
            t->eras, t->changed[0], t->changed[1], t->changed[2], t->changed[3]);

@@ -100,7 +100,6 @@ struct sim_member {
     bool moved; /* its next start has the override for a copied directory */
     bool paused;
     bool installing;           /* its replica was, after the last turn */
-    bool reopened;             /* its last incarnation gave up an installation */
     bool in_turn;              /* its fronts look at it */
     bool resumed;              /* after a pause, its fronts come first */
     bool stopped;              /* the replica says that it may be halted */
@@ -341,8 +340,6 @@ void network_clog(struct sim *sim, uint32_t from, uint32_t to, uint64_t until);
 
 /* nemesis.c */
 void nemesis_start(struct sim *sim);
-/* The member has freed its state before the snapshot has arrived. Its links may now stall. */
-void nemesis_on_early_vacate(struct sim_member *m);
 
 /* trace.c */
 /* What happened, of the kinds that happen all the time. */

@@ -4,7 +4,6 @@
  * its disk remains. A start that fails must say why; and it may fail only where its disk did. */
 #include "sim/internal.h"
 
-#include "replica/catchup/catchup.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/state.h"
@@ -191,8 +190,6 @@ static void after_turn(struct sim_member *m)
     if (m->installing != m->replica->installing) {
         m->installing = m->replica->installing;
         m->sim->result->vacated += m->installing;
-        if (m->installing && download_receiving(m->replica))
-            nemesis_on_early_vacate(m);
         member_faults_changed(m);
     }
     if (++m->turns % CHECK_EVERY == 0 && m->replica->ops->check != NULL)
@@ -282,7 +279,6 @@ static void on_fatal(void *owner, const char *what)
     if (m->sim->running != m)
         panic("a replica fails while nothing of it runs");
     m->sim->fatals++;
-    m->reopened = m->replica->installing;
     m->sim->result->loads_failed += m->replica->installing;
     member_vanish(m, DEATH_KILL);
 }
@@ -413,11 +409,10 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .owner = m,
                                     .on_fatal = on_fatal,
                                     .on_removed = on_removed,
-                                    .on_ready = on_ready,
-                                    .reopened = m->reopened};
+                                    .on_ready = on_ready};
     struct local_config local_config = {
         .wait_bytes = 1u << 20, .checkpoint_ns = o->checkpoint_ns, .checkpoint_consent = true};
-    m->installing = m->reopened = false;
+    m->installing = false;
     enum status status = replica_open(&config, error, &m->replica);
     if (status == STATUS_OK)
         local_parts_open(m->replica, &local_config);

@@ -774,18 +774,3 @@ void nemesis_start(struct sim *sim)
     phase_set(sim, PHASE_SAFETY);
     sim_at(sim, TICK_NS, tick, sim, 0);
 }
-
-void nemesis_on_early_vacate(struct sim_member *m)
-{
-    struct sim *sim = m->sim;
-    sim->result->vacated_early++;
-    if (sim->nemesis.phase != PHASE_SAFETY || sim->options.clog == 0 ||
-        !draw_percent(prng_of(sim), 50))
-        return;
-    uint64_t until = sim->now + draw_between(prng_of(sim), MS, 15 * SECONDS);
-    until = min_u64(until, sim->options.safety_ns + SECONDS); /* healing does not release packets */
-    for (uint32_t peer = 0; peer < sim->options.members; peer++) {
-        if (peer != m->place)
-            network_clog(sim, m->place, peer, until);
-    }
-}

@@ -23,15 +23,14 @@ struct sim_result {
     uint64_t events;
     uint64_t crashes;
     uint64_t restarts;
-    uint64_t vacated;       /* times that a member freed its state to load a snapshot */
-    uint64_t vacated_early; /* of those, before the snapshot had arrived */
-    uint64_t loads_failed;  /* of those, ended by a fatal error */
-    uint64_t faults;        /* injected, of every kind */
-    uint64_t eras;          /* that some member has entered, from 1 */
-    uint32_t changes;       /* at any time: bits of enum sim_change */
-    uint64_t halted;        /* members that found their disk damaged, and said so */
-    bool compressed;        /* some member has held a compressed value */
-    bool unrecoverable;     /* faults destroyed the quorum, so the run ended early */
+    uint64_t vacated;      /* times that a member freed its state to load a snapshot */
+    uint64_t loads_failed; /* of those, ended by a fatal error */
+    uint64_t faults;       /* injected, of every kind */
+    uint64_t eras;         /* that some member has entered, from 1 */
+    uint32_t changes;      /* at any time: bits of enum sim_change */
+    uint64_t halted;       /* members that found their disk damaged, and said so */
+    bool compressed;       /* some member has held a compressed value */
+    bool unrecoverable;    /* faults destroyed the quorum, so the run ended early */
     struct workload_counts workload;
     struct oracle_counts oracle_counts;
     struct move_counts move;

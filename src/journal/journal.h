@@ -234,7 +234,7 @@ bool snapshot_receive_failed(const struct snapshot_receiver *receiver);
 /* All bytes have arrived, passed their checks, and are durable. */
 bool snapshot_receive_sound(const struct snapshot_receiver *receiver);
 /* Before the first chunk: `consume` gets the content as it arrives, and the file is not read back.
- * A later call with NULL undoes that. */
+ */
 void snapshot_receive_consume(struct snapshot_receiver *receiver, void *owner,
                               snapshot_consume_fn consume);
 /* Copies the bytes; written in the background. */

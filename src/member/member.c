@@ -227,7 +227,6 @@ static bool open_replica(struct local_member *m)
         .on_removed = on_removed,
         .on_replaced = on_replaced,
         .on_reopen = on_reopen,
-        .reopened = c->restarted,
     };
     real_world_set_self(m->real, identity_link(&m->identity), m->identity.self);
     if (replica_open(&config, &m->error, &m->replica) != STATUS_OK)

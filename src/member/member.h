@@ -80,7 +80,6 @@ struct member_config {
     const char *directory;
     const char *etcd_wal_directory; /* of an etcd restore to import; NULL: in `directory` */
     bool directory_moved;           /* the operator declares a copied directory current */
-    bool restarted;                 /* this start follows MEMBER_RESTART from on_stopped */
     bool force_new_cluster;         /* remove all other members first, as `synod recover` does */
     /* Not NULL: this member does not know its host name. It asks its peers for its peer URL, stores
      * that in this file of the data directory, and returns MEMBER_RESTART. */

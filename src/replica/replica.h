@@ -95,7 +95,6 @@ struct replica_config {
     /* The state in memory is lost, and the one on disk is intact. The owner closes the replica and
      * opens it again. If this is NULL, on_fatal is called instead. */
     void (*on_reopen)(void *owner);
-    bool reopened; /* after on_reopen: the state is then kept until a snapshot has fully arrived */
     /* The member has caught up with a leader for the first time, and can serve. */
     void (*on_ready)(void *owner);
 };

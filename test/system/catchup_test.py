@@ -10,7 +10,6 @@ A follower is paused until the others have trimmed their logs. While it catches 
  - Redis, ZooKeeper, Consul and DNS refuse or answer correctly, and no size is reported as 0.
 
 In a second cluster, the file that such a follower receives is damaged: it restarts and catches up.
-In a third, a follower that is starting loads the snapshot as it arrives, and recovers if its source freezes.
 
 --wiped measures how long a new member with an empty data directory takes instead.
 """
@@ -226,43 +225,6 @@ def failed_load(run, check, size):
     check.equal("all members have the same data after that", len(hashes), 1)
 
 
-def starting(run, check, size):
-    quota = size * 9 // 8
-    made = run.cluster(3, extra=["--quota-backend-bytes", str(quota)], name="starting").start()
-    check.equal("no put fails in the third cluster", fill(made.leader(), size // VALUE), 0)
-    for interrupted in (False, True):
-        made.settle(120)
-        leader = made.leader()
-        late, other = (member for member in made.members if member is not leader)
-        fall_behind(made, leader, late)
-        goal = revision_of(leader)
-        late.kill()
-        os.truncate(late.log_path, 0)
-        late.start()
-        if interrupted:
-            interrupt_transfer(check, late, [leader, other])
-        cluster.wait_until("the member has caught up", lambda late=late, goal=goal: revision_of(late) >= goal and late.healthy(), 300)
-        peak = figure(late, "status", "VmHWM") * 1024
-        if not sanitized(late):
-            check("memory is bounded from the start", peak < 1.3 * quota + 64 * MIB, f"{peak // MIB} MiB")
-        hashes = {member.api.HashKV(api.HashKVRequest(revision=goal), timeout=120).hash for member in made.members}
-        check.equal("the restarted member has the same data", len(hashes), 1)
-    made.stop()
-
-
-def interrupt_transfer(check, late, sources):
-    cluster.wait_until("the old state is freed", lambda: "freeing the old state" in late.log_tail(1000), 300, 0.001)
-    for member in sources:
-        member.send(signal.SIGSTOP)
-    cluster.wait_until("the transfer ends", lambda: re.search("own data|installed a snapshot", late.log_tail(1000)), 60)
-    if "installed a snapshot" in late.log_tail(1000):
-        cluster.say("SKIPPED: the transfer ended before its source could be frozen")
-    else:
-        check("a stalled transfer restarts the member", "transfer has stalled" in late.log_tail(1000))
-    for member in sources:
-        member.send(signal.SIGCONT)
-
-
 def lagging(run, check, size):
     quota = size * 9 // 8
     made = run.cluster(3, extra=["--quota-backend-bytes", str(quota)]).start()
@@ -309,7 +271,6 @@ def lagging(run, check, size):
     check.equal("all members have the same data", len(hashes), 1)
     made.stop()
     failed_load(run, check, size // 2)
-    starting(run, check, size)
 
 
 def wiped(run, check, size):

@@ -135,9 +135,6 @@ static bool read_settings(struct serve *s)
     return serve_settings_read(s);
 }
 
-/* Tells the next process image that a running member has restarted itself. */
-#define RESTARTED_VARIABLE "_SYNOD_RESTARTED"
-
 static enum exit_code restart(struct serve *s)
 {
     if (s->outcome == MEMBER_RESTART) {
@@ -154,7 +151,6 @@ static enum exit_code restart(struct serve *s)
 static enum exit_code run_member(struct serve *s)
 {
     uv_loop_init(&s->loop);
-    s->config.restarted = getenv(RESTARTED_VARIABLE) != NULL;
     s->outcome = member_open(&s->config, &s->error, &s->member);
     /* A disk thread may still signal the loop, so `s` must outlive the process. */
     if (s->outcome != MEMBER_OK)
@@ -167,8 +163,6 @@ static enum exit_code run_member(struct serve *s)
         signal(s->signal, SIG_DFL);
         raise(s->signal);
     }
-    if (s->outcome == MEMBER_RESTART)
-        (void)setenv(RESTARTED_VARIABLE, "1", 1);
     return s->outcome != MEMBER_OK && s->signal == 0 ? restart(s) : EXIT_CODE_OK;
 }
 

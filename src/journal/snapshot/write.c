@@ -347,7 +347,7 @@ bool snapshot_receive_sound(const struct snapshot_receiver *receiver)
 void snapshot_receive_consume(struct snapshot_receiver *receiver, void *owner,
                               snapshot_consume_fn consume)
 {
-    ensure(!receiver->ending && (receiver->received == 0 || consume == NULL));
+    ensure(receiver->received == 0);
     receiver->arriving.owner = owner;
     receiver->arriving.consume = consume;
 }

@@ -43,8 +43,6 @@ uint64_t download_next_id(struct replica *r);
 bool download_id_was_used(const struct replica *r, uint64_t id);
 void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t size);
 bool download_active(const struct replica *r);
-/* Active, and more bytes are expected. */
-bool download_receiving(const struct replica *r);
 /* Bytes that have arrived and are not on the disk yet. */
 uint64_t download_unwritten(const struct replica *r);
 /* MESSAGE_SNAPSHOT_CHUNK or MESSAGE_NOTHING. False if the file has changed at its source. */
@@ -54,9 +52,9 @@ bool download_on_answer(struct replica *r, uint16_t from, const struct message *
 bool download_blocks_fetch(const struct replica *r);
 /* A member has answered a fetch. True if there is no download, or a stalled one was given up. */
 bool download_yields(struct replica *r);
-/* Continues a download that was waiting for the local disk or for memory. */
+/* Continues a download that was waiting for the local disk. */
 void download_resume(struct replica *r);
-/* True if the load can begin or continue only when the old state is freed. */
+/* True if the file is checked and durable, and can be loaded only when the old state is freed. */
 bool download_needs_memory(const struct replica *r);
 /* If the whole file has arrived and there is memory for it, finishes loading it into a new state
  * machine. The disk calls `done` with a struct load as its owner. */

@@ -6,8 +6,8 @@
  * are requested again. The footer ends with the checksum of the whole file, which identifies it.
  *
  * If memory allows a second state, the snapshot is loaded as it arrives. Otherwise it is read back
- * from the disk, after loop/install.c has freed the old state. A member that is still starting
- * saves that read if the transfer is fast: it frees the old state early, and loads in its place.
+ * from the disk, after loop/install.c has freed the old state. The member keeps its state and
+ * its vote until the whole file is checked and durable.
  *
  * Invariant: a partial file is continued only from the same source, slot, size and checksum.
  * Members' snapshots of the same slot differ. */
@@ -30,11 +30,6 @@
  * with every source that is given up, so that slow sources cannot displace each other forever. */
 #define GRACE_NS (3 * SECOND)
 #define GRACE_DOUBLINGS_MAX 4
-/* A member cannot vote while it loads in place. So it does that only if the others are a quorum,
- * and the first part of the file predicts a short transfer. */
-#define TRIAL_FRACTION 32U
-#define IN_PLACE_NS (30 * SECOND)
-#define IN_PLACE_TIMEOUTS 10
 
 void download_init(struct replica *r)
 {
@@ -56,11 +51,6 @@ bool download_active(const struct replica *r)
     return r->download->receiver != NULL;
 }
 
-bool download_receiving(const struct replica *r)
-{
-    return download_active(r) && !r->download->complete;
-}
-
 uint64_t download_unwritten(const struct replica *r)
 {
     return download_active(r) ? snapshot_receive_unwritten(r->download->receiver) : 0;
@@ -71,24 +61,17 @@ static void download_reset(struct download *d)
     *d = (struct download){.given_up = d->given_up, .id_last = d->id_last};
 }
 
-static void load_drop(struct replica *r)
-{
-    struct load *load = &r->download->load;
-    if (load->replica == NULL)
-        return;
-    enum status incomplete = machine_load_end(load->loader);
-    (void)incomplete;
-    discard_machine(r, load->machine);
-    *load = (struct load){0};
-}
-
 void download_cancel(struct replica *r)
 {
     struct download *d = r->download;
     if (d->receiver == NULL || d->ending)
         return;
     snapshot_receive_cancel(d->receiver);
-    load_drop(r);
+    if (d->load.replica != NULL) {
+        enum status incomplete = machine_load_end(d->load.loader);
+        (void)incomplete;
+        discard_machine(r, d->load.machine);
+    }
     download_reset(d);
 }
 
@@ -141,52 +124,11 @@ static void load_begin(struct replica *r)
     snapshots_load_begin(&d->load, d->slot);
 }
 
-static enum load_plan plan_load(const struct replica *r, uint64_t size)
-{
-    if (!quota_excludes_second(r, size))
-        return LOAD_BESIDE;
-    return r->ready_told || r->config.reopened ? LOAD_AFTER : LOAD_ON_TRIAL;
-}
-
-/* True unless the peers that have a link can elect a leader and commit. */
-static bool vote_is_needed(struct replica *r)
-{
-    const struct configuration *c = &r->era.configuration;
-    member_set up = 0;
-    for (uint32_t i = 0; i < c->count; i++) {
-        if (c->members[i].node != r->self && links_state(r, c->members[i].node).up)
-            up |= (member_set)1 << i;
-    }
-    return !quorum_phase1(&c->quorums, up) || !quorum_phase2(&c->quorums, up);
-}
-
-static void judge_trial(struct replica *r)
-{
-    struct download *d = r->download;
-    if (d->plan != LOAD_ON_TRIAL || snapshot_receive_offset(d->receiver) < d->size / TRIAL_FRACTION)
-        return;
-    if (replica_now(r) - d->began_ns <= IN_PLACE_NS / TRIAL_FRACTION && !vote_is_needed(r)) {
-        d->plan = LOAD_IN_PLACE;
-        return;
-    }
-    d->plan = LOAD_AFTER;
-    snapshot_receive_consume(d->receiver, NULL, NULL);
-    load_drop(r);
-}
-
-static bool waits_for_memory(const struct replica *r)
-{
-    return r->download->plan == LOAD_IN_PLACE && (!r->installing || discard_pending(r));
-}
-
 bool download_needs_memory(const struct replica *r)
 {
     const struct download *d = r->download;
-    if (d->receiver == NULL || d->slot <= machine_slot(r->machine))
-        return false;
-    if (d->plan == LOAD_IN_PLACE)
-        return !d->complete && !snapshot_receive_failed(d->receiver);
-    return d->complete && d->load.replica == NULL && snapshot_receive_sound(d->receiver);
+    return d->complete && d->load.replica == NULL && snapshot_receive_sound(d->receiver) &&
+           d->slot > machine_slot(r->machine);
 }
 
 /* A large state takes a while to read back, so the disk delivers it a piece at a time. */
@@ -278,8 +220,7 @@ static void advance(struct replica *r)
     if (snapshot_receive_failed(d->receiver) || offset == d->size) {
         d->complete = true;
         d->deadline = TIME_NEVER;
-    } else if (!waits_for_memory(r) &&
-               download_unwritten(r) <= max_u64(UNWRITTEN_MAX, window_bytes(r))) {
+    } else if (download_unwritten(r) <= max_u64(UNWRITTEN_MAX, window_bytes(r))) {
         request_chunks(r);
     } else if (d->requested <= offset) {
         d->waiting = true;
@@ -297,8 +238,7 @@ void download_begin(struct replica *r, uint16_t from, uint64_t slot, uint64_t si
     d->id = download_next_id(r);
     d->began_ns = replica_now(r);
     d->receiver = snapshot_receive(&r->snapshot_config, slot, size);
-    d->plan = plan_load(r, size);
-    if (d->plan != LOAD_AFTER) {
+    if (!quota_excludes_second(r, size)) {
         load_begin(r);
         snapshot_receive_consume(d->receiver, &d->load, snapshots_load_piece);
     }
@@ -341,7 +281,6 @@ static void on_chunk(struct replica *r, uint64_t offset, struct bytes chunk)
     if (offset == expected) {
         d->deadline = replica_now(r) + CATCHUP_TIMEOUT_NS;
         snapshot_receive_chunk(d->receiver, chunk);
-        judge_trial(r);
         advance(r);
     } else if (offset > expected && d->probe_id == 0) {
         probe(r); /* one is missing */
@@ -352,7 +291,7 @@ bool download_on_answer(struct replica *r, uint16_t from, const struct message *
                         struct blob *payload)
 {
     struct download *d = r->download;
-    if (!download_receiving(r) || from != d->from || m->id < d->id)
+    if (d->receiver == NULL || d->complete || from != d->from || m->id < d->id)
         return true;
     if (m->kind == MESSAGE_NOTHING) {
         download_abandon(r, "the source no longer has this snapshot; starting again");
@@ -373,37 +312,20 @@ bool download_on_answer(struct replica *r, uint16_t from, const struct message *
 
 void download_resume(struct replica *r)
 {
-    if (!r->download->waiting)
-        return;
-    if (r->download->slot <= machine_slot(r->machine))
-        download_cancel(r); /* the log has overtaken it */
-    else
+    if (r->download->waiting)
         advance(r);
-}
-
-/* Giving up a load in place costs a restart and all that has arrived. */
-static bool takes_too_long(struct replica *r, uint64_t now)
-{
-    const struct download *d = r->download;
-    bool half_done = snapshot_receive_offset(d->receiver) >= d->size / 2;
-    return d->timeouts >= (vote_is_needed(r) ? STALLED_TIMEOUTS : IN_PLACE_TIMEOUTS) ||
-           now - d->began_ns > (half_done ? 4 : 2) * IN_PLACE_NS;
 }
 
 void download_tick(struct replica *r, uint64_t now)
 {
     struct download *d = r->download;
-    /* An installing member's timer fires once per heartbeat. */
-    if (r->installing && download_receiving(r) && takes_too_long(r, now))
-        download_abandon(r, "the snapshot transfer has stalled or slowed down; check its source, "
-                            "the link and both disks");
     if (now < download_wake(r))
         return;
     if (d->slot <= machine_slot(r->machine)) {
         download_cancel(r); /* the log has overtaken it */
         return;
     }
-    if (!links_receiving(r, d->from, CATCHUP_TIMEOUT_NS) && d->timeouts < IN_PLACE_TIMEOUTS)
+    if (!links_receiving(r, d->from, CATCHUP_TIMEOUT_NS) && d->timeouts < STALLED_TIMEOUTS)
         d->timeouts++;
     probe(r);
 }

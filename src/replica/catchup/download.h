@@ -4,13 +4,6 @@
 
 #include "replica/storage/storage.h"
 
-enum load_plan {
-    LOAD_BESIDE,   /* as it arrives, while the old state serves */
-    LOAD_AFTER,    /* from the complete file, after the old state is freed */
-    LOAD_ON_TRIAL, /* as it arrives, until the speed of the transfer is known */
-    LOAD_IN_PLACE, /* as it arrives, after the old state is freed */
-};
-
 struct download {
     struct snapshot_receiver *receiver; /* NULL: there is no download */
     uint64_t slot;
@@ -18,7 +11,7 @@ struct download {
     uint32_t checksum; /* from the footer, once `identified` */
     uint16_t from;
     bool identified;
-    bool waiting;       /* for the local disk or for memory, with no chunk in flight */
+    bool waiting;       /* for the local disk, with no chunk in flight */
     uint64_t id;        /* of the requests for chunks; probes have higher ids */
     uint64_t probe_id;  /* the first probe after the last request for a chunk; 0: none */
     uint64_t requested; /* bytes before this offset were requested */
@@ -33,9 +26,8 @@ struct download {
     uint8_t given_up;       /* sources, since the last complete download */
     bool complete;          /* nothing more is to be received */
     bool ending;            /* the receiver will call back, and cannot be cancelled */
-    enum load_plan plan;
-    struct load load; /* begins with the download, or once `complete` */
-    uint64_t id_last; /* outlives the download */
+    struct load load;       /* begins with the download, or once `complete` */
+    uint64_t id_last;       /* outlives the download */
 };
 
 #endif

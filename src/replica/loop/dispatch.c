@@ -99,9 +99,6 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
      * of an answer also counts if this member joined in the middle of it. */
     bool harmless = message.kind == MESSAGE_FETCH || message.kind == MESSAGE_SNAPSHOT_READ ||
                     message.kind == MESSAGE_LOG_END;
-    if (r->installing &&
-        (message.kind == MESSAGE_SNAPSHOT_CHUNK || message.kind == MESSAGE_NOTHING))
-        on_catchup(r, from, &message, entry);
     if (r->installing && message.kind != MESSAGE_FETCH && message.kind != MESSAGE_SNAPSHOT_READ)
         return; /* as if the link had lost it */
     if (index < 0 || harmless) {
@@ -173,9 +170,8 @@ static void on_loaded(void *owner, enum status status, const struct snapshot_inf
 void dispatch_download(struct replica *r)
 {
     fetch_resume(r);
-    install_reopen_if_abandoned(r);
+    download_resume(r);
     install_vacate_if_needed(r);
     discard_tick(r);
-    download_resume(r);
     download_load_if_complete(r, on_loaded);
 }

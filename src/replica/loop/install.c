@@ -1,7 +1,6 @@
 /* Acts on finished snapshots: publishes this member's own, and installs those of peers.
  *
- * If two states do not fit in memory, the old one is freed once the file is checked and durable,
- * or during the transfer if the member is still starting (catchup/download.c decides).
+ * If two states do not fit in memory, the old one is freed once the file is checked and durable.
  * Until the new one is loaded the member is `installing`. It serves nothing, and to its engine it
  * is a paused process: messages are lost, and time, durable records and links are reported
  * afterwards. The old snapshot and the log stay untouched, so a crash or a failed load is an
@@ -80,7 +79,7 @@ void install_vacate_if_needed(struct replica *r)
 static void reopen(struct replica *r)
 {
     static const char why[] =
-        "cannot receive or load the snapshot after freeing the old state: "
+        "cannot load the received snapshot after freeing the old state: "
         "restarting from this member's own data; the previous warning has the cause";
     if (r->config.on_reopen == NULL) {
         replica_fail(r, why);
@@ -89,12 +88,6 @@ static void reopen(struct replica *r)
     r->failed = true;
     replica_log(r, LOG_ERROR, why);
     r->config.on_reopen(r->config.owner);
-}
-
-void install_reopen_if_abandoned(struct replica *r)
-{
-    if (r->installing && !r->failed && !download_active(r))
-        reopen(r);
 }
 
 static void install(struct replica *r, const struct snapshot_info *info, struct machine *machine)
@@ -139,5 +132,6 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
     replica_log_with(r, LOG_WARN, "cannot store or load the received snapshot; requesting it again",
                      ",\"reason\":\"%s\"", status_text(status != STATUS_OK ? status : loaded));
     fetch_on_download(r, NODE_NONE);
-    install_reopen_if_abandoned(r);
+    if (r->installing)
+        reopen(r);
 }

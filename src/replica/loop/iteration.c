@@ -148,7 +148,7 @@ static void arm(struct replica *r)
     arm_at(r, wake);
 }
 
-/* Neither the engine nor the services run. The timer lets requests and the download time out. */
+/* Neither the engine nor the services run. The timer only lets pending requests time out. */
 static void iterate_installing(struct replica *r, uint64_t now)
 {
     journal_flush(r->journal);

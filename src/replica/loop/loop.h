@@ -96,8 +96,6 @@ void voter_tick(struct replica *r, uint64_t now);
 void install_adopt(struct replica *r, const struct snapshot_info *info);
 /* Tells the engine of the newest snapshot. */
 void install_tell_engine(struct replica *r);
-/* Restarts a member that has freed its state for a download that has ended without a new one. */
-void install_reopen_if_abandoned(struct replica *r);
 /* Begins `installing` if a received snapshot needs the memory of the old state. */
 void install_vacate_if_needed(struct replica *r);
 /* The disk's completions for snapshots_start_if_due and download_load_if_complete. */

@@ -375,39 +375,18 @@ static void a_source_replaces_its_damaged_snapshot(void **state)
 
 /* --- Snapshots that do not fit beside the old state ------------------------------------------- */
 
-/* Returns the source, once the restarted member has freed its state in the middle of a transfer. */
-static uint32_t begin_loading_in_place(struct scene *s)
-{
-    s->sim->options.vacate_bytes = 1;
-    throttle(s, 1U << s->lags, UINT64_C(10) * CHUNK_A_SECOND);
-    cluster_restart(s->c, s->lags);
-    for (uint32_t i = 0; i < 20000 && !cluster_replica(s->c, s->lags)->installing; i++)
-        cluster_run(s->c, MS);
-    assert_in_range(received(s), 1, download(s)->size / 4);
-    return download(s)->from - 1U;
-}
-
-/* The member gives up within that time. Its next transfer keeps the old state. */
-static void expect_a_second_attempt(struct scene *s, uint32_t seconds)
-{
-    for (uint32_t i = 0; i < 10 * seconds && cluster_alive(s->c, s->lags); i++)
-        cluster_run(s->c, SECONDS / 10);
-    assert_false(cluster_alive(s->c, s->lags));
-    throttle(s, 1U << s->lags, UINT64_C(10) * CHUNK_A_SECOND);
-    cluster_restart(s->c, s->lags);
-    for (uint32_t i = 0; i < 6000 && received(s) <= download(s)->size / 3; i++)
-        cluster_run(s->c, 10 * MS);
-    assert_true(received(s) > 0);
-    assert_false(cluster_replica(s->c, s->lags)->installing);
-    catch_up(s, download(s)->slot, 60);
-}
-
-static void a_starting_member_loads_a_fast_transfer_in_place(void **state)
+static void a_member_keeps_its_vote_during_a_fast_transfer(void **state)
 {
     (void)state;
     struct scene s = miss_a_snapshot(5);
-    (void)begin_loading_in_place(&s);
-    complete_the_download(&s, 2);
+    s.sim->options.vacate_bytes = 1;
+    throttle(&s, 1U << s.lags, UINT64_C(10) * CHUNK_A_SECOND);
+    cluster_restart(s.c, s.lags);
+    for (uint32_t i = 0; i < 20000 && s.sim->result->vacated == 0; i++) {
+        cluster_run(s.c, MS);
+        assert_true(!cluster_replica(s.c, s.lags)->installing || download(&s)->complete);
+    }
+    assert_int_equal(s.sim->result->vacated, 1);
     catch_up(&s, cluster_slot(s.c, s.leader), 20);
     finish(&s);
 }
@@ -421,66 +400,6 @@ static void a_slow_transfer_keeps_the_old_state_until_it_ends(void **state)
     assert_false(cluster_replica(s.c, s.lags)->installing);
     complete_the_download(&s, 0);
     assert_int_equal(s.sim->result->vacated, 1);
-    finish(&s);
-}
-
-static void a_member_whose_vote_is_needed_keeps_its_old_state(void **state)
-{
-    (void)state;
-    struct scene s = miss_a_snapshot(5);
-    uint64_t slot = cluster_slot(s.c, s.leader);
-    s.sim->options.vacate_bytes = 1;
-    cluster_crash(s.c, s.third, false);
-    cluster_restart(s.c, s.lags);
-    catch_up(&s, slot, 60);
-    assert_int_equal(s.sim->result->vacated, 1);
-    assert_int_equal(s.sim->result->vacated_early, 0);
-    finish(&s);
-}
-
-static void loading_in_place_survives_a_pause(void **state)
-{
-    (void)state;
-    struct scene s = miss_a_snapshot(5);
-    (void)begin_loading_in_place(&s);
-    hold_messages(&s, 6 * SECONDS);
-    complete_the_download(&s, 0);
-    finish(&s);
-}
-
-static void loading_in_place_ends_when_the_source_dies(void **state)
-{
-    (void)state;
-    struct scene s = miss_a_snapshot(5);
-    cluster_crash(s.c, begin_loading_in_place(&s), false);
-    expect_a_second_attempt(&s, 5);
-    finish(&s);
-}
-
-static void loading_in_place_ends_when_the_link_slows_down(void **state)
-{
-    (void)state;
-    struct scene s = miss_a_snapshot(5);
-    (void)begin_loading_in_place(&s);
-    throttle(&s, 1U << s.lags, SLOW / 4);
-    expect_a_second_attempt(&s, 61);
-    finish(&s);
-
-    s = miss_a_snapshot(5);
-    (void)begin_loading_in_place(&s);
-    while (received(&s) < download(&s)->size / 2)
-        cluster_run(s.c, MS);
-    throttle(&s, 1U << s.lags, SLOW / 10);
-    expect_a_second_attempt(&s, 121);
-    finish(&s);
-}
-
-static void loading_in_place_ends_at_a_damaged_block(void **state)
-{
-    (void)state;
-    struct scene s = miss_a_snapshot(5);
-    damage_snapshot(&s, begin_loading_in_place(&s), 1000);
-    expect_a_second_attempt(&s, 10);
     finish(&s);
 }
 
@@ -500,13 +419,8 @@ int main(void)
         cmocka_unit_test(one_snapshot_is_enough_while_clients_write),
         cmocka_unit_test(a_pin_ends_at_the_byte_limit),
         cmocka_unit_test(a_source_replaces_its_damaged_snapshot),
-        cmocka_unit_test(a_starting_member_loads_a_fast_transfer_in_place),
+        cmocka_unit_test(a_member_keeps_its_vote_during_a_fast_transfer),
         cmocka_unit_test(a_slow_transfer_keeps_the_old_state_until_it_ends),
-        cmocka_unit_test(a_member_whose_vote_is_needed_keeps_its_old_state),
-        cmocka_unit_test(loading_in_place_survives_a_pause),
-        cmocka_unit_test(loading_in_place_ends_when_the_source_dies),
-        cmocka_unit_test(loading_in_place_ends_when_the_link_slows_down),
-        cmocka_unit_test(loading_in_place_ends_at_a_damaged_block),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);
