@@ -157,3 +157,9 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has been receiving a prefix for an hour, and refuses clients."
           runbook: doc/operations/runbook.md#a-prefix-has-moved-or-is-moving
+      - alert: SynodTwoOwners
+        expr: synod_proxy_two_owners > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Two clusters serve the prefix of the proxy {{ $labels.instance }}. Run the `synod shard repair` command in its log."
+          runbook: doc/operations/runbook.md#a-prefix-has-moved-or-is-moving

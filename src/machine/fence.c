@@ -65,3 +65,50 @@ enum refusal fence_command(const struct machine *machine, const struct command *
         refusal = fence_touch(machine, &footprint.touches[i]);
     return refusal;
 }
+
+/* --- Marks ------------------------------------------------------------------------------------ */
+
+/* A marked ID is a 0 bit, a 1 bit, 23 bits of the prefix's hash, and 39 random bits. All members
+ * and all releases must compute the same mark. */
+#define MARKED (INT64_C(1) << 62)
+#define MARK_SHIFT 39
+
+int64_t fence_lease_id(struct bytes scope, uint64_t random)
+{
+    if (scope.size == 0)
+        return (int64_t)random & (MARKED - 1);
+    uint64_t mark = hash_bytes(0, scope) >> (MARK_SHIFT + 2) << MARK_SHIFT;
+    return MARKED | (int64_t)(mark | (random & ((UINT64_C(1) << MARK_SHIFT) - 1)));
+}
+
+bool fence_has_mark(int64_t lease, struct bytes prefix)
+{
+    return lease >= MARKED && lease == fence_lease_id(prefix, (uint64_t)lease);
+}
+
+static int64_t if_foreign(int64_t lease, struct bytes scope)
+{
+    return lease >= MARKED && !fence_has_mark(lease, scope) ? lease : 0;
+}
+
+static int64_t foreign_in_operation(const struct command *op, struct bytes scope)
+{
+    int64_t lease = op->kind == COMMAND_PUT ? if_foreign(op->put.lease, scope) : 0;
+    for (uint32_t i = 0; op->kind == COMMAND_TXN && i < txn_size(&op->txn) && lease == 0; i++)
+        lease = foreign_in_operation(txn_at(&op->txn, i), scope);
+    return lease;
+}
+
+int64_t fence_foreign_lease(const struct command *command, struct bytes scope, struct arena *arena)
+{
+    const struct command_type *type = command_type(command->kind);
+    struct command storage;
+    const struct command *op = command_operation(command, &storage);
+    int64_t lease = op != NULL ? foreign_in_operation(op, scope) : 0;
+    if (type == NULL || type->footprint == NULL)
+        return lease;
+    struct footprint footprint = type->footprint(command, arena);
+    for (uint32_t i = 0; i < footprint.count && lease == 0; i++)
+        lease = if_foreign(footprint.touches[i].lease, scope);
+    return lease;
+}

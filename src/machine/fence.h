@@ -3,7 +3,8 @@
  * (service/shard). A cluster that has never moved a prefix refuses nothing.
  *
  * A request may have a *scope*: the prefix of the proxy that it came through. It then counts as
- * touching that prefix, even if it names no key. */
+ * touching that prefix, even if it names no key. The ID of a lease that it is granted has that
+ * prefix's *mark*, so the lease moves with the prefix even while it has no keys. */
 #ifndef SYNOD_MACHINE_FENCE_H
 #define SYNOD_MACHINE_FENCE_H
 
@@ -26,6 +27,7 @@ static inline bool refusal_is_fence(enum refusal refusal)
 enum touch_kind {
     TOUCH_RANGE,
     TOUCH_LEASE,   /* the keys that are attached to it */
+    TOUCH_MARK,    /* the prefix whose mark a lease has; never judged when a command is applied */
     TOUCH_SCOPE,   /* `range.key` is the prefix; the empty one stands for the store as a whole */
     TOUCH_HISTORY, /* a compaction */
     TOUCH_COPY,    /* revisions from another cluster */
@@ -55,6 +57,14 @@ enum refusal fence_touch(const struct machine *machine, const struct touch *touc
 enum refusal fence_command(const struct machine *machine, const struct command *command,
                            struct arena *arena);
 
+/* An ID for a new lease, with the scope's mark. The empty scope has none. */
+int64_t fence_lease_id(struct bytes scope, uint64_t random);
+bool fence_has_mark(int64_t lease, struct bytes prefix);
+/* The first lease that the command names with the mark of another prefix than `scope`; or 0. The
+ * front end asks fence_mark about it, before it submits the command and again when it is applied.
+ */
+int64_t fence_foreign_lease(const struct command *command, struct bytes scope, struct arena *arena);
+
 static inline enum refusal fence_read(const struct machine *machine, const struct key_range *range)
 {
     return fence_touch(machine, &(struct touch){TOUCH_RANGE, .range = *range});
@@ -69,6 +79,12 @@ static inline enum refusal fence_scope(const struct machine *machine, struct byt
 static inline enum refusal fence_lease(const struct machine *machine, int64_t id, bool writes)
 {
     return fence_touch(machine, &(struct touch){TOUCH_LEASE, writes, .lease = id});
+}
+
+static inline enum refusal fence_mark(const struct machine *machine, int64_t id, bool writes)
+{
+    return id == 0 ? REFUSAL_NONE
+                   : fence_touch(machine, &(struct touch){TOUCH_MARK, writes, .lease = id});
 }
 
 /* Is this cluster receiving a prefix? It then refuses all clients, and its leases do not expire. */

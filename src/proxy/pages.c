@@ -28,6 +28,9 @@ void proxy_metrics_write(struct front *front, struct buffer *out)
     grpc_metrics_write(front, out);
     metric_gauge(out, "synod_proxy_healthy", "1 if the member in use answers linearizable reads.",
                  route_problem(&proxy->route) == NULL);
+    metric_gauge(out, "synod_proxy_two_owners",
+                 "1 if a cluster that the prefix has left serves it again.",
+                 sources_serve(&proxy->route.sources));
     metric_head(out, METRIC_GAUGE, active, "1 for the member in use.");
     write_endpoints(proxy->route.cluster, out, active, true);
     write_endpoints(proxy->route.etcd, out, active, true);

@@ -87,6 +87,7 @@ static void follow(struct route *route, const Synod__V1__ShardRecord *move, stru
         return;
     }
     log_move(route, LOG_INFO, "the prefix has moved; following it", move);
+    sources_add(&route->sources, route->cluster, move);
     retire(route, route->cluster);
     route->cluster = upstream_open(route->proxy, endpoints, move->cluster);
     route->arriving = true;
@@ -221,6 +222,7 @@ void route_maintain(struct route *route)
         handle_response(route);
     }
     upstream_maintain(route->cluster);
+    sources_maintain(&route->sources);
     if (route->etcd != NULL)
         upstream_maintain(route->etcd);
     list_each (at, &route->retired) {
@@ -242,6 +244,7 @@ void route_open(struct route *route, struct proxy *proxy)
 {
     *route = (struct route){.proxy = proxy, .rounds_wanted = 1};
     list_init(&route->retired);
+    list_init(&route->sources);
     buffer_init(&route->response, proxy->mem, RESPONSE_BYTES_MAX);
     grpc_call_init(&route->call);
     route->call.owner = route;
@@ -256,6 +259,7 @@ void route_close(struct route *route)
 {
     grpc_call_release(&route->call);
     buffer_release(&route->response);
+    sources_close(&route->sources);
     list_each (at, &route->retired)
         upstream_close(container_of(at, struct upstream, link));
     if (route->etcd != NULL)

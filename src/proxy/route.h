@@ -6,7 +6,7 @@
 #ifndef SYNOD_PROXY_ROUTE_H
 #define SYNOD_PROXY_ROUTE_H
 
-#include "proxy/upstream.h"
+#include "proxy/source.h"
 
 #define ROUTE_PROOF_MAX 64
 
@@ -15,6 +15,7 @@ struct route {
     struct upstream *cluster;
     struct upstream *etcd; /* gets the calls until `cluster` has taken over; or NULL */
     struct list retired;   /* upstreams that are finishing their calls */
+    struct list sources;   /* clusters that the prefix has left */
     uint64_t changes;      /* of the cluster that gets the calls */
 
     /* A source has named `cluster`, which has not yet confirmed that it serves the prefix. */

@@ -10,6 +10,7 @@ import gzip
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import urllib.parse
@@ -17,6 +18,7 @@ import urllib.parse
 import yaml
 
 import cluster
+from proxy import Proxy
 
 STOCK = "/usr/share/doc/etcd-server"
 QUOTA = 16 << 20
@@ -53,12 +55,13 @@ def stock_queries(mixin):
 
 
 class Prometheus:
-    def __init__(self, run, members):
+    def __init__(self, run, members, front):
         """Set up as the page says."""
         self.address = f"127.0.0.1:{run.take_ports(1)[0]}"
         config = yaml.safe_load(re.search(r"(?s)```yaml\n(.*?)```", text_of("doc/operations/metrics.md"))[1]
                                 .replace("/usr/share/synod", f"{cluster.ROOT}/packaging"))
         config["scrape_configs"][0].update(job_name="etcd", scrape_interval="500ms", static_configs=[{"targets": members.endpoints}])
+        config["scrape_configs"].append({"job_name": "proxy", "scrape_interval": "500ms", "static_configs": [{"targets": [front.endpoint]}]})
         with open(f"{run.folder}/prometheus.yml", "w", encoding="utf-8") as file:
             json.dump({**config, "global": {"evaluation_interval": "500ms"}}, file)
         with open(f"{run.folder}/prometheus.log", "wb") as log:
@@ -139,7 +142,9 @@ def count_work(run, member, prometheus):
 def test(run):
     check = cluster.Checks()
     members = run.cluster(proxied=True, extra=[f"--quota-backend-bytes={QUOTA}", "--value-compression=off"])
-    prometheus = Prometheus(run, members)
+    source, target = (run.cluster(1, name=name).start().members[0] for name in ("source", "target"))
+    front = Proxy(run, [source.endpoint], "--prefix=app/").start()
+    prometheus = Prometheus(run, members, front)
     first, second, third = members.members
     metrics_port, consul_port, dns_port = run.take_ports(3)
     first.start("--auto-tls", f"--listen-metrics-urls=https://127.0.0.1:{metrics_port}",
@@ -169,6 +174,13 @@ def test(run):
     prometheus.wait("every series that an alert names exists", bool, SELECTOR.findall(" ".join(alert["expr"] for alert in alerts)))
     prometheus.wait("no alert fires", lambda values: not values,
                     [alert["expr"] for alert in alerts if not UNSTEADY.search(alert["alert"] + alert["expr"])])
+
+    synod(run, source, "shard", "split", "app/", "--to", target.endpoint).check_returncode()
+    synod(run, front, "put", "app/k", "v").check_returncode()
+    source.kill()
+    shutil.rmtree(source.data)
+    source.start()
+    fire("a source has forgotten its split", "SynodTwoOwners")
 
     for other in (first, second):
         members.proxy.cut(other.name, third.name)

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """`synod shard` and `synod import --live` without load: refusals, reruns, history, compaction, large revisions,
-authentication and TLS."""
+leases, restores, authentication and TLS."""
 import contextlib
 import fcntl
 import json
@@ -12,6 +12,7 @@ import subprocess
 import cluster
 import etcd_api as api
 import grpc
+import shards
 import tls_test
 import upgrade_test
 
@@ -156,6 +157,7 @@ def refusals(run):
     grant(leased)
     for arguments, words in [(["split", "/a/"], "needs --to"), (["split"], "takes a PREFIX"), (["merge"], "unknown"),
                              (["split", "x" * 257, "--to", b.endpoint], "at most 256"), (["list", "--local=k"], "only to"),
+                             (["repair", "/a/"], "repair needs --to"), (["list", "--force"], "only to repair"),
                              (["split", "/a/", "--to", b.endpoint, "--local", "/a/k"], "outside PREFIX")]:
         ends(f"usage: {words}", synod(run, "shard", *arguments, "--endpoints", a.endpoint), 2, words)
     ends("--abort needs --live", synod(run, "import", a.endpoint, "--endpoints", b.endpoint, "--abort"), 2, "--live")
@@ -180,7 +182,7 @@ def refusals(run):
 
 def whole_move(run):
     a, b, other = fresh(run, 3)
-    lease, _ = grant(a, 500), grant(a, 700)
+    lease = grant(a, 500)
     put_many(a, [PREFIX + b"%d" % i for i in range(2500)], lease)
     put(a, PREFIX + b"1", b"again")
     compacted = delete(a, PREFIX + b"2")
@@ -218,6 +220,95 @@ def whole_move(run):
     check.equal("the record stays", (move["state"], move["endpoints"], move["keys"]),
                 ("dropped", [f"http://{b.endpoint}"], 0))
     ends("drop again", synod(run, *drop), 0)
+
+
+def repairing(source, target):
+    return ["shard", "repair", PREFIX.decode(), "--endpoints", source.endpoint, "--to", target.endpoint]
+
+
+def one_home_for_each_lease(run):
+    a, b = fresh(run, 2)
+    front = Proxy(run, [a.client_url], "--prefix", PREFIX.decode()).start()
+    direct, proxied, outside, torn = grant(a), grant(front), grant(a), grant(front)
+    put(a, b"outside", lease=outside)
+    put(a, b"torn", lease=torn)
+    ends("a split", synod(run, *splitting(a, b)), 0)
+
+    def homes(*ids):
+        return [[member for member in (a, front) if shards.renew(member.api, lease) > 0] for lease in ids]
+
+    check.equal("at most one cluster renews a lease", homes(direct, proxied, outside, torn), [[a], [front], [a], []])
+    check.equal("and only that one attaches keys to it",
+                [refusal(lambda: put(front, PREFIX, lease=direct)), refusal(lambda: put(front, PREFIX, lease=proxied)),
+                 refusal(lambda: put(a, b"k", lease=direct)), "prefix moved" in refusal(lambda: put(a, b"k", lease=proxied))],
+                ["etcdserver: requested lease not found", "", "", True])
+    # Earlier releases copied every lease.
+    for lease, users in {1: [], 2: [a], 3: [b], 4: [a, b]}.items():
+        for member in (a, b):
+            member.api.LeaseGrant(api.LeaseGrantRequest(ID=lease, TTL=600), timeout=30)
+        for member in users:
+            put(member, (PREFIX if member is b else b"") + b"%d" % lease, lease=lease)
+    ends("repair reports a lease with keys in both", synod(run, *repairing(a, b)), 1, "0000000000000004 has keys in both")
+    check.equal("and revokes the unused copies of the others", homes(1, 2, 3, direct, proxied), [[a], [a], [front], [a], [front]])
+    front.stop()
+
+
+def restore(run, member, backup):
+    member.kill()
+    shutil.rmtree(member.data)
+    done = synod(run, "snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name, "--initial-cluster",
+                 f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url,
+                 "--initial-cluster-token", member.cluster.token)
+    member.start()
+    member.cluster.wait_ready()
+    return done
+
+
+def going_back(run):
+    a, b = fresh(run, 2)
+    first = Proxy(run, [a.client_url], "--prefix", PREFIX.decode()).start()
+    old_source, old_target, new_target = (os.path.join(run.folder, name) for name in ("a.db", "b.db", "b2.db"))
+    both = ["--endpoints", f"{a.endpoint},{b.endpoint}"]
+    put(first, PREFIX + b"k", b"old")
+    for member, path in ((a, old_source), (b, old_target)):
+        synod(run, "snapshot", "save", path, "--endpoints", member.endpoint).check_returncode()
+    put(first, PREFIX + b"later")
+    ends("a split", synod(run, *splitting(a, b)), 0)
+    put(first, PREFIX + b"k", b"new")
+    ends("one owner is healthy", synod(run, "status", *both), 0)
+    for what, token in (("the same ID", a.cluster.token), ("a new ID", "another")):
+        a.cluster.token = token
+        done = restore(run, a, old_source)
+        check("a restore warns on standard error", "splits are forgotten" in done.stderr and "split" not in done.stdout, done)
+        second = Proxy(run, [a.client_url], "--prefix", PREFIX.decode()).start()
+        put(second, PREFIX + b"k", b"astray")
+        cluster.wait_until("the proxy reports two owners", lambda: first.metric("synod_proxy_two_owners") == 1)
+        check("its log has the repair", f"synod shard repair /app/ --endpoints {a.client_url} --to {b.client_url}" in first.log())
+        ends(f"status reports a source with {what}", synod(run, "status", *both), 1, "a prefix has two owners")
+        done = synod(run, "shard", "list", "--json", *both)
+        repair = json.loads(done.stdout)["two_owners"][0]["repair"].split()[1:]
+        check.equal("so does shard list, with the repair", (done.returncode, repair), (1, repairing(a, b)))
+        ends("split points to it", synod(run, *splitting(a, b)), 1, "synod shard repair")
+        ends("it asks first", synod(run, *repair), 1, "use --force")
+        ends("it refuses swapped clusters", synod(run, *repairing(b, a), "--force"), 1, "has not received")
+        ends("it repairs", synod(run, *repair, "--force"), 0, "only owner")
+        ends("and may be repeated", synod(run, *repair, "--json"), 0, '"source_repaired":false')
+        check.equal("both proxies use the target", [shards.get(one.api, PREFIX + b"k") for one in (first, second)], [b"new"] * 2)
+        cluster.wait_until("the proxy reports one owner", lambda: first.metric("synod_proxy_two_owners") == 0)
+        ends("status is healthy again", synod(run, "status", *both), 0)
+        ends("the old copy can be dropped", synod(run, "shard", "drop", "/app/", "--endpoints", a.endpoint), 0)
+        second.stop()
+    synod(run, "snapshot", "save", new_target, "--endpoints", b.endpoint).check_returncode()
+    restore(run, b, old_target)
+    for command in (splitting, repairing):
+        ends("a target that has forgotten the move", synod(run, *command(a, b)), 1, "restore")
+    b.cluster.token = "a third"
+    restore(run, b, new_target)
+    ends("is restored from a later backup", synod(run, *splitting(a, b)), 0)
+    first.stop()
+    third = Proxy(run, [a.client_url], "--prefix", PREFIX.decode()).start()
+    check.equal("and serves again", shards.get(third.api, PREFIX + b"k"), b"new")
+    third.stop()
 
 
 def interruptions(run):
@@ -422,7 +513,8 @@ def from_etcd(run):
     check.equal("etcd stays fenced", len(alarms(etcd)), 1)
 
 
-USUAL = (refusals, whole_move, interruptions, half_a_base, compaction_overtakes, large_revisions, security, from_etcd)
+USUAL = (refusals, whole_move, one_home_for_each_lease, going_back, interruptions, half_a_base, compaction_overtakes,
+         large_revisions, security, from_etcd)
 PARTS = {part.__name__: part for part in (*USUAL, failures_in_the_pause, old_members)}
 
 

@@ -90,13 +90,14 @@ def populate(one, given):
     shards.fill(one, b"app/key/", 150, granted)
     put(one, b"other/key")
     one.DeleteRange(api.DeleteRangeRequest(**span(b"app/key/00001")), timeout=60)
-    return [*granted, grant(one)], compacted
+    return granted, compacted
 
 
 def under_load(run, check):
     given, source, target = run.arguments, shards.start(run, 3), shards.start(run, 3)
     front, old, new = proxy_for(run, source), source.members[1].api, target.members[1].api
     granted, compacted = populate(old, given)
+    granted.append(grant(front.api))
     direct = shards.Follower(source.members[2].endpoint, PREFIX, compacted + 1)
     watcher, watched = etcdctl(run, front, "watch", "watch", "--prefix", "app/", f"--rev={compacted + 1}", "-w", "json")
     locks, load = Locks(run, front), shards.Load(front, PREFIX, given.rate, max(2, given.rate // 25))
@@ -136,7 +137,7 @@ def under_load(run, check):
                              and line.endswith("}") for event in json.loads(line)["Events"]][:len(events)],
                             [event.kv.mod_revision for event in events])
     check("etcdctl watch saw no gap or repeat", not gap, gap)
-    check.equal("every lease has moved, also one without keys", set(granted) - shards.leases(front.api), set())
+    check.equal("every lease has moved, also the proxy's one without keys", set(granted) - shards.leases(front.api), set())
     check.equal("with its TTL", shards.renew(front.api, granted[0]), 3600)
     locks.check(check)
     put(front.api, b"app/brief", lease=grant(front.api, 1))

@@ -14,7 +14,8 @@ struct client {
     uint64_t sent_ns;
     int64_t complete;
     uint32_t value; /* that it writes whatever its comparison says; 0: none */
-    bool mixed;     /* it names keys of both areas */
+    bool astray;    /* a proxy's client renews directly at the source */
+    bool mixed;     /* it names keys or leases of both areas */
 };
 
 static void client_wake(void *owner, uint64_t argument);
@@ -54,6 +55,8 @@ static void on_written(struct client *client, const struct call *call)
     int64_t revision = call->answer.revision;
     if (kind == COMMAND_LEASE_GRANT)
         lease_answered(move, client->lease, call->scoped, client->sent_ns, client->lease->ttl);
+    if (kind == COMMAND_PUT && client->area == OUTSIDE && call->command.put.lease != 0)
+        lease_attached_outside(move, call->command.put.lease, revision);
     if (client->value != 0) {
         demand(move, move->written[client->value] == revision, "answer",
                "a write is acknowledged at revision %" PRId64 ", and was applied at %" PRId64,
@@ -62,6 +65,14 @@ static void on_written(struct client *client, const struct call *call)
     }
     if (call->scoped || client->value != 0 || kind == COMMAND_DELETE)
         note_revision(client, revision);
+}
+
+/* A lease moves with the prefix if another client has attached a key there. */
+static bool touches_prefix(const struct client *client, const struct call *call)
+{
+    bool leased = call->command.kind == COMMAND_LEASE_REVOKE ||
+                  (call->command.kind == COMMAND_PUT && call->command.put.lease != 0);
+    return client->area == INSIDE || client->mixed || (leased && client->lease->lent[INSIDE]);
 }
 
 static void on_answer(struct call *call)
@@ -73,8 +84,8 @@ static void on_answer(struct call *call)
     if (answer->outcome != OUTCOME_OK) {
         counts->unknown += answer->outcome == OUTCOME_UNKNOWN;
         counts->refused += answer->outcome == OUTCOME_REFUSED;
-        demand(move, client->area == INSIDE || client->mixed || !refusal_is_fence(answer->refusal),
-               "owner", "the source refuses a request outside the prefix");
+        demand(move, touches_prefix(client, call) || !refusal_is_fence(answer->refusal), "owner",
+               "the source refuses a request outside the prefix");
     } else if (call->kind == CALL_READ) {
         on_read(client, answer);
     } else if (call->kind == CALL_WRITE) {
@@ -83,7 +94,7 @@ static void on_answer(struct call *call)
         lease_answered(move, client->lease, call->scoped, client->sent_ns, answer->ttl);
         client->lease = answer->ttl > 0 ? client->lease : NULL;
     }
-    if (answer->refusal == REFUSAL_LEASE_NOT_FOUND)
+    if (answer->refusal == REFUSAL_LEASE_NOT_FOUND && !client->mixed)
         client->lease = NULL;
     counts->operations += answer->outcome == OUTCOME_OK;
     if (client->lease != NULL && (!client->lease->acknowledged || client->lease->revoking))
@@ -103,6 +114,21 @@ static struct command put_of(struct bytes key, struct bytes value)
     return (struct command){COMMAND_PUT, .put = {.key = key, .value = value}};
 }
 
+/* Uses a recent lease of any client. A long one on both sides would hold up the move for too long.
+ */
+static void borrow_lease(struct client *client, struct put *put)
+{
+    struct move *move = client->move;
+    uint32_t back = (uint32_t)prng_below(&move->prng, 4);
+    struct lease *lease =
+        back < move->leases_count ? move->leases[move->leases_count - 1 - back] : NULL;
+    if (lease == NULL || lease->ttl > LEASE_TTL_SHORT)
+        return;
+    put->lease = lease->id;
+    lease->lent[client->area] = true;
+    client->mixed = true;
+}
+
 static struct command draw_put(struct client *client)
 {
     struct move *move = client->move;
@@ -110,6 +136,8 @@ static struct command draw_put(struct client *client)
     client->value = move->values;
     if (client->lease != NULL && draw_percent(&move->prng, 70))
         put.put.lease = client->lease->id;
+    if (move->stage == STAGE_FAULTS && draw_percent(&move->prng, 15))
+        borrow_lease(client, &put.put);
     return put;
 }
 
@@ -169,6 +197,7 @@ static void draw_lease_call(struct client *client, struct call *call)
                                          .payload = LEASE_PAYLOAD(.id = client->lease->id)};
     } else {
         call->kind = CALL_RENEW;
+        client->astray = !from_etcd(move) && !client->direct && draw_percent(&move->prng, 20);
         call->lease = client->lease->id;
     }
 }
@@ -230,9 +259,9 @@ static void client_wake(void *owner, uint64_t argument)
     client->sent_ns = move_now(move);
     client->complete = move->ledgers[client->area].complete;
     client->value = 0;
-    client->mixed = false;
+    client->mixed = client->astray = false;
     draw_call(client, &call);
-    if (!client->direct) {
+    if (!client->direct && !client->astray) {
         proxy_send(move, &client->proxy, &call);
         return;
     }

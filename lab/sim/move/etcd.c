@@ -28,14 +28,9 @@ static enum refusal apply(struct move *move, const struct command *command)
     if (alarmed(&move->etcd, ALARM_CORRUPT) || (adds && alarmed(&move->etcd, ALARM_NO_SPACE)))
         return REFUSAL_PREFIX_MOVING; /* which is what a proxy makes of etcd's error */
     uint64_t slot = machine_slot(move->machines[SOURCE]) + 1;
-    uint8_t header[BATCH_HEADER_SIZE];
     uint8_t room[1024];
     struct buffer entry = buffer_over(room, sizeof room);
-    batch_header_store(header, &(struct batch_header){
-                                   .origin = 1, .incarnation = 1, .sequence = slot, .count = 1});
-    buffer_append(&entry, bytes_of(header, sizeof header));
-    command_encode(&entry, command);
-    ensure(!entry.failed);
+    log_entry(move->machines[SOURCE], command, &entry);
     return log_apply(move, SOURCE, slot, buffer_bytes(&entry));
 }
 

@@ -15,7 +15,10 @@ static struct machine *machine_of(const struct call *call)
 
 static enum refusal scope_fence(const struct call *call, bool writes)
 {
-    return call->scoped ? fence_scope(machine_of(call), call->move->prefix, writes) : REFUSAL_NONE;
+    enum refusal refusal = fence_mark(machine_of(call), call->foreign_lease, writes);
+    if (refusal != REFUSAL_NONE || !call->scoped)
+        return refusal;
+    return fence_scope(machine_of(call), call->move->prefix, writes);
 }
 
 static enum refusal read_fence(const struct call *call)
@@ -56,6 +59,19 @@ static void show_record(struct call *call, const struct machine *machine)
 
 /* --- Reads ----------------------------------------------------------------------------------- */
 
+static void list_leases(struct call *call, struct machine *machine)
+{
+    struct answer *answer = &call->answer;
+    struct bytes prefix = call->side == SOURCE ? call->move->prefix : BYTES_EMPTY;
+    uint32_t count;
+    answer->leases = store_lease_list(machine_store(machine), &call->move->arena, &count);
+    answer->count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (shard_lease_moves(machine, answer->leases[i].id, prefix))
+            answer->leases[answer->count++] = answer->leases[i];
+    }
+}
+
 static void read_state(struct call *call, struct machine *machine)
 {
     struct move *move = call->move;
@@ -70,7 +86,7 @@ static void read_state(struct call *call, struct machine *machine)
         answer->compacted = store_compacted(store);
         keys_read(move, store, INSIDE, answer->compacted, answer);
     } else if (call->kind == CALL_LEASES) {
-        answer->leases = store_lease_list(store, &move->arena, &answer->count);
+        list_leases(call, machine);
     }
     if (call->kind == CALL_LOCATE || call->kind == CALL_BASE)
         show_record(call, machine);
@@ -135,6 +151,8 @@ static void submit(struct call *call)
 {
     struct machine *machine = machine_of(call);
     struct command command = call->command;
+    call->foreign_lease = fence_foreign_lease(
+        &command, call->scoped ? call->move->prefix : BYTES_EMPTY, &call->move->scratch);
     if (!passes(call, scope_fence(call, true)) ||
         !passes(call, fence_command(machine, &command, &call->move->scratch)))
         return;

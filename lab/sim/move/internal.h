@@ -11,6 +11,7 @@
 #define MOVERS_MAX 2U
 #define HELD_MAX 8U
 #define ALARMS_MAX 32U
+#define BACKUPS_MAX 8U
 
 enum side {
     SOURCE,
@@ -106,6 +107,7 @@ struct call {
     bool arrived;
     bool answered;
     bool scope_logged;
+    int64_t foreign_lease;
 };
 
 /* --- What the oracles know ------------------------------------------------------------------- */
@@ -132,7 +134,9 @@ struct ledger {
 struct lease {
     int64_t id;
     int64_t ttl;
-    bool follows; /* it moves: it was granted through a proxy, or had moving keys at the decision */
+    bool follows;     /* it moves: it has the prefix's mark, or had moving keys at the decision */
+    bool lent[AREAS]; /* another client has tried to attach a key of that area */
+    int64_t outside_revision; /* of the last acknowledged put outside the prefix with it */
     bool acknowledged;
     bool revoking;
     bool exists[SIDES];
@@ -164,6 +168,8 @@ struct move {
 
     /* Each cluster as one atomic state machine, which applies an entry as soon as it is chosen. */
     struct machine *machines[SIDES];
+    struct machine *backups[SIDES][BACKUPS_MAX]; /* restored; the latest records of the move */
+    uint32_t backups_count[SIDES];
     struct list waiting[SIDES]; /* calls at paused members */
     struct call *held[HELD_MAX];
     struct watch *watches;
@@ -173,7 +179,7 @@ struct move {
     bool finished;     /* a mover has seen the target active */
 
     struct ledger ledgers[AREAS];
-    struct lease **leases; /* by ID - 1 */
+    struct lease **leases; /* see lease_of */
     uint32_t leases_count;
     uint32_t leases_capacity;
     int64_t *written; /* by value: the revision of the write, or 0 */
@@ -229,6 +235,8 @@ void etcd_serve(struct call *call);
 void etcd_tick(struct move *move);
 
 /* log.c */
+/* Appends the machine's next entry, with this one command. */
+void log_entry(const struct machine *machine, const struct command *command, struct buffer *entry);
 /* Applies an entry to that side's machine, and shows each command to the oracles. Returns the
  * refusal of the last one. */
 enum refusal log_apply(struct move *move, enum side side, uint64_t slot, struct bytes entry);
@@ -257,6 +265,11 @@ void judge_applied(struct move *move, enum side side, const struct command *comm
 void judge_backup(struct move *move, enum side side);
 void judge_snapshot(struct move *move, enum side side);
 
+/* restore.c */
+/* Takes ownership of the machine. */
+void restore_keep(struct move *move, enum side side, struct machine *restored);
+void restore_judge(struct move *move);
+
 /* ledger.c */
 /* A value that no other write has. */
 struct bytes ledger_value(struct move *move);
@@ -272,6 +285,9 @@ int64_t ledger_last(const struct ledger *ledger, int64_t revision);
 
 /* leases.c */
 struct lease *lease_new(struct move *move, int64_t ttl, bool scoped);
+struct lease *lease_of(const struct move *move, int64_t id);
+/* A put outside the prefix with this lease was acknowledged. */
+void lease_attached_outside(struct move *move, int64_t id, int64_t revision);
 void leases_applied(struct move *move, enum side side, const struct command *command);
 void leases_decided(struct move *move);
 void leases_activated(struct move *move);

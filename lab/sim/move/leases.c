@@ -1,16 +1,27 @@
 /* The oracle for leases. A lease lasts as long as its holder was told, counted from when the holder
- * asked, less the clocks' drift. One that has ended does not return. */
+ * asked, less the clocks' drift. One that has ended does not return. Only one cluster renews it,
+ * and that cluster has all of its acknowledged keys. */
 #include "sim/move/internal.h"
 #include "sim/oracle_internal.h"
 
+/* Some clients of a proxy choose an ID themselves, which then has no mark. */
 struct lease *lease_new(struct move *move, int64_t ttl, bool scoped)
 {
     struct lease *lease = arena_alloc(&move->arena, sizeof *lease);
     move->leases = sim_grow(move->mem, move->leases, &move->leases_capacity, move->leases_count + 1,
                             sizeof(struct lease *));
     move->leases[move->leases_count++] = lease;
-    *lease = (struct lease){.id = move->leases_count, .ttl = ttl, .follows = scoped};
+    bool follows = scoped && (from_etcd(move) || draw_percent(&move->prng, 80));
+    *lease = (struct lease){
+        .id = fence_lease_id(follows ? move->prefix : BYTES_EMPTY, move->leases_count),
+        .ttl = ttl,
+        .follows = follows};
     return lease;
+}
+
+struct lease *lease_of(const struct move *move, int64_t id)
+{
+    return move->leases[(uint32_t)id - 1];
 }
 
 /* The cluster whose copy of the lease counts. */
@@ -19,9 +30,17 @@ static enum side home(const struct move *move, const struct lease *lease)
     return lease->follows && move->decided ? TARGET : SOURCE;
 }
 
+/* A lease that is used on both sides of the move may be lost, if its holder is told. */
+static bool torn(const struct move *move, const struct lease *lease)
+{
+    return move->decided && lease->follows && lease->lent[OUTSIDE];
+}
+
 static void judge_end(struct move *move, const struct lease *lease)
 {
-    demand(move, lease->ended_ns == 0 || lease->revoking || lease->ended_ns >= lease->promised_ns,
+    demand(move,
+           lease->ended_ns == 0 || lease->revoking || torn(move, lease) ||
+               lease->ended_ns >= lease->promised_ns,
            "lease", "lease %" PRId64 " is gone %" PRIu64 " ms before its holder may expect",
            lease->id, (lease->promised_ns - lease->ended_ns) / MS);
 }
@@ -51,7 +70,8 @@ static int64_t deletion_revision(struct move *move, enum side side, enum area ar
 static void delete_keys(struct move *move, enum side side, const struct lease *lease)
 {
     for (enum area area = 0; area < AREAS; area++) {
-        for (uint32_t key = 0; key < AREA_KEYS; key++) {
+        enum side owner = area == INSIDE && move->decided ? TARGET : SOURCE;
+        for (uint32_t key = 0; key < AREA_KEYS && side == owner; key++) {
             if (move->ledgers[area].keys[key].lease == lease->id)
                 ledger_delete(move, area, key, deletion_revision(move, side, area, key));
         }
@@ -60,21 +80,21 @@ static void delete_keys(struct move *move, enum side side, const struct lease *l
 
 static void note_if_gone(struct move *move, enum side side, int64_t id)
 {
-    struct lease *lease = move->leases[id - 1];
+    struct lease *lease = lease_of(move, id);
     struct lease_info info;
     if (!lease->exists[side] || store_lease_get(machine_store(move->machines[side]), id, &info))
         return;
     lease->exists[side] = false;
-    if (side != home(move, lease))
-        return;
-    end(move, lease);
+    if (side == home(move, lease))
+        end(move, lease);
     delete_keys(move, side, lease);
 }
 
 void leases_applied(struct move *move, enum side side, const struct command *command)
 {
     if (command->kind == COMMAND_LEASE_GRANT) {
-        struct lease *lease = move->leases[LEASE_COMMAND(command)->id - 1];
+        struct lease *lease = lease_of(move, LEASE_COMMAND(command)->id);
+        lease->follows |= side == TARGET;
         lease->exists[side] = true;
         if (side != home(move, lease))
             end(move, lease); /* it must not be acknowledged */
@@ -91,8 +111,25 @@ void leases_decided(struct move *move)
     for (uint32_t key = 0; key < AREA_KEYS; key++) {
         int64_t id = move->ledgers[INSIDE].keys[key].lease;
         if (id != 0)
-            move->leases[id - 1]->follows = true;
+            lease_of(move, id)->follows = true;
     }
+}
+
+static void judge_outside_keys(struct move *move)
+{
+    for (uint32_t key = 0; key < AREA_KEYS; key++) {
+        const struct change *now = &move->ledgers[OUTSIDE].keys[key];
+        const struct lease *lease = now->lease != 0 ? lease_of(move, now->lease) : NULL;
+        demand(move, lease == NULL || !lease->exists[TARGET] || lease->outside_revision != now->mod,
+               "lease", "the target has lease %" PRId64 ", which has a key at the source",
+               now->lease);
+    }
+}
+
+void lease_attached_outside(struct move *move, int64_t id, int64_t revision)
+{
+    lease_of(move, id)->outside_revision = revision;
+    judge_outside_keys(move);
 }
 
 /* A lease without keys may expire during the freeze, after the mover has listed it. It then returns
@@ -113,26 +150,31 @@ void leases_activated(struct move *move)
             if (lease->follows)
                 lease->ended_ns = 0;
         } else if (lease->follows && lease->exists[SOURCE]) {
-            demand(move, !lease->acknowledged, "lease", "the target lacks lease %" PRId64,
-                   lease->id);
+            demand(move, !lease->acknowledged || torn(move, lease), "lease",
+                   "the target lacks lease %" PRId64, lease->id);
             end(move, lease);
         } else if (lease->follows && lease->acknowledged) {
             end(move, lease);
         }
     }
+    judge_outside_keys(move);
 }
 
 void lease_answered(struct move *move, struct lease *lease, bool scoped, uint64_t sent_ns,
                     int64_t ttl)
 {
-    bool left_behind = !scoped && lease->follows;
+    bool astray = move->decided && scoped != lease->follows; /* it asks the other cluster */
+    bool after_move = move->activated_ns != 0 && sent_ns >= move->activated_ns;
     if (ttl <= 0) {
-        demand(move, left_behind || lease->revoking || move_now(move) >= lease->promised_ns,
+        demand(move,
+               astray || torn(move, lease) || lease->revoking ||
+                   move_now(move) >= lease->promised_ns,
                "lease", "lease %" PRId64 " is reported as gone before its time", lease->id);
         return;
     }
-    demand(move, !left_behind || move->activated_ns == 0 || sent_ns < move->activated_ns, "lease",
-           "the source renews lease %" PRId64 ", whose keys have moved", lease->id);
+    demand(move, !after_move || (!astray && (scoped || !lease->exists[TARGET])), "lease",
+           "the %s renews lease %" PRId64 ", which lives in the other cluster",
+           scoped ? "target" : "source", lease->id);
     uint64_t ns = (uint64_t)ttl * SECONDS;
     lease->acknowledged = true;
     lease->promised_ns =

@@ -24,6 +24,18 @@ static void on_result(void *owner, uint64_t sequence, uint32_t index, const stru
         judge_applied(batch->move, batch->side, &command, result);
 }
 
+void log_entry(const struct machine *machine, const struct command *command, struct buffer *entry)
+{
+    uint8_t header[BATCH_HEADER_SIZE];
+    batch_header_store(header, &(struct batch_header){.origin = 1,
+                                                      .incarnation = 1,
+                                                      .sequence = machine_slot(machine) + 1,
+                                                      .count = 1});
+    buffer_append(entry, bytes_of(header, sizeof header));
+    command_encode(entry, command);
+    ensure(!entry->failed);
+}
+
 enum refusal log_apply(struct move *move, enum side side, uint64_t slot, struct bytes entry)
 {
     struct machine *machine = move->machines[side];

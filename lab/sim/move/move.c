@@ -67,6 +67,8 @@ static void stage_next(struct move *move)
     sim_trace(move->sim, 0, "stage of the move", move->stage, 0);
     movers_kill(move);
     calls_release(move, CUE_ALL);
+    if (move->stage == STAGE_DRAIN)
+        restore_judge(move);
     /* An etcd stays read-only until an operator aborts the move or repeats it. */
     if (move->stage == STAGE_FINISH || (move->stage == STAGE_ORPHANED && from_etcd(move)))
         mover_run(move, move->stage == STAGE_ORPHANED);
@@ -114,6 +116,8 @@ void move_start(struct sim *source, struct sim *target)
         store_use_compressor(machine_store(move->machines[side]),
                              &(struct store_compressor){.algorithm = sim_compressor(0)});
         list_init(&move->waiting[side]);
+        restore_keep(move, side,
+                     machine_new(move->mem, &(struct era){.number = 1, .level = FENCE_LEVEL}));
     }
     clients_start(move);
     watchers_start(move);

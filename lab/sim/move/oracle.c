@@ -158,7 +158,10 @@ void judge_backup(struct move *move, enum side side)
     demand(move, loaded && (!serves || owns(move, side, INSIDE)), "owner", "a backup of the %s %s",
            side_names[side],
            loaded ? "would serve a prefix that it does not own" : "cannot be restored");
-    machine_free(restored);
+    if (fence_stands(restored))
+        restore_keep(move, side, restored);
+    else
+        machine_free(restored);
 }
 
 /* A copy can make a history that no writes could. Members rarely restart just then. */

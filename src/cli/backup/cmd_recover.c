@@ -1,5 +1,6 @@
 /* synod recover: shows what may be lost, asks, and makes one member a cluster of its own. */
 #include "cli/backup/backup.h"
+#include "service/shard/command.h"
 
 static const struct option flags[] = {
     {"force", OPTION_BOOL, .group = "Flags", .help = "do not ask for confirmation"},
@@ -63,6 +64,8 @@ static void describe(const struct recovery_report *report)
         "those directories is still readable, run synod recover on it and answer no: that shows\n"
         "how long its log is. Recover the member with the longest log.\n"
         "All ZooKeeper sessions expire, with their ephemeral nodes and locks.\n");
+    fflush(stdout);
+    fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
 }
 
 static bool confirmed(void)

@@ -2,6 +2,7 @@
  * a member's directory of it. */
 #include "cli/backup/backup.h"
 #include "consensus/engine.h"
+#include "service/shard/command.h"
 
 static const struct option flags[] = {
     {"data-dir", OPTION_STRING, .group = "Restore", .hint = "DIR",
@@ -236,6 +237,7 @@ static enum exit_code restore(const struct database *database, const struct opti
     }
     if (change.bump > 0 && !change.mark_compacted)
         fputs("Without --mark-compacted, watchers are not told to read the keys again.\n", stderr);
+    fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
     print_safely(stdout, "Restored %" PRIu64 " key%s%s %" PRIu64 " lease%s", COUNTED(restored.keys),
                  restored.znodes > 0 ? "," : " and", COUNTED(restored.leases));
     if (restored.znodes > 0)

@@ -197,7 +197,8 @@ static void check_same_move(struct mover *m, const Synod__V1__ShardRecord *own)
         return;
     import_fail(&m->import, EXIT_CODE_FAILED,
                 "the target is already used for another move, of \"%.*s\" from cluster %" PRIx64
-                ": use a new, empty cluster",
+                ": use a new, empty cluster. If the source is that cluster, restored under a new "
+                "ID, run `synod shard repair`",
                 (int)own->prefix.len, own->prefix.len > 0 ? (const char *)own->prefix.data : "",
                 own->cluster);
 }

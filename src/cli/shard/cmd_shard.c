@@ -1,16 +1,21 @@
 /* synod shard: its command line, and the subcommands list and drop. */
 #include "cli/shard/mover.h"
+#include "cli/shard/shard.h"
+#include "cli/status/survey.h"
 
 static const struct option flags[] = {
-    {"to", OPTION_LIST, .group = "For split", .hint = "HOST:PORT,...",
-     .help = "the members of the target, a new and empty cluster; proxies dial these addresses"},
+    {"to", OPTION_LIST, .group = "For split and repair", .hint = "HOST:PORT,...",
+     .help = "the members of the target, for split a new and empty cluster; proxies dial these "
+             "addresses"},
     {"local", OPTION_LIST, .hint = "KEY",
-     .help = "a key outside PREFIX that the target also accepts, with its own value; repeatable"},
+     .help = "split: a key outside PREFIX that the target also accepts, with its own value; "
+             "repeatable"},
+    {"force", OPTION_BOOL, .help = "repair: do not ask for confirmation"},
     {"to-user", OPTION_STRING, .env = "SYNOD_TO_USER", .hint = "NAME[:PASSWORD]",
      .help = "user name at the target (default: --user)"},
     {"to-password", OPTION_STRING, .env = "SYNOD_TO_PASSWORD", .hint = "TEXT",
      .help = "password at the target"},
-    {"to-cacert", OPTION_STRING, .group = "For split and drop", .hint = "FILE",
+    {"to-cacert", OPTION_STRING, .group = "For split, repair and drop", .hint = "FILE",
      .help = "TLS: CA bundle for the target (default: --cacert)"},
     {"to-cert", OPTION_STRING, .hint = "FILE",
      .help = "TLS: client certificate for the target (default: --cert)"},
@@ -22,7 +27,7 @@ static const struct option flags[] = {
 static const struct options_spec spec = {
     .command = "shard",
     .summary = "move a key prefix to another cluster while clients write",
-    .arguments = "split PREFIX --to ENDPOINTS | list | drop PREFIX",
+    .arguments = "split PREFIX --to ENDPOINTS | list | drop PREFIX | repair PREFIX --to ENDPOINTS",
     .description =
         "split  copies the keys under PREFIX with their revisions, history and leases, pauses\n"
         "       their writes briefly, and hands them to the target. First point their clients at\n"
@@ -30,11 +35,15 @@ static const struct options_spec spec = {
         "       interrupted, run it again. After the move, running it again updates --to and\n"
         "       --local. It raises both clusters' version to 6, and cannot be undone.\n"
         "list   shows the prefix that this cluster has received, and those that it gave away.\n"
+        "       If --endpoints has members of several clusters, it reports two owners of a "
+        "prefix.\n"
         "drop   deletes the source's old copy of a moved prefix.\n"
+        "repair makes a source give up PREFIX again after a restore or recovery has made it\n"
+        "       forget the move. It also revokes the unused copy of a lease that is in both.\n"
         "\n"
         "--endpoints and --to name members, not proxies. An empty PREFIX means all keys.\n"
-        "Exit codes: 0 done, 1 refused or interrupted, 2 usage error, 3 PREFIX has not moved\n"
-        "(drop), 4 cannot connect, 5 timed out.\n",
+        "Exit codes: 0 done, 1 refused, interrupted or two owners, 2 usage error, 3 PREFIX has\n"
+        "not moved (drop), 4 cannot connect, 5 timed out.\n",
     .examples = "  synod shard split /jobs/ --endpoints 10.0.0.1:2379 --to 10.0.1.1:2379\n"
                 "  synod shard list --endpoints 10.0.0.1:2379\n"
                 "  synod shard drop /jobs/ --endpoints 10.0.0.1:2379\n",
@@ -97,7 +106,7 @@ static enum exit_code call_shard(struct session *session, const struct rpc_metho
     return code;
 }
 
-/* --- split ------------------------------------------------------------------------------------ */
+/* --- split and repair ------------------------------------------------------------------------- */
 
 /* Kubernetes' API server reads two keys beside a resource's prefix. */
 static void warn_of_kubernetes(const char *prefix, const char *const *local, size_t count)
@@ -120,7 +129,20 @@ static void warn_of_kubernetes(const char *prefix, const char *const *local, siz
     }
 }
 
-static enum exit_code split(struct session *source, const struct options *options)
+static enum exit_code split(struct mover *mover, const char *const *local, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        mover->local_keys[mover->local_keys_count++] = pb_text(local[i]);
+    if (mover_good(mover))
+        warn_of_kubernetes(mover->prefix, local, count);
+    return mover_run(mover, "The target now serves the prefix. Take new backups of both clusters: "
+                            "restoring an older\nbackup of the source would give the prefix two "
+                            "owners. Then delete the source's old\ncopy with `synod shard drop "
+                            "PREFIX`.\n");
+}
+
+static enum exit_code with_target(struct session *source, const struct options *options,
+                                  bool splits)
 {
     const char *prefix = options->arguments[1];
     size_t count;
@@ -131,8 +153,8 @@ static enum exit_code split(struct session *source, const struct options *option
         size += (size_t)snprintf(endpoints + size, sizeof endpoints - size, "%s%s",
                                  i > 0 ? "," : "", to[i]);
     if (size == 0 || size >= sizeof endpoints)
-        return usage_error(options, "split needs --to with the target's members (at most %u bytes)",
-                           SHARD_ENDPOINTS_MAX);
+        return usage_error(options, "%s needs --to with the target's members (at most %u bytes)",
+                           options->arguments[0], SHARD_ENDPOINTS_MAX);
     const char *const *local = options_list(options, "local", &count);
     if (count > SHARD_LOCAL_KEYS_MAX)
         return usage_error(options, "--local takes at most %u keys", SHARD_LOCAL_KEYS_MAX);
@@ -149,15 +171,9 @@ static enum exit_code split(struct session *source, const struct options *option
         return code;
     source->command = "shard: the source";
     mover_init(&mover, options, source, &target, prefix);
-    for (size_t i = 0; i < count; i++)
-        mover.local_keys[mover.local_keys_count++] = pb_text(local[i]);
     mover_identify(&mover, false);
-    if (mover_good(&mover))
-        warn_of_kubernetes(prefix, local, count);
-    code = mover_run(&mover, "The target now serves the prefix. Take new backups of both clusters: "
-                             "restoring an older\nbackup of the source would give the prefix two "
-                             "owners. Then delete the source's old\ncopy with `synod shard drop "
-                             "PREFIX`.\n");
+    code =
+        splits ? split(&mover, local, count) : mover_repair(&mover, options_bool(options, "force"));
     mover_release(&mover);
     session_release(&target);
     return code;
@@ -194,7 +210,7 @@ static void json_record(struct json *json, const char *key, const Synod__V1__Sha
     json_object_end(json);
 }
 
-static void print_json(const Synod__V1__ShardResponse *list)
+static void print_json(const Synod__V1__ShardResponse *list, const json_t *conflicts)
 {
     struct json json = json_begin();
     if (list->own != NULL) {
@@ -207,6 +223,10 @@ static void print_json(const Synod__V1__ShardResponse *list)
     for (size_t i = 0; i < list->n_moves; i++)
         json_record(&json, NULL, list->moves[i]);
     json_array_end(&json);
+    if (json_array_size(conflicts) > 0) {
+        (void)fputs(",\"two_owners\":", json.out);
+        (void)json_dumpf(conflicts, json.out, JSON_COMPACT | JSON_ENSURE_ASCII);
+    }
     json_end(&json);
 }
 
@@ -222,22 +242,13 @@ static void add_row(struct table *table, const Synod__V1__ShardRecord *record,
     table_cell(table, "%s", record->endpoints[0] != '\0' ? record->endpoints : "-");
 }
 
-static enum exit_code list(struct session *session)
+static void print_records(const Synod__V1__ShardResponse *found)
 {
     static const char *const titles[] = {"PREFIX",  "STATE",     ">KEYS HERE", ">REVISION",
                                          "CLUSTER", "ENDPOINTS", NULL};
-    Synod__V1__ShardListRequest request = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
-    enum exit_code code = call_shard(session, &rpc_shard_list, &request.base);
-    const Synod__V1__ShardResponse *found = session_response(session);
-    if (code != EXIT_CODE_OK)
-        return code;
-    if (session->json) {
-        print_json(found);
-        return code;
-    }
     if (found->own == NULL && found->n_moves == 0) {
         puts("no prefix has moved to or from this cluster");
-        return code;
+        return;
     }
     struct table table;
     table_init(&table, titles);
@@ -251,12 +262,31 @@ static enum exit_code list(struct session *session)
         (void)fputs("local key: ", stdout);
         print_line(bytes_pb(found->own->local_keys[i]));
     }
+}
+
+static enum exit_code list(struct session *session)
+{
+    Synod__V1__ShardListRequest request = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
+    enum exit_code code = call_shard(session, &rpc_shard_list, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    json_t *conflicts = shard_two_owners(session);
+    if (session->json)
+        print_json(session_response(session), conflicts);
+    else
+        print_records(session_response(session));
+    for (size_t i = 0; !session->json && i < json_array_size(conflicts); i++)
+        print_safely(stdout, "\n! %s\n  %s\n", survey_text(json_array_get(conflicts, i), "text"),
+                     survey_text(json_array_get(conflicts, i), "advice"));
+    code = json_array_size(conflicts) > 0 ? EXIT_CODE_FAILED : EXIT_CODE_OK;
+    json_decref(conflicts);
     return code;
 }
 
 /* --- drop ------------------------------------------------------------------------------------- */
 
-/* Until the target is active, the source's copy may be the only complete one. */
+/* Until the target is active, the source's copy may be the only complete one. An active target
+ * answers Activate only if the proof is of its own move, and changes nothing. */
 static enum exit_code check_target_active(const struct options *options,
                                           const Synod__V1__ShardRecord *move)
 {
@@ -268,9 +298,10 @@ static enum exit_code check_target_active(const struct options *options,
     code = call_shard(&target, &rpc_shard_locate, &request.base);
     const Synod__V1__ShardResponse *found = session_response(&target);
     const Synod__V1__ShardRecord *own = code == EXIT_CODE_OK ? found->own : NULL;
-    if (own == NULL || own->phase != PHASE(ACTIVE) || own->revision != move->revision ||
+    if (own == NULL || own->phase != PHASE(ACTIVE) ||
         !bytes_equal(bytes_pb(own->prefix), bytes_pb(move->prefix)) || found->header == NULL ||
-        found->header->cluster_id != move->cluster) {
+        found->header->cluster_id != move->cluster ||
+        session_try(&target, &rpc_shard_activate, &move->base) != EXIT_CODE_OK) {
         print_safely(stderr,
                      "synod shard: cannot confirm that the target at %s serves the prefix, so "
                      "nothing was deleted. Run `synod shard split` again to finish the move, or to "
@@ -334,20 +365,23 @@ static enum exit_code run(struct session *session, const struct options *options
     const char *verb = options->arguments[0];
     bool splits = strcmp(verb, "split") == 0;
     bool lists = strcmp(verb, "list") == 0;
-    if (!splits && !lists && strcmp(verb, "drop") != 0)
-        return usage_error(options, "unknown subcommand \"shard %s\"; use split, list or drop",
-                           verb);
+    bool repairs = strcmp(verb, "repair") == 0;
+    if (!splits && !lists && !repairs && strcmp(verb, "drop") != 0)
+        return usage_error(
+            options, "unknown subcommand \"shard %s\"; use split, list, drop or repair", verb);
     if (options->arguments_count != (lists ? 1 : 2))
         return usage_error(options, "shard %s takes %s", verb, lists ? "no argument" : "a PREFIX");
-    if (!splits && (options_given(options, "to") || options_given(options, "local")))
-        return usage_error(options, "--to and --local apply only to split");
+    if (!splits && ((options_given(options, "to") && !repairs) || options_given(options, "local")))
+        return usage_error(options, "--local applies only to split, and --to to split and repair");
+    if (!repairs && options_given(options, "force"))
+        return usage_error(options, "--force applies only to repair");
     if (lists)
         return list(session);
     if (strlen(options->arguments[1]) > FENCE_PREFIX_MAX)
         return usage_error(options, "PREFIX may have at most %u bytes", FENCE_PREFIX_MAX);
     if (options_given(options, "to-cert") != options_given(options, "to-key"))
         return usage_error(options, "--to-cert and --to-key must be set together");
-    return splits ? split(session, options) : drop(session, options);
+    return splits || repairs ? with_target(session, options, splits) : drop(session, options);
 }
 
 const struct subcommand cmd_shard = {&spec, .in_session = run};

@@ -1,5 +1,5 @@
-/* Makes the target's leases equal to the source's. Only the difference is written, so the pass
- * during the pause is short. */
+/* Gives the target the source's leases that move with the prefix, and no others. Only the
+ * difference is written, so the pass during the pause is short. */
 #include "cli/shard/mover.h"
 
 #include <stdlib.h>
@@ -8,12 +8,14 @@
 #define QUERY_ALL_MAX 1024U /* so few leases are all queried in every pass */
 
 static const struct rpc_method rpc_set_leases = SHARD_STEP("SetLeases");
-static const Synod__V1__ShardListRequest empty = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
 
 /* Starts a call that runs while the mover waits for the other cluster. */
-static struct synod_task *start_list(struct session *side, const struct rpc_method *method)
+static struct synod_task *start_list(struct session *side, const struct rpc_method *method,
+                                     const char *prefix)
 {
-    struct synod_task *task = session_start(side, method, &empty.base, 0);
+    Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    request.prefix = pb_text(prefix);
+    struct synod_task *task = session_start(side, method, &request.base, 0);
     client_turn(side->synod, 0);
     return task;
 }
@@ -156,8 +158,8 @@ size_t mover_copy_leases(struct mover *m)
     if (!mover_good(m))
         return 0;
     uint64_t epoch = m->source->synod->home.connection.epoch;
-    struct synod_task *theirs = start_list(m->source, method);
-    struct synod_task *ours = start_list(m->target, &rpc_shard_leases);
+    struct synod_task *theirs = start_list(m->source, method, m->prefix);
+    struct synod_task *ours = start_list(m->target, &rpc_shard_leases, "");
     const void *list = finish(m, m->source, method, theirs);
     if (m->from_etcd && epoch != m->source->synod->home.connection.epoch)
         mover_setback(m, m->source, EXIT_CODE_UNREACHABLE, "the connection was lost");
@@ -170,6 +172,7 @@ size_t mover_copy_leases(struct mover *m)
     if (well_formed(m, m->target, held)) {
         Synod__V1__ShardLeases wanted = m->from_etcd ? leases_of_etcd(m, &arena, list, held)
                                                      : *(const Synod__V1__ShardLeases *)list;
+        m->copied_all_leases = !bytes_is(bytes_pb(wanted.prefix), m->prefix);
         if (well_formed(m, m->source, &wanted)) {
             differing = write_difference(m, &arena, &wanted, held);
             m->leases_in_doubt = m->import.code != EXIT_CODE_OK;

@@ -14,6 +14,9 @@ const struct rpc_method rpc_shard_locate = SHARD_RPC("Locate", synod__v1__shard_
 const struct rpc_method rpc_shard_list = SHARD_RPC("List", synod__v1__shard_response, NULL);
 const struct rpc_method rpc_shard_range = SHARD_RPC("Range", etcdserverpb__range_response, NULL);
 const struct rpc_method rpc_shard_leases = SHARD_RPC("Leases", synod__v1__shard_leases, NULL);
+const struct rpc_method rpc_shard_freeze = SHARD_STEP("Freeze");
+const struct rpc_method rpc_shard_commit = SHARD_STEP("Commit");
+const struct rpc_method rpc_shard_activate = SHARD_STEP("Activate");
 static const struct rpc_method rpc_receive = SHARD_STEP("Receive");
 
 static volatile sig_atomic_t interrupted;
@@ -113,6 +116,15 @@ Synod__V1__ShardRecord mover_record(const struct mover *m)
     Synod__V1__ShardRecord record = SYNOD__V1__SHARD_RECORD__INIT;
     record.prefix = pb_text(m->prefix);
     return record;
+}
+
+Synod__V1__ShardRecord mover_naming_target(struct mover *m)
+{
+    Synod__V1__ShardRecord request = mover_record(m);
+    request.cluster = m->target_id;
+    request.ticket = pb_bytes(bytes_of(m->ticket, sizeof m->ticket));
+    request.endpoints = m->endpoints;
+    return request;
 }
 
 const Synod__V1__ShardResponse *mover_locate(struct mover *m, struct session *side)
@@ -259,6 +271,11 @@ enum exit_code mover_run(struct mover *m, const char *advice)
         import_report(&m->import, "done", "");
         if (!m->target->json && m->freezes > 0)
             printf("Writes paused for %" PRIu64 " ms.\n", m->import.pause_ms);
+        if (m->copied_all_leases)
+            (void)fputs(
+                "warning: the source runs an older version of Synod, so some leases may now "
+                "be in both clusters. Run `synod shard repair` with the same arguments.\n",
+                stderr);
         (void)fputs(advice, m->target->json ? stderr : stdout);
         return code;
     }

@@ -19,7 +19,8 @@
 #define SHARD_STEP(name) SHARD_RPC(name, synod__v1__shard_response, "synod shard list")
 #define PHASE(name) SYNOD__V1__SHARD_RECORD__PHASE__##name
 
-extern const struct rpc_method rpc_shard_locate, rpc_shard_list, rpc_shard_range, rpc_shard_leases;
+extern const struct rpc_method rpc_shard_locate, rpc_shard_list, rpc_shard_range, rpc_shard_leases,
+    rpc_shard_freeze, rpc_shard_commit, rpc_shard_activate;
 
 /* A watch on the source. Unlike libsynod's, it can request progress and report the compaction
  * revision, and it never resumes by itself. */
@@ -51,6 +52,7 @@ struct mover {
     bool ttls_queried;
     struct buffer named_leases; /* int64_t */
     bool leases_in_doubt;       /* a SetLeases of this attempt may still be applied */
+    bool copied_all_leases;     /* an older member has also listed those that do not move */
     struct feed feed;
     bool compared;
     unsigned freezes;   /* that were requested */
@@ -90,6 +92,8 @@ const void *mover_insist(struct mover *m, struct session *side, const struct rpc
 Synod__V1__ShardRecord mover_record(const struct mover *m);
 /* The side's records for the prefix. Like every response, they last until its next call. */
 const Synod__V1__ShardResponse *mover_locate(struct mover *m, struct session *side);
+/* A request for FREEZE or REDIRECT, after mover_receive. */
+Synod__V1__ShardRecord mover_naming_target(struct mover *m);
 /* Begins an attempt, or reads the ticket of an active target. Returns the target's record. */
 const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id);
 /* Fails for good if the target's record shows another mover's attempt. */
@@ -123,8 +127,23 @@ void mover_drain(struct mover *m, int64_t revision);
 
 /* --- leases.c --------------------------------------------------------------------------------- */
 
-/* Makes the target's leases equal to the source's, and fails if the attempt is void. Returns how
- * many differed. */
+/* Gives the target exactly the leases that move, and fails if the attempt is void. Returns how many
+ * differed. */
 size_t mover_copy_leases(struct mover *m);
+
+/* --- split.c ---------------------------------------------------------------------------------- */
+
+/* The source's record that covers the prefix, once no freeze holds; or NULL. */
+const Synod__V1__ShardRecord *mover_settled_move(struct mover *m);
+
+/* --- owners.c --------------------------------------------------------------------------------- */
+
+/* shard_serves, for a cluster's response to Locate with this prefix. */
+bool located_serves(const Synod__V1__ShardResponse *response, struct bytes prefix);
+
+/* --- repair.c --------------------------------------------------------------------------------- */
+
+/* `synod shard repair`, after mover_identify. Prints the outcome. */
+enum exit_code mover_repair(struct mover *m, bool force);
 
 #endif

@@ -4,10 +4,7 @@
 #define THAW_POLL_MS 50U
 
 static const struct rpc_method rpc_prepare = SHARD_STEP("Prepare");
-static const struct rpc_method rpc_freeze = SHARD_STEP("Freeze");
 static const struct rpc_method rpc_thaw = SHARD_STEP("Thaw");
-static const struct rpc_method rpc_commit = SHARD_STEP("Commit");
-static const struct rpc_method rpc_activate = SHARD_STEP("Activate");
 static const struct rpc_method rpc_redirect = SHARD_STEP("Redirect");
 
 /* The source's record that covers the prefix, or NULL. */
@@ -21,21 +18,12 @@ static bool is_frozen(const Synod__V1__ShardRecord *move)
     return move != NULL && move->phase == PHASE(FROZEN);
 }
 
-static Synod__V1__ShardRecord naming_target(struct mover *m)
-{
-    Synod__V1__ShardRecord request = mover_record(m);
-    request.cluster = m->target_id;
-    request.ticket = pb_bytes(bytes_of(m->ticket, sizeof m->ticket));
-    request.endpoints = m->endpoints;
-    return request;
-}
-
 /* --- After COMMIT ----------------------------------------------------------------------------- */
 
 static void activate(struct mover *m, const Synod__V1__ShardRecord *move)
 {
     m->copier.stop = NULL; /* clients are waiting for this */
-    if (mover_insist(m, m->target, &rpc_activate, &move->base) != NULL)
+    if (mover_insist(m, m->target, &rpc_shard_activate, &move->base) != NULL)
         mover_switched(m, move->revision);
 }
 
@@ -55,6 +43,10 @@ static void finish_committed(struct mover *m, const Synod__V1__ShardRecord *move
     const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
     if (target == NULL)
         return;
+    if (target->own == NULL && move->cluster == m->target_id)
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "the target has forgotten the move, so no cluster serves the prefix: restore "
+                    "the target from a backup that was taken after the move");
     if (target->own == NULL || !bytes_is(bytes_pb(move->prefix), m->prefix)) {
         refuse_other_target(m, move);
         return;
@@ -70,7 +62,7 @@ static void finish_committed(struct mover *m, const Synod__V1__ShardRecord *move
     }
     if (redirects || m->local_keys_count > 0)
         (void)mover_receive(m, source_id);
-    Synod__V1__ShardRecord request = naming_target(m);
+    Synod__V1__ShardRecord request = mover_naming_target(m);
     if (redirects && mover_insist(m, m->source, &rpc_redirect, &request.base) != NULL &&
         !m->target->json)
         print_safely(stdout, "The source now refers clients to %s.\n", m->endpoints);
@@ -88,7 +80,7 @@ static void begin(struct mover *m)
 
 static void switch_over(struct mover *m)
 {
-    Synod__V1__ShardRecord request = naming_target(m);
+    Synod__V1__ShardRecord request = mover_naming_target(m);
     if (!mover_good(m))
         return;
     import_report(&m->import, "freezing", "");
@@ -96,7 +88,7 @@ static void switch_over(struct mover *m)
     m->freeze = 0;
     m->frozen_ns = uv_hrtime();
     const Synod__V1__ShardRecord *move =
-        move_in(copier_ask(&m->copier, m->source, &rpc_freeze, &request.base));
+        move_in(copier_ask(&m->copier, m->source, &rpc_shard_freeze, &request.base));
     if (move == NULL) {
         mover_setback(m, m->source, EXIT_CODE_FAILED, "the freeze has timed out");
         return;
@@ -106,7 +98,7 @@ static void switch_over(struct mover *m)
     import_report(&m->import, "frozen", "");
     mover_drain(m, move->revision);
     (void)mover_copy_leases(m);
-    move = move_in(copier_ask(&m->copier, m->source, &rpc_commit, &request.base));
+    move = move_in(copier_ask(&m->copier, m->source, &rpc_shard_commit, &request.base));
     if (move == NULL) {
         mover_setback(m, m->source, EXIT_CODE_FAILED, "malformed response to Commit");
         return;
@@ -116,7 +108,7 @@ static void switch_over(struct mover *m)
 }
 
 /* A freeze that another mover holds ends soon, by its COMMIT or by timeout. */
-static const Synod__V1__ShardRecord *settled_move(struct mover *m)
+const Synod__V1__ShardRecord *mover_settled_move(struct mover *m)
 {
     uint64_t deadline = uv_hrtime() + (SHARD_FREEZE_MS + m->source->timeout_ms) * MILLISECOND;
     const Synod__V1__ShardRecord *move;
@@ -130,7 +122,7 @@ static const Synod__V1__ShardRecord *settled_move(struct mover *m)
 
 static void split_round(struct mover *m)
 {
-    const Synod__V1__ShardRecord *move = settled_move(m);
+    const Synod__V1__ShardRecord *move = mover_settled_move(m);
     if (move != NULL) {
         finish_committed(m, move);
         return;
@@ -141,10 +133,10 @@ static void split_round(struct mover *m)
         begin(m);
     const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
     if (target != NULL && target->own != NULL && target->own->phase == PHASE(ACTIVE))
-        mover_setback(m, m->target, EXIT_CODE_FAILED,
-                      "it already serves the prefix, but the source has no record of the move. If "
-                      "the source was restored from an older backup, keep its clients away from "
-                      "the prefix");
+        mover_setback(
+            m, m->target, EXIT_CODE_FAILED,
+            "it already serves the prefix, but the source has no record of the move, so the "
+            "prefix has two owners. Run `synod shard repair` with the same arguments");
     if (target != NULL)
         mover_check_attempt(m, target->own);
     mover_approach(m);

@@ -233,7 +233,8 @@ enum exit_code shard_import_live(struct session *target, const struct options *o
     else if (mover.from_etcd)
         code =
             mover_run(&mover, "This cluster now serves the keys. Stop etcd now: it still answers "
-                              "direct clients with stale data.\nDo not disarm its CORRUPT alarm. "
+                              "direct clients with stale data,\nand renews their leases while "
+                              "these expire here. Do not disarm its CORRUPT alarm.\n"
                               "Then remove --from-etcd from the proxies, and take a backup.\n");
     else
         code = mover_run(&mover, "This cluster now serves the keys, and the source refuses them. "

@@ -19,7 +19,8 @@ static const struct options_spec spec = {
     .command = "status",
     .summary = "show cluster health, problems and remaining fault tolerance",
     .description =
-        "One endpoint is enough; the other members are discovered from it.\n\n"
+        "One endpoint is enough; the other members are discovered from it. To check that a\n"
+        "moved prefix has one owner, list an endpoint of its source and one of its target.\n\n"
         "  SLOTS      consensus log entries that the member has applied\n"
         "  LAG        how many slots it is behind; <= marks an estimate from the last report of\n"
         "             a member that did not respond\n"
@@ -74,6 +75,7 @@ static enum exit_code status(struct session *session, const struct options *opti
         if (!per_endpoint)
             survey_take(&survey, session);
         shards_name(&survey, session);
+        shards_compare(&survey, session);
         if (per_endpoint || (survey.best == NULL && survey.older))
             code = endpoints_status(session, options_bool(options, "cluster"), live);
         else

@@ -1,7 +1,9 @@
-/* The field `shards` of a status: its table, and the names that only a user may see. */
+/* The field `shards` of a status: its table, the names that only a user may see, and prefixes with
+ * two owners. */
 #include "cli/status/survey.h"
 
 #include "base/unicode.h"
+#include "cli/shard/shard.h"
 
 #include <synod_shard.pb-c.h>
 
@@ -51,6 +53,30 @@ void shards_name(struct survey *survey, struct session *session)
             name_record(json_array_get(moves, j), response->moves[i]);
     }
     json_object_set_new(shards, "hidden", json_false());
+}
+
+static bool reached_other_cluster(const struct survey *survey)
+{
+    bool found = false;
+    for (void *at = json_object_iter(survey->unanswered); at != NULL;
+         at = json_object_iter_next(survey->unanswered, at))
+        found |= strcmp(json_string_value(json_object_iter_value(at)), SURVEY_OTHER_CLUSTER) == 0;
+    return found;
+}
+
+void shards_compare(struct survey *survey, struct session *session)
+{
+    json_t *verdict = json_object_get(survey->best, "verdict");
+    if (!reached_other_cluster(survey))
+        return;
+    json_t *findings = shard_two_owners(session);
+    if (json_array_size(findings) > 0) {
+        json_array_extend(findings, json_object_get(verdict, "findings"));
+        json_object_set(verdict, "findings", findings);
+        json_object_set_new(verdict, "health", json_string("degraded"));
+        json_object_set_new(verdict, "text", json_string("Degraded: a prefix has two owners"));
+    }
+    json_decref(findings);
 }
 
 static void add_row(struct table *table, const json_t *record, const char *direction,

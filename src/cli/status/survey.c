@@ -103,7 +103,7 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
     }
     if (problem == NULL && survey->best != NULL &&
         strcmp(survey_text(document, "cluster"), survey_text(survey->best, "cluster")) != 0)
-        problem = "it belongs to another cluster";
+        problem = SURVEY_OTHER_CLUSTER;
     if (rpc->status.code == GRPC_UNIMPLEMENTED) {
         survey->older = true;
         problem = "it runs etcd or an older version of Synod";

@@ -11,6 +11,8 @@
 
 extern const struct rpc_method rpc_health;
 
+#define SURVEY_OTHER_CLUSTER "it belongs to another cluster" /* a reason in `unanswered` */
+
 /* All zero is an empty one. */
 struct survey {
     json_t *answers;    /* documents, by the id of who gave them */
@@ -48,6 +50,8 @@ void split_report(json_t *verdict, const json_t *document, const json_t *other);
 /* shards.c */
 /* Adds the prefixes and endpoints that the best document hides, if the session may list them. */
 void shards_name(struct survey *survey, struct session *session);
+/* Reports prefixes with two owners in the verdict, if the endpoints belong to several clusters. */
+void shards_compare(struct survey *survey, struct session *session);
 /* Takes a document's field `shards`, which may be NULL. */
 void shards_print(const json_t *shards, size_t columns, FILE *out);
 

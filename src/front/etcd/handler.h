@@ -72,7 +72,7 @@ void etcd_free(struct front *front);
 
 void lock_metrics_write(struct front *front, struct buffer *out);
 /* The command that grants a lease; with `id` 0 a new one. Its time to live may be longer. */
-struct command lease_grant_command(struct front *front, int64_t id, int64_t ttl);
+struct command lease_grant_command(const struct call *call, int64_t id, int64_t ttl);
 /* Goes on when the local state is as fresh as a read of keys has asked for. */
 void when_readable(struct call *call, bool serializable, call_then_fn then);
 /* Afterwards: as call_read_holds. Counts the read by its kind, and tells the age if there is one.

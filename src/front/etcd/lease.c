@@ -12,26 +12,26 @@ static void on_granted(struct call *call, const struct result *result)
     reply_now(call, &reply.base);
 }
 
-struct command lease_grant_command(struct front *front, int64_t id, int64_t ttl)
+struct command lease_grant_command(const struct call *call, int64_t id, int64_t ttl)
 {
+    struct front *front = call->front;
     struct lease_info info;
     int64_t least = lease_ttl_min(front->replica);
     bool chosen_here = id == 0; /* if it is in use by the time, the grant is refused */
     while (id == 0 || (chosen_here && store_lease_get(front_store(front), id, &info)))
-        id = (int64_t)(replica_random(front->replica) & INT64_MAX);
+        id = fence_lease_id(buffer_bytes(&call->stream.scope), replica_random(front->replica));
     return (struct command){.kind = COMMAND_LEASE_GRANT,
                             .payload = LEASE_PAYLOAD(.id = id, .ttl = ttl < least ? least : ttl)};
 }
 
 static void call_lease_grant(struct call *call, const void *message)
 {
-    struct front *front = call->front;
     const Etcdserverpb__LeaseGrantRequest *request = message;
     if (request->ttl > LEASE_TTL_MAX) {
         call_refuse(call, REFUSAL_LEASE_TTL_TOO_LARGE);
         return;
     }
-    struct command command = lease_grant_command(front, request->id, request->ttl);
+    struct command command = lease_grant_command(call, request->id, request->ttl);
     call_submit(call, &command, on_granted);
 }
 

@@ -33,7 +33,10 @@ static void call_wait_fenced(struct call *call)
     struct arena arena;
     arena_init(&arena, front->mem);
     struct key_range line = lock_line(&arena, bytes_of(waiter->name, waiter->name_size));
-    if (call_fence_range(call, &line) == REFUSAL_PREFIX_MOVED)
+    if (fence_mark(front_machine(front), call->stream.foreign_lease, true) != REFUSAL_NONE)
+        call_fail_text(call, GRPC_UNAVAILABLE,
+                       "synod: the lease has moved, or is moving, to another cluster: call again");
+    else if (call_fence_range(call, &line) == REFUSAL_PREFIX_MOVED)
         call_fail_text(call, GRPC_UNAVAILABLE,
                        "synod: the key has moved to another cluster during this call: call again");
     arena_release(&arena);
@@ -74,7 +77,7 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
     struct front *front = call->front;
     struct command command = *spec.command;
     if (spec.grant_ttl != 0) {
-        struct command grant = lease_grant_command(front, 0, spec.grant_ttl);
+        struct command grant = lease_grant_command(call, 0, spec.grant_ttl);
         LOCK_COMMAND(&command)->lease = LEASE_COMMAND(&grant)->id;
         spec.grant_ttl = LEASE_COMMAND(&grant)->ttl;
     }

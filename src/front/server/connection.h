@@ -170,6 +170,7 @@ struct stream {
     const void *context;         /* passed from the transport to the method's handlers */
     struct buffer token;         /* the authentication token; empty: none */
     struct buffer scope;         /* the prefix of the proxy that sent it (machine/fence.h) */
+    int64_t foreign_lease;       /* of its last command (fence_foreign_lease) */
     bool scoped;                 /* a proxy sent it */
     bool ignores_certificate;    /* the client certificate does not authenticate this call */
 

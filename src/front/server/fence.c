@@ -1,11 +1,16 @@
 /* The calls' side of machine/fence.h. */
 #include "front/server/call.h"
 
+/* A call that names a marked lease also touches the prefix of that mark. */
 enum refusal call_fence_scope(const struct call *call, bool writes)
 {
     const struct front *front = call->front;
-    if (!call->stream.scoped || front->replica == NULL || call_method(call)->unfenced)
+    bool bound = call->stream.scoped || call->stream.foreign_lease != 0;
+    if (!bound || front->replica == NULL || call_method(call)->unfenced)
         return REFUSAL_NONE;
+    enum refusal refusal = fence_mark(front_machine(front), call->stream.foreign_lease, writes);
+    if (refusal != REFUSAL_NONE || !call->stream.scoped)
+        return refusal;
     return fence_scope(front_machine(front), buffer_bytes(&call->stream.scope), writes);
 }
 
@@ -20,6 +25,8 @@ enum refusal call_fence_range(const struct call *call, const struct key_range *r
 enum refusal call_fence_command(struct call *call, const struct command *command)
 {
     struct front *front = call->front;
+    call->stream.foreign_lease =
+        fence_foreign_lease(command, buffer_bytes(&call->stream.scope), &front->arena);
     if (!fence_stands(front_machine(front)))
         return REFUSAL_NONE;
     bool writes = command->kind != COMMAND_TXN || !command_txn_read_only(&command->txn);

@@ -100,21 +100,24 @@ static void call_list(struct call *call, struct bytes message)
     reply_view(call, &(struct view){.all = true, .count = true});
 }
 
-static void call_leases(struct call *call, struct bytes message)
+static void call_leases(struct call *call, const void *message)
 {
+    const Synod__V1__ShardRecord *request = message;
     struct arena *arena = &call->front->arena;
     Synod__V1__ShardLeases response = SYNOD__V1__SHARD_LEASES__INIT;
     uint32_t count;
-    (void)message;
     if (!call_passes(call, call_standing(call)))
         return;
     const struct lease_info *leases = store_lease_list(front_store(call->front), arena, &count);
-    response.n_ids = response.n_ttls = count;
+    response.prefix = request->prefix;
     response.ids = arena_alloc(arena, count * sizeof *response.ids);
     response.ttls = arena_alloc(arena, count * sizeof *response.ttls);
     for (uint32_t i = 0; i < count; i++) {
-        response.ids[i] = leases[i].id;
-        response.ttls[i] = leases[i].ttl;
+        if (!shard_lease_moves(front_machine(call->front), leases[i].id,
+                               message_bytes(request->prefix)))
+            continue;
+        response.ids[response.n_ids++] = leases[i].id;
+        response.ttls[response.n_ttls++] = leases[i].ttl;
     }
     reply_now(call, &response.base);
 }
@@ -239,7 +242,7 @@ static void call_source(struct call *call, const void *message)
 const struct method shard_methods[] = {
     {"Locate", NULL, ACCESS_ANYBODY, .fresh = true, .unfenced = true, .request = call_locate},
     {"List", "/synod/v1/shard/list", ACCESS_USER, .fresh = true, .message = call_list},
-    {"Leases", NULL, ACCESS_ROOT, .fresh = true, .message = call_leases},
+    {"Leases", NULL, ACCESS_ROOT, .fresh = true, .request = call_leases},
     {"Receive", NULL, ACCESS_ROOT, .fresh = true, .request = call_receive},
     {"SetLeases", NULL, ACCESS_ROOT, .request = call_set_leases},
     {"Activate", NULL, ACCESS_ANYBODY, .fresh = true, .request = call_activate},

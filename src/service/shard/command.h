@@ -113,7 +113,25 @@ bool shard_move_covering(const struct machine *machine, struct bytes prefix,
                          struct shard *ret_move);
 /* The source's records, in the order of their prefixes. */
 bool shard_move_at(const struct machine *machine, uint32_t index, struct shard *ret_move);
+/* Does the source give this lease to the prefix's target? It renews none of these after COMMIT. */
+bool shard_lease_moves(const struct machine *machine, int64_t lease, struct bytes prefix);
 /* The keys that begin with a valid prefix. The range may point into `room`. */
 struct key_range shard_range(struct bytes prefix, uint8_t room[FENCE_PREFIX_MAX]);
+
+/* --- Two owners ------------------------------------------------------------------------------- */
+
+/* Every way of taking a cluster back prints this. Nothing that it still has can show a later move.
+ */
+#define SHARD_FORGOTTEN_WARNING                                                                    \
+    "later shard splits are forgotten, which gives a moved prefix two owners; "                    \
+    "if this cluster was split since, run `synod shard repair` before clients return"
+
+/* Does a cluster serve all of the prefix? `own` is its record as a target, and `move` the phase of
+ * its move that covers the prefix. The phase is NONE if there is no such record. */
+bool shard_serves(const struct shard *own, enum shard_phase move, struct bytes prefix);
+/* The command line that repairs the source. A prefix that a shell would change appears as PREFIX.
+ */
+void shard_repair_command(struct text *text, struct bytes prefix, const char *source,
+                          const char *target);
 
 #endif

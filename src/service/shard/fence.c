@@ -1,4 +1,4 @@
-/* Which requests a source or a target refuses (machine/fence.h). */
+/* Which requests a source or a target refuses (machine/fence.h), and which leases move. */
 #include "service/shard/records.h"
 
 static bool range_overlaps(const struct key_range *range, struct bytes prefix)
@@ -50,6 +50,8 @@ static bool touches(const struct machine *machine, const struct touch *touch, st
     case TOUCH_LEASE: /* FREEZE has checked that any one of its keys stands for all */
         (void)store_lease_first_key(machine->store, touch->lease, &key);
         return bytes_begin(key, prefix);
+    case TOUCH_MARK:
+        return fence_has_mark(touch->lease, prefix);
     case TOUCH_SCOPE:
         return bytes_begin(touch->range.key, prefix);
     case TOUCH_HISTORY:
@@ -75,4 +77,12 @@ enum refusal shard_fence(const struct machine *machine, const struct touch *touc
     if (refusal == REFUSAL_NONE && shard_own(machine, &shard))
         refusal = fence_target(&shard, touch);
     return refusal;
+}
+
+bool shard_lease_moves(const struct machine *machine, int64_t lease, struct bytes prefix)
+{
+    struct bytes key;
+    if (store_lease_first_key(machine->store, lease, &key))
+        return bytes_begin(key, prefix);
+    return prefix.size == 0 || fence_has_mark(lease, prefix);
 }

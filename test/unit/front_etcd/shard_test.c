@@ -97,6 +97,65 @@ static void a_renewal_through_a_proxy_is_confirmed_by_a_read(void **state)
     assert_int_equal(exchange->body.size, 0);
 }
 
+static int64_t grant_through(struct rig *rig, const char *scope)
+{
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Etcdserverpb__LeaseGrantResponse *granted =
+        rig_reply(scoped(rig, "/etcdserverpb.Lease/LeaseGrant", scope, &grant.base, true),
+                  &etcdserverpb__lease_grant_response__descriptor);
+    int64_t id = granted->id;
+    etcdserverpb__lease_grant_response__free_unpacked(granted, NULL);
+    return id;
+}
+
+static struct exchange *put_leased(struct rig *rig, const char *key, int64_t lease)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = rig_data(key);
+    put.lease = lease;
+    return rig_call(rig, "/etcdserverpb.KV/Put", &put.base);
+}
+
+static void a_lease_moves_by_its_keys_or_else_by_its_mark(void **state)
+{
+    struct rig *rig = *state;
+    const struct {
+        const char *scope;
+        const char *key;
+        bool moves;
+    } leases[] = {{SCOPE, NULL, true},
+                  {NULL, NULL, false},
+                  {"632f", NULL, false},
+                  {NULL, "b/1", true},
+                  {SCOPE, "a", false}};
+    for (size_t i = 0; i < COUNT_OF(leases); i++) {
+        int64_t id = grant_through(rig, leases[i].scope);
+        if (leases[i].key != NULL)
+            assert_int_equal(put_leased(rig, leases[i].key, id)->grpc_status, GRPC_OK);
+        assert_int_equal(shard_lease_moves(rig->replica->machine, id, bytes_text("b/")),
+                         leases[i].moves);
+        assert_true(shard_lease_moves(rig->replica->machine, id, BYTES_EMPTY));
+    }
+    /* Other releases must recognize this ID. */
+    assert_int_equal(fence_lease_id(bytes_text("b/"), 1), 0x69325a8000000001);
+}
+
+static void no_other_key_joins_a_marked_lease_after_the_freeze(void **state)
+{
+    struct rig *rig = *state;
+    int64_t id = grant_through(rig, SCOPE);
+    rig->replica->hold = true;
+    struct exchange *overtaken = put_leased(rig, "a", id);
+    rig->replica->hold = false;
+    step(rig, COMMAND_SHARD_FREEZE);
+    rig_assert_failed(put_leased(rig, "a", id), GRPC_UNAVAILABLE, GRPC_PREFIX_MOVING);
+    step(rig, COMMAND_SHARD_COMMIT);
+    assert_moved(put_leased(rig, "a", id));
+    fake_replica_release(rig->replica);
+    rig_turn(rig);
+    assert_int_equal(overtaken->grpc_status, GRPC_UNAVAILABLE);
+}
+
 static void assert_next(struct exchange *exchange, bool cancelled)
 {
     Etcdserverpb__WatchResponse *response =
@@ -193,6 +252,8 @@ int main(void)
         TEST(a_read_is_judged_on_the_state_that_it_reads),
         TEST(a_grant_is_judged_when_it_is_applied),
         TEST(a_renewal_through_a_proxy_is_confirmed_by_a_read),
+        TEST(a_lease_moves_by_its_keys_or_else_by_its_mark),
+        TEST(no_other_key_joins_a_marked_lease_after_the_freeze),
         TEST(idle_watches_end_and_never_see_the_drop),
         TEST(a_malformed_scope_is_refused),
         TEST(activation_needs_the_proof_of_that_very_commit),

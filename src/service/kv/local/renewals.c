@@ -93,12 +93,13 @@ static struct lease_result carry_out(struct lessor *l, const struct request *req
 
 /* A read round has shown who was the lessor when the ask arrived. If the timer has expired, the ask
  * waits: the expiry is on its way to the log, unless another lessor has restarted the timer. A
- * renewal also waits until the lease's checkpoint is cleared. A lease whose keys have moved to
- * another cluster counts as gone, because a renewal here would not keep them. */
+ * renewal also waits until the lease's checkpoint is cleared. A lease that has moved to another
+ * cluster counts as gone, because a renewal here would not keep its keys there. */
 static void on_confirmed(struct replica *r, struct request *request)
 {
     struct lessor *l = lessor_of(r);
-    bool moved = fence_lease(replica_machine(r), request->subject, false) == REFUSAL_PREFIX_MOVED;
+    bool moved = fence_lease(replica_machine(r), request->subject, false) == REFUSAL_PREFIX_MOVED ||
+                 fence_mark(replica_machine(r), request->subject, false) == REFUSAL_PREFIX_MOVED;
     struct lease_timer *timer = moved ? NULL : timer_find(l, request->subject);
     bool ending = timer != NULL && (timer->expiring || timer->due.key <= replica_now(r));
     bool clearing = timer != NULL && timer->checkpointed && renews(request);

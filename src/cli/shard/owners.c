@@ -1,0 +1,122 @@
+/* Finds prefixes that two of the clusters in --endpoints both serve. It asks only Locate, which
+ * needs no user. */
+#include "cli/shard/mover.h"
+#include "cli/shard/shard.h"
+
+#include "base/unicode.h"
+
+#define PATIENCE_MS 2000U
+
+static struct target *locate_everywhere(struct session *session, ProtobufCBinaryData prefix)
+{
+    Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    request.prefix = prefix;
+    return targets_call(session, &rpc_shard_locate, &request.base, PATIENCE_MS, session->endpoints,
+                        session->endpoints_count);
+}
+
+static const Synod__V1__ShardResponse *response_of(const struct target *asked)
+{
+    return (const void *)asked->rpc.response;
+}
+
+/* 0: it has not answered. */
+static uint64_t cluster_of(const struct target *asked)
+{
+    const Synod__V1__ShardResponse *response = response_of(asked);
+    return response != NULL && response->header != NULL ? response->header->cluster_id : 0;
+}
+
+static bool first_of_its_cluster(const struct target *all, size_t index)
+{
+    size_t first = 0;
+    while (cluster_of(&all[first]) != cluster_of(&all[index]))
+        first++;
+    return first == index && cluster_of(&all[index]) != 0;
+}
+
+bool located_serves(const Synod__V1__ShardResponse *response, struct bytes prefix)
+{
+    struct shard own = {0};
+    if (response->own != NULL)
+        own = (struct shard){response->own->phase, .prefix = bytes_pb(response->own->prefix)};
+    return shard_serves(
+        &own, response->n_moves > 0 ? (enum shard_phase)response->moves[0]->phase : SHARD_NONE,
+        prefix);
+}
+
+static void list_endpoints(struct text *text, const struct target *all, size_t count,
+                           uint64_t cluster)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct grpc_endpoint *endpoint = all[i].endpoint;
+        if (cluster_of(&all[i]) == cluster)
+            text_print(text, "%s%s%s", text->size > 0 ? "," : "",
+                       endpoint->url.tls && !endpoint->url.local ? "https://" : "", endpoint->text);
+    }
+}
+
+static json_t *finding_of(const struct target *all, size_t count, const Synod__V1__ShardRecord *own,
+                          uint64_t source_id, uint64_t target_id)
+{
+    char source[SHARD_ENDPOINTS_MAX], target[SHARD_ENDPOINTS_MAX], prefix[4 * FENCE_PREFIX_MAX + 1];
+    char command[3 * SHARD_ENDPOINTS_MAX];
+    struct text texts[] = {text_of(source, sizeof source), text_of(target, sizeof target),
+                           text_of(prefix, sizeof prefix), text_of(command, sizeof command)};
+    list_endpoints(&texts[0], all, count, source_id);
+    list_endpoints(&texts[1], all, count, target_id);
+    text_escaped(&texts[2], bytes_pb(own->prefix));
+    shard_repair_command(&texts[3], bytes_pb(own->prefix), source, target);
+    return json_pack(
+        "{ss s[] so so ss}", "kind", "two owners", "members", "text",
+        json_sprintf("the prefix \"%s\" has two owners: it moved to cluster %" PRIx64
+                     " (%s), but cluster %" PRIx64 " (%s) serves it too",
+                     prefix, target_id, target, source_id, source),
+        "advice",
+        json_sprintf("Each accepts writes that the other never sees. %s, with all members of the "
+                     "target in --to: `%s`",
+                     own->cluster == source_id
+                         ? "The source has gone back to before the split. Repair it"
+                         : "If the second is the source, restored under a new ID, repair it",
+                     command),
+        "repair", command);
+}
+
+static void find_rivals(struct session *session, const Synod__V1__ShardRecord *own,
+                        uint64_t target_id, json_t *findings)
+{
+    size_t count = session->endpoints_count;
+    struct bytes prefix = bytes_pb(own->prefix);
+    struct target *all = locate_everywhere(session, own->prefix);
+    bool target_serves = false; /* it may have passed the whole prefix on */
+    for (size_t i = 0; i < count; i++)
+        target_serves |=
+            cluster_of(&all[i]) == target_id && located_serves(response_of(&all[i]), prefix);
+    for (size_t i = 0; i < count && target_serves; i++) {
+        if (first_of_its_cluster(all, i) && cluster_of(&all[i]) != target_id &&
+            located_serves(response_of(&all[i]), prefix))
+            json_array_append_new(findings,
+                                  finding_of(all, count, own, cluster_of(&all[i]), target_id));
+    }
+    targets_free(session, all, count);
+}
+
+json_t *shard_two_owners(struct session *session)
+{
+    json_t *findings = json_array();
+    size_t count = session->endpoints_count;
+    if (count < 2)
+        return findings;
+    struct target *all = locate_everywhere(session, pb_text(""));
+    size_t clusters = 0;
+    for (size_t i = 0; i < count; i++)
+        clusters += first_of_its_cluster(all, i);
+    for (size_t i = 0; i < count && clusters > 1; i++) {
+        const Synod__V1__ShardRecord *own =
+            first_of_its_cluster(all, i) ? response_of(&all[i])->own : NULL;
+        if (own != NULL && own->phase == PHASE(ACTIVE) && !own->from_etcd)
+            find_rivals(session, own, cluster_of(&all[i]), findings);
+    }
+    targets_free(session, all, count);
+    return findings;
+}

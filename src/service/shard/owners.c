@@ -1,0 +1,29 @@
+/* Two owners of one prefix, after a source has gone back to before a move. Members never call
+ * another cluster, so these rules are for proxies and commands, which see both. */
+#include "service/shard/command.h"
+
+bool shard_serves(const struct shard *own, enum shard_phase move, struct bytes prefix)
+{
+    return move < SHARD_MOVED && (own->phase == SHARD_NONE ||
+                                  (own->phase == SHARD_ACTIVE && bytes_begin(prefix, own->prefix)));
+}
+
+static bool is_shell_word(struct bytes word)
+{
+    for (size_t i = 0; i < word.size; i++) {
+        uint8_t c = word.data[i];
+        bool letter = (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
+        if (!letter && c != '_' && (c < '-' || c > ':'))
+            return false;
+    }
+    return word.size > 0 && word.data[0] != '-';
+}
+
+void shard_repair_command(struct text *text, struct bytes prefix, const char *source,
+                          const char *target)
+{
+    text_add(text, "synod shard repair ");
+    text_bytes(text,
+               is_shell_word(prefix) ? prefix : bytes_text(prefix.size > 0 ? "PREFIX" : "''"));
+    text_print(text, " --endpoints %s --to %s", source, target);
+}
