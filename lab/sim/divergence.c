@@ -3,10 +3,12 @@
  *
  *   - no member reports a difference from a peer unless one of the two was made to differ;
  *   - of two healed members that stay connected, at least one reports a difference within 5 s of
- * its beginning, and neither does 5 s after its end.
+ *     its beginning, and neither does 5 s after its end;
+ *   - only the altered member is outvoted, and it is within 5 s of reaching a sound majority.
  *
  * Only the store's content digest is altered, as by a value that changed in memory. The log and all
- * answers stay correct, so the other oracles still apply. A restart or a snapshot repairs it. */
+ * answers stay correct, so the other oracles still apply. A restart or a snapshot repairs it.
+ * In the safety phase, an outvoted member stops as in production, and is then restarted. */
 #include "sim/internal.h"
 
 #include "monitor/compare.h"
@@ -22,6 +24,7 @@ struct reporter {
     uint64_t report_ns; /* when its next report is due */
     struct comparison comparison;
     struct report report;
+    bool outvoted;
     uint64_t wrong_since[SIM_MEMBERS_MAX]; /* about that peer; 0: it is right, or excused */
 };
 
@@ -32,6 +35,8 @@ struct divergence {
     uint64_t life;             /* of the victim, when it was altered */
     uint64_t base_slot;
     uint64_t slot;
+    bool sole_voter; /* the victim has been a majority by itself, and may outvote its learners */
+    uint64_t outnumbered_since; /* 0: the victim is outvoted, or need not be */
 };
 
 static void inject(struct divergence *d)
@@ -95,6 +100,52 @@ static void judge_pair(struct divergence *d, const struct sim_member *m,
            reported ? "still reported" : "not reported");
 }
 
+/* Do the altered member and a majority of the voters all exchange reports? */
+static bool is_outnumbered(const struct divergence *d)
+{
+    const struct sim *sim = d->sim;
+    const struct sim_member *victim = d->victim;
+    uint32_t voters = machines_voting(sim);
+    uint32_t sound = 0;
+    if (!member_works(victim) || !differs_now(d, victim))
+        return false;
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        const struct sim_member *m = &sim->members[i];
+        bool linked = m != victim && (voters >> i & 1) != 0 && can_report_to(d, m, victim) &&
+                      m->replica->era.number == sim->newest.number;
+        for (uint32_t k = 0; k < i && linked; k++)
+            linked = (sound >> k & 1) == 0 || (can_report_to(d, m, &sim->members[k]) &&
+                                               can_report_to(d, &sim->members[k], m));
+        sound |= (uint32_t)linked << i;
+    }
+    return victim->healed && machine_slot(victim->replica->machine) >= d->slot &&
+           __builtin_popcount(sound) > __builtin_popcount(voters) / 2;
+}
+
+static void judge_victim(struct divergence *d)
+{
+    const struct sim_member *m = d->victim;
+    if (!is_outnumbered(d) || d->reporters[m->place].outvoted)
+        d->outnumbered_since = 0;
+    else if (d->outnumbered_since == 0)
+        d->outnumbered_since = d->sim->now;
+    demand(d, d->outnumbered_since == 0 || d->sim->now - d->outnumbered_since < NOTICE_NS,
+           "divergence", "after 5 s, member %u still serves a state that a majority contradicts",
+           m->place + 1);
+}
+
+static void on_outvoted(struct divergence *d, struct sim_member *m, uint64_t slot)
+{
+    demand(d, m == d->victim || d->sole_voter, "divergence",
+           "member %u is outvoted, but its state is sound", m->place + 1);
+    d->reporters[m->place].outvoted = true;
+    if (d->sim->now + 2 * TICK_NS >= d->sim->options.safety_ns)
+        return;
+    replica_diverge(m->replica, slot);
+    demand(d, !m->replica->diverged || !replica_recent(m->replica), "divergence",
+           "member %u has diverged, and still serves reads", m->place + 1);
+}
+
 static void compare_and_report(struct divergence *d, struct sim_member *m)
 {
     static struct replica_status status; /* large */
@@ -102,7 +153,13 @@ static void compare_and_report(struct divergence *d, struct sim_member *m)
     if (reporter->life != m->life)
         *reporter = (struct reporter){.life = m->life};
     replica_status(m->replica, &status);
-    comparison_update(&reporter->comparison, m->replica->machine, &status, &reporter->report);
+    comparison_update(&reporter->comparison, m->replica->machine, &status, replica_now(m->replica),
+                      &reporter->report);
+    d->sole_voter |= m == d->victim && configuration_voters(&m->replica->era.configuration) ==
+                                           (member_set)1
+                                               << members_index(m->replica, m->replica->self);
+    if (reporter->comparison.outvoted_slot != 0)
+        on_outvoted(d, m, reporter->comparison.outvoted_slot);
     if (d->sim->now < reporter->report_ns)
         return;
     uint8_t raw[REPORT_SIZE_MAX];
@@ -126,6 +183,10 @@ static void tick(void *owner, uint64_t argument)
         inject(d);
     for (uint32_t i = 0; i < sim->options.members; i++) {
         struct sim_member *m = &sim->members[i];
+        if (m->state != MEMBER_DOWN && m->replica->diverged && d->reporters[i].outvoted) {
+            member_die(m, DEATH_KILL);
+            member_boot_later(m, 0);
+        }
         if (member_works(m))
             compare_and_report(d, m);
         for (uint32_t k = 0; k < sim->options.members; k++) {
@@ -133,6 +194,8 @@ static void tick(void *owner, uint64_t argument)
                 judge_pair(d, m, &sim->members[k]);
         }
     }
+    if (d->victim != NULL)
+        judge_victim(d);
 }
 
 void divergence_start(struct sim *sim)
@@ -154,5 +217,5 @@ bool divergence_settled(const struct sim *sim)
                 return false;
         }
     }
-    return true;
+    return sim->divergence->outnumbered_since == 0;
 }

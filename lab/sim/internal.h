@@ -99,24 +99,25 @@ struct sim_member {
     char url[SIM_URL_MAX];
     bool moved; /* its next start has the override for a copied directory */
     bool paused;
-    bool installing;           /* its replica was, after the last turn */
-    bool in_turn;              /* its fronts look at it */
-    bool resumed;              /* after a pause, its fronts come first */
-    bool stopped;              /* the replica says that it may be halted */
-    bool born;                 /* a log and an identity were made on this disk */
-    bool founded;              /* it knows durably with which disks the cluster began */
-    bool lost;                 /* its disk was wiped, damaged or restored, and it cannot vote yet */
-    uint64_t lost_life;        /* in this life, or behind it */
-    bool honest;               /* when it started, its disk showed all that is wrong with it */
-    bool aged;                 /* the disk was put back, and it does not know yet */
-    bool voted;                /* it has had a vote, durably, since it lost what it knew */
-    bool mislaid;              /* the backup is all that it had when it got an empty disk */
-    bool mistaken;             /* the disk is another member's */
-    struct sim_disk backup;    /* a copy of its disk, */
-    uint64_t backup_life;      /* made in this life, or behind it; 0: none */
-    bool halted;               /* it said that its disk is damaged, and ended for good */
-    bool healed;               /* one of the quorum that must make progress */
-    uint64_t batches_before;   /* of its own that were applied by then */
+    bool installing;         /* its replica was, after the last turn */
+    uint64_t first_slot;     /* was complete when its log began, so every answer must include it */
+    bool in_turn;            /* its fronts look at it */
+    bool resumed;            /* after a pause, its fronts come first */
+    bool stopped;            /* the replica says that it may be halted */
+    bool born;               /* a log and an identity were made on this disk */
+    bool founded;            /* it knows durably with which disks the cluster began */
+    bool lost;               /* its disk was wiped, damaged or restored, and it cannot vote yet */
+    uint64_t lost_life;      /* in this life, or behind it */
+    bool honest;             /* when it started, its disk showed all that is wrong with it */
+    bool aged;               /* the disk was put back, and it does not know yet */
+    bool voted;              /* it has had a vote, durably, since it lost what it knew */
+    bool mislaid;            /* the backup is all that it had when it got an empty disk */
+    bool mistaken;           /* the disk is another member's */
+    struct sim_disk backup;  /* a copy of its disk, */
+    uint64_t backup_life;    /* made in this life, or behind it; 0: none */
+    bool halted;             /* it said that its disk is damaged, and ended for good */
+    bool healed;             /* one of the quorum that must make progress */
+    uint64_t batches_before; /* of its own that were applied by then */
     struct sim_event *waiting; /* events that came while it was paused, in order */
     uint32_t waiting_count;
     uint32_t waiting_capacity;

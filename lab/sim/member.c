@@ -80,6 +80,7 @@ static void on_anew(void *owner)
     sim_trace(m->sim, m->place, "begins anew", 0, 0);
     if (!m->lost)
         sim_violation(m->sim, "boot", "member %u gives up a log that nobody damaged", m->place + 1);
+    m->first_slot = oracle_complete_at(m->sim->oracle, m->sim->now);
     oracle_member_down(m->sim->oracle, m->place, true);
 }
 
@@ -192,6 +193,11 @@ static void after_turn(struct sim_member *m)
         m->sim->result->vacated += m->installing;
         member_faults_changed(m);
     }
+    uint64_t slot = machine_slot(m->replica->machine);
+    demand(m, slot >= m->first_slot || !replica_recent(m->replica), "stale",
+           "member %u serves slot %" PRIu64 ", but slot %" PRIu64
+           " was complete before its log began",
+           m->place + 1, slot, m->first_slot);
     if (++m->turns % CHECK_EVERY == 0 && m->replica->ops->check != NULL)
         m->replica->ops->check(m->replica->engine);
     front_turn(m);
@@ -458,6 +464,10 @@ void member_boot(struct sim_member *m)
         sim->nemesis.phase == PHASE_OVER)
         return;
     m->life++;
+    if (m->alone) /* the operator accepts the loss of what it lacks */
+        m->first_slot = 0;
+    else if (!m->born)
+        m->first_slot = oracle_complete_at(sim->oracle, sim->now);
     if (sim->options.old > 0 && m->life > 1 && draw_percent(prng_of(m), 40))
         member_upgrade(m);
     m->state = MEMBER_BOOTING;
@@ -637,6 +647,7 @@ void member_find(struct sim_member *m)
     m->mislaid = m->spare = false;
     m->lost_life = m->life;
     m->aged = m->born; /* somebody may hold its start on the empty disk for one with a vote */
+    m->first_slot = 0;
     disk_copy(&m->disk, &m->backup);
 }
 
@@ -645,6 +656,7 @@ void member_restore(struct sim_member *m)
     sim_trace(m->sim, m->place, "restored", m->backup_life, m->life);
     lose(m);
     m->aged = true;
+    m->first_slot = 0;
     disk_copy(&m->disk, &m->backup);
 }
 

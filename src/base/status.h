@@ -27,7 +27,8 @@
     X(UNSUPPORTED, "not supported")                                                                \
     X(MISMATCH, "belongs to another cluster or member")                                            \
     X(READ_ONLY, "the file system is read-only")                                                   \
-    X(INSTALLING, "this member is installing a snapshot")
+    X(INSTALLING, "this member is installing a snapshot")                                          \
+    X(CATCHING_UP, "this member has not received the cluster's data yet")
 
 enum status {
 #define STATUS_ENUM(name, text) STATUS_##name,

@@ -1,6 +1,11 @@
 /* Members are rarely at the same slot. A claim for an earlier slot is checked against the digests
- * that the machine keeps. A claim for a later slot waits until this member gets there. */
+ * that the machine keeps. A claim for a later slot waits until this member gets there.
+ *
+ * A member that differs from two peers cannot tell whether those agree with each other. So each
+ * member also reports a digest on which it has seen a majority agree. */
 #include "monitor/compare.h"
+
+#define REPORT_VALID_NS (3 * SECOND) /* a silent peer may have restarted with other data */
 
 static uint64_t checkpoint_of(uint64_t slot)
 {
@@ -21,10 +26,10 @@ static bool check_claim(struct peer_comparison *peer, const struct machine *mach
     if ((claim.digests.history == 0 && claim.digests.state == 0) ||
         !machine_digests_at(machine, claim.slot, &own))
         return false;
-    if (claim.slot <= peer->mismatch.slot || claim.slot < peer->matched_slot)
+    if (claim.slot <= peer->mismatch.slot || claim.slot < peer->matched.slot)
         return true;
     if (digests_match(own, claim.digests)) {
-        peer->matched_slot = claim.slot;
+        peer->matched = claim;
         peer->mismatch = (struct claim){0};
     } else {
         peer->mismatch = claim;
@@ -46,10 +51,12 @@ static void check_report(struct peer_comparison *peer, const struct machine *mac
         if (latest.slot != peer->mismatch.slot ||
             !digests_match(peer->mismatch.digests, latest.digests))
             peer->mismatch = (struct claim){0};
-        peer->ahead = (struct claim){0};
-        peer->matched_slot = 0;
+        peer->ahead = peer->matched = peer->majority = (struct claim){0};
         peer->incarnation = contact->incarnation;
     }
+    if (peer->majority.slot == 0)
+        peer->majority =
+            (struct claim){report.majority_slot, {0, (uint32_t)report.majority_digest}};
     if (check_claim(peer, machine, latest))
         return;
     (void)check_claim(peer, machine, checkpoint);
@@ -86,8 +93,64 @@ static uint32_t state_digest_at(const struct machine *machine, uint64_t slot)
     return machine_digests_at(machine, slot, &digests) ? digests.state : 0;
 }
 
+static bool is_current(const struct peer_comparison *peer, uint64_t now)
+{
+    return peer->report_ns + REPORT_VALID_NS > now;
+}
+
+static bool is_voter(const struct configuration *configuration, uint64_t id)
+{
+    const struct member *member = configuration_member(configuration, id);
+    return member != NULL &&
+           (configuration_voters(configuration) >> (member - configuration->members) & 1) != 0;
+}
+
+/* The latest claim at or after which this member has matched a majority of the voters, counting
+ * itself. It is taken from a peer, because this member's state may have changed since the match. */
+static struct claim majority_claim(const struct comparison *comparison,
+                                   const struct configuration *configuration,
+                                   const struct replica_status *status, uint64_t now,
+                                   struct claim own)
+{
+    struct claim claims[MEMBERS_MAX];
+    struct claim best = {0};
+    uint32_t count = 0;
+    int needed = __builtin_popcountll(configuration_voters(configuration)) / 2 + 1 -
+                 is_voter(configuration, status->member);
+    if (needed == 0)
+        return own;
+    for (uint32_t i = 0; i < comparison->peers_count; i++) {
+        const struct peer_comparison *peer = &comparison->peers[i];
+        if (is_voter(configuration, status->peers[i].id) && status->peers[i].link.up &&
+            is_current(peer, now) && peer->mismatch.slot == 0 && peer->matched.digests.state != 0)
+            claims[count++] = peer->matched;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        int agreeing = 0;
+        for (uint32_t k = 0; k < count; k++)
+            agreeing += claims[k].slot >= claims[i].slot;
+        if (agreeing >= needed && claims[i].slot > best.slot)
+            best = claims[i];
+    }
+    return best;
+}
+
+/* Returns the slot of the peer's claim of a majority, if this member had another state there. */
+static uint64_t check_majority(struct peer_comparison *peer, const struct machine *machine,
+                               uint64_t now)
+{
+    struct claim claim = is_current(peer, now) ? peer->majority : (struct claim){0};
+    struct slot_digests own;
+    if (claim.slot > machine_slot(machine))
+        return 0;
+    peer->majority = (struct claim){0};
+    bool differs =
+        machine_digests_at(machine, claim.slot, &own) && own.state != claim.digests.state;
+    return differs ? claim.slot : 0;
+}
+
 void comparison_update(struct comparison *comparison, const struct machine *machine,
-                       const struct replica_status *status, struct report *own)
+                       const struct replica_status *status, uint64_t now, struct report *own)
 {
     struct comparison next = {.base_slot = machine_base_slot(machine),
                               .peers_count = status->peers_count};
@@ -107,6 +170,14 @@ void comparison_update(struct comparison *comparison, const struct machine *mach
         check_peer(peer, machine, status->peers[i].contact);
         own->peers[i].node = peer->node;
         own->differing_peers |= (uint64_t)(peer->mismatch.slot != 0) << i;
+        next.outvoted_slot = max_u64(next.outvoted_slot, check_majority(peer, machine, now));
     }
+    struct claim majority =
+        majority_claim(&next, &machine_era(machine)->configuration, status, now,
+                       (struct claim){own->slot, {0, (uint32_t)own->state_digest}});
+    own->majority_slot = majority.slot;
+    own->majority_digest = majority.digests.state;
+    if (majority.slot >= next.outvoted_slot)
+        next.outvoted_slot = 0; /* a majority has agreed with this member since */
     *comparison = next;
 }

@@ -1,7 +1,8 @@
 /* Compares this member's state with that of every peer, using the digests in their reports. It
  * reads no clock and does no I/O, so the simulator runs it too.
  *
- * Invariant: a peer is marked as differing only after two digests of the same slot were unequal. */
+ * Invariant: a peer is marked as differing only after two digests of the same slot were unequal.
+ * This member is outvoted only after a peer has seen a majority agree on another digest. */
 #ifndef SYNOD_MONITOR_COMPARE_H
 #define SYNOD_MONITOR_COMPARE_H
 
@@ -18,21 +19,24 @@ struct peer_comparison {
     uint16_t node;
     uint64_t incarnation;
     uint64_t report_ns;    /* arrival of the last report that was compared */
-    uint64_t matched_slot; /* the latest that was equal; claims before it are out of date */
+    struct claim matched;  /* the latest that was equal; claims before it are out of date */
+    struct claim majority; /* what it has seen a majority agree on; waits like `ahead` */
     struct claim ahead;    /* waits until this member has applied its slot */
     struct claim mismatch; /* the latest that differed; a match at a later slot clears it */
 };
 
 /* All zero at first. */
 struct comparison {
-    uint64_t base_slot; /* machine_base_slot at the last update */
+    uint64_t base_slot;     /* machine_base_slot at the last update */
+    uint64_t outvoted_slot; /* at which a majority of the voters had another state; 0: none */
     uint32_t peers_count;
     struct peer_comparison peers[MEMBERS_MAX]; /* in the order of replica_status.peers */
 };
 
 /* Compares the reports that have arrived since the last call. Then fills in these parts of this
- * member's report: the slot, the digests, the peers' nodes and `differing_peers`. */
+ * member's report: the slot, the digests, the peers' nodes, `differing_peers` and the majority's
+ * claim. */
 void comparison_update(struct comparison *comparison, const struct machine *machine,
-                       const struct replica_status *status, struct report *own);
+                       const struct replica_status *status, uint64_t now, struct report *own);
 
 #endif

@@ -302,7 +302,12 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
     if (has_diverged(view, place))
         return;
     member_set missing = configuration_all(view->configuration) & ~verdict->alive;
-    if (view->bootstrapping && missing != 0 && !report->votes)
+    if (report->installing)
+        add(verdict, "installing", PLACE(place),
+            "%s is installing a snapshot: it does not vote or serve until the snapshot is loaded\n"
+            "Keep it and the other members running. It resumes automatically.",
+            name);
+    else if (view->bootstrapping && missing != 0 && !report->votes)
         add(verdict, "no vote", PLACE(place),
             "%s has no vote yet: it is waiting for the remaining initial members (%s)\n"
             "Start them: a new cluster bootstraps only with all its initial members. To bootstrap "
@@ -321,6 +326,11 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
                   "remove any voter that is down."
                 : "Keep all members running, start any voter that is down, and do not empty any "
                   "data directory.");
+    else if (report->catching_up && !voter)
+        add(verdict, "catching up", PLACE(place),
+            "%s is catching up: it serves no data until it has received the cluster's\n"
+            "Keep it running. If this persists, check its log and its links to the other members.",
+            name);
     else if (member->lag_s >= LAGGING_S)
         add(verdict, "lagging", PLACE(place),
             "%s is lagging: it is %" PRIu64 " slot%s and at least %" PRIu64 " s behind\n"
@@ -395,10 +405,11 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
         else if (has_diverged(view, i))
             add(verdict, "corrupt", PLACE(i),
                 "%s has diverged: its state differs from that of the other members\n"
-                "Stop each diverged member, move its data directory aside, and start it with an "
-                "empty one, " TO_JOIN ". Then run `synod alarm disarm`. If half or more of the "
+                "It serves no data. It may hold acknowledged writes that the others lack, so run "
+                "`synod snapshot save FILE` against it. Then stop it, move its data directory "
+                "aside, and start it with an empty one, " TO_JOIN ".%s If half or more of the "
                 "voters have diverged, see `synod help recover` instead.",
-                view->members[i].name);
+                view->members[i].name, view->corrupt != 0 ? " Then run `synod alarm disarm`." : "");
         else
             find_difference(view, i, verdict);
     }

@@ -100,7 +100,9 @@ static void observe(struct monitor *m)
     own->leader = leader != NULL ? leader->node : 0;
     own->term = status->term;
     own->revision = (uint64_t)store_revision(machine_store(machine));
-    own->votes = status->votes;
+    own->votes = status->votes && !status->installing;
+    own->installing = status->installing;
+    own->catching_up = status->catching_up;
     own->diverged = status->diverged;
     own->disk_full = status->journal.full;
     own->disk_wait_ms = status->disk_wait_ns / MILLISECOND;
@@ -112,7 +114,9 @@ static void observe(struct monitor *m)
     own->quota_bytes = status->quota_bytes;
     own->uptime_s = ms_since(m, m->opened_ns) / 1000;
     own->state_age_ms = replica_age(replica, &age_ns) ? age_ns / MILLISECOND + 1 : 0;
-    comparison_update(&m->comparison, machine, status, own);
+    comparison_update(&m->comparison, machine, status, replica_now(replica), own);
+    if (m->comparison.outvoted_slot != 0)
+        replica_diverge(replica, m->comparison.outvoted_slot);
     for (uint32_t i = 0; i < status->peers_count; i++)
         own->peers[i] = observe_peer(m, &status->peers[i]);
 }
@@ -322,7 +326,9 @@ static json_t *report_of(const struct view *view, uint32_t place)
 {
     const struct report *report = &view->members[place].report;
     const struct member *member = &view->configuration->members[place];
-    const char *role = !report->votes                   ? "learner"
+    const char *role = report->diverged                 ? "diverged"
+                       : report->installing             ? "installing"
+                       : !report->votes                 ? "learner"
                        : report->leader == member->node ? "leader"
                        : member->rank == 0              ? "witness"
                                                         : "follower";
@@ -511,6 +517,7 @@ static void take_sample(struct monitor *m)
 static uint64_t gist(const struct monitor *m)
 {
     uint64_t sum = hash_fold(m->own.differing_peers, m->own.leader * 2 + m->own.votes);
+    sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
     for (uint32_t i = 0; i < m->status.peers_count; i++) {
         const struct replica_peer *peer = &m->status.peers[i];
         sum = sum * 31 + peer->link.incoming_ns + peer->link.connects + peer->level +

@@ -15,7 +15,8 @@ static const struct {
     {FIGURE(write_p99_us)},    {FIGURE(stalled_ms)},     {FIGURE(store_bytes)},
     {FIGURE(quota_bytes)},     {FIGURE(uptime_s)},       {FIGURE(state_age_ms)},
     {FIGURE(digest)},          {FIGURE(state_digest)},   {FIGURE(checkpoint_digest)},
-    {FIGURE(differing_peers)}, {FIGURE(logical_bytes)},
+    {FIGURE(differing_peers)}, {FIGURE(logical_bytes)},  {FIGURE(installing)},
+    {FIGURE(catching_up)},     {FIGURE(majority_slot)},  {FIGURE(majority_digest)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -32,6 +32,10 @@ struct report {
     uint64_t checkpoint_digest; /* the same at the last multiple of MACHINE_DIGEST_INTERVAL */
     uint64_t differing_peers;   /* bit i: the state of peers[i] differs from the reporter's */
     uint64_t logical_bytes;     /* store_bytes without compression; 0: not told */
+    uint64_t installing;        /* this and the next: 0 or 1; see replica_readable */
+    uint64_t catching_up;
+    uint64_t majority_slot;   /* at which it has seen a majority of the voters agree; 0: none */
+    uint64_t majority_digest; /* their slot_digests.state there */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

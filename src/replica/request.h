@@ -16,8 +16,8 @@ struct request;
 
 /* With OK, a write's `result` is the outcome of applying it, which may be a refusal. The other
  * statuses are NO_LEADER, TIMEOUT (the outcome of a write is unknown), BUSY, STOPPED, NO_SPACE,
- * CORRUPT (this member's state has diverged), TOO_LARGE, STALE (see replica_read_recent) and
- * INSTALLING. */
+ * CORRUPT (this member's state has diverged), TOO_LARGE, STALE (see replica_read_recent),
+ * INSTALLING and CATCHING_UP (see replica_readable). */
 typedef void (*request_done_fn)(struct request *request, enum status status,
                                 const struct result *result);
 
@@ -94,8 +94,14 @@ void replica_submit_together(struct replica *replica, struct request *const *req
 /* A linearizable read. Completes with OK once the local state has every write that was complete
  * when this was called. Read the state inside `done`. */
 void replica_read(struct replica *replica, struct request *request);
-/* May a serializable read use the local state now? True unless the state may be older than
- * replica_config.staleness_ns. */
+/* May anything be answered from the local state? OK, or the first reason that applies:
+ *   CORRUPT      The state differs from the majority's. This is final.
+ *   CATCHING_UP  The member is new or has lost its data, and may lack writes that were complete
+ *                before it started. A successful replica_read ends this.
+ *   INSTALLING   See replica_installing. */
+enum status replica_readable(const struct replica *replica);
+/* May a serializable read use the local state now? True if the state is readable, and cannot be
+ * older than replica_config.staleness_ns. */
 bool replica_recent(const struct replica *replica);
 /* Completes with OK once the local state is within that bound, counted back from this call.
  * Completes with STALE if this member is partitioned. */
@@ -190,6 +196,10 @@ struct replica_contact {
 /* Sends every other member up to REPORT_SIZE_MAX bytes, which are copied. Best effort. */
 void replica_report(struct replica *replica, struct bytes report);
 
+/* Reports have shown that a majority of the voters had another state at this slot. The member stops
+ * serving, voting and leading until it is restarted. Call it between loop iterations. */
+void replica_diverge(struct replica *replica, uint64_t slot);
+
 /* The stages of this member's batches, one value per batch. The first bucket is 10 microseconds. */
 struct replica_stages {
     struct histogram queue_ns; /* from the first command until it was last sent */
@@ -240,9 +250,10 @@ struct replica_status {
     uint64_t leader; /* member id; 0: none known */
     uint64_t term;   /* grows with each change of leader */
     bool leading;
-    bool serving;              /* it is running, and its state is present and has not diverged */
+    bool serving;              /* it is running, and its state is readable */
     bool installing;           /* see replica_installing */
     struct state_size vacated; /* while installing: of the state that was freed */
+    bool catching_up;          /* see replica_readable */
     bool diverged;
     bool votes;         /* false while it is new, a learner, or recovering */
     bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */

@@ -92,9 +92,10 @@ class Fronts:
         self.redis_port, self.zk_port, consul_port, self.dns_port = member.cluster.run.take_ports(4)
         self.consul_url = f"http://127.0.0.1:{consul_port}"
         member.stop()
-        member.start(f"--listen-redis-urls=redis://127.0.0.1:{self.redis_port}",
-                     f"--listen-zookeeper-urls=zk://127.0.0.1:{self.zk_port}",
-                     f"--listen-consul-urls={self.consul_url}", f"--listen-consul-dns=127.0.0.1:{self.dns_port}")
+        self.flags = [f"--listen-redis-urls=redis://127.0.0.1:{self.redis_port}",
+                      f"--listen-zookeeper-urls=zk://127.0.0.1:{self.zk_port}",
+                      f"--listen-consul-urls={self.consul_url}", f"--listen-consul-dns=127.0.0.1:{self.dns_port}"]
+        member.start(*self.flags)
         member.cluster.wait_ready()
         reply = exchange(self.redis_port, b"XADD probe 1-1 a b\r\n")
         assert b"1-1" in reply, reply
@@ -174,6 +175,12 @@ def revision_of(member):
     return status.header.revision if status else 0
 
 
+def own_role(member):
+    document = json.loads(cluster.http_get(member.client_url + "/status.json", 60)[1])
+    report = next(one["report"] for one in document["members"] if one["id"] == document["member"])
+    return report["role"], report["votes"], report["installing"]
+
+
 def snapshot_slot(member):
     _, page = cluster.http_get(member.client_url + "/metrics", 30)
     return next(float(line.split()[1]) for line in page.splitlines() if line.startswith("synod_snapshot_slot "))
@@ -246,10 +253,11 @@ def lagging(run, check, size):
     live = Prober(lambda: cluster.http_get(late.client_url + "/livez", 60))
     ready = Prober(lambda: cluster.http_get(late.client_url + "/readyz?exclude=linearizable_read", 60))
     probers = {name: Prober(probe) for name, probe in fronts.probes().items()}
+    roles = Prober(lambda: own_role(late))
     cluster.wait_until("the snapshot is installed", lambda: "installed a snapshot" in late.log_tail(1000), 300)
     cluster.wait_until("the member has caught up", lambda: revision_of(late) >= goal and late.healthy(), 300)
     took = time.monotonic() - began
-    for thread in (reader, live, ready, *probers.values()):
+    for thread in (reader, live, ready, roles, *probers.values()):
         thread.done.set()
         thread.join()
     peak = figure(late, "status", "VmHWM") * 1024
@@ -261,6 +269,8 @@ def lagging(run, check, size):
     check.equal("reads are refused or right", reader.wrong[:3], [])
     check.equal("/livez succeeds", {code for code, _ in live.answers}, {200})
     check("/readyz gives the reason", all(code == 200 or REASON in text for code, text in ready.answers), str(ready.answers))
+    check("its status is always there, and it has no vote while it installs",
+          roles.answers and roles.answers <= {("follower", 1, 0), ("installing", 0, 1)}, str(roles.answers))
     for name, prober in probers.items():
         check(f"{name} is refused or right", prober.answers and prober.answers <= {"right", "refused"}, str(prober.answers))
     leader.api.Put(api.PutRequest(key=b"mark", value=b"last"), timeout=60)

@@ -5,6 +5,7 @@
  - An old image of a disk is put back in place while its only witness is down; writes trickle in.
  - `synod recover` is run on a member whose peers are still alive.
 
+A member that a majority contradicts serves no data in any protocol. In a tie it goes on.
 Each time the advice of `synod status` is followed. With --browser the dashboard is checked too.
 """
 import contextlib
@@ -12,6 +13,7 @@ import json
 import pathlib
 import re
 import shutil
+import socket
 import struct
 import subprocess
 import threading
@@ -21,7 +23,9 @@ import cluster
 import etcd_api as api
 import grpc
 from browser import Browser
+from catchup_test import Fronts, Watcher
 from incident_test import HEALTHY, page_says
+from joiner_test import data_probes
 from tls_test import command
 
 SNAPSHOT_HEADER = 64
@@ -154,6 +158,7 @@ class Scene:
 
 def altered_value(scene):
     m1, m2, m3 = scene.members
+    fronts = Fronts(m2)
     put(m1, b"balance", b"one hundred")
 
     def in_a_snapshot():
@@ -162,27 +167,41 @@ def altered_value(scene):
             return any(b"one hundred" in path.read_bytes() for path in pathlib.Path(m2.data, "snap").glob("*.snap"))
     cluster.wait_until("m2 has a snapshot", in_a_snapshot)
     m2.stop()
+    m3.stop()
     alter_snapshot(m2, b"one hundred", b"two hundred")
-    m2.start("--snapshot-count", "100000000")
-    scene.check.equal("m2 serves the altered value", local_value(m2, b"balance"), b"two hundred")
-    headline = "Degraded: m2 has another state than m1 and m3"
+    m2.start("--snapshot-count", "100000000", *fronts.flags)
+    cluster.wait_until("two findings", lambda: [one["kind"] for one in scene.verdict()["findings"]].count("differs") == 2)
+    output = " ".join(scene.synod("status")[1].split())
+    scene.check("a tie names both sides, and their remedy once", output.count("! m1 has another state") ==
+                output.count("! m2 has another state") == output.count("synod snapshot save") == 1, output)
+    scene.check("the log reports it", "different states at the same slot" in m1.log_tail(100))
+    put(m2, b"tie")
+    scene.check.equal("both go on serving", [local_value(m, b"balance") for m in (m1, m2)], [b"one hundred", b"two hundred"])
+
+    watcher = Watcher(m2)
+    subscriber = socket.create_connection(("127.0.0.1", fronts.redis_port), timeout=60)
+    subscriber.sendall(b"SUBSCRIBE news\r\n")
+    subscriber.recv(4096)
+    m3.start()
+    blocked = cluster.http_get(fronts.consul_url + "/v1/kv/probe?stale&index=1000000&wait=10m", 60)
+    scene.check("with a majority against it, m2 ends a blocking query", blocked[0] == 500 and "differs" in blocked[1], blocked)
+    watcher.join(60)
+    scene.check.equal("a watch", watcher.values, [grpc.StatusCode.DATA_LOSS])
+    scene.check.equal("and a subscription", subscriber.recv(4096), b"")
+    subscriber.close()
+    scene.check.equal("it serves only diagnosis and backups", [name for name, probe in data_probes(fronts).items() if probe() != "refused"],
+                      ["Status", "HashKV", "a backup"])
+    headline = "Degraded: m2 has diverged"
     scene.wait_for(headline)
     scene.stays_reported(headline)
     scene.show(m1, headline + ".*")
-    scene.check("the log reports it", "different states at the same slot" in m1.log_tail(100))
-
-    m3.stop()  # a tie names both sides
-    cluster.wait_until("two findings", lambda: [one["kind"] for one in scene.verdict()["findings"]].count("differs") == 2)
-    output = " ".join(scene.synod("status")[1].split())
-    scene.check("their remedy is printed once", output.count("! m1 has another state") == output.count("! m2 has another state") ==
-                output.count("synod snapshot save") == 1, output)
-    m3.start()
-    scene.made.wait_ready()
+    scene.save(m2)
+    scene.check.equal("the others stay healthy", [m.healthy() for m in scene.members], [True, False, True])
 
     for member in (m1, m3):  # so that m2 is not repaired by a snapshot
         member.stop()
         member.start("--snapshot-count", "100000000")
-        scene.made.wait_ready()
+    put(m1, b"restarted")
     with scene.full_load(m1):
         m2.stop()
         m2.start("--snapshot-count", "100000000")
@@ -213,8 +232,8 @@ def old_image(scene):
     m3.start()
     for number in range(5):
         put(m1, b"b%d" % number)
+    scene.check.equal("m1 has lost a write", local_value(m1, b"k"), b"old")
     m2.start()
-    scene.check.equal("m1 and m2 have different histories", [local_value(m, b"k") for m in (m1, m2)], [b"old", b"new"])
     headline = "Degraded: m2 has (another state|diverged)"
 
     def accepts_writes():

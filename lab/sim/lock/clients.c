@@ -146,6 +146,8 @@ static void attempt_begin(struct locker *locker, uint32_t place)
     struct lockers *all = locker->all;
     struct workload *w = all->w;
     struct replica *replica = sim_replica(w->sim, place);
+    if (replica_readable(replica) == STATUS_CORRUPT) /* a front refuses the call */
+        return;
     struct attempt *attempt = arena_alloc(&w->arena, sizeof *attempt);
     struct command command = locker->command;
     struct wait_spec spec = {&command, WAIT_FOREVER, .owner = attempt, .on_event = on_event};
@@ -377,7 +379,8 @@ static void turn(void *part, uint32_t place)
     if (!front->used)
         return;
     end_attempts(all, place, sim_now(w->sim));
-    if (replica_installing(sim_replica(w->sim, place))) { /* the service does not run */
+    if (replica_installing(sim_replica(w->sim, place)) ||
+        replica_readable(sim_replica(w->sim, place)) == STATUS_CORRUPT) { /* no service runs */
         front->was_busy = true;
         return;
     }

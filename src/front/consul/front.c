@@ -67,8 +67,11 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
              "Request body is too large, max size: %" PRIu64
              " bytes. See --consul-max-value-bytes.",
              config->value_bytes_max);
-    struct http_route route = {
-        .path = "*", .handle = consul_dispatch, .decodes_path = true, .woken = query_woken};
+    struct http_route route = {.path = "*",
+                               .handle = consul_dispatch,
+                               .needs_data = true,
+                               .decodes_path = true,
+                               .woken = query_woken};
     api->routes[0] = api->routes[1] = route;
     api->routes[0].method = "GET";
     api->routes[0].waits = true;

@@ -264,7 +264,10 @@ static void call_authenticate(struct call *call, const void *message)
     text_json(&fields, bytes_text(request->name));
     audit_fields(call, &fields);
     (void)password_keep(call, request->name, request->password);
-    call_when_fresh(call, on_users_fresh);
+    if (front_readable(call->front) == STATUS_CORRUPT)
+        authenticate(call); /* it cannot read any more, and a backup needs a token */
+    else
+        call_when_fresh(call, on_users_fresh);
 }
 
 /* --- Questions --------------------------------------------------------------------------------*/
@@ -338,8 +341,8 @@ static void call_role_get(struct call *call, const void *message)
 }
 
 const struct method auth_methods[] = {
-    {"Authenticate", "/v3/auth/authenticate", ACCESS_ANYBODY, .request = call_authenticate,
-     .over = call_password_over},
+    {"Authenticate", "/v3/auth/authenticate", ACCESS_ANYBODY, .diagnostic = true,
+     .request = call_authenticate, .over = call_password_over},
     {"AuthStatus", "/v3/auth/status", ACCESS_ANYBODY, .fresh = true, .message = call_auth_status},
     {"AuthEnable", "/v3/auth/enable", ACCESS_ASKED, .message = call_auth_enable},
     {"AuthDisable", "/v3/auth/disable", ACCESS_ASKED, .message = call_auth_disable},

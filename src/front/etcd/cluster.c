@@ -87,7 +87,10 @@ static void added_reply(struct call *call)
 static void call_member_list(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberListRequest *request = message;
-    if (request->linearizable)
+    /* A member that is catching up knows the members of a past configuration. */
+    bool outdated = front_readable(call->front) == STATUS_CATCHING_UP &&
+                    !front_status(call->front)->bootstrapping;
+    if (request->linearizable || outdated)
         call_when_fresh(call, members_reply);
     else
         members_reply(call);

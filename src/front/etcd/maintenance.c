@@ -18,8 +18,8 @@ static void status_errors(struct front *front, Etcdserverpb__StatusResponse *rep
     if (!front_status(front)->votes && !replica_learns(front->replica, front_status(front)->member))
         errors[reply->n_errors++] =
             bytes_text("synod: this member has no vote yet; see its log for the reason");
-    if (front_installing(front))
-        errors[reply->n_errors++] = bytes_text(failure_of_status(STATUS_INSTALLING).text);
+    if (front_readable(front) != STATUS_OK)
+        errors[reply->n_errors++] = bytes_text(failure_of_status(front_readable(front)).text);
     else if (!replica_recent(front->replica))
         errors[reply->n_errors++] =
             bytes_text("synod: this member's data may be older than its --max-staleness allows");
@@ -33,9 +33,8 @@ static void status_errors(struct front *front, Etcdserverpb__StatusResponse *rep
     reply->errors = message_texts(&front->arena, errors, reply->n_errors);
 }
 
-static void call_status(struct call *call, struct bytes message)
+static void reply_status(struct call *call)
 {
-    (void)message;
     struct front *front = call->front;
     const struct replica_status *status = front_status(front);
     const struct store *store = front_store(front);
@@ -47,7 +46,7 @@ static void call_status(struct call *call, struct bytes message)
     reply.downgradeinfo = &downgrade;
     uint64_t keyspaces = machine_keyspaces_size(front_machine(front));
     reply.dbsize = (int64_t)(store_size(store) + keyspaces);
-    if (front_installing(front))
+    if (front_readable(front) == STATUS_INSTALLING)
         reply.dbsize = (int64_t)(status->vacated.store + status->vacated.keyspaces);
     reply.dbsizeinuse = reply.dbsize; /* the difference is what a defragmentation would free */
     reply.dbsizequota = status->quota_bytes == 0 ? QUOTA_DEFAULT : (int64_t)status->quota_bytes;
@@ -59,6 +58,20 @@ static void call_status(struct call *call, struct bytes message)
     status_errors(front, &reply);
     call_tell_age(call);
     reply_now(call, &reply.base);
+}
+
+/* The revision of a member that is catching up would mislead. In a new cluster the wait is short.
+ */
+static void call_status(struct call *call, struct bytes message)
+{
+    (void)message;
+    const struct replica_status *status = front_status(call->front);
+    if (front_readable(call->front) != STATUS_CATCHING_UP)
+        reply_status(call);
+    else if (status->bootstrapping || status->votes)
+        call_when_fresh(call, reply_status);
+    else
+        (void)call_require_store(call);
 }
 
 /* --- Alarm ------------------------------------------------------------------------------------*/
@@ -268,9 +281,10 @@ static void call_downgrade(struct call *call, const void *message)
 
 const struct method maintenance_methods[] = {
     {"Status", "/v3/maintenance/status", ACCESS_USER, .anytime = true, .message = call_status},
-    {"Alarm", "/v3/maintenance/alarm", ACCESS_USER, .request = call_alarm},
-    {"Hash", "/v3/maintenance/hash", ACCESS_ROOT, .message = call_hash, .woken = call_hash_woken},
-    {"HashKV", "/v3/maintenance/hashkv", ACCESS_ROOT, .request = call_hash_kv,
+    {"Alarm", "/v3/maintenance/alarm", ACCESS_USER, .diagnostic = true, .request = call_alarm},
+    {"Hash", "/v3/maintenance/hash", ACCESS_ROOT, .diagnostic = true, .message = call_hash,
+     .woken = call_hash_woken},
+    {"HashKV", "/v3/maintenance/hashkv", ACCESS_ROOT, .diagnostic = true, .request = call_hash_kv,
      .woken = call_hash_woken},
     {"Defragment", "/v3/maintenance/defragment", ACCESS_ROOT, .message = call_defragment},
     {"MoveLeader", "/v3/maintenance/transfer-leadership", ACCESS_ROOT, .request = call_move_leader},

@@ -41,8 +41,8 @@ static const char *alarm_problem(struct http_pages *pages, struct bytes query)
 /* Any other failure of the read is reported as a timeout. */
 static const char *read_problem(const struct error_texts *errors, enum status status)
 {
-    bool named =
-        status == STATUS_CORRUPT || status == STATUS_STOPPED || status == STATUS_INSTALLING;
+    bool named = status == STATUS_CORRUPT || status == STATUS_STOPPED ||
+                 status == STATUS_INSTALLING || status == STATUS_CATCHING_UP;
     return status == STATUS_OK ? NULL : errors->of_status(named ? status : STATUS_TIMEOUT).text;
 }
 
@@ -55,8 +55,9 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
                    ? "alarm activated: CORRUPT"
                    : NULL;
     case CHECK_SERIALIZABLE_READ:
-        if (status->installing) /* a restart would only repeat the transfer */
-            return readiness ? read_problem(pages->errors, STATUS_INSTALLING) : NULL;
+        if (status->installing ||
+            status->catching_up) /* a restart would only repeat the transfer */
+            return readiness ? read_problem(pages->errors, front_readable(pages->front)) : NULL;
         return status->serving && !status->diverged
                    ? NULL
                    : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
@@ -120,8 +121,8 @@ static unsigned write_health(struct http_pages *pages, struct bytes query, enum 
     const char *problem = alarm_problem(pages, query);
     if (problem == NULL && status.leader == 0 && !http_query_has(query, "serializable", "true"))
         problem = "RAFT NO LEADER";
-    if (status.installing)
-        read = STATUS_INSTALLING;
+    if (status.installing || status.catching_up)
+        read = front_readable(pages->front);
     if (read == STATUS_OK && (status.diverged || !status.serving))
         read = status.diverged ? STATUS_CORRUPT : STATUS_STOPPED;
     count_check(&pages->health, problem == NULL && read == STATUS_OK);

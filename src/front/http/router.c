@@ -71,8 +71,10 @@ static void on_request(struct call *call, struct bytes message)
     request.headers = read_sized(&r);
     request.body = read_rest(&r);
     ensure(!r.failed);
-    if (!route_of(call)->decodes_path ||
-        percent_decode(&call->front->arena, request.raw_path, false, &request.path))
+    if (route_of(call)->needs_data && front_readable(call->front) == STATUS_CATCHING_UP)
+        call_put_off(call, message);
+    else if (!route_of(call)->decodes_path ||
+             percent_decode(&call->front->arena, request.raw_path, false, &request.path))
         route_of(call)->handle(call, &request);
     else
         http_respond_text(call, 400, "invalid percent-encoding in the request path\n");

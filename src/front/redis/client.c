@@ -222,9 +222,11 @@ static void on_fresh(struct request *read, enum status status, const struct resu
 bool redis_fresh(struct redis_request *request)
 {
     struct redis_client *client = request->client;
-    if (front_installing(client->front->carrier))
-        return redis_succeeded(request, STATUS_INSTALLING, false);
-    if (client->confirmed >= request->arrival)
+    enum status readable = front_readable(client->front->carrier);
+    if (readable == STATUS_INSTALLING)
+        return redis_succeeded(request, readable, false);
+    if (readable == STATUS_CORRUPT ||
+        (readable == STATUS_OK && client->confirmed >= request->arrival))
         return redis_allowed(request, call_standing(client->call));
     if (front_leaderless(client->front->carrier))
         return redis_succeeded(request, STATUS_NO_LEADER, false);

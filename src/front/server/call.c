@@ -180,15 +180,32 @@ static void call_handle(struct call *call, struct bytes message)
 
 static void on_fresh(struct call *call)
 {
-    if (call_read_holds(call))
-        call_handle(call, bytes_of(call->message, call->message_size));
+    if (!call_read_holds(call))
+        return;
+    bool several = method_takes_several(call_method(call));
+    call->busy = false;
+    call_handle(call, bytes_of(call->message, call->message_size));
+    if (!several)
+        return;
+    call_let_go(call, call->message, call->message_size + 1);
+    call->message = NULL;
+    if (!call->busy)
+        call_resume(call);
 }
 
-static void call_put_off(struct call *call, struct bytes message)
+void call_put_off(struct call *call, struct bytes message)
 {
+    call->busy = true;
     call->message = call_keep(call, message.size + 1);
     (void)bytes_copy(call->message, message);
     call_when_fresh(call, on_fresh);
+}
+
+/* Why the call must not use the local state now; OK if it may. */
+static enum status call_readable(const struct call *call)
+{
+    enum status status = front_readable(call->front);
+    return status == STATUS_CORRUPT && call_method(call)->diagnostic ? STATUS_OK : status;
 }
 
 /* The scope comes first, because the client's token may be one of the cluster that has it now. */
@@ -200,8 +217,12 @@ static enum refusal call_admitted(struct call *call)
 
 void call_message(struct call *call, struct bytes message)
 {
-    if (call->finished || (!call_method(call)->anytime && !call_require_store(call)) ||
-        !call_passes(call, call_admitted(call)))
+    bool guarded = !call_method(call)->anytime;
+    bool early = guarded && call_readable(call) == STATUS_CATCHING_UP;
+    if (call->finished || (guarded && !early && !call_require_store(call)))
+        return;
+    /* An early call is admitted after its read, when the users and the fence are known. */
+    if (!early && !call_passes(call, call_admitted(call)))
         return;
     if (method_lasts(call_method(call)) && list_empty(&call->lasting))
         list_push(&call->front->lasting, &call->lasting);
@@ -209,7 +230,7 @@ void call_message(struct call *call, struct bytes message)
     if (!call_method(call)->exempt && !input_admits(call->stream.session, message.size)) {
         call_log_limit(call, LIMIT_INPUT_SHARE);
         call_fault(call, FAULT_OVERLOADED);
-    } else if (call_method(call)->fresh) {
+    } else if (early || call_method(call)->fresh) {
         call_put_off(call, message);
     } else {
         call_handle(call, message);
@@ -290,12 +311,15 @@ void call_metadata(struct call *call, struct bytes bytes)
 
 static void call_run_or_park(struct call *call)
 {
-    if (call_method(call)->anytime || !front_installing(call->front)) {
+    enum status status = call_method(call)->anytime ? STATUS_OK : call_readable(call);
+    if (status == STATUS_OK) {
         call_method(call)->woken(call);
-        return;
+    } else if (status == STATUS_CORRUPT) {
+        call_refuse(call, REFUSAL_CORRUPT);
+    } else {
+        list_move(&call->front->parked, &call->woken);
+        call->set_aside = true;
     }
-    list_move(&call->front->parked, &call->woken);
-    call->set_aside = true;
 }
 
 void call_run_woken(struct call *call)
@@ -402,9 +426,10 @@ enum refusal call_standing(struct call *call)
 
 bool call_require_store(struct call *call)
 {
-    if (front_installing(call->front))
-        call_fail(call, call_failure(call, STATUS_INSTALLING, REFUSAL_NONE));
-    return !front_installing(call->front);
+    enum status status = call_readable(call);
+    if (status != STATUS_OK)
+        call_fail(call, call_failure(call, status, REFUSAL_NONE));
+    return status == STATUS_OK;
 }
 
 void call_ask(struct call *call, request_done_fn done)
@@ -528,6 +553,8 @@ struct call *call_done(struct request *request, enum status status)
     struct call *call = container_of(request, struct call, request);
     /* A read was authorized on an older state, so it is authorized again. */
     enum refusal refusal = call->written ? REFUSAL_NONE : call_admitted(call);
+    if (call_readable(call) == STATUS_CORRUPT)
+        status = STATUS_CORRUPT; /* it has diverged while the request was pending */
     if (status == STATUS_OK)
         return call_passes(call, refusal) ? call : NULL;
     call_fail(call, call_failure(call, status, REFUSAL_NONE));

@@ -146,8 +146,10 @@ void call_read(struct call *call, request_done_fn done);
 struct call *call_done(struct request *request, enum status status);
 /* REFUSAL_CORRUPT if this member must not serve, otherwise REFUSAL_NONE. */
 enum refusal call_standing(struct call *call);
-/* False, and the call has failed, while the member is installing a snapshot. */
+/* False, and the call has failed, while the local state is not readable (front_readable). */
 bool call_require_store(struct call *call);
+/* Copies the current message, and handles it after a linearizable read. */
+void call_put_off(struct call *call, struct bytes message);
 
 /* --- Moved prefixes (fence.c) ------------------------------------------------------------------*/
 

@@ -10,7 +10,7 @@ static const struct failure unread = {GRPC_UNAVAILABLE, "the response was not re
 
 static struct failure of_status(enum status status)
 {
-    if (status == STATUS_INSTALLING)
+    if (status == STATUS_INSTALLING || status == STATUS_CATCHING_UP)
         return (struct failure){GRPC_UNAVAILABLE, status_text(status)};
     return status == STATUS_BUSY      ? overloaded
            : status == STATUS_STOPPED ? stopped

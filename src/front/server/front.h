@@ -88,10 +88,10 @@ static inline struct machine *front_machine(const struct front *front)
     return replica_machine(front->replica);
 }
 
-/* See replica_installing. */
-static inline bool front_installing(const struct front *front)
+/* See replica_readable. A proxy has no state, and gets OK. */
+static inline enum status front_readable(const struct front *front)
 {
-    return front->replica != NULL && replica_installing(front->replica);
+    return front->replica != NULL ? replica_readable(front->replica) : STATUS_OK;
 }
 
 static inline struct store *front_store(const struct front *front)

@@ -32,8 +32,8 @@ bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind
 
 bool front_corrupt(struct front *front)
 {
-    const struct replica_status *status = front_status(front);
-    return status->diverged || front_has_alarm(front, status->member, ALARM_CORRUPT);
+    return front_readable(front) == STATUS_CORRUPT ||
+           front_has_alarm(front, front_status(front)->member, ALARM_CORRUPT);
 }
 
 enum refusal front_admit(struct front *front, const struct command *command, size_t size)
@@ -71,12 +71,26 @@ static void run_calls(struct front *front)
     list_splice(&front->woken, &woken);
 }
 
+/* Watches and subscriptions would otherwise wait in silence, instead of moving to another member.
+ */
+static void end_lasting_calls(struct front *front)
+{
+    list_each (at, &front->lasting) {
+        struct call *call = container_of(at, struct call, lasting);
+        if (!call->finished && (!call_method(call)->anytime || !list_empty(&call->listening)))
+            (void)call_require_store(call);
+    }
+}
+
 void front_turn(struct front *front)
 {
     front->status_fresh = false;
     decompress_resume(front);
     io_go_on(&front->core);
-    if (!front_installing(front)) {
+    enum status readable = front_readable(front);
+    if (readable == STATUS_CORRUPT)
+        end_lasting_calls(front);
+    if (readable == STATUS_OK || readable == STATUS_CORRUPT) {
         front_check_fence(front);
         list_each (at, &front->parked)
             call_wake(container_of(at, struct call, woken));

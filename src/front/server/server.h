@@ -78,10 +78,11 @@ struct method {
     bool fresh;
     bool exempt;   /* its request is admitted even if the input budget is used up */
     bool unfenced; /* it also serves keys that this cluster refuses to clients (machine/fence.h) */
-    /* It also runs while the member is installing a snapshot, and checks that itself before it
-     * reads keys. Calls of other methods are refused then, and are not woken until it is over. */
+    /* It also runs while the state is not readable (front_readable), and checks that itself before
+     * it reads keys. */
     bool anytime;
-    bool raw; /* the call is a whole connection; see front_protocol */
+    bool diagnostic; /* it also runs on a member that has diverged */
+    bool raw;        /* the call is a whole connection; see front_protocol */
     /* A message arrived. A unary call gets at most one. A call that is `busy` gets none. */
     void (*message)(struct call *call, struct bytes message);
     /* For an API that decodes messages: its `message` handler calls this one. */

@@ -108,7 +108,7 @@ static void call_change(struct call *call, const void *message)
 }
 
 const struct method agreement_methods[] = {
-    {"Health", NULL, ACCESS_ANYBODY, .request = call_cluster_health},
+    {"Health", NULL, ACCESS_ANYBODY, .anytime = true, .request = call_cluster_health},
     {"Agreement", NULL, ACCESS_USER, .request = call_agreement},
     {"Change", NULL, ACCESS_ROOT, .fresh = true, .request = call_change},
     {0},

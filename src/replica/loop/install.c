@@ -62,7 +62,7 @@ void install_on_written(void *owner, enum status status, uint64_t size)
 
 void install_vacate_if_needed(struct replica *r)
 {
-    if (r->failed || r->installing || !download_needs_memory(r))
+    if (r->failed || r->diverged || r->installing || !download_needs_memory(r))
         return;
     replica_log_with(r, LOG_INFO,
                      "freeing the old state to load the snapshot within the quota; this member "

@@ -5,7 +5,7 @@
  * The envelope measures the round trip and the clock offset as NTP's symmetric mode does: each side
  * returns the other's last timestamp plus the time for which it held it.
  *
- * Invariant: no decision of the replica depends on a report. */
+ * Invariant: reports can stop a member whose state is wrong, and affect nothing else in it. */
 #include "replica/loop/loop.h"
 
 #include "replica/catchup/catchup.h"
@@ -68,6 +68,23 @@ void status_on_report(struct replica *r, int index, const struct message *messag
     known->clock_ahead_ms = least > 0 ? least : most < 0 ? most : 0;
 }
 
+/* It refuses clients and fetches from now on, and a leader retires in the next loop iteration. A
+ * follower takes an election timeout more, because a peer on an old disk may need its handshake. */
+void replica_diverge(struct replica *r, uint64_t slot)
+{
+    if (r->diverged || r->failed)
+        return;
+    replica_log_with(r, LOG_ERROR,
+                     "this member's state differs from the majority's, so it has stopped serving; "
+                     "run `synod status` for the steps to replace its data",
+                     ",\"slot\":%" PRIu64, slot);
+    r->diverged = true;
+    r->loop->armed = replica_now(r);
+    r->loop->retire_ns =
+        r->loop->armed + (replica_coordinator(r) == r->self ? 0 : r->config.election_ns);
+    r->world->ops->arm(r->world, r->loop->armed);
+}
+
 static void status_peers(const struct replica *r, const struct engine_status *engine,
                          struct replica_status *status)
 {
@@ -97,9 +114,10 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .leader = members_id(r, replica_coordinator(r)),
         .term = max_u64(r->loop->term, term),
         .leading = replica_coordinator(r) == r->self,
-        .serving = replica_serving(r) == STATUS_OK,
+        .serving = replica_serving(r) == STATUS_OK && replica_readable(r) == STATUS_OK,
         .installing = r->installing,
         .vacated = r->vacated,
+        .catching_up = replica_readable(r) == STATUS_CATCHING_UP,
         .diverged = r->diverged,
         .votes = voter_can_vote(r) && !r->diverged,
         .bootstrapping = voter_is_new(r),

@@ -11,6 +11,8 @@
  * the configuration in which they began. */
 #include "replica/reads/reads.h"
 
+#include "replica/recovery/recovery.h"
+
 #define ROUND_SLOW_NS (500 * MILLISECOND)
 
 void reads_init(struct replica *r)
@@ -41,6 +43,15 @@ void replica_read(struct replica *r, struct request *request)
         replica_confirm(r, request, read_confirmed);
 }
 
+enum status replica_readable(const struct replica *r)
+{
+    if (r->diverged)
+        return STATUS_CORRUPT;
+    if (!r->ready_told && !r->reads.served && !voter_has_data(r))
+        return STATUS_CATCHING_UP;
+    return r->installing ? STATUS_INSTALLING : STATUS_OK;
+}
+
 /* --- Bounded staleness ----------------------------------------------------------------------- */
 
 /* An upper bound for the age of the state at `now`, given that this member's clock may be slow. */
@@ -59,7 +70,7 @@ bool replica_age(const struct replica *r, uint64_t *ret_ns)
 bool replica_recent(const struct replica *r)
 {
     uint64_t age;
-    if (r->installing)
+    if (replica_readable(r) != STATUS_OK)
         return false;
     return r->config.staleness_ns == 0 || (replica_age(r, &age) && age <= r->config.staleness_ns);
 }
@@ -68,6 +79,10 @@ void replica_read_recent(struct replica *r, struct request *request)
 {
     uint64_t now = replica_now(r);
     uint64_t patience = 2 * r->config.election_ns; /* enough to replace a silent leader */
+    if (replica_readable(r) == STATUS_CATCHING_UP) {
+        replica_read(r, request);
+        return;
+    }
     if (!request_admit(r, request, REQUEST_READ))
         return;
     /* After a long time without a leader, fail at once so that the client tries another member. */
@@ -151,6 +166,7 @@ static void round_serve(struct replica *r, struct read_round *round)
     list_init(&requests);
     list_splice(&requests, &round->requests);
     round->token = 0;
+    r->reads.served = true;
     state_is_of(r, round->asked_ns);
     while (!list_empty(&requests)) {
         struct request *request = container_of(requests.next, struct request, link);
@@ -227,10 +243,13 @@ void reads_on_applied(struct replica *r)
 
 void reads_expire(struct replica *r, uint64_t now)
 {
+    /* A member that failed to open has no state to ask. */
+    bool catching_up = !r->failed && replica_readable(r) == STATUS_CATCHING_UP;
+    enum status status = catching_up ? STATUS_CATCHING_UP : STATUS_TIMEOUT;
     requests_fail(r, &r->reads.recent, now, STATUS_STALE);
-    requests_fail(r, &r->reads.waiting, now, STATUS_TIMEOUT);
+    requests_fail(r, &r->reads.waiting, now, status);
     for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
-        requests_fail(r, &r->reads.rounds[i].requests, now, STATUS_TIMEOUT);
+        requests_fail(r, &r->reads.rounds[i].requests, now, status);
 }
 
 uint64_t reads_wake(const struct replica *r)

@@ -21,6 +21,7 @@ struct reads {
     struct read_round rounds[READ_ROUNDS_MAX];
     uint64_t token_last;
     uint64_t retry_ns; /* no round begins before */
+    bool served;       /* a round was served since the member started */
     /* For bounded staleness (replica_config.staleness_ns). */
     struct list recent;  /* requests that wait for a fresher state */
     uint64_t fresh_ns;   /* every write that was complete then is applied here; 0: unknown */

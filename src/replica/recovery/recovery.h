@@ -49,6 +49,8 @@ bool voter_is_new(const struct replica *r);
 bool voter_is_lost(const struct replica *r);
 /* True if this member is intact and the configuration makes it a voter. */
 bool voter_can_vote(const struct replica *r);
+/* Does the state hold every write that was complete when this member's log began? */
+bool voter_has_data(const struct replica *r);
 /* Did this incarnation bootstrap the cluster? False for one that replaces a lost disk. */
 bool voter_bootstrapped(const struct replica *r);
 /* True for a learner, and for a voter that has reported that it is intact. */

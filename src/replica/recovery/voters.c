@@ -23,6 +23,18 @@ bool voter_can_vote(const struct replica *r)
     return voter_is_intact(r) && members_vote(r);
 }
 
+/* Every incarnation proposes a batch when it starts, which follows all earlier writes in the log.
+ * The state names the last incarnation whose batch was applied, so the answer survives a restart.
+ * After a wipe, that incarnation may be one of the lost disk. An intact member no longer lists all
+ * of its own, but has caught up once it is at `reach`. */
+bool voter_has_data(const struct replica *r)
+{
+    uint64_t logged = machine_incarnation(r->machine, r->self);
+    bool recovered =
+        r->metadata->voter_status == VOTER_INTACT && machine_slot(r->machine) >= r->metadata->reach;
+    return logged != 0 && (recovered || metadata_incarnation(r, logged) != NULL);
+}
+
 bool voter_bootstrapped(const struct replica *r)
 {
     return r->voter->bootstrapped;

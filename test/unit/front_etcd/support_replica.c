@@ -241,10 +241,15 @@ struct mem *replica_mem(const struct replica *replica)
     return replica->mem;
 }
 
-bool replica_installing(const struct replica *replica)
+enum status replica_readable(const struct replica *replica)
 {
-    (void)replica;
-    return false;
+    return replica->diverged ? STATUS_CORRUPT : STATUS_OK;
+}
+
+void replica_diverge(struct replica *replica, uint64_t slot)
+{
+    (void)slot;
+    replica->diverged = true;
 }
 
 enum status replica_serving(const struct replica *replica)

@@ -77,7 +77,7 @@ static bool sees_difference(struct side *side)
 {
     static struct replica_status status = {.peers_count = 1, .peers = {{.node = 7}}};
     status.peers[0].contact = side->contact.report_size > 0 ? &side->contact : NULL;
-    comparison_update(&side->comparison, side->machine, &status, &side->report);
+    comparison_update(&side->comparison, side->machine, &status, 0, &side->report);
     return side->report.differing_peers != 0;
 }
 

@@ -171,6 +171,11 @@ static void a_member_that_runs_may_still_be_of_no_use(void **state)
     stop(3);
     assert_string_equal(headline(), "No quorum: start m3");
     begin(3, "majority");
+    view.members[2].report.votes = 0;
+    view.members[2].report.installing = 1;
+    assert_string_equal(headline(),
+                        "Degraded: m3 is installing a snapshot, no further failure is safe");
+    begin(3, "majority");
     view.members[1].report.stalled_ms = 20000;
     assert_non_null(strstr(headline(), "Stalled:"));
     view.members[0].report.leader = 0;
@@ -330,6 +335,9 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
     struct report report;
     (void)state;
     memset(&report, 'x', sizeof report);
+    report.votes = report.diverged = report.disk_full = report.directory_lost = 1;
+    report.installing = report.catching_up = 1;
+    report.state_digest = report.checkpoint_digest = report.majority_digest = UINT32_MAX;
     report.version[sizeof report.version - 1] = '\0';
     report.metrics_url[sizeof report.metrics_url - 1] = '\0';
     report.peers_count = MEMBERS_MAX;

@@ -174,8 +174,10 @@ static struct world clock_world = {.ops = &clock_ops};
 static void a_slow_clock_makes_nothing_younger(void **state)
 {
     (void)state;
-    struct replica r = {
-        .world = &clock_world, .config.staleness_ns = 1000 * SEC, .reads.fresh_ns = 5 * SEC};
+    struct replica r = {.world = &clock_world,
+                        .config.staleness_ns = 1000 * SEC,
+                        .ready_told = true,
+                        .reads.fresh_ns = 5 * SEC};
     uint64_t age;
     clock_ns = 5 * SEC + 990 * SEC; /* a thousand seconds, by a clock that loses a hundredth */
     assert_true(replica_age(&r, &age));

@@ -128,7 +128,7 @@ static void log_refusal(struct consul_dns *dns)
 /* Sets the state and the user for a query, or returns why there are none. */
 static ns_rcode admit(struct consul_dns *dns, struct dns_resolver *resolver)
 {
-    if (!dns->started || front_installing(dns->front) || front_corrupt(dns->front))
+    if (!dns->started || front_readable(dns->front) != STATUS_OK || front_corrupt(dns->front))
         return ns_r_servfail;
     const struct users *users = front_users(dns->front);
     const char *user = dns->config->default_user;

@@ -39,7 +39,7 @@ static bool votes(const struct zk_front *front, uint64_t id)
 const char *zk_mode(struct zk_front *front)
 {
     const struct replica_status *status = front_status(front->carrier);
-    if (front_corrupt(front->carrier) || front_installing(front->carrier))
+    if (front_corrupt(front->carrier) || front_readable(front->carrier) != STATUS_OK)
         return NULL;
     if (znode_cut_off(front->carrier->replica))
         return front->config.read_only ? "read-only" : NULL;

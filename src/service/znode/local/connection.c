@@ -213,6 +213,7 @@ static void open_read_only(struct znode_connection *c)
     if (client->session.id >= READ_ONLY_IDS) {
         znode_close(c, ZNODE_CLOSED_UNKNOWN);
     } else if (!client->read_only || client->session.id != 0 ||
+               replica_readable(c->replica) != STATUS_OK ||
                client->zxid_seen > znode_zxid(replica_machine(c->replica))) {
         znode_close(c, ZNODE_CLOSED_MEMBER);
     } else {

@@ -1,0 +1,91 @@
+#!/usr/bin/python3
+"""A member with an empty data directory serves no data, in any protocol, until it has caught up."""
+import json
+import shutil
+import signal
+import struct
+
+import cluster
+import etcd_api as api
+import grpc
+from catchup_test import Fronts, exchange
+from tls_test import command
+
+
+def data_probes(fronts):
+    """Each returns "refused" unless the member answers from its state."""
+    member = fronts.member
+
+    def call(ask):
+        def probe():
+            try:
+                ask()
+            except grpc.RpcError as error:
+                return "refused" if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DATA_LOSS) else error
+            return "right"
+        return probe
+
+    def zookeeper_read_only():
+        connect = struct.pack(">iqiqi16s?", 0, 0, 10000, 0, 16, bytes(16), True)
+        return "right" if exchange(fronts.zk_port, struct.pack(">i", len(connect)) + connect) else "refused"
+
+    def redis():
+        reply = exchange(fronts.redis_port, b"XLEN probe\r\n")
+        return "right" if reply == b":1\r\n" else "refused" if reply.startswith(b"-") else reply
+
+    return {
+        "a serializable read": call(lambda: member.api.Range(api.RangeRequest(key=b"k", serializable=True), timeout=60)),
+        "a watch": call(lambda: next(member.api.Watch(iter([api.WatchRequest(create_request={"key": b"k"})]), timeout=60))),
+        "the list of leases": call(lambda: member.api.LeaseLeases(api.LeaseLeasesRequest(), timeout=60)),
+        "Redis": redis, "ZooKeeper's srvr": fronts.zookeeper, "a ZooKeeper session": zookeeper_read_only,
+        "Consul": fronts.consul, "DNS": fronts.dns,
+        "Status": call(lambda: member.api.Status(api.StatusRequest(), timeout=60)),
+        "HashKV": call(lambda: member.api.HashKV(api.HashKVRequest(), timeout=60)),
+        "a backup": call(lambda: list(member.api.Snapshot(api.SnapshotRequest(), timeout=60))),
+    }
+
+
+def answers(probes):
+    return dict(zip(probes, cluster.side_by_side(list(probes.values())), strict=True))
+
+
+def test(run):
+    check = cluster.Checks()
+    made = run.cluster(extra=["--heartbeat-interval", "50", "--election-timeout", "500"]).start()
+    *others, wiped = made.members
+    fronts = Fronts(wiped)
+    revision = others[0].api.Put(api.PutRequest(key=b"k"), timeout=60).header.revision
+    wiped.stop()
+    shutil.rmtree(wiped.data)
+    for member in others:
+        member.stop()
+    wiped.start(*fronts.flags)
+    cluster.wait_until("it is alive", lambda: cluster.http_get(wiped.client_url + "/livez")[0] == 200)
+    code, text = cluster.http_get(wiped.client_url + "/readyz/serializable_read")
+    check("it is not ready", code == 503, text)
+    _, output = command(run, run.binary, "status", "--json", "--endpoints", wiped.endpoint)
+    reports = [one["report"] for one in json.loads(output)["members"] if one["name"] == wiped.name]
+    check("synod status shows it", reports[0]["catching_up"] == 1, output)
+    probes = data_probes(fronts)
+    wiped.api = api.Api(wiped.endpoint)
+    check.equal("every request is refused", answers(probes), dict.fromkeys(probes, "refused"))
+
+    for member in others:
+        member.start()
+    wiped.send(signal.SIGSTOP)
+    cluster.wait_until("the others serve", lambda: all(member.healthy() for member in others))
+    requests = [api.WatchRequest(create_request={"key": b"k"}), api.WatchRequest(create_request={"key": b"k", "start_revision": 1})]
+    stream = wiped.api.Watch(iter(requests), timeout=60)
+    wiped.send(signal.SIGCONT)
+    replies = [next(stream) for _ in range(3)]
+    stream.cancel()
+    check.equal("watches that were requested early begin on the whole store",
+                [(reply.header.revision, len(reply.events)) for reply in replies], [(revision, 0), (revision, 0), (revision, 1)])
+    made.wait_ready()
+    cluster.wait_until("DNS has started", lambda: fronts.dns() == "right")
+    check.equal("then every request is answered", answers(probes), dict.fromkeys(probes, "right"))
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
