@@ -310,7 +310,7 @@ static void read_seeds(struct local_member *m)
 }
 
 /* The member that the settings describe; no members if they do not, and `flaw` says why. For a
- * `stored` identity it only serves to recognize another member's directory, so an outdated
+ * `stored` identity it only serves to recognize a wrong directory, so an outdated
  * --initial-cluster or an unavailable name service is no obstacle. */
 static void read_wanted(struct local_member *m, bool stored, struct identity *ret_wanted,
                         struct text *flaw)
@@ -325,6 +325,18 @@ static void read_wanted(struct local_member *m, bool stored, struct identity *re
         good = identity_from_list(bootstrap, NULL, disk, ret_wanted, flaw);
     if (!good)
         ret_wanted->members_count = 0;
+}
+
+/* Without an answer, identity_open judges the directory by the settings alone. */
+static bool confirm_directory(struct local_member *m, struct identity *wanted)
+{
+    char line[2 * IDENTITY_URL_MAX];
+    struct text ignored = text_of(line, sizeof line);
+    if (!identity_in_doubt(&m->identity, wanted))
+        return true;
+    struct identity told = *wanted;
+    return ask_others(m, &told, self_of(wanted)->peer_urls[0], TRY_MS, &ignored) != ANSWER_KNOWN ||
+           identity_check_with_peer(&m->identity, &told, wanted, &m->error);
 }
 
 static bool take_name(struct local_member *m)
@@ -355,6 +367,8 @@ bool identity_establish(struct local_member *m)
     text_cut(&flaw, 0);
     read_wanted(m, loaded == STATUS_OK, &wanted, &flaw);
     if (wanted.members_count > 1 && fresh && !join_cluster(m, &wanted))
+        return false;
+    if (loaded == STATUS_OK && !confirm_directory(m, &wanted))
         return false;
     enum status status = identity_open(world, mem_system(), &wanted, 0, &m->error, &m->identity);
     if (status == STATUS_NOT_FOUND) {

@@ -241,24 +241,73 @@ static bool lists_other_cluster(const struct identity *found, const struct ident
     return wanted->members_count > 1;
 }
 
-/* A new name alone is a rename. It takes evidence that the flags mean another member. */
+static bool is_renamed(const struct identity *found, const struct identity *wanted)
+{
+    return wanted->members_count > 0 &&
+           !identity_same_name(self_of(wanted)->name, self_of(found)->name);
+}
+
+/* After a restore or a recovery, the flags often still describe the former cluster. */
+static bool was_recovered(const struct identity *found)
+{
+    return found->generation != 0;
+}
+
+bool identity_in_doubt(const struct identity *found, const struct identity *wanted)
+{
+    if (is_renamed(found, wanted))
+        return wanted->members_count > 1;
+    return lists_other_cluster(found, wanted) && !was_recovered(found);
+}
+
+static void name_owner(const struct identity *found, const struct identity *wanted,
+                       struct text *error)
+{
+    text_print(
+        error,
+        "the data directory belongs to the member \"%s\", not to \"%s\": keep the directory, "
+        "and either start it under its own name, or give this member its own --data-dir",
+        self_of(found)->name, self_of(wanted)->name);
+}
+
+bool identity_check_with_peer(const struct identity *found, const struct identity *told,
+                              struct identity *wanted, struct text *error)
+{
+    if (told->cluster != found->cluster)
+        return text_fail(error,
+                         "the data directory belongs to the member \"%s\" of cluster %" PRIx64
+                         ", but the members in --initial-cluster belong to cluster %" PRIx64
+                         ": keep the directory, and either give this member its own --data-dir, or "
+                         "correct --initial-cluster",
+                         self_of(found)->name, found->cluster, told->cluster);
+    if (told->self != found->self && is_renamed(found, wanted)) {
+        name_owner(found, wanted, error);
+        return false;
+    }
+    /* A name that another member has stays an error. */
+    if (told->self == found->self && !is_peer_in(found, self_of(wanted)))
+        *wanted = *found;
+    return true;
+}
+
+/* A new name alone is a rename. With a new address or only unknown peers too, nothing in the flags
+ * shows that they mean this directory. */
 static bool is_anothers(const struct identity *found, const struct identity *wanted,
                         struct text *error)
 {
-    const struct identity_member *self = self_of(found);
-    if (wanted->members_count == 0 || identity_same_name(self_of(wanted)->name, self->name))
+    if (!is_renamed(found, wanted))
         return false;
-    const struct identity_member *asked = self_of(wanted);
-    bool moved = !same_address(self, asked);
-    bool another = is_peer_in(found, asked) ||
-                   (moved && (is_peer_in(wanted, self) || lists_other_cluster(found, wanted)));
-    if (another)
-        text_print(
-            error,
-            "the data directory belongs to the member \"%s\", not to \"%s\": keep the directory, "
-            "and either start it under its own name, or give this member its own --data-dir",
-            self->name, asked->name);
-    return another;
+    bool moved = !same_address(self_of(found), self_of(wanted));
+    bool foreign = lists_other_cluster(found, wanted);
+    bool another = is_peer_in(found, self_of(wanted)) ||
+                   (moved && (foreign || is_peer_in(wanted, self_of(found))));
+    bool unconfirmed = (foreign || (moved && wanted->members_count > 1)) && !was_recovered(found);
+    if (another || unconfirmed)
+        name_owner(found, wanted, error);
+    if (unconfirmed && !another)
+        text_add(error, "; if the directory does belong to this member, rename the member by "
+                        "starting it once with only itself in --initial-cluster");
+    return another || unconfirmed;
 }
 
 enum status identity_rename(struct world *world, struct mem *mem, struct identity *identity,

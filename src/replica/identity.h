@@ -62,6 +62,13 @@ enum status identity_write(struct world *world, struct mem *mem, const struct id
 /* The same without waiting for the disk. One at a time. */
 void identity_write_later(struct world *world, struct mem *mem, const struct identity *identity,
                           void (*done)(void *owner, enum status status), void *owner);
+/* Whether the flags may mean another member or cluster than the directory, so that the peers in
+ * them should be asked which member has this address. */
+bool identity_in_doubt(const struct identity *found, const struct identity *wanted);
+/* Judges the directory by the identity that a peer has `told` for this address. False: it is
+ * another member's or cluster's. If the peer confirms it, it replaces `wanted`. */
+bool identity_check_with_peer(const struct identity *found, const struct identity *told,
+                              struct identity *wanted, struct text *error) MUST_CHECK;
 /* Who lives in this directory: whoever did, or else `wanted`, which is made. A member that others
  * can teach comes back from the loss of its log or its identity; one that is alone does not.
  * `segment_bytes`: as in replica_config.

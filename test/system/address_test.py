@@ -219,6 +219,36 @@ def renaming(run, check):
     made.stop()
 
 
+def wrong_directory(run, check):
+    made = run.cluster(name="wrong").start()
+    m1, m2, m3 = made.members
+    put(m1, b"k", b"production")
+    own, own_id = m1.data, m1.status(20, patient=True).header.member_id
+    m1.kill()
+    m1.data += "-staging"
+    start(m1, f"--initial-cluster=m1={m1.peer_url}", "--initial-cluster-token=staging")
+    put(m1, b"k", b"staging")
+    m1.kill()
+    check("another cluster's directory is refused under the same name and address", "of cluster" in refusal(m1))
+    nobody = f"http://127.0.0.1:{run.take_ports(1)[0]}"
+    check("under another name, it is refused although no peer answers",
+          "belongs to the member" in refusal(m1, "--name=a", f"--initial-cluster=a={m1.peer_url},b={nobody}"))
+    start(m1, f"--initial-cluster=m1={m1.peer_url},b={nobody}")
+    check.equal("a member that is not yet added may be listed", get(m1, b"k")[1], b"staging")
+    m1.kill()
+
+    m1.data, m1.name = own, "moved"
+    m1.peer_url = m1.advertised = nobody
+    listing = f"--initial-cluster=moved={m1.peer_url},m2={m2.peer_url},m3={m3.peer_url}"
+    check("a new name at an address that no peer knows is refused", "rename the member by" in refusal(m1, listing))
+    m2.api.MemberUpdate(api.MemberUpdateRequest(ID=own_id, peerURLs=[m1.peer_url]), timeout=20, wait_for_ready=True)
+    cluster.wait_until("both peers know the address",
+                       lambda: all(any(m1.peer_url in each.peerURLs for each in listed(peer)) for peer in (m2, m3)))
+    start(m1, listing)
+    cluster.wait_until("the peers confirm a new name and address", lambda: names(m2) == ["m2", "m3", "moved"])
+    made.stop()
+
+
 def file_version(member):
     with open(os.path.join(member.data, "identity"), "rb") as file:
         return struct.unpack("<8xI", file.read(12))[0]
@@ -277,7 +307,8 @@ def with_previous_release(run, check):
 def test(run):
     check = cluster.Checks()
     isolate(run)
-    for part in (with_previous_release,) if run.arguments.previous is not None else (wildcards, probes, resolution, renaming, long_names):
+    parts = (wildcards, probes, resolution, renaming, wrong_directory, long_names)
+    for part in (with_previous_release,) if run.arguments.previous is not None else parts:
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()

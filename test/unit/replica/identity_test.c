@@ -118,11 +118,66 @@ static void only_a_long_url_changes_the_version(void **state)
     assert_string_equal(found.members[0].peer_urls[0], members[0].peer_urls[0]);
 }
 
+/* The member "mSELF" of a cluster of `count` members, which are numbered from `first`. */
+static struct identity cluster_of(uint32_t first, uint32_t count, uint16_t self)
+{
+    struct identity identity = {.cluster = first, .self = self, .members_count = count};
+    for (uint32_t i = 0; i < count; i++) {
+        struct identity_member *member = &identity.members[i];
+        struct text name = text_of(member->name, sizeof member->name);
+        struct text url = text_of(member->peer_urls[0], sizeof member->peer_urls[0]);
+        member->node = (uint16_t)(i + 1);
+        member->peer_urls_count = 1;
+        text_print(&name, "m%u", first + i);
+        text_print(&url, "http://10.0.0.%u:2380", first + i);
+    }
+    return identity;
+}
+
+static void peers_are_asked_only_about_a_new_name_or_an_unknown_cluster(void **state)
+{
+    (void)state;
+    static struct identity found;
+    static struct identity wanted;
+    wanted = cluster_of(1, 3, 1);
+    for (uint32_t count = 1; count <= 5; count++) { /* the cluster has grown or shrunk */
+        found = cluster_of(1, count, 1);
+        assert_int_equal(identity_in_doubt(&found, &wanted), count == 1);
+    }
+    found = cluster_of(1, 1, 1);
+    found.generation = 1; /* restored */
+    assert_false(identity_in_doubt(&found, &wanted));
+    found.members[0].name[0] = 'x';
+    assert_true(identity_in_doubt(&found, &wanted));
+}
+
+static void a_peer_tells_whose_directory_it_is(void **state)
+{
+    (void)state;
+    static struct identity found;
+    static struct identity told;
+    static struct identity wanted;
+    char line[512];
+    struct text error = text_of(line, sizeof line);
+    found = cluster_of(7, 1, 1);
+    wanted = told = cluster_of(1, 3, 1);
+    assert_false(identity_check_with_peer(&found, &told, &wanted, &error));
+    assert_non_null(strstr(line, "\"m7\" of cluster 7"));
+    found = cluster_of(1, 3, 2);
+    assert_false(identity_check_with_peer(&found, &told, &wanted, &error));
+    found = cluster_of(1, 3, 1);
+    found.members[0].name[0] = 'x';
+    assert_true(identity_check_with_peer(&found, &told, &wanted, &error));
+    assert_true(identity_equal(&wanted, &found));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_version_is_read),
         cmocka_unit_test(only_a_long_url_changes_the_version),
+        cmocka_unit_test(peers_are_asked_only_about_a_new_name_or_an_unknown_cluster),
+        cmocka_unit_test(a_peer_tells_whose_directory_it_is),
         cmocka_unit_test(members_of_another_generation_are_strangers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
