@@ -91,6 +91,7 @@ static const struct field fields[] = {
     RATE(mistake),
     RATE(restore),
     RATE(diverge),
+    RATE(bit_flip),
     WIDE(down_ns, 1, 1000 * SECONDS),
     NUMBER(drift, 0, 500000),
     RATE(jump),
@@ -355,7 +356,7 @@ void sim_options_calm(struct sim_options *o)
     o->rot = o->misdirect = o->lost_write = 0;
     o->crash = o->kill = o->blackout = o->stop = 0;
     o->crash_at_effect = o->crash_at_name = o->crash_at_boot = 0;
-    o->pause = o->wipe = o->mistake = o->restore = 0;
+    o->pause = o->wipe = o->mistake = o->restore = o->bit_flip = 0;
     o->damage_all_copies = false;
     o->slow_apply_ns = 0;
 }
@@ -431,6 +432,12 @@ static void draw_divergence(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 47);
     o->diverge = rate(&prng, 20, 100000);
+}
+
+static void draw_memory_faults(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 83);
+    o->bit_flip = rate(&prng, 20, 5000);
 }
 
 /* Where streams are used, keys are used less. */
@@ -530,6 +537,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_limits(&prng, options);
     draw_workload(&prng, options);
     draw_lockers(options);
+    draw_memory_faults(options);
     draw_calm(&prng, options);
     draw_leases(&prng, options);
     draw_regions(&prng, options);

@@ -68,12 +68,13 @@ struct sim_options {
     uint32_t crash_at_boot;   /* per disk job of a start */
     uint32_t stop;            /* politely, as by SIGTERM */
     uint32_t pause;
-    uint32_t wipe;    /* comes back with an empty disk; at most a minority at a time */
-    uint32_t mistake; /* with another member's */
-    uint32_t restore; /* with its own as it was in an earlier life */
-    uint32_t old;     /* begins with the version before, and is upgraded at some start */
-    uint32_t diverge; /* per 100 ms, once: its store differs; 0: members send no reports either */
-    uint64_t down_ns; /* mean time until it is started again */
+    uint32_t wipe;     /* comes back with an empty disk; at most a minority at a time */
+    uint32_t mistake;  /* with another member's */
+    uint32_t restore;  /* with its own as it was in an earlier life */
+    uint32_t old;      /* begins with the version before, and is upgraded at some start */
+    uint32_t diverge;  /* per 100 ms, once: its store differs; 0: members send no reports either */
+    uint32_t bit_flip; /* per use of an entry: a bit flips in its memory (memory_faults.c) */
+    uint64_t down_ns;  /* mean time until it is started again */
 
     /* Clocks. */
     uint32_t drift;         /* each member's clock runs up to so many millionths faster or slower */

@@ -4,6 +4,8 @@
  * result, and nothing of it stays. */
 #include "sim/internal.h"
 
+#include "sim/memory_faults.h"
+
 #include <stdio.h>
 
 static struct sim *current; /* for the hook, which is given nothing */
@@ -35,6 +37,7 @@ static void cluster_start(struct sim *sim)
     loop_init(sim);
     nemesis_start(sim);
     divergence_start(sim);
+    memory_faults_start(sim);
     workload_start(sim->workload);
 }
 

@@ -5,6 +5,8 @@
  * reported, or in part when the process dies first. */
 #include "sim/internal.h"
 
+#include "sim/memory_faults.h"
+
 static struct sim_member *member_of(struct world *world)
 {
     return container_of(world, struct sim_member, world);
@@ -222,7 +224,7 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
     member_crash_point(m); /* durable, and nobody knows */
     if (!list_empty(&m->queues[queue]))
         queue_start(m, queue);
-    job->done(job);
+    memory_faults_finish_job(m, job);
     sim->running = NULL;
     member_want_turn(m);
     member_settle(m);

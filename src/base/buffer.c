@@ -1,4 +1,5 @@
 #include "base/buffer.h"
+#include "base/hash.h"
 #include "base/status.h"
 
 #include <string.h>
@@ -128,6 +129,7 @@ static struct blob *blob_init(struct blob *blob, struct mem *mem, size_t size)
     blob->mem = mem;
     blob->references = 1;
     blob->size = (uint32_t)size;
+    blob->seal = 0;
     return blob;
 }
 
@@ -183,4 +185,21 @@ void blob_drop(struct blob *blob)
 struct bytes blob_bytes(const struct blob *blob)
 {
     return blob == NULL ? BYTES_EMPTY : bytes_of(blob->data, blob->size);
+}
+
+void blob_seal(struct blob *blob)
+{
+    if (blob != NULL && blob->seal == 0)
+        blob_seal_with(blob, crc32c(0, blob_bytes(blob)));
+}
+
+void blob_seal_with(struct blob *blob, uint32_t checksum)
+{
+    if (blob != NULL)
+        blob->seal = UINT64_C(1) << 32 | checksum;
+}
+
+bool blob_intact(const struct blob *blob)
+{
+    return blob == NULL || blob->seal == 0 || (uint32_t)blob->seal == crc32c(0, blob_bytes(blob));
 }

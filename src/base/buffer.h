@@ -47,6 +47,7 @@ struct blob {
     struct mem *mem;
     uint32_t references;
     uint32_t size;
+    uint64_t seal; /* see blob_seal; 0: none */
     uint8_t data[];
 };
 
@@ -71,5 +72,11 @@ struct blob *blob_keep(struct blob *blob);
 void blob_drop(struct blob *blob);
 /* The bytes; empty for NULL. */
 struct bytes blob_bytes(const struct blob *blob);
+/* Records the checksum of the final bytes, unless the blob has one. NULL is allowed. */
+void blob_seal(struct blob *blob);
+/* The same, if the caller has just computed their CRC-32C. */
+void blob_seal_with(struct blob *blob, uint32_t checksum);
+/* False if the bytes have changed since they were sealed, which only a memory fault can cause. */
+bool blob_intact(const struct blob *blob);
 
 #endif

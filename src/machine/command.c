@@ -78,7 +78,10 @@ enum status command_decode_with(struct bytes encoded, struct compressor *algorit
                                 struct arena *arena, struct command *ret_command)
 {
     struct command_values values = {.algorithm = algorithm, .arena = arena};
-    return decode(encoded, arena, &values, ret_command);
+    enum status status = decode(encoded, arena, &values, ret_command);
+    if (values.check == VALUE_INTACT)
+        return status;
+    return values.check == VALUE_INVALID ? STATUS_CORRUPT : STATUS_IO;
 }
 
 uint16_t command_level(const struct command *command)

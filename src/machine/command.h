@@ -138,8 +138,9 @@ struct command_values {
     /* NULL: nothing is compressed, and a compressed value is INVALID. */
     struct compressor *algorithm;
     struct arena *arena;
-    size_t logical; /* bytes that the compressed values so far stand for */
-    size_t saved;   /* how much shorter that has made the command */
+    size_t logical;         /* bytes that the compressed values so far stand for */
+    size_t saved;           /* how much shorter that has made the command */
+    enum value_check check; /* of the last value that was decompressed */
 };
 
 /* Appends the encoded command, preceded by its length. */
@@ -153,7 +154,7 @@ void command_encode_with(struct buffer *buffer, const struct command *command,
 enum status command_decode(struct bytes encoded, struct arena *arena,
                            struct command *ret_command) MUST_CHECK;
 /* The same, but compressed values are decompressed and checked. Only such a command may be applied.
- */
+ * CORRUPT: a value fails that check on every member. IO: it failed through this member's fault. */
 enum status command_decode_with(struct bytes encoded, struct compressor *algorithm,
                                 struct arena *arena, struct command *ret_command) MUST_CHECK;
 /* The cluster version (quorum/quorum.h) that the command requires. Below it, every member refuses

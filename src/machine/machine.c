@@ -124,8 +124,12 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
     /* A command above the cluster version is refused, because some members may not know it. */
     struct compressor *compressor =
         machine->era.level >= ERA_LEVEL_FAST_COMPRESSION ? store_compressor(machine->store) : NULL;
-    if (command_decode_with(encoded, compressor, &machine->scratch, &command) != STATUS_OK ||
-        command_level(&command) > machine->era.level)
+    enum status status = command_decode_with(encoded, compressor, &machine->scratch, &command);
+    if (status == STATUS_IO) /* the other members apply it, so it must not be skipped */
+        store_report_damage(machine->store, store_revision(machine->store) + 1);
+    if (status == STATUS_CORRUPT)
+        return REFUSAL_VALUE_DAMAGED;
+    if (status != STATUS_OK || command_level(&command) > machine->era.level)
         return REFUSAL_UNKNOWN_COMMAND;
     machine->result.kind = command.kind;
     enum refusal refusal = command_check_fields(&command, UINT32_MAX);
@@ -211,7 +215,9 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
         struct result *result = &machine->result;
         result->refusal = apply_encoded(machine, read_bytes(&r, read_u32(&r)));
         result->revision = store_revision(machine->store);
-        machine->digest = hash_fold(machine->digest, (uint64_t)result->refusal);
+        enum refusal folded =
+            result->refusal == REFUSAL_VALUE_DAMAGED ? REFUSAL_UNKNOWN_COMMAND : result->refusal;
+        machine->digest = hash_fold(machine->digest, (uint64_t)folded);
         if (machine->answers && events->on_result != NULL)
             events->on_result(events->owner, header->sequence, i, result);
         arena_reset(&machine->scratch);

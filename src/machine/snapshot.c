@@ -60,6 +60,7 @@ static void code_machine(struct codec *c, struct machine *machine, uint8_t kind,
 
 struct machine_saver {
     struct mem *mem;
+    const struct store *reporter;                    /* its host is told of a damaged row */
     struct store_saver *store;                       /* NULL: only the extras */
     struct keyspace_saver *keyspaces[KEYSPACES_MAX]; /* NULL: absent, or already saved */
     struct buffer record;                            /* empty once it is saved */
@@ -85,6 +86,7 @@ static struct machine_saver *saver_new(struct machine *machine, uint8_t kind, un
     uint16_t format = (uint16_t)(FORMAT_BEFORE_LEVELS + level);
     uint64_t rows = 0;
     saver->mem = machine->mem;
+    saver->reporter = machine->store;
     saver->store = kind == RECORD_MACHINE ? store_save(machine->store) : NULL;
     for (unsigned i = first; i < machine->keyspaces_count && machine->era.level >= CLOCK_LEVEL;
          i++) {
@@ -121,6 +123,8 @@ static bool save_rows(struct machine_saver *saver, uint8_t id, struct buffer *sl
         struct row row;
         uint8_t header[ROW_HEADER_SIZE] = {[4] = RECORD_ROW, [5] = id};
         if (!keyspace_save_next(saver->keyspaces[id], &row)) {
+            if (!keyspace_save_intact(saver->keyspaces[id]))
+                store_report_damage(saver->reporter, 0);
             keyspace_save_end(saver->keyspaces[id]);
             saver->keyspaces[id] = NULL;
             return false;

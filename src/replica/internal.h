@@ -174,6 +174,8 @@ bool links_receiving(const struct replica *r, uint16_t node, uint64_t within_ns)
 /* --- gate.c ----------------------------------------------------------------------------------- */
 
 void gate_init(struct replica *r);
+/* Call before an entry is stored, sent or applied. If it is damaged, this stops the member. */
+bool replica_check_entry(struct replica *r, const struct blob *entry);
 /* Bypasses the gate. Fills in the configuration, incarnation and durable LSN. */
 void replica_send(struct replica *r, uint16_t to, struct message *message, struct blob *payload);
 /* Sends an engine's message once the log is durable. `kind`: MESSAGE_ENGINE or MESSAGE_FOUNDING. */

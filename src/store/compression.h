@@ -40,22 +40,31 @@ struct compressed_value {
 /* Compresses into the arena, in the fast format. Empty if the store would keep the value plain. */
 struct compressed_value value_compress(struct compressor *algorithm, struct bytes key,
                                        struct bytes value, struct arena *arena);
-/* Decompresses untrusted bytes into the arena. False unless the store may hold them for this key.
- */
-bool value_decompress(struct compressor *algorithm, struct bytes key,
-                      const struct compressed_value *compressed, struct arena *arena,
-                      struct bytes *ret_value) MUST_CHECK;
+
+enum value_check {
+    VALUE_INTACT,      /* the store may hold these bytes for this key */
+    VALUE_INVALID,     /* no member can decompress them to that checksum */
+    VALUE_LOCAL_FAULT, /* this member's memory or compressor is faulty */
+};
+
+/* Decompresses untrusted bytes into the arena. */
+enum value_check value_decompress(struct compressor *algorithm, struct bytes key,
+                                  const struct compressed_value *compressed, struct arena *arena,
+                                  struct bytes *ret_value) MUST_CHECK;
 
 struct store_compressor {
     struct compressor *algorithm; /* must outlive the store */
     void *owner;
-    /* A compressed value does not match its checksum. The host must stop before it answers anyone.
-     * If this returns, the reader gets zeros. NULL: panic. */
+    /* The compressed value of this revision does not match its checksum; 0: a plain value or a row
+     * does not. The host must stop before it answers anyone or finishes a snapshot. If this
+     * returns, the reader gets zeros. NULL: panic. */
     void (*on_damage)(void *owner, int64_t revision);
 };
 
 /* Call on an empty store. It can then load compressed values, but does not create any yet. */
 void store_use_compressor(struct store *store, const struct store_compressor *compressor);
+/* Calls on_damage. */
+void store_report_damage(const struct store *store, int64_t revision);
 /* NULL if it has none. */
 struct compressor *store_compressor(const struct store *store);
 /* From now on values may be compressed, and snapshots have a format that earlier releases reject.

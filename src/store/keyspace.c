@@ -26,6 +26,7 @@ struct keyspace_saver {
     struct keyspace *keyspace; /* NULL: it is gone */
     uint32_t number;           /* rows with a lower one were there when it began */
     uint64_t left;             /* of those, how many are in the tree and still to be given */
+    uint64_t digest;           /* of those that are still to be given */
     struct buffer last;        /* the key that it has walked to */
     struct tree_cursor at;     /* behind it; without a node if the keyspace has changed since */
     struct old_row *old;
@@ -291,6 +292,7 @@ struct keyspace_saver *keyspace_save(struct keyspace *keyspace)
     saver->keyspace = keyspace;
     saver->number = ++keyspace->saves;
     saver->left = keyspace->rows.count;
+    saver->digest = keyspace->digest;
     buffer_init(&saver->last, keyspace->mem.parent, KEYSPACE_ROW_MAX);
     list_push(&keyspace->savers, &saver->link);
     return saver;
@@ -328,9 +330,16 @@ bool keyspace_save_next(struct keyspace_saver *saver, struct row *ret_row)
         return false;
     saver->old_given = saver->old != NULL;
     const struct key *row = saver->old != NULL ? saver->old->row : saver_walk(saver);
-    if (row != NULL)
+    if (row != NULL) {
         *ret_row = (struct row){.key = key_bytes(row), .value = row_value(row)};
+        saver->digest -= row_digest(row);
+    }
     return true;
+}
+
+bool keyspace_save_intact(const struct keyspace_saver *saver)
+{
+    return saver->digest == 0;
 }
 
 void keyspace_save_end(struct keyspace_saver *saver)

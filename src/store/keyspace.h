@@ -65,6 +65,8 @@ struct keyspace_saver *keyspace_save(struct keyspace *keyspace);
 /* The next row, borrowed until the next call or change; it has no `at`. Its key is empty if this
  * step found none: each is short. False: that was all. */
 bool keyspace_save_next(struct keyspace_saver *saver, struct row *ret_row);
+/* After the last row: whether the rows that were given match the digest at the start. */
+bool keyspace_save_intact(const struct keyspace_saver *saver);
 void keyspace_save_end(struct keyspace_saver *saver);
 /* Bytes of all keys and values. */
 uint64_t keyspace_content(const struct keyspace *keyspace);

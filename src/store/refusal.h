@@ -55,6 +55,8 @@ enum refusal {
     REFUSAL_PASSWORD_WRONG = 44,
     REFUSAL_PASSWORDLESS = 45,   /* a password was given for somebody who has none */
     REFUSAL_USERS_DISABLED = 46, /* nobody has to say who he is */
+    /* A compressed put does not match its checksum. The digest has REFUSAL_UNKNOWN_COMMAND. */
+    REFUSAL_VALUE_DAMAGED = 47,
 };
 
 /* Services define their own refusals. The numbers 48 to 96 are taken by the first ones; a new

@@ -13,6 +13,7 @@
 #define LOAD_BACKLOG_MAX ((uint64_t)64 * 1024 * 1024)
 #define RECORD_MAX (VERSION_VALUE_MAX * 2) /* more than a key and a value can be */
 #define SLICE_BYTES ((size_t)128 * 1024)
+#define VERIFIED_PER_BYTE 8U /* a slice may verify this many times its size */
 #define COMPACTION_SLICE 16384u
 
 enum record_kind {
@@ -128,6 +129,7 @@ struct store_saver {
     bool rewinds;   /* it will go back to the first change */
     bool cancelled; /* `store` is NULL for that reason */
     uint64_t versions;
+    uint64_t content; /* the store's at the start, less the hashes of the versions seen since */
     uint64_t decompressed; /* bytes that were decompressed for the current slice */
     int64_t mod;           /* the walk goes on at this place */
     uint32_t sub;
@@ -145,6 +147,7 @@ struct store_saver *store_save(struct store *store)
         .digest = store->digest,
         .leases = store->leases_granted,
     };
+    saver->content = store->content;
     saver->header.compressed = store->compression.enabled;
     if (store->compression.backlog > 0) {
         saver->header.mod = store->compression.mod;
@@ -180,6 +183,19 @@ bool savers_need(const struct store *store, int64_t revision)
     return false;
 }
 
+/* A version that was current at the start is counted when the walk passes it or when it is
+ * superseded, whichever comes first. */
+void savers_on_superseded(struct store *store, const struct version *v)
+{
+    list_each (at, &store->savers) {
+        struct store_saver *saver = container_of(at, struct store_saver, link);
+        bool passed = !saver_needs(saver, v->mod) ||
+                      (!saver->rewinds && v->mod == saver->mod && v->sub < saver->sub);
+        if (!passed && v->mod <= saver->header.begin.revision)
+            saver->content -= content_hash(v);
+    }
+}
+
 uint32_t store_cancel_backups(struct store *store)
 {
     uint32_t count = 0;
@@ -212,21 +228,49 @@ bool store_save_ready(struct store_saver *saver)
     return saver->ready;
 }
 
-/* Values keep their stored form, unless the reader could not use it. Returns the bytes that had to
- * be decompressed for that. */
+/* Returns the cost, in bytes of a slice. */
+static size_t saver_verify(const struct store_saver *saver, const struct version *v)
+{
+    uint64_t decompressed = 0;
+    if (!value_verify(saver->store, v, &decompressed))
+        store_report_damage(saver->store, v->mod);
+    return decompressed / VERIFIED_PER_BYTE;
+}
+
+/* Compresses a delta again, without its base. */
+static void saver_rebase(struct store_saver *saver, const struct version *v,
+                         struct store_change *ret_change)
+{
+    if (!compression_encode(saver->store, v, NULL, compression_capacity(version_value_size(v)),
+                            &saver->values, ret_change))
+        return;
+    struct compressed_value made = {ret_change->kv.value, ret_change->stored.size,
+                                    ret_change->stored.checksum};
+    struct bytes value;
+    if (value_decompress(store_compressor(saver->store), ret_change->kv.key, &made, &saver->values,
+                         &value) != VALUE_INTACT)
+        store_report_damage(saver->store, v->mod);
+}
+
+/* Values keep their stored form, unless the reader could not use it. Returns the cost of
+ * decompressing, in bytes of a slice. */
 static size_t saver_describe(struct store_saver *saver, const struct version *v,
                              struct store_change *ret_change)
 {
     *ret_change = version_change(v);
-    if (v->form == VALUE_PLAIN)
-        return 0;
+    if (v->form == VALUE_PLAIN) {
+        /* Only the delta before it can show that a superseded plain value is damaged. */
+        bool is_base = !saver->backup && v->prev != NULL && v->prev->form == VALUE_DELTA;
+        return is_base ? saver_verify(saver, v->prev) : 0;
+    }
     arena_reset(&saver->values);
     if (saver->backup || !saver->header.compressed) {
         ret_change->kv.value = store_value(saver->store, v, saver->rewinds ? NULL : &saver->values);
         ret_change->stored = (struct stored_form){.form = VALUE_PLAIN};
     } else if (v->form == VALUE_DELTA && version_base(v)->mod > saver->header.begin.revision) {
-        (void)compression_encode(saver->store, v, NULL, compression_capacity(version_value_size(v)),
-                                 &saver->values, ret_change);
+        saver_rebase(saver, v, ret_change);
+    } else {
+        return saver_verify(saver, v);
     }
     return saver->values.used;
 }
@@ -235,8 +279,13 @@ static bool saver_next(struct store_saver *saver, struct history_place *place,
                        struct store_change *ret_change)
 {
     const struct version *v = history_next(&saver->store->history, place);
-    if (v == NULL || v->mod > saver->header.begin.revision)
+    if (v == NULL || v->mod > saver->header.begin.revision) {
+        if (!saver->rewinds && saver->content != 0)
+            store_report_damage(saver->store, 0);
         return false;
+    }
+    if (!saver->rewinds && v->key->newest == v && !version_tombstone(v))
+        saver->content -= content_hash(v);
     saver->versions++;
     saver->mod = v->mod;
     saver->sub = v->sub + 1U;
@@ -335,6 +384,7 @@ struct store_loader {
     struct store *store;
     struct buffer partial; /* a record that is cut by the end of a piece */
     bool failed;
+    bool damaged;          /* it failed because of a compressed value */
     enum record_kind last; /* 0: none yet */
     uint64_t generation;   /* of the last lease */
     int64_t torn; /* up to here a compaction of others may have gone: versions may be missing */
@@ -344,6 +394,11 @@ struct store_loader {
     int64_t mod;       /* of the last version */
     uint32_t sub;
 };
+
+void store_distrust_snapshot(struct store *store)
+{
+    store->compression.distrusts = true;
+}
 
 struct store_loader *store_load(struct store *store)
 {
@@ -426,7 +481,6 @@ static bool change_fits(const struct store_loader *loader, const struct version 
     return kv->create_revision == last.create_revision && kv->version - 1 == last.version;
 }
 
-/* The content of a compressed value is checked when it is read, since a delta precedes its base. */
 static bool form_fits(struct store_loader *loader, const struct version *before,
                       const struct store_change *change)
 {
@@ -444,6 +498,16 @@ static bool form_fits(struct store_loader *loader, const struct version *before,
             change->kv.value.size + VERSION_COMPRESSED_OVERHEAD <= size);
 }
 
+/* A delta precedes its base, so a chain is verified when its full value has been loaded. */
+static bool chain_intact(const struct store *store, const struct version *v)
+{
+    if (v->form == VALUE_DELTA)
+        return true;
+    while (v->prev != NULL && v->prev->form == VALUE_DELTA)
+        v = v->prev;
+    return v->form == VALUE_PLAIN || value_verify(store, v, &(uint64_t){0});
+}
+
 static bool load_change(struct store_loader *loader, const struct store_change *change)
 {
     struct store *store = loader->store;
@@ -456,11 +520,12 @@ static bool load_change(struct store_loader *loader, const struct store_change *
     const struct version *before = key == NULL ? NULL : key->newest;
     if (!change_fits(loader, before, change) || !form_fits(loader, before, change))
         return false;
-    store_append(store, key, &path, change);
+    const struct version *v = store_append(store, key, &path, change);
+    loader->damaged = store->compression.distrusts && !chain_intact(store, v);
     loader->versions++;
     loader->mod = mod;
     loader->sub = change->sub;
-    return true;
+    return !loader->damaged;
 }
 
 /* Hangs the living keys on their leases, when it is clear which version of each is the last. */
@@ -529,6 +594,8 @@ enum status store_load_piece(struct store_loader *loader, struct bytes piece)
         loader->failed = !reader_done(&c.in) || !load_record(loader, &record);
     }
     loader->failed |= loader->partial.failed;
+    if (loader->damaged)
+        return STATUS_CORRUPT;
     return loader->failed ? STATUS_INVALID : STATUS_OK;
 }
 

@@ -138,7 +138,7 @@ static void store_fold(struct store *store, const struct version *v)
                         : hash_bytes(digest, version_stored(v)); /* it is plain */
 }
 
-static uint64_t content_hash(const struct version *v)
+uint64_t content_hash(const struct version *v)
 {
     uint64_t hash = hash_fold((uint64_t)v->mod, (uint64_t)version_lease(v));
     return hash_fold(hash, (uint64_t)v->key->size << 32 | version_checksum(v));
@@ -149,8 +149,11 @@ const struct version *store_append(struct store *store, struct key *key, struct 
 {
     struct version *before = key == NULL ? NULL : key->newest;
     bool lived = version_lives(before);
-    if (lived)
+    if (lived) {
         store->content -= content_hash(before);
+        if (!list_empty(&store->savers))
+            savers_on_superseded(store, before);
+    }
     if (key == NULL) {
         key = key_new(&store->mem, change->kv.key);
         tree_insert(&store->keys, path, key, !change->deletion);
@@ -228,6 +231,8 @@ void store_put(struct store *store, const struct put *put)
             (struct stored_form){VALUE_COMPRESSED, put->compressed.size, put->compressed.checksum};
     }
     const struct version *v = store_append(store, key, &path, &change);
+    if (v->form != VALUE_PLAIN)
+        version_seal(v); /* value_decompress has just checked it */
     if (kv.lease != before.lease) {
         lease_detach(store, before.lease, v->key);
         lease_attach(store, kv.lease, v->key);

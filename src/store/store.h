@@ -210,7 +210,8 @@ void store_lease_listen(struct store *store, const struct lease_events *events);
 
 /* A walk over the state as it is now, in slices, while commands go on being applied: versions are
  * immutable, so the walk sees the state of its beginning. A compaction waits until the walk has
- * passed the compacted revision. */
+ * passed the compacted revision. The walk checks compressed and current values, and calls on_damage
+ * before its end if one is damaged. */
 struct store_saver;
 struct store_saver *store_save(struct store *store);
 /* Appends about 128 KiB, or nothing yet while compaction is being finished; false when that was the
@@ -246,6 +247,9 @@ bool store_next_record(struct buffer *partial, struct bytes *piece, struct reade
 /* Loading into an empty store: pieces in order, of any size. */
 struct store_loader;
 struct store_loader *store_load(struct store *store);
+/* Call before loading a snapshot that another member wrote. Its compressed values are then
+ * decompressed, and one that does not match its checksum makes store_load_piece return CORRUPT. */
+void store_distrust_snapshot(struct store *store);
 enum status store_load_piece(struct store_loader *loader, struct bytes piece) MUST_CHECK;
 
 /* The same from formats of others: the beginning, leases, changes in order, and that it was all.

@@ -32,8 +32,9 @@ struct compaction {
 struct compression {
     struct store_compressor host; /* all zero: none */
     bool enabled;
-    bool fast;   /* see store_prefer_fast_compression */
-    int64_t mod; /* the cursor is before this place */
+    bool distrusts; /* see store_distrust_snapshot */
+    bool fast;      /* see store_prefer_fast_compression */
+    int64_t mod;    /* the cursor is before this place */
     uint32_t sub;
     uint64_t backlog;     /* kept also while it is not enabled */
     uint64_t saved;       /* the sum of version_saving */
@@ -73,6 +74,8 @@ const struct version *store_living(const struct store *store, struct bytes key);
  * are what tree_find gave. */
 const struct version *store_append(struct store *store, struct key *key, struct tree_path *path,
                                    const struct store_change *change);
+/* What a current version adds to the store's `content`. */
+uint64_t content_hash(const struct version *v);
 /* Deletes a living key. Leaves its lease alone if `keep_lease`: that one is going anyway. */
 void store_delete_key(struct store *store, struct key *key, bool keep_lease);
 /* Bytes of a version that compaction may free, its place in the history included. */
@@ -82,6 +85,10 @@ uint64_t key_cost(const struct key *key);
 /* The logical value: borrowed from the version, or in the arena. Without an arena, only its size.
  */
 struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena);
+/* Whether a compressed value matches its checksum. Unless it is sealed, this decompresses and seals
+ * it and its bases, and adds their sizes to `*decompressed`. */
+bool value_verify(const struct store *store, const struct version *v,
+                  uint64_t *decompressed) MUST_CHECK;
 /* version_kv with store_value. */
 struct kv store_kv(const struct store *store, const struct version *v, struct arena *arena);
 
@@ -105,6 +112,8 @@ void lease_free_all(struct store *store);
 
 /* Tells those who are saving that the store goes away. */
 void savers_abandon(struct store *store);
+/* The version is no longer current. */
+void savers_on_superseded(struct store *store, const struct version *v);
 /* Will any saver still read a version of this revision or an older one? */
 bool savers_need(const struct store *store, int64_t revision);
 

@@ -1,6 +1,9 @@
 /* Converting between logical and compressed values. Every decompression is checked. */
 #include "store/store_internal.h"
 
+#define PROBE_SIZE 4096U
+#define PROBE_RUN 64U
+
 struct compressed_value value_compress(struct compressor *algorithm, struct bytes key,
                                        struct bytes value, struct arena *arena)
 {
@@ -15,21 +18,62 @@ struct compressed_value value_compress(struct compressor *algorithm, struct byte
                                      pair_checksum(key, value)};
 }
 
-bool value_decompress(struct compressor *algorithm, struct bytes key,
-                      const struct compressed_value *compressed, struct arena *arena,
-                      struct bytes *ret_value)
+static bool decompress_once(struct compressor *algorithm, struct bytes key,
+                            const struct compressed_value *compressed, struct arena *arena,
+                            struct bytes *ret_value)
 {
     size_t size = compressed->size;
-    if (size > COMPRESSED_VALUE_MAX || compressed->bytes.size + VERSION_COMPRESSED_OVERHEAD > size)
-        return false;
     uint8_t *out = arena_alloc(arena, size);
     *ret_value = bytes_of(out, size);
     return algorithm->decompress(algorithm, compressed->bytes, BYTES_EMPTY, out, size) &&
            pair_checksum(key, *ret_value) == compressed->checksum;
 }
 
-/* Recurses along the bases, of which there are fewer than VERSIONS_PER_FULL_VALUE. */
-static bool decompress_version(const struct store *store, const struct version *v, uint8_t *out)
+static bool passes_self_test(struct compressor *algorithm, struct arena *arena)
+{
+    uint8_t *bytes = arena_alloc(arena, PROBE_SIZE);
+    for (size_t i = 0; i < PROBE_SIZE; i++)
+        bytes[i] = (uint8_t)(i / PROBE_RUN);
+    struct bytes probe = bytes_of(bytes, PROBE_SIZE);
+    struct compressed_value compressed = value_compress(algorithm, BYTES_EMPTY, probe, arena);
+    return compressed.bytes.size > 0 &&
+           decompress_once(algorithm, BYTES_EMPTY, &compressed, arena, &probe);
+}
+
+/* The bytes are blamed only if they fail twice, into different memory, and the compressor works in
+ * between. A brief local fault is over by the second attempt, and a lasting one fails the test. */
+enum value_check value_decompress(struct compressor *algorithm, struct bytes key,
+                                  const struct compressed_value *compressed, struct arena *arena,
+                                  struct bytes *ret_value)
+{
+    size_t size = compressed->size;
+    if (size > COMPRESSED_VALUE_MAX || compressed->bytes.size + VERSION_COMPRESSED_OVERHEAD > size)
+        return VALUE_INVALID;
+    if (decompress_once(algorithm, key, compressed, arena, ret_value))
+        return VALUE_INTACT;
+    bool invalid = passes_self_test(algorithm, arena) &&
+                   !decompress_once(algorithm, key, compressed, arena, ret_value);
+    return invalid ? VALUE_INVALID : VALUE_LOCAL_FAULT;
+}
+
+void store_report_damage(const struct store *store, int64_t revision)
+{
+    const struct store_compressor *host = &store->compression.host;
+    if (host->on_damage == NULL)
+        panic("a stored value does not match its checksum: check this machine's memory");
+    host->on_damage(host->owner, revision);
+}
+
+static bool matches(const struct version *v, const uint8_t *value)
+{
+    return pair_checksum(key_bytes(v->key), bytes_of(value, version_value_size(v))) ==
+           version_checksum(v);
+}
+
+/* Recurses along the bases, of which there are fewer than VERSIONS_PER_FULL_VALUE. With `seals`,
+ * it also checks and seals each of them. */
+static bool decompress_version(const struct store *store, const struct version *v, uint8_t *out,
+                               bool seals)
 {
     struct compressor *algorithm = store->compression.host.algorithm;
     const struct version *base = v->form == VALUE_DELTA ? version_base(v) : NULL;
@@ -39,17 +83,33 @@ static bool decompress_version(const struct store *store, const struct version *
     if (base != NULL && base->form != VALUE_PLAIN) {
         decompressed = mem_alloc(store->mem.parent, version_value_size(base));
         similar = bytes_of(decompressed, version_value_size(base));
-        intact = decompress_version(store, base, decompressed);
+        intact = decompress_version(store, base, decompressed, seals);
     }
     intact = intact && algorithm->decompress(algorithm, version_stored(v), similar, out,
                                              version_value_size(v));
     mem_free(store->mem.parent, decompressed, similar.size);
+    intact = intact && (!seals || matches(v, out));
+    if (intact && seals)
+        version_seal(v);
+    return intact;
+}
+
+bool value_verify(const struct store *store, const struct version *v, uint64_t *decompressed)
+{
+    if (version_sealed(v))
+        return true;
+    size_t size = version_value_size(v);
+    uint8_t *out = mem_alloc(store->mem.parent, size);
+    bool intact = decompress_version(store, v, out, true);
+    mem_free(store->mem.parent, out, size);
+    for (; v->form == VALUE_DELTA; v = version_base(v))
+        *decompressed += version_value_size(v);
+    *decompressed += version_value_size(v);
     return intact;
 }
 
 struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena)
 {
-    const struct store_compressor *host = &store->compression.host;
     size_t size = version_value_size(v);
     if (arena == NULL)
         return (struct bytes){.size = size};
@@ -57,12 +117,9 @@ struct bytes store_value(const struct store *store, const struct version *v, str
         return version_stored(v);
     uint8_t *out = arena_alloc(arena, size);
     struct bytes value = bytes_of(out, size);
-    if (decompress_version(store, v, out) &&
-        pair_checksum(key_bytes(v->key), value) == version_checksum(v))
+    if (decompress_version(store, v, out, false) && matches(v, out))
         return value;
-    if (host->on_damage == NULL)
-        panic("a compressed value does not match its checksum: check this machine's memory");
-    host->on_damage(host->owner, v->mod);
+    store_report_damage(store, v->mod);
     memset(out, 0, size);
     return value;
 }

@@ -10,7 +10,7 @@ static size_t version_words(uint32_t flags)
 /* The words of the form follow those of the flags. */
 static size_t all_words(uint32_t flags, uint32_t form)
 {
-    return version_words(flags) + (form == VALUE_DELTA ? 2U : form == VALUE_COMPRESSED ? 1U : 0U);
+    return version_words(flags) + (form == VALUE_DELTA ? 3U : form == VALUE_COMPRESSED ? 2U : 0U);
 }
 
 uint8_t version_flags(const struct store_change *change)
@@ -44,8 +44,10 @@ struct version *version_new(struct mem *mem, struct key *key, const struct store
     }
     if (flags & VERSION_LEASED)
         *word++ = (uint64_t)kv->lease;
-    if (stored->form != VALUE_PLAIN)
+    if (stored->form != VALUE_PLAIN) {
         *word++ = (uint64_t)stored->checksum << 32 | stored->size;
+        *word++ = 0;
+    }
     if (stored->form == VALUE_DELTA)
         *word++ = 0;
     if (kv->value.size > 0)
@@ -101,6 +103,30 @@ uint32_t version_checksum(const struct version *version)
     return (uint32_t)(version->words[version_words(version->flags)] >> 32);
 }
 
+/* A base enters by its logical checksum, which stays the same when the base is compressed. */
+static uint64_t seal_of(const struct version *version)
+{
+    uint64_t seal = hash_fold(version->words[version_words(version->flags)],
+                              pair_checksum(key_bytes(version->key), version_stored(version)));
+    if (version->form == VALUE_DELTA)
+        seal = hash_fold(seal, version_checksum(version_base(version)));
+    return seal | 1;
+}
+
+void version_seal(const struct version *version)
+{
+    ensure(version->form != VALUE_PLAIN);
+    ((struct version *)(uintptr_t)version)->words[version_words(version->flags) + 1] =
+        seal_of(version);
+}
+
+bool version_sealed(const struct version *version)
+{
+    ensure(version->form != VALUE_PLAIN);
+    uint64_t seal = version->words[version_words(version->flags) + 1];
+    return seal != 0 && seal == seal_of(version);
+}
+
 struct kv version_kv(const struct version *version)
 {
     struct kv kv = {.key = key_bytes(version->key), .mod_revision = version->mod};
@@ -135,13 +161,13 @@ bool version_may_be_delta(const struct version *version, const struct kv *next)
 const struct version *version_base(const struct version *delta)
 {
     ensure(delta->form == VALUE_DELTA);
-    return (const struct version *)(uintptr_t)delta->words[version_words(delta->flags) + 1];
+    return (const struct version *)(uintptr_t)delta->words[version_words(delta->flags) + 2];
 }
 
 void version_set_base(struct version *delta, const struct version *base)
 {
     ensure(delta->form == VALUE_DELTA);
-    delta->words[version_words(delta->flags) + 1] = (uint64_t)(uintptr_t)base;
+    delta->words[version_words(delta->flags) + 2] = (uint64_t)(uintptr_t)base;
 }
 
 struct version *version_successor(const struct version *tombstone)

@@ -1,10 +1,10 @@
 /* Versions and keys as they lie in memory: one allocation each, sized so that a million keys cost
  * little more than their bytes.
  *
- * A version is immutable but for its links (`prev`, a tombstone's successor, a delta's base) and
- * the garbage mark. Compression replaces it with a smaller one of the same content. What most
- * versions do not have (a creation revision other than their own, a lease) is not stored: flags say
- * which words follow. */
+ * A version is immutable but for its links (`prev`, a tombstone's successor, a delta's base), its
+ * seal and the garbage mark. Compression replaces it with a smaller one of the same content. What
+ * most versions do not have (a creation revision other than their own, a lease) is not stored:
+ * flags say which words follow. */
 #ifndef SYNOD_STORE_VERSION_H
 #define SYNOD_STORE_VERSION_H
 
@@ -36,8 +36,8 @@ struct version {
     struct key *key;
     int64_t mod;
     uint32_t sub : 30; /* order within the revision */
-    uint32_t
-        form : 2; /* enum value_form. Not plain: a word for size and checksum; a delta: its base */
+    /* enum value_form. Not plain: a word for size and checksum, and the seal; a delta: its base */
+    uint32_t form : 2;
     uint32_t flags : 4;
     uint32_t size : 28; /* of the value as it is stored */
     uint64_t words[];   /* as the flags and then the form say; the value follows */
@@ -48,7 +48,8 @@ _Static_assert(sizeof(struct version) == 32,
 
 #define VERSION_VALUE_MAX ((size_t)1 << 28)
 #define VERSION_SUB_MAX ((uint32_t)1 << 30)
-#define VERSION_COMPRESSED_OVERHEAD (2 * sizeof(uint64_t)) /* at most */
+/* A compressed value must save this much. It is part of the formats of the log and snapshots. */
+#define VERSION_COMPRESSED_OVERHEAD (2 * sizeof(uint64_t))
 /* Of so many versions of a key, one is not a delta. That bounds the cost of reading an old one. */
 #define VERSIONS_PER_FULL_VALUE 16
 
@@ -76,6 +77,11 @@ size_t version_saving(const struct version *version);
 uint32_t pair_checksum(struct bytes key, struct bytes value);
 /* pair_checksum of its key and logical value. Reads the value only if that is plain. */
 uint32_t version_checksum(const struct version *version);
+/* Records that a compressed value was found to match its checksum. The seal is a checksum of the
+ * stored bytes, so that they can be checked again without decompressing them. */
+void version_seal(const struct version *version);
+/* False if the compressed value was never sealed, or if it or a plain base has changed since. */
+bool version_sealed(const struct version *version);
 /* Everything but the value, which is empty. */
 struct kv version_kv(const struct version *version);
 /* The version as it is stored. */

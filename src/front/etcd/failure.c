@@ -37,6 +37,9 @@ static const struct failure refusals[] = {
     [REFUSAL_NO_SPACE] = {GRPC_RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"},
     [REFUSAL_CORRUPT] = {GRPC_DATA_LOSS, "etcdserver: corrupt cluster"},
     [REFUSAL_UNKNOWN_COMMAND] = {GRPC_FAILED_PRECONDITION, "etcdserver: not capable"},
+    [REFUSAL_VALUE_DAMAGED] = {GRPC_FAILED_PRECONDITION,
+                               "synod: this member damaged the value while compressing it, so "
+                               "nothing was written: retry at another member"},
     [REFUSAL_READS_TOO_MUCH] = {GRPC_RESOURCE_EXHAUSTED,
                                 "grpc: trying to send message larger than max; request less at "
                                 "once: set a limit and read page by page, or request keys only"},

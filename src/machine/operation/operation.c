@@ -46,13 +46,16 @@ static void code_compressed(struct codec *c, struct put *put, struct compressed_
     code_sized(c, &value->bytes);
     if (values == NULL || c->in.failed)
         return;
-    if (codec_reads(c))
-        code_check(c, values->algorithm != NULL && may_carry(values, value) &&
-                          value_decompress(values->algorithm, put->key, value, values->arena,
-                                           &put->value));
-    else
+    if (!codec_reads(c)) {
         values->saved += value->size - sizeof value->checksum - varint_size(value->bytes.size) -
                          value->bytes.size;
+    } else if (values->algorithm != NULL && may_carry(values, value)) {
+        values->check =
+            value_decompress(values->algorithm, put->key, value, values->arena, &put->value);
+        code_check(c, values->check == VALUE_INTACT);
+    } else {
+        code_check(c, false);
+    }
     values->logical += value->size;
 }
 

@@ -72,7 +72,7 @@ struct blob *log_clock_stamp(struct replica *r, struct blob *entry)
 {
     struct log_clock *t = r->log_clock;
     size_t index = stamp_offset(blob_bytes(entry));
-    if (index == 0)
+    if (index == 0 || !replica_check_entry(r, entry))
         return blob_keep(entry);
     uint64_t now = replica_now(r);
     observe(r, now);

@@ -16,11 +16,23 @@ struct held_message {
 
 #define ENGINE_HEAD_MAX 8192
 
+/* The journal and the links would give a damaged entry a valid checksum. */
+bool replica_check_entry(struct replica *r, const struct blob *entry)
+{
+    if (blob_intact(entry))
+        return true;
+    replica_fail(r, "a log entry in memory does not match its checksum: check this machine's "
+                    "memory and restart the member");
+    return false;
+}
+
 /* The reported LSN stops at the engine's last record. Peers record that LSN, so reporting those
  * records too would make members report to each other forever. */
 static void transmit(struct replica *r, uint16_t to, struct message *message, struct blob *payload)
 {
     uint8_t raw[MESSAGE_HEAD_MAX + ENGINE_HEAD_MAX];
+    if (!replica_check_entry(r, payload))
+        return;
     message->start = r->incarnation;
     message->log = min_u64(r->claimed, journal_durable(r->journal));
     r->world->ops->send(r->world, to, message_encode(message, raw, sizeof raw), payload);

@@ -87,6 +87,8 @@ void replica_listen(struct replica *r)
 static void effect_persist(struct replica *r, const struct effect *fx)
 {
     ensure(fx->type != RECORD_ENTRY || fx->head.size <= ENTRY_RECORD_OVERHEAD);
+    if (!replica_check_entry(r, fx->entry))
+        return;
     struct journal_record record = {.type = fx->type,
                                     .located = fx->type == RECORD_ENTRY,
                                     .era = r->era.number,
@@ -103,6 +105,8 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
 {
     struct bytes entry = blob_bytes(fx->entry);
     ensure(fx->head.size <= SNAPSHOT_MARK_MAX);
+    if (!replica_check_entry(r, fx->entry))
+        return;
     r->mark.size = (uint8_t)fx->head.size;
     bytes_copy(r->mark.data, fx->head);
     r->apply_began_ns = replica_now(r);
@@ -250,6 +254,7 @@ void replica_step(struct replica *r, struct input input)
     ensure(!r->installing);
     r->loop->stepping = true;
     input.now = replica_now(r);
+    blob_seal(input.entry);
     struct effects *fx = r->effects;
     uint64_t applied = machine_slot(r->machine);
     input.slow = slow_take_pending(r);

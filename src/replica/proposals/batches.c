@@ -123,6 +123,7 @@ static void close_batch(struct replica *r)
     batch->entry = blob_end(&p->open);
     batch->weight = batch->entry->size + p->open_saved + p->open_copies;
     batch_header_store(batch->entry->data, &header);
+    blob_seal(batch->entry);
     list_init(&batch->requests);
     list_splice(&batch->requests, &p->open_requests);
     list_push(&p->batches, &batch->link);
@@ -373,6 +374,10 @@ void proposals_on_result(void *owner, uint64_t sequence, uint32_t index,
 {
     struct replica *r = owner;
     struct batch *batch = batch_find(r, sequence);
+    if (result->refusal == REFUSAL_VALUE_DAMAGED)
+        replica_log(r, LOG_ERROR,
+                    "all members refused a put, because its value was damaged when this member "
+                    "compressed it: check this machine's memory");
     if (batch == NULL || list_empty(&batch->requests))
         return;
     struct request *request = container_of(batch->requests.next, struct request, link);

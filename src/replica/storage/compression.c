@@ -23,12 +23,15 @@ static void on_damage(void *owner, int64_t revision)
 {
     char line[384];
     struct text text = text_of(line, sizeof line);
-    text_print(&text,
-               "the compressed value of revision %" PRId64 " does not match its checksum: check "
-               "this machine's memory and restart the member; if this recurs, move its data "
-               "directory away and restart it with an empty one, or restore a backup if it has no "
-               "peers",
-               revision);
+    if (revision != 0)
+        text_print(&text, "the compressed value of revision %" PRId64, revision);
+    else
+        text_add(&text, "a stored value");
+    text_add(&text,
+             " does not match its checksum: check "
+             "this machine's memory and restart the member; if this recurs, move its data "
+             "directory away and restart it with an empty one, or restore a backup if it has no "
+             "peers");
     replica_fail(owner, line);
 }
 

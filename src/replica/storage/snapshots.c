@@ -53,13 +53,24 @@ void snapshots_load_begin(void *owner, uint64_t slot)
     }
     machine_free(load->machine);
     load->machine = snapshots_machine(load->replica);
+    /* Earlier releases save values unchecked. Those of this member's own file are checked before
+     * they are read or saved again, so a restart need not wait for that. */
+    if (!load->replica->booting)
+        store_distrust_snapshot(machine_store(load->machine));
     load->loader = machine_load(load->machine, load->replica->config.level);
 }
 
 enum status snapshots_load_piece(void *owner, struct bytes piece)
 {
     struct load *load = owner;
-    return load->replica->failed ? STATUS_STOPPED : machine_load_piece(load->loader, piece);
+    if (load->replica->failed)
+        return STATUS_STOPPED;
+    enum status status = machine_load_piece(load->loader, piece);
+    if (status == STATUS_CORRUPT)
+        replica_log(load->replica, LOG_ERROR,
+                    "the received snapshot has a damaged value: check the memory of its source, "
+                    "and restart that member with an empty data directory");
+    return status;
 }
 
 enum status snapshots_load_end(void *owner, uint64_t slot)

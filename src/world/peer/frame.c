@@ -153,6 +153,7 @@ enum status frame_decode(struct frame_decoder *decoder, struct bytes *input,
         return STATUS_OK;
     if (crc32c(0, blob_bytes(decoder->entry)) != decoder->entry_crc)
         return STATUS_CORRUPT;
+    blob_seal_with(decoder->entry, decoder->entry_crc);
     decoder->given = true;
     *ret_frame = (struct frame){.head = decoder->head, .entry = decoder->entry};
     *ret_complete = true;

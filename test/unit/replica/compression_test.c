@@ -1,6 +1,7 @@
 /* When a member compresses: under load, when idle, and near its quota. */
 #include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
+#include "sim/compressor.h"
 #include "test.h"
 
 #include <stdio.h>
@@ -78,12 +79,54 @@ static void replay_compresses_as_it_goes(void **state)
     cluster_free(c);
 }
 
+static size_t compress_wrongly(struct compressor *self, struct bytes value, struct bytes base,
+                               uint8_t *out, size_t capacity)
+{
+    size_t size = sim_compressor(0)->compress_fast(self, value, base, out, capacity);
+    out[1] ^= 1;
+    return size;
+}
+
+static void on_refusal(struct request *request, enum status status, const struct result *result)
+{
+    (void)request;
+    assert_int_equal(status, STATUS_OK);
+    assert_int_equal(result->refusal, REFUSAL_VALUE_DAMAGED);
+}
+
+static void a_put_that_its_proposer_damaged_fails_and_stops_no_member(void **state)
+{
+    (void)state;
+    uint8_t value[VALUE_SIZE];
+    struct request request;
+    struct compressor faulty = *sim_compressor(0);
+    struct cluster *c = cluster_new_compressing(1, 3, 0, 0);
+    cluster_run(c, 5000 * MS);
+    struct replica *r = cluster_replica(c, 0);
+    for (size_t i = 0; i < sizeof value; i++)
+        value[i] = (uint8_t)(i / 8);
+    faulty.compress_fast = compress_wrongly;
+    r->config.compressor = &faulty;
+    request_init(&request, on_refusal);
+    replica_submit(r, &request,
+                   &(struct command){COMMAND_PUT, .put = {.key = bytes_text("k"),
+                                                          .value = bytes_of(value, sizeof value)}});
+    r->config.compressor = sim_compressor(0);
+    cluster_run(c, 1000 * MS);
+    assert_int_equal(request.kind, REQUEST_NONE);
+    for (uint32_t i = 0; i < 3; i++)
+        assert_true(cluster_alive(c, i) && cluster_slot(c, i) == cluster_slot(c, 0));
+    assert_null(cluster_violation(c));
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_busy_member_keeps_a_bounded_backlog_and_an_idle_one_none),
         cmocka_unit_test(the_backlog_does_not_use_up_the_quota),
         cmocka_unit_test(replay_compresses_as_it_goes),
+        cmocka_unit_test(a_put_that_its_proposer_damaged_fails_and_stops_no_member),
     };
     cluster_use_engine(engines_all[0]);
     return cmocka_run_group_tests(tests, NULL, NULL);

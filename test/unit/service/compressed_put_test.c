@@ -6,15 +6,40 @@
 #define VALUE_SIZE ((size_t)3000)
 #define FLAGS_AT 6 /* in an encoded put, after its length and its kind */
 
+static unsigned faults; /* so many more decompressions go wrong */
+static unsigned reports;
+
+static bool faulty_decompress(struct compressor *self, struct bytes input, struct bytes base,
+                              uint8_t *out, size_t size)
+{
+    bool decompressed = compressor_system()->decompress(self, input, base, out, size);
+    if (faults > 0) {
+        faults--;
+        out[0] ^= 1;
+    }
+    return decompressed;
+}
+
+static void on_damage(void *owner, int64_t revision)
+{
+    (void)owner;
+    (void)revision;
+    reports++;
+}
+
 static void begin(struct feed *feed, uint16_t level)
 {
+    static struct compressor compressor;
+    compressor = *compressor_system();
+    compressor.decompress = faulty_decompress;
+    faults = reports = 0;
     struct era era = era_of(3);
     era.level = level;
     feed_init(feed);
     machine_free(feed->machine);
     feed->machine = machine_new(&feed->mem, &era);
     store_use_compressor(machine_store(feed->machine),
-                         &(struct store_compressor){.algorithm = compressor_system()});
+                         &(struct store_compressor){&compressor, NULL, on_damage});
 }
 
 /* The value has runs of a repeated 8-byte word. Editions differ in their first byte. */
@@ -130,7 +155,46 @@ static void a_damaged_value_is_never_stored(void **state)
     }
     assert_true(apply(&feed));
     assert_int_equal(store_keys(machine_store(feed.machine)), 1);
+    assert_int_equal(reports, 0);
     feed_release(&feed);
+}
+
+/* Below the cluster version of compressed puts, the same entry is an unknown command. */
+static void a_damaged_value_has_the_digest_of_an_unknown_command(void **state)
+{
+    (void)state;
+    uint64_t digests[2];
+    for (unsigned i = 0; i < COUNT_OF(digests); i++) {
+        struct feed feed;
+        begin(&feed, (uint16_t)(ERA_LEVEL_FAST_COMPRESSION - i));
+        struct command put = put_of(&feed, "key", VALUE_SIZE, 32, 0);
+        assert_true(encode(&feed, &put, compressor_system()) > 0);
+        feed.buffer.data[feed.buffer.size - 1] ^= 1;
+        struct bytes encoded = bytes_from(buffer_bytes(&feed.buffer), BATCH_HEADER_SIZE + 4);
+        assert_int_equal(command_decode_with(encoded, compressor_system(), &feed.arena, &put),
+                         STATUS_CORRUPT);
+        assert_false(apply(&feed));
+        digests[i] = machine_digest(feed.machine);
+        feed_release(&feed);
+    }
+    assert_int_equal(digests[0], digests[1]);
+}
+
+static void a_local_fault_stops_the_member_however_long_it_lasts(void **state)
+{
+    (void)state;
+    for (unsigned length = 1; length <= 4; length++) {
+        struct feed feed;
+        begin(&feed, ERA_LEVEL);
+        struct command put = put_of(&feed, "key", VALUE_SIZE, 32, 0);
+        const struct command puts[] = {put, put_of(&feed, "other", VALUE_SIZE, 32, 0)};
+        struct command txn = {.kind = COMMAND_TXN, .txn = {.success = puts, .success_count = 2}};
+        assert_true(encode(&feed, length % 2 == 0 ? &txn : &put, compressor_system()) > 0);
+        faults = length;
+        assert_false(apply(&feed));
+        assert_int_equal(reports, 1);
+        feed_release(&feed);
+    }
 }
 
 static void small_random_and_very_repetitive_values_stay_plain(void **state)
@@ -180,6 +244,8 @@ int main(void)
         cmocka_unit_test(values_stay_compressed_and_their_history_becomes_deltas),
         cmocka_unit_test(an_earlier_cluster_version_refuses_them),
         cmocka_unit_test(a_damaged_value_is_never_stored),
+        cmocka_unit_test(a_damaged_value_has_the_digest_of_an_unknown_command),
+        cmocka_unit_test(a_local_fault_stops_the_member_however_long_it_lasts),
         cmocka_unit_test(small_random_and_very_repetitive_values_stay_plain),
         cmocka_unit_test(one_command_decompresses_a_bounded_amount),
     };

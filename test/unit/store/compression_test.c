@@ -19,13 +19,19 @@ struct fixture {
     unsigned fast_compressions;
     unsigned decompressions;
     int64_t damaged;
+    unsigned reports;
+    bool faulty; /* the compressor flips a bit of its output */
 };
 
 static size_t count_compress(struct compressor *self, struct bytes value, struct bytes base,
                              uint8_t *out, size_t capacity)
 {
-    container_of(self, struct fixture, counting)->compressions++;
-    return compressor_system()->compress(compressor_system(), value, base, out, capacity);
+    struct fixture *f = container_of(self, struct fixture, counting);
+    size_t size = compressor_system()->compress(compressor_system(), value, base, out, capacity);
+    f->compressions++;
+    if (f->faulty && size > 0)
+        out[size / 2] ^= 1;
+    return size;
 }
 
 static size_t count_compress_fast(struct compressor *self, struct bytes value, struct bytes base,
@@ -45,6 +51,7 @@ static bool count_decompress(struct compressor *self, struct bytes input, struct
 static void on_damage(void *owner, int64_t revision)
 {
     ((struct fixture *)owner)->damaged = revision;
+    ((struct fixture *)owner)->reports++;
 }
 
 static struct store *new_store(struct fixture *f)
@@ -211,7 +218,6 @@ static void only_readers_of_values_decompress(void **state)
     assert_int_equal(found.kvs[KEYS - 1].value.size, VALUE_SIZE);
     assert_true(store_get(f.store, key_of(&f.arena, 1), NULL, &kv) && kv.value.size == VALUE_SIZE);
     put(&f, f.store, 1, 1);
-    (void)finish_saving(&f, store_save(f.store));
     assert_int_equal(f.decompressions, 0);
 
     const struct range_query newest = {
@@ -413,6 +419,140 @@ static void damage_is_reported_and_never_read(void **state)
     fixture_release(&f);
 }
 
+static void a_value_is_decompressed_for_its_first_snapshot_only(void **state)
+{
+    (void)state;
+    struct fixture f;
+    fixture_init(&f);
+    for (uint64_t edition = 0; edition < 20; edition++)
+        put_all(&f, f.store, edition);
+    drain(f.store);
+    f.decompressions = 0;
+    (void)finish_saving(&f, store_save(f.store));
+    struct bytes saved = finish_saving(&f, store_save(f.store));
+    assert_int_equal(f.decompressions, 20 * KEYS);
+
+    for (unsigned received = 0; received < 2; received++) {
+        struct store *copy = new_store(&f);
+        f.decompressions = 0;
+        if (received)
+            store_distrust_snapshot(copy);
+        assert_true(load(copy, saved));
+        assert_int_equal(f.decompressions, received * 20 * KEYS);
+        (void)finish_saving(&f, store_save(copy));
+        assert_int_equal(f.decompressions, 20 * KEYS);
+        store_free(copy);
+    }
+    assert_int_equal(f.reports, 0);
+    fixture_release(&f);
+}
+
+static void flip_stored(struct fixture *f, int64_t revision)
+{
+    struct history_place place = history_seek(&f->store->history, revision, 0);
+    struct bytes stored = version_stored(history_next(&f->store->history, &place));
+    ((uint8_t *)(uintptr_t)stored.data)[stored.size / 2] ^= 0x80;
+}
+
+static bool snapshot_reports(struct fixture *f, struct store_saver *saver)
+{
+    f->reports = 0;
+    (void)finish_saving(f, saver);
+    return f->reports > 0;
+}
+
+/* Deletes the key between the two walks, unless it is empty. */
+static bool backup_reports(struct fixture *f, struct bytes key)
+{
+    struct store_change change;
+    struct store_saver *saver = store_save_backup(f->store);
+    f->reports = 0;
+    assert_true(store_save_ready(saver));
+    while (store_save_change(saver, &change))
+        continue;
+    store_begin(f->store);
+    assert_int_equal(key.size > 0 && store_delete(f->store, &(struct key_range){.key = key}),
+                     key.size > 0);
+    (void)store_commit(f->store);
+    store_save_again(saver);
+    while (store_save_change(saver, &change))
+        continue;
+    store_save_end(saver);
+    return f->reports > 0;
+}
+
+static void no_snapshot_or_backup_takes_a_damaged_value(void **state)
+{
+    (void)state;
+    struct fixture f;
+    fixture_init(&f);
+    put(&f, f.store, 0, 0);                            /* a delta, */
+    put(&f, f.store, 0, 1);                            /* and its compressed base */
+    for (uint64_t edition = 0; edition < 2; edition++) /* a delta, and its superseded plain base */
+        put_value(f.store, bytes_text("random"), value_of(&f.arena, 1, edition, VALUE_SIZE, 256));
+    int64_t last = put_value(f.store, bytes_text("random"), bytes_text("current and plain"));
+    drain(f.store);
+    for (int64_t revision = 2; revision <= last; revision++) {
+        flip_stored(&f, revision);
+        assert_true(snapshot_reports(&f, store_save(f.store)) && backup_reports(&f, BYTES_EMPTY));
+        flip_stored(&f, revision);
+        assert_false(snapshot_reports(&f, store_save(f.store)) || backup_reports(&f, BYTES_EMPTY));
+    }
+    int64_t doomed = put_value(f.store, bytes_text("doomed"), bytes_text("value"));
+    assert_false(backup_reports(&f, bytes_text("random")));
+    flip_stored(&f, doomed);
+    assert_true(backup_reports(&f, bytes_text("doomed")));
+    fixture_release(&f);
+}
+
+static void no_snapshot_takes_the_output_of_a_faulty_compressor(void **state)
+{
+    (void)state;
+    for (unsigned while_saving = 0; while_saving < 2; while_saving++) {
+        struct fixture f;
+        fixture_init(&f);
+        put(&f, f.store, 0, 0);
+        f.faulty = !while_saving;
+        drain(f.store);
+        struct store_saver *saver = store_save(f.store);
+        if (while_saving) { /* the saver has to compress this delta again */
+            put(&f, f.store, 0, 1);
+            drain(f.store);
+            f.faulty = true;
+        }
+        assert_true(snapshot_reports(&f, saver));
+        assert_int_equal(f.damaged, 2);
+        fixture_release(&f);
+    }
+}
+
+/* A host that ignores the report stands for an earlier release. */
+static void a_received_snapshot_with_a_damaged_value_is_refused(void **state)
+{
+    (void)state;
+    struct fixture f;
+    fixture_init(&f);
+    for (uint64_t edition = 0; edition < 3; edition++)
+        put(&f, f.store, 0, edition);
+    drain(f.store);
+    for (int64_t revision = 2; revision <= store_revision(f.store); revision++) {
+        flip_stored(&f, revision);
+        struct bytes saved = finish_saving(&f, store_save(f.store));
+        flip_stored(&f, revision);
+        struct store *copy = new_store(&f);
+        store_distrust_snapshot(copy);
+        struct store_loader *loader = store_load(copy);
+        assert_int_equal(store_load_piece(loader, saved), STATUS_CORRUPT);
+        assert_int_equal(store_load_end(loader), STATUS_INVALID);
+        store_free(copy);
+
+        copy = new_store(&f); /* from the member's own disk, it loads but is not saved again */
+        assert_true(load(copy, saved) && snapshot_reports(&f, store_save(copy)));
+        store_free(copy);
+    }
+    fixture_release(&f);
+}
+
 static void the_fast_format_waits_for_a_snapshot_that_has_begun(void **state)
 {
     (void)state;
@@ -464,6 +604,10 @@ int main(void)
         cmocka_unit_test(a_backup_measures_and_then_reads_logical_values),
         cmocka_unit_test(sorting_by_value_decompresses_a_bounded_amount_in_each_step),
         cmocka_unit_test(damage_is_reported_and_never_read),
+        cmocka_unit_test(a_value_is_decompressed_for_its_first_snapshot_only),
+        cmocka_unit_test(no_snapshot_or_backup_takes_a_damaged_value),
+        cmocka_unit_test(no_snapshot_takes_the_output_of_a_faulty_compressor),
+        cmocka_unit_test(a_received_snapshot_with_a_damaged_value_is_refused),
         cmocka_unit_test(the_fast_format_waits_for_a_snapshot_that_has_begun),
         cmocka_unit_test(a_compaction_without_its_hash_decompresses_nothing),
     };
