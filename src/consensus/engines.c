@@ -31,10 +31,7 @@ static bool note_input(struct local *my, const struct input *input)
     my->again = false;
     if (input->slow.allowance_ns > 0)
         peers_excuse(my, &input->slow, input->now);
-    /* After a stall of its own, a member may not have read its leader's messages yet. */
-    if (my->started && input->now > my->now)
-        delays_observe(&my->delays, &my->config, input->now, input->now - my->now);
-    my->now = max_u64(my->now, input->now);
+    local_advance(my, input->now);
     switch (input->kind) {
     case INPUT_HEARD:
         if (peer == NULL || peer->heard_ns == 0)
@@ -53,7 +50,7 @@ static bool note_input(struct local *my, const struct input *input)
         if (peer == NULL || !my->started)
             return false;
         peer->down = !input->up;
-        peer->link_changed = true;
+        peer_ignore_gap(peer); /* it spans a restart or a reconnection */
         if (peer->down)
             peer->excused_ns = min_u64(peer->excused_ns, my->now);
         return true;

@@ -1,8 +1,8 @@
 /* How long a silent leader is waited for, from the delays that this member has measured.
  *
- * Every member sends a heartbeat to every other in each interval, and wakes at least as often. A
- * longer gap between two messages of a peer, or between two steps of this member, is a delay. The
- * longest recent delay stands for what the network and the machines do to a healthy leader.
+ * Every member sends a heartbeat to every other in each interval. A longer gap between two messages
+ * of a peer is a delay of that peer. Its longest recent delay predicts how long it may be silent
+ * while it is healthy. One member's delays say nothing about another member.
  *
  * This only decides when a member asks for an election, or agrees to one. No safety depends on it:
  * read leases and client leases have their own timers. */

@@ -41,9 +41,28 @@ static void draw_jitter(struct election *e, const struct local *my)
  * has the most work, and its delays are not known yet. */
 static uint64_t patience(const struct election *e, const struct local *my)
 {
-    if (!my->config.adaptive || e->leader_heard_ns - e->following_ns < my->config.election_ns)
+    const struct peer *leader = local_peer(my, e->leader);
+    if (!my->config.adaptive || leader == NULL ||
+        e->leader_heard_ns - e->following_ns < my->config.election_ns)
         return my->config.election_ns;
-    return delays_timeout(&my->delays, &my->config, e->leader_heard_ns, peers_distance(my));
+    /* After a stall of its own, a member may not have read the leader's messages yet. */
+    uint64_t stalled = max_u64(my->resumed_ns, e->leader_heard_ns) - e->leader_heard_ns;
+    uint64_t timeout =
+        delays_timeout(&leader->delays, &my->config, e->leader_heard_ns, peers_distance(my));
+    return min_u64(stalled + timeout, my->config.election_ns);
+}
+
+/* The gap for which a leader was replaced has had its effect. If it counted as a delay too, that
+ * member's next failure would be noticed late. The gap may have ended during the election. */
+static void note_leader(struct election *e, const struct local *my, uint16_t leader)
+{
+    struct peer *replaced = e->last_leader != leader ? local_peer(my, e->last_leader) : NULL;
+    e->last_leader = leader;
+    if (replaced == NULL)
+        return;
+    peer_ignore_gap(replaced);
+    if (my->now - replaced->delays.at_ns < my->config.election_ns)
+        replaced->delays = (struct delays){0};
 }
 
 /* A leader that may be blocked by a slow entry is not suspected before this time; 0: any time. */
@@ -128,6 +147,7 @@ void election_follow(struct election *e, const struct local *my, uint16_t leader
     ensure(e->phase == PHASE_FOLLOWING);
     if (e->leader != leader) {
         draw_jitter(e, my);
+        note_leader(e, my, leader);
         e->following_ns = my->now;
     }
     e->watching = my->config.adaptive;
@@ -255,6 +275,7 @@ bool election_meet(struct election *e, struct local *my, struct peer *peer, bool
 
 void election_lead(struct election *e, const struct local *my)
 {
+    note_leader(e, my, my->config.self);
     e->leader = NODE_NONE;
     e->backoff = 0;
     e->led_since_ns = my->now;

@@ -27,7 +27,8 @@ enum phase {
 
 struct election {
     enum phase phase;
-    uint16_t leader; /* who is followed */
+    uint16_t leader;      /* who is followed */
+    uint16_t last_leader; /* the same, kept during an election */
     bool suspected;
     uint64_t leader_heard_ns;
     uint64_t following_ns; /* since when it follows this leader */

@@ -132,16 +132,30 @@ static void peer_allow(struct peer *peer, const struct slow_entry *slow, uint64_
 
 void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bool state)
 {
-    /* The gap across a restart or a reconnection is a failure, not a delay. */
-    if (!peer->link_changed && peer->heard_ns != 0)
-        delays_observe(&my->delays, &my->config, my->now, my->now - peer->heard_ns);
+    /* A gap that spans a stall of this member may be this member's own. */
+    if (!peer->gap_ignored && peer->heard_ns != 0 && peer->heard_ns >= my->resumed_ns)
+        delays_observe(&peer->delays, &my->config, my->now, my->now - peer->heard_ns);
     peer->heard_ns = my->now;
-    peer->down = peer->link_changed = false;
+    peer->down = peer->gap_ignored = false;
     if (state || delivered_upto > peer->delivered_upto)
         peer->delivered_upto = delivered_upto;
     /* Other messages may be sent between the delivery of a slot and its apply. */
     if (state)
         peer_applied(my, peer, delivered_upto);
+}
+
+void peer_ignore_gap(struct peer *peer)
+{
+    peer->gap_ignored = true;
+    peer->stamp = 0;
+}
+
+/* Every member wakes once per heartbeat interval. The quarter allows for the timer's precision. */
+void local_advance(struct local *my, uint64_t now)
+{
+    if (my->started && now > my->now + my->config.heartbeat_ns + my->config.heartbeat_ns / 4)
+        my->resumed_ns = now;
+    my->now = max_u64(my->now, now);
 }
 
 void peers_excuse(struct local *my, const struct slow_entry *slow, uint64_t now)
@@ -220,6 +234,9 @@ uint64_t peer_echo(const struct local *my, const struct peer *peer)
 
 void peer_measure(struct local *my, struct peer *peer, uint64_t stamp, uint64_t echo)
 {
+    /* Only the peer's own clock shows whether it stalled at the same time as this member. */
+    if (peer->stamp != 0 && stamp > peer->stamp && peer->stamp_ns < my->resumed_ns)
+        delays_observe(&peer->delays, &my->config, my->now, stamp - peer->stamp);
     peer->stamp = stamp;
     peer->stamp_ns = my->now;
     if (echo == 0 || echo > my->now)

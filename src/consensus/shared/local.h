@@ -36,7 +36,8 @@ struct peer {
     uint64_t stamp_ns;         /* which came then */
     uint64_t round_trip_ns;
     uint64_t distance_ns; /* the round trip without queueing: the last sample, if that is shorter */
-    bool link_changed;    /* its link went down or came up since its last message */
+    bool gap_ignored;     /* the gap before its next message is no delay of its own */
+    struct delays delays;
     uint32_t allowances_count;
     struct allowance allowances[ALLOWANCES_MAX]; /* for slots above applied_upto, oldest first */
 };
@@ -56,7 +57,7 @@ struct local {
     uint64_t told_upto;             /* some leader said that all is chosen up to here */
     struct peer peers[MEMBERS_MAX]; /* by place */
     struct engine_counters counters;
-    struct delays delays;
+    uint64_t resumed_ns; /* when the last stall of this member ended; 0: there was none */
 };
 
 /* A leader says how far all is chosen. Whoever leads later, in a higher ballot, has the same there.
@@ -94,6 +95,10 @@ static inline member_set peer_bit(const struct peer *peer)
 
 /* A message came. `state`: it says how things are now; others may have been overtaken. */
 void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bool state);
+/* The peer's current silence is a failure, and says nothing about its delays. */
+void peer_ignore_gap(struct peer *peer);
+/* Advances the clock, and notices if this member has stalled since its last input. */
+void local_advance(struct local *my, uint64_t now);
 /* Excuses the silence of the peers that were heard at the last input; `now` is that of this one. */
 void peers_excuse(struct local *my, const struct slow_entry *slow, uint64_t now);
 /* The longest silence since its last message that a peer is allowed; 0 if none is excused now. */

@@ -94,7 +94,36 @@ static void failures_do_not_slow_the_next_failover(void **state)
     for (uint32_t member = 0; member < 3; member++)
         stall(&s, 1U << member, 3 * SECONDS);
     s.leader = (uint32_t)cluster_run_until_leader(s.c, SECONDS);
+    stall(&s, 1U << (s.leader + 1) % 3, 3 * SECONDS);
+    cluster_transfer(s.c, s.leader, (s.leader + 1) % 3);
+    cluster_run(s.c, 2 * SECONDS);
+    s.leader = (uint32_t)cluster_run_until_leader(s.c, SECONDS);
     assert_in_range(silence_leader(&s), 100 * MS, 300 * MS);
+    finish(&s);
+}
+
+static void a_follower_s_pause_does_not_slow_the_next_failover(void **state)
+{
+    (void)state;
+    for (uint64_t ms = 250; ms < 1000; ms += 100) {
+        struct scene s = begin(ms, ALL);
+        stall(&s, 1U << (s.leader + 1) % 3, ms * MS);
+        stall(&s, 1U << (s.leader + 2) % 3, ms * MS);
+        assert_in_range(silence_leader(&s), 100 * MS, 300 * MS);
+        finish(&s);
+    }
+}
+
+/* Each leader resumes as soon as it has been replaced, and leads again later. */
+static void the_gap_that_replaced_a_leader_is_forgotten(void **state)
+{
+    struct scene s = begin(9, ALL);
+    (void)state;
+    for (int i = 0; i < 10; i++) {
+        assert_in_range(silence_leader(&s), 100 * MS, 300 * MS);
+        cluster_run(s.c, 5 * SECONDS);
+        s.leader = (uint32_t)cluster_run_until_leader(s.c, SECONDS);
+    }
     finish(&s);
 }
 
@@ -106,6 +135,8 @@ static void a_quick_restart_does_not_slow_the_next_failover(void **state)
     cluster_run(s.c, 400 * MS);
     cluster_restart(s.c, (s.leader + 1) % 3);
     cluster_run(s.c, 3 * SECONDS);
+    cluster_transfer(s.c, s.leader, (s.leader + 1) % 3);
+    cluster_run(s.c, 2 * SECONDS);
     s.leader = (uint32_t)cluster_run_until_leader(s.c, SECONDS);
     assert_in_range(silence_leader(&s), 100 * MS, 300 * MS);
     finish(&s);
@@ -216,6 +247,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_silent_leader_is_replaced_in_300_ms),
         cmocka_unit_test(failures_do_not_slow_the_next_failover),
+        cmocka_unit_test(a_follower_s_pause_does_not_slow_the_next_failover),
+        cmocka_unit_test(the_gap_that_replaced_a_leader_is_forgotten),
         cmocka_unit_test(a_quick_restart_does_not_slow_the_next_failover),
         cmocka_unit_test(a_thawed_member_does_not_take_its_backlog_for_distance),
         cmocka_unit_test(a_new_leader_gets_the_full_timeout),
