@@ -76,7 +76,8 @@ static bool can_report_to(const struct divergence *d, const struct sim_member *f
 {
     const struct link *link = &d->sim->links[from->place][to->place];
     return from->healed && member_works(from) && link->up && !link->cut &&
-           link->lives[1] == to->life && machine_slot(from->replica->machine) >= d->slot &&
+           d->sim->now >= d->sim->sick.drained_ns && link->lives[1] == to->life &&
+           machine_slot(from->replica->machine) >= d->slot &&
            metadata_of(from->replica, (uint16_t)(to->place + 1)).level >= REPORT_LEVEL;
 }
 

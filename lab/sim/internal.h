@@ -132,9 +132,11 @@ struct sim_member {
     uint64_t turns;
     uint64_t blocked_until; /* a slow apply ends then; the rest of its step happens at that time */
     uint64_t apply_ns;      /* how long the entry that is being applied takes */
+    uint64_t cpu_ns;        /* spent in slow applies */
     uint64_t disk_slow_until;
-    uint64_t disk_stalled_until; /* the last job that began in that time ends */
     uint64_t disk_full_until;
+    enum sickness sickness;
+    uint64_t severity; /* bytes a second if it is throttled; otherwise a sync's time, or a period */
     uint32_t disk_hangs; /* a bit for each queue: its jobs are not done */
 };
 
@@ -164,6 +166,7 @@ enum phase {
     PHASE_SAFETY,   /* everything may fail */
     PHASE_LIVENESS, /* a quorum is healed, the others stay as they are */
     PHASE_RECOVERY, /* all are healed that can be */
+    PHASE_SICKNESS, /* a minority stays sick; PHASE_RECOVERY follows again */
     PHASE_QUIET,    /* the clients ask nothing any more */
     PHASE_OVER,
 };
@@ -179,6 +182,30 @@ struct nemesis {
     uint64_t quiet_slot;
     uint64_t partition; /* number of the last one */
     bool partitioned;   /* it is on */
+};
+
+/* --- sick.c ---------------------------------------------------------------------------------- */
+
+struct sick_write {
+    struct request request;
+    uint64_t life;     /* of the member that it was submitted to */
+    uint64_t since_ns; /* 0: it has ended */
+    uint64_t next_ns;
+    bool failed;
+};
+
+struct sick {
+    uint64_t began_ns;   /* 0: no member has fallen sick yet */
+    uint64_t steady_ns;  /* since when the healthy members serve without a fault */
+    uint64_t drained_ns; /* when throttled links will have sent what they held at the cure */
+    const struct sim_member *leader;
+    struct sick_write writes[SIM_MEMBERS_MAX];
+};
+
+enum sick_outcome {
+    SICK_WAITING,
+    SICK_SERVED,
+    SICK_UNSERVED,
 };
 
 #define SIM_ERAS 256u
@@ -203,6 +230,7 @@ struct sim {
     const char *seeds[SIM_MEMBERS_MAX]; /* the current address of each machine */
     uint64_t addresses_slot;            /* of the log, which these reflect */
     struct nemesis nemesis;
+    struct sick sick;
     struct era newest; /* that any member has entered, */
     struct configuration before;
     struct workload *workload;
@@ -230,6 +258,18 @@ struct sim {
 void divergence_start(struct sim *sim);
 /* False while a member has yet to notice that a difference began or ended. */
 bool divergence_settled(const struct sim *sim);
+
+/* sick.c */
+/* Makes a minority sick, once in a run. False if the run has no sickness, or no member to spare. */
+bool sickness_begin(struct sim *sim);
+/* Lets the healthy members write, and judges their service. */
+enum sick_outcome sickness_watch(struct sim *sim);
+/* A member that is cut from the leader need not be served if no healthy voter reaches more members
+ * than the leader does. It could then just as well be the sick one. */
+bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
+                      const struct sim_member *leader);
+/* Ends all but the cuts of its links, and a pause. */
+void sickness_cure(struct sim_member *m);
 
 /* regions.c */
 /* What a message takes at least. */

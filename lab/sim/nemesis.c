@@ -1,9 +1,10 @@
 /* The nemesis: what goes wrong when, and the judgement after it. First the safety phase, in which
  * everything may fail that the seed has drawn. Then a random quorum is healed, the others stay in
  * whatever state they are in, and the quorum must make progress through each of its members. Then
- * all are healed that can be, and must end alike.
+ * all are healed that can be. In some runs a minority then falls sick (sick.c), and is healed
+ * again. All must end alike.
  *
- * Invariant: nothing new is done to anybody after the safety phase. */
+ * Invariant: no data is lost or damaged after the safety phase. */
 #include "replica/membership/membership.h"
 #include "replica/recovery/state.h"
 #include "sim/internal.h"
@@ -367,6 +368,7 @@ static void heal(struct sim *sim, struct sim_member *m)
     m->healed = true;
     m->batches_before = m->state == MEMBER_UP ? m->replica->counts.batches : 0;
     m->disk_slow_until = m->disk_full_until = 0;
+    sickness_cure(m);
     member_resume(m);
     if (m->state == MEMBER_DOWN)
         member_boot_later(m, draw_between(prng_of(sim), 0, 100 * MS));
@@ -537,8 +539,7 @@ static bool excused(struct sim *sim, const struct sim_member *m)
         const struct sim_member *leader = &sim->members[i];
         if ((followed != NODE_NONE && followed != i + 1) || !member_works(leader) ||
             leader->replica->role != ROLE_LEADER ||
-            (!sim->links[i][m->place].cut && !sim->links[m->place][i].cut &&
-             !writes_late(sim, m, leader)))
+            (!sickness_excuses(sim, m, leader) && !writes_late(sim, m, leader)))
             continue;
         for (uint32_t k = 0; k < sim->options.members; k++) {
             const struct sim_member *other = &sim->members[k];
@@ -703,6 +704,27 @@ static bool all_down(const struct sim *sim)
     return true;
 }
 
+static void recovery_end(struct sim *sim)
+{
+    if (sickness_begin(sim)) {
+        phase_set(sim, PHASE_SICKNESS);
+        return;
+    }
+    phase_set(sim, PHASE_QUIET);
+    workload_stop(sim->workload);
+}
+
+static void watch_sickness(struct sim *sim)
+{
+    enum sick_outcome outcome = sickness_watch(sim);
+    if (outcome == SICK_UNSERVED)
+        explain(sim, "a sick minority keeps the healthy members from serving");
+    if (outcome != SICK_SERVED)
+        return;
+    phase_set(sim, PHASE_RECOVERY);
+    heal_all(sim);
+}
+
 static void watch_phase(struct sim *sim)
 {
     struct nemesis *n = &sim->nemesis;
@@ -724,13 +746,15 @@ static void watch_phase(struct sim *sim)
         break;
     case PHASE_RECOVERY:
         if (progressed_and_converged(sim) && !compression_awaited(sim)) {
-            phase_set(sim, PHASE_QUIET);
-            workload_stop(sim->workload);
+            recovery_end(sim);
         } else if (doomed(sim)) {
             surrender(sim);
         } else if (late) {
             explain(sim, "not all recover");
         }
+        break;
+    case PHASE_SICKNESS:
+        watch_sickness(sim);
         break;
     case PHASE_QUIET:
         if (settled(sim) && divergence_settled(sim))

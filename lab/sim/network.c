@@ -44,7 +44,8 @@ static struct prng *prng_of(struct sim *sim)
 /* A link between two members that are both to make progress has no faults any more. */
 static bool faulty(const struct sim *sim, uint32_t from, uint32_t to)
 {
-    return !sim->members[from].healed || !sim->members[to].healed;
+    return sim->nemesis.phase != PHASE_SICKNESS &&
+           (!sim->members[from].healed || !sim->members[to].healed);
 }
 
 /* --- Connections ----------------------------------------------------------------------------- */
@@ -212,6 +213,15 @@ static bool throttled(const struct sim *sim, const struct packet *packet)
            (sim->now < o->safety_ns || packet->bytes[0] == MESSAGE_SNAPSHOT_CHUNK);
 }
 
+/* The bytes a second that the link of a sick member carries; 0: there is no such limit. */
+static uint64_t sick_bandwidth(const struct sim *sim, const struct packet *packet)
+{
+    const struct sim_member *m = &sim->members[packet->from];
+    if (m->sickness != SICK_THROTTLED)
+        m = &sim->members[packet->to];
+    return m->sickness == SICK_THROTTLED ? m->severity : 0;
+}
+
 static bool stalled(const struct sim_options *o, uint64_t at)
 {
     return o->stall_ns != 0 && o->flow_ns != 0 && at % (o->flow_ns + o->stall_ns) >= o->flow_ns;
@@ -270,7 +280,10 @@ static void launch(struct sim *sim, struct packet *packet, bool ordered)
     uint64_t bytes = packet->head_size + packet->entry_size;
     uint64_t sent = max_u64(sim->now, sim->members[packet->from].blocked_until);
     uint64_t leaves = max_u64(sent, link->busy_until);
-    if (throttled(sim, packet))
+    uint64_t limit = sick_bandwidth(sim, packet);
+    if (limit != 0)
+        leaves = link->busy_until = leaves + bytes * SECONDS / limit;
+    else if (throttled(sim, packet))
         leaves = link->busy_until = transmitted_at(&sim->options, leaves, bytes);
     link->bytes_sent += bytes;
     uint64_t at = leaves + regions_delay_ns(&sim->options, packet->from, packet->to) +

@@ -92,6 +92,7 @@ static const struct field fields[] = {
     RATE(restore),
     RATE(diverge),
     RATE(bit_flip),
+    NUMBER(sickness, SICK_NONE, SICK_ANY),
     WIDE(down_ns, 1, 1000 * SECONDS),
     NUMBER(drift, 0, 500000),
     RATE(jump),
@@ -359,6 +360,7 @@ void sim_options_calm(struct sim_options *o)
     o->pause = o->wipe = o->mistake = o->restore = o->bit_flip = 0;
     o->damage_all_copies = false;
     o->slow_apply_ns = 0;
+    o->sickness = SICK_NONE;
 }
 
 /* Some seeds are calm: what happens without any fault must be right too, and fast. */
@@ -489,6 +491,12 @@ static void draw_slow_applies(struct sim_options *o)
         o->slow_apply_ns = draw_logarithmic(&prng, 10 * MS, 2 * SECONDS);
 }
 
+static void draw_sickness(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 83);
+    o->sickness = draw_percent(&prng, 40) ? SICK_ANY : SICK_NONE;
+}
+
 static void draw_consul(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 51);
@@ -554,6 +562,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_slow_links(options);
     draw_adaptive(options);
     draw_slow_applies(options);
+    draw_sickness(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
 }
@@ -590,6 +599,7 @@ void sim_options_move(struct sim_options *o, enum sim_move move)
     o->founders = o->ranks = o->regions = o->slow_links = o->old = o->diverge = 0;
     o->clients = o->watchers = o->lockers = 0;
     o->stream_clients = o->znode_clients = o->consul_clients = 0;
+    o->sickness = SICK_NONE;
     o->damage_all_copies = false;
     o->quota_bytes = UINT64_MAX;
     draw_move_workload(&prng, o);

@@ -18,6 +18,18 @@ enum sim_move {
     MOVE_ETCD,  /* all keys of a model of etcd */
 };
 
+/* What a minority suffers from in the last part of the liveness phase (sick.c). */
+enum sickness {
+    SICK_NONE,
+    SICK_HUNG,       /* its disk completes nothing */
+    SICK_SLOW_DISK,  /* each sync takes up to three election timeouts */
+    SICK_STARVED,    /* it runs for 3% of the time */
+    SICK_THROTTLED,  /* its links carry a few kB a second */
+    SICK_CUT,        /* some of its links carry nothing */
+    SICK_RESTARTING, /* it is killed and started again, in a loop */
+    SICK_ANY,        /* each sick member has one of these */
+};
+
 struct sim_options {
     uint64_t seed;
     uint32_t members; /* 1-7 machines */
@@ -74,7 +86,8 @@ struct sim_options {
     uint32_t old;      /* begins with the version before, and is upgraded at some start */
     uint32_t diverge;  /* per 100 ms, once: its store differs; 0: members send no reports either */
     uint32_t bit_flip; /* per use of an entry: a bit flips in its memory (memory_faults.c) */
-    uint64_t down_ns;  /* mean time until it is started again */
+    enum sickness sickness;
+    uint64_t down_ns; /* mean time until it is started again */
 
     /* Clocks. */
     uint32_t drift;         /* each member's clock runs up to so many millionths faster or slower */

@@ -39,6 +39,7 @@ void slow_apply_end(struct sim_member *m)
         return;
     sim->result->faults++;
     sim->blocked_ns += m->apply_ns;
+    m->cpu_ns += m->apply_ns;
     m->blocked_until = max_u64(m->blocked_until, sim->now) + m->apply_ns;
     m->apply_ns = 0;
     member_pause(m);

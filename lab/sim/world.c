@@ -58,6 +58,11 @@ static uint64_t op_wall(struct world *world)
     return sim_wall_ms(now) - error + drawn % (2 * error + 1);
 }
 
+static uint64_t op_cpu(struct world *world)
+{
+    return member_of(world)->cpu_ns;
+}
+
 static uint64_t op_random(struct world *world)
 {
     return prng_next(&member_of(world)->sim->streams[STREAM_MEMBERS]);
@@ -165,6 +170,8 @@ static uint64_t disk_time(struct sim_member *m, const struct disk_job *job)
     if (!syncs)
         mean = mean / 8 + 1;
     uint64_t took = mean / 4 + draw_exponential(&sim->streams[STREAM_DISK], mean);
+    if (syncs && m->sickness == SICK_SLOW_DISK)
+        return took + m->severity;
     return sim->now < m->disk_slow_until ? 100 * took : took;
 }
 
@@ -172,8 +179,6 @@ static void queue_start(struct sim_member *m, uint64_t queue)
 {
     struct disk_job *job = container_of(m->queues[queue].next, struct disk_job, link);
     job->took_ns = disk_time(m, job);
-    if (m->sim->now < m->disk_slow_until)
-        m->disk_stalled_until = max_u64(m->disk_stalled_until, m->sim->now + job->took_ns);
     struct sim_event event = {
         .kind = EVENT_DISK, .place = m->place, .argument = m->life << 1 | queue};
     event_push(m->sim, m->sim->now + job->took_ns, &event);
@@ -243,6 +248,7 @@ void world_init(struct sim_member *m)
     static const struct world_ops ops = {.now = op_now,
                                          .wall_ms = op_wall,
                                          .wall_error_ms = op_wall_error,
+                                         .cpu_ns = op_cpu,
                                          .random = op_random,
                                          .arm = op_arm,
                                          .set_peers = op_set_peers,

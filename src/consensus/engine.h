@@ -94,6 +94,7 @@ struct input {
     bool anew;
     uint8_t type;
     struct slow_entry slow; /* on any input */
+    member_set sick;        /* on any input: members that others should not wait for; only a hint */
     struct lsn lsn;
     uint64_t slot;
     uint64_t token;

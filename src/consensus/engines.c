@@ -29,6 +29,7 @@ static bool note_input(struct local *my, const struct input *input)
         input->kind == INPUT_HEARD || input->kind == INPUT_BACKLOG || input->kind == INPUT_PEER;
     struct peer *peer = of_peer ? local_peer(my, input->from) : NULL;
     my->again = false;
+    my->sick = input->sick;
     if (input->slow.allowance_ns > 0)
         peers_excuse(my, &input->slow, input->now);
     local_advance(my, input->now);

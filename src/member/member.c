@@ -247,6 +247,7 @@ static void open_monitor(struct local_member *m)
                                               .world = real_world_world(m->real),
                                               .replica = m->replica,
                                               .mem = mem_system(),
+                                              .log_lines_dropped = log_lines_dropped,
                                               .directory = m->config.directory,
                                               .metrics_url = urls.count > 0 ? urls.of[0] : ""});
 }

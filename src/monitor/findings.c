@@ -231,6 +231,35 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
             stuck ? report->disk_wait_ms : report->sync_median_us / 1000, name);
 }
 
+/* A member that gets little CPU also answers late, so that cause is checked first. */
+static void find_speed(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const struct view_member *member = &view->members[place];
+    const char *name = member->name;
+    if (member->report.starved)
+        add(verdict, "little CPU", PLACE(place),
+            "%s gets little CPU: it often has to wait 20 ms or more before it runs\n"
+            "Raise or remove the CPU limit of %s, and check its machine for other workloads, "
+            "swapping and steal time.",
+            name, name);
+    else if (member->slow_ms > 0 && member->report.votes)
+        add(verdict, "slow link", PLACE(place),
+            "%s answers its peers late: its round trips take %" PRIu64 " ms longer than usual\n"
+            "Check the network of %s for bandwidth limits, congestion and packet loss, and its "
+            "machine for CPU limits.",
+            name, member->slow_ms, name);
+}
+
+static void find_log(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const char *name = view->members[place].name;
+    if (view->members[place].report.log_blocked)
+        add(verdict, "blocked log", PLACE(place),
+            "%s is dropping log lines: its log output is blocked or full\n"
+            "Check the log collector or the file that receives the log of %s.",
+            name, name);
+}
+
 static bool has_diverged(const struct view *view, uint32_t place)
 {
     const struct view_member *member = &view->members[place];
@@ -392,8 +421,8 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
 /* The worst comes first, and causes before what follows: a cut link before the lag. */
 void verdict_find(const struct view *view, struct cluster_verdict *verdict)
 {
-    static void (*const checks[])(const struct view *, uint32_t,
-                                  struct cluster_verdict *) = {find_disk, find_state, find_clock};
+    static void (*const checks[])(const struct view *, uint32_t, struct cluster_verdict *) = {
+        find_disk, find_speed, find_state, find_clock, find_log};
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         verdict->differing |= has_diverged(view, i) ? PLACE(i) : 0;
         if (has_diverged(view, i) && view->configuration->count == 1)
@@ -420,6 +449,12 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
         const struct view_member *member = &view->members[i];
         if (member->trouble == LINK_TLS || member->trouble == LINK_REJECTED)
             find_refusal(view, i, verdict);
+        else if (member->restarts > 0)
+            add(verdict, "restarting", PLACE(i),
+                "%s keeps restarting: it has restarted %" PRIu32 " times in a row\n"
+                "Read the end of its log from before a restart. If that ends abruptly, look for an "
+                "out-of-memory kill or a failing liveness probe, which should use /livez.",
+                member->name, member->restarts);
         else if (!(verdict->alive & PLACE(i)))
             find_absent(view, i, verdict);
         else if (!member->reported && !member->older && (verdict->hears[view->self] & PLACE(i)))

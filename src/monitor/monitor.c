@@ -40,7 +40,9 @@ struct monitor {
     struct report own;
     uint64_t gist; /* of the report that was sent last */
     struct comparison comparison;
-    uint64_t logged_ns; /* when a differing state was last logged; 0: never */
+    uint64_t logged_ns;      /* when a differing state was last logged; 0: never */
+    uint64_t log_dropped;    /* lines, at the last sample */
+    uint64_t log_dropped_ns; /* when that number last grew */
 
     uint64_t samples_count; /* ever; the two rings are indexed by it */
     struct sample samples[HISTORY_S];
@@ -104,6 +106,7 @@ static void observe(struct monitor *m)
     own->installing = status->installing;
     own->catching_up = status->catching_up;
     own->diverged = status->diverged;
+    own->starved = status->starved;
     own->disk_full = status->journal.full;
     own->disk_wait_ms = status->disk_wait_ns / MILLISECOND;
     own->stalled_ms = ms_since(m, m->progress_ns);
@@ -154,6 +157,11 @@ static void measure(struct monitor *m, uint64_t elapsed_ms)
     own->writes = (writes * 1000 + elapsed_ms / 2) / elapsed_ms;
     /* Asked every second, the kernel answers from its cache of names, however slow the disk is. */
     own->directory_lost = access(m->identity_path, F_OK) != 0 && errno == ENOENT;
+    uint64_t dropped = m->config.log_lines_dropped();
+    if (dropped != m->log_dropped)
+        m->log_dropped_ns = replica_now(m->config.replica);
+    m->log_dropped = dropped;
+    own->log_blocked = dropped > 0 && ms_since(m, m->log_dropped_ns) < LOG_AGAIN_MS;
     memcpy(oldest, syncs, sizeof m->syncs[0]);
     memcpy(m->commits, status->counts.commit_ns.buckets, sizeof m->commits);
     m->writes = status->counts.writes;
@@ -167,6 +175,8 @@ static void view_peer(const struct monitor *m, const struct replica_peer *peer,
     const struct replica_contact *contact = peer->contact;
     const struct world_link *link = &peer->link;
     member->older = is_older(peer);
+    member->slow_ms = peer->slow_ns / MILLISECOND;
+    member->restarts = peer->restarts >= RESTART_LOOP ? peer->restarts : 0;
     member->trouble = link->trouble;
     member->reason = link->reason;
     if (contact == NULL ||
@@ -232,6 +242,7 @@ static void view_reports(struct monitor *m)
         view->self = i;
         view->members[i].reported = true;
         view->members[i].report = m->own;
+        view->members[i].slow_ms = m->status.slow_ns / MILLISECOND;
     }
     for (uint32_t i = 0; i < m->status.peers_count; i++) {
         int place = configuration_place(configuration, m->status.peers[i].node);

@@ -16,6 +16,7 @@ struct monitor_config {
     struct world *world;
     struct replica *replica;
     struct mem *mem;
+    uint64_t (*log_lines_dropped)(void);
     const char *directory;   /* of the member's data */
     const char *metrics_url; /* where it serves pages alone; empty: nowhere */
 };

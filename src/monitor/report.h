@@ -36,6 +36,8 @@ struct report {
     uint64_t catching_up;
     uint64_t majority_slot;   /* at which it has seen a majority of the voters agree; 0: none */
     uint64_t majority_digest; /* their slot_digests.state there */
+    uint64_t starved;         /* 0 or 1: it is often kept waiting for a CPU */
+    uint64_t log_blocked;     /* 0 or 1: it has dropped log lines in the last minute */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -78,6 +78,8 @@ static void find_able(struct judge *judge, member_set alive)
         judge->able |= PLACE(i);
         if (judge->linked[i] == PLACE(i) && !quorum_phase2(judge->quorums, PLACE(i)))
             continue; /* for the others it has failed already */
+        if (member->restarts > 0)
+            continue;
         if (member->reported
                 ? !report->diverged && !report->directory_lost && member->lag_s < LAGGING_S
                 : member->older)

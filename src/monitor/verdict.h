@@ -30,6 +30,8 @@ struct view_member {
     struct report report;
     uint64_t report_age_ms;
     uint64_t round_trip_us;
+    uint64_t slow_ms;          /* by how much it answers late, if that makes it sick; otherwise 0 */
+    uint32_t restarts;         /* in a row, if it restarts in a loop; otherwise 0 */
     uint64_t lag_slots;        /* behind the furthest member, */
     uint64_t lag_s;            /* which was there so long ago */
     int64_t clock_ahead_ms;    /* of the judge's */

@@ -66,6 +66,7 @@ struct replica {
     bool store_work;               /* storage/: a compaction may have work */
     bool quorum_disks_full;        /* storage/: no quorum of peers has disk space */
     struct snapshot_info snapshot; /* catchup/, storage/ at boot: the newest published one */
+    member_set sick;               /* health/: members that are much slower than another voter */
     uint16_t lessor_node;          /* membership/: according to the log; NODE_NONE: none yet */
     uint64_t lessor_round;
     struct replica_counts counts; /* any part */
@@ -94,6 +95,8 @@ struct replica {
     struct cluster_version *version;
     struct admission *admission;
     struct log_clock *log_clock;
+    struct probes *probes;
+    struct health *health;
     struct discovery *discovery;
     struct peers *peers;
     struct removal *removal;

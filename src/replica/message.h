@@ -28,7 +28,8 @@ enum message_kind {
     MESSAGE_GREET = 12,
     MESSAGE_FULL = 13,     /* its sender's disk is full: for some seconds it takes no entries */
     MESSAGE_FOUNDING = 14, /* inner: a head of Paxos at the first start; payload: a charter */
-    MESSAGE_REPORT = 15,   /* id: its sender's clock; echo, wall_ms; inner: how its sender is */
+    MESSAGE_REPORT = 15,   /* id: its sender's clock; echo, wall_ms; inner: how its sender is.
+                            * Or no inner, and a payload: a health probe */
     MESSAGE_KIND_LAST = MESSAGE_REPORT,
 };
 

@@ -155,6 +155,8 @@ struct machine *replica_machine(const struct replica *replica);
  * be answered from them. Every request fails with INSTALLING, and replica_recent is false. */
 bool replica_installing(const struct replica *replica);
 
+#define RESTART_LOOP 3 /* so many restarts in a row are a loop */
+
 struct replica_peer {
     const struct replica_contact
         *contact;   /* borrowed for this loop iteration; NULL: no report yet */
@@ -164,6 +166,8 @@ struct replica_peer {
     bool up;
     uint64_t slot; /* last slot that it reported as chosen */
     uint64_t round_trip_ns;
+    uint64_t slow_ns;       /* by how much it answers late, if that makes it sick; otherwise 0 */
+    uint32_t restarts;      /* in a row, each soon after the last; 0 once it stays up */
     struct world_link link; /* the traffic since it became a peer */
 };
 
@@ -268,6 +272,8 @@ struct replica_status {
     uint64_t ballots_burned;
     uint64_t leaderless_ns; /* how long no leader has been known; 0: there is one */
     uint64_t disk_wait_ns;  /* how long records have waited without any becoming durable */
+    uint64_t slow_ns;       /* as in struct replica_peer */
+    bool starved;           /* it is often kept waiting for a CPU */
     uint64_t quota_bytes;
     bool compresses;              /* this member compresses values */
     uint64_t compression_backlog; /* bytes that it has yet to compress */

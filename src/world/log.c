@@ -34,6 +34,7 @@ enum {
 };
 
 /* They stand for standard error in every log that writes there. */
+static _Atomic uint64_t lines_dropped;
 static struct log outputs[LOG_OUTPUTS_MAX + 1]; /* standard error always fits */
 static size_t outputs_count;
 static int journal_fd = -1;
@@ -129,8 +130,15 @@ static void log_put_counted(struct log *log, const char *level, const char *call
                     "log lines were dropped because the log output was blocked", count))
             log->dropped = 0;
     }
-    if (!log_put(log, level, caller, message, fields))
-        log->dropped++;
+    if (log_put(log, level, caller, message, fields))
+        return;
+    log->dropped++;
+    lines_dropped++;
+}
+
+uint64_t log_lines_dropped(void)
+{
+    return lines_dropped;
 }
 
 static void log_distribute(struct log *log, const char *level, const char *caller,

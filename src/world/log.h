@@ -27,6 +27,8 @@ struct log {
  * nothing. */
 void log_write(struct log *log, enum log_level level, const char *caller, const char *message,
                const char *fields);
+/* The lines that all logs of this process have dropped since its start. */
+uint64_t log_lines_dropped(void);
 /* The line for a given time, newline included. Fields that do not fit are left out, whole, and
  * "truncated":true stands for them. `level` is a word: "debug", "info", "warn", "error", "fatal".
  */

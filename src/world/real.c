@@ -32,6 +32,14 @@ static uint64_t real_now(struct world *world)
     return real_world_now();
 }
 
+static uint64_t real_cpu_ns(struct world *world)
+{
+    struct timespec used;
+    (void)world;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * 1000000000 + (uint64_t)used.tv_nsec;
+}
+
 static uint64_t real_wall_ms(struct world *world)
 {
     (void)world;
@@ -201,6 +209,7 @@ static const struct world_ops real_ops = {
     .now = real_now,
     .wall_ms = real_wall_ms,
     .wall_error_ms = real_wall_error_ms,
+    .cpu_ns = real_cpu_ns,
     .random = real_random,
     .arm = real_arm,
     .send = real_send,

@@ -122,6 +122,8 @@ struct world_ops {
     uint64_t (*wall_ms)(struct world *world);
     /* How far that is from the true time at most; 0, or no function: nobody knows. */
     uint16_t (*wall_error_ms)(struct world *world);
+    /* The CPU time that the calling thread has used. NULL in a world that does not count it. */
+    uint64_t (*cpu_ns)(struct world *world);
     uint64_t (*random)(struct world *world);
     /* on_timer will be called at or after `deadline` (once); replaces the earlier deadline. */
     void (*arm)(struct world *world, uint64_t deadline);

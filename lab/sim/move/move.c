@@ -30,21 +30,17 @@ bool move_over(const struct move *move)
     return move->stage == STAGE_OVER;
 }
 
-/* A disk job that began while the disk was slow can last for many seconds after it is healed. */
-static bool recovered(const struct sim *sim)
+static bool recovered(const struct move *move)
 {
-    for (uint32_t i = 0; i < sim_members(sim); i++) {
-        if (sim->members[i].disk_stalled_until > sim->now)
-            return false;
-    }
-    return sim->nemesis.phase >= PHASE_QUIET;
+    return move->sims[TARGET]->nemesis.phase >= PHASE_QUIET &&
+           (from_etcd(move) || move->sims[SOURCE]->nemesis.phase >= PHASE_QUIET);
 }
 
 static bool stage_done(const struct move *move)
 {
     switch (move->stage) {
     case STAGE_FAULTS:
-        return recovered(move->sims[TARGET]) && (from_etcd(move) || recovered(move->sims[SOURCE]));
+        return recovered(move);
     case STAGE_ORPHANED:
         return move->probed;
     case STAGE_FINISH:

@@ -51,7 +51,7 @@ static bool should_be_fast(const struct fastpaxos *f)
         return false; /* a proposer would deliver without waiting for them */
     if (local_phase2(&p->my, p->my.self))
         return false; /* it decides alone: classic rounds take one round trip as well */
-    return multipaxos_capacity(p) > 0 && fastpaxos_quorum(f, present(f));
+    return multipaxos_capacity(p) > 0 && fastpaxos_quorum(f, present(f) & ~p->my.sick);
 }
 
 void fastpaxos_pump_mode(struct fastpaxos *f, struct effects *fx)

@@ -71,7 +71,8 @@ void mencius_on_claim(struct mencius *m, struct peer *peer,
         member->unfit_ticks = 0;
     else if (member->unfit_ticks <= patience(&p->my))
         member->unfit_ticks += 2; /* each tick takes one off */
-    if (member->turn_from == 0 && reaches && keeps_up && m->barred_ticks[peer->place] == 0)
+    bool barred = m->barred_ticks[peer->place] > 0 || (p->my.sick & peer_bit(peer)) != 0;
+    if (member->turn_from == 0 && reaches && keeps_up && !barred)
         member->turn_from = m->index > p->barrier ? m->index : p->barrier + 1;
     if (member->turn_from == 0)
         return;
@@ -126,13 +127,16 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
         return;
     const struct mencius_member *own = &m->members[p->my.place];
     member_set connected = peers_connected(&p->my);
-    bool gone = ((connected & ~m->lost) >> owner & 1) == 0 ||
+    /* Phase 1 must not depend on a sick owner, or the revocation would only add to the wait. */
+    bool sick = (p->my.sick >> owner & 1) != 0 && local_suffice(&p->my, connected & ~p->my.sick);
+    bool gone = sick || ((connected & ~m->lost) >> owner & 1) == 0 ||
                 m->members[owner].unfit_ticks >= patience(&p->my);
     bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my);
-    if ((gone || (overdue && !m->laboured)) && local_suffice(&p->my, connected)) {
+    bool slow = m->laboured || (p->my.sick & p->my.self) != 0;
+    if ((gone || (overdue && !slow)) && local_suffice(&p->my, connected)) {
         /* If the owner has delivered the slot, it is this member that lags. */
         bool waited = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my) / 2;
-        if (waited && p->my.peers[owner].delivered_upto < slot)
+        if (sick || (waited && p->my.peers[owner].delivered_upto < slot))
             m->barred_ticks[owner] = BARRED_TIMEOUTS * patience(&p->my);
         multipaxos_step_down(p);
         multipaxos_prepare(p, fx);

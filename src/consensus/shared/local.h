@@ -48,6 +48,7 @@ struct local {
     member_set self;
     member_set everybody;
     member_set voters;
+    member_set sick; /* as the last input said */
     uint64_t now;
     struct lsn durable;
     bool started;

@@ -5,6 +5,7 @@
 #include "replica/loop/loop.h"
 
 #include "replica/catchup/catchup.h"
+#include "replica/health/health.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/recovery.h"
@@ -58,7 +59,7 @@ static void on_trusted(struct replica *r, uint16_t from, const struct message *m
         return; /* as if the link had lost it */
     switch (m->kind) {
     case MESSAGE_ENGINE:
-        if (check_configuration(r, from, m))
+        if (check_configuration(r, from, m) && !handover_ignores(r, index))
             replica_step(
                 r, (struct input){INPUT_MESSAGE, .from = from, .head = m->inner, .entry = entry});
         break;
@@ -91,7 +92,10 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
     enum status status = message_decode(head, &message);
     if (status == STATUS_UNSUPPORTED)
         version_on_unknown_message(r, from);
-    if (status == STATUS_OK && message.kind == MESSAGE_REPORT && index >= 0)
+    bool report = status == STATUS_OK && message.kind == MESSAGE_REPORT && index >= 0;
+    if (report && message.inner.size == 0)
+        probes_on_message(r, index, &message, blob_bytes(entry));
+    else if (report)
         status_on_report(r, index, &message);
     if (status != STATUS_OK || r->failed || message.kind == MESSAGE_REPORT)
         return;

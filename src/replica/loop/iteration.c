@@ -8,6 +8,7 @@
 
 #include "replica/catchup/catchup.h"
 #include "replica/clock/clock.h"
+#include "replica/health/health.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/reads/reads.h"
@@ -101,8 +102,16 @@ static void hand_over(struct replica *r, uint64_t now)
     if (handover_by_request(r, now, &node))
         transfer(r, node);
     finish_stop(r, now);
-    if (handover_by_stall(r, now, &node))
+    if (!health_tick(r, now))
+        return;
+    if (handover_by_health(r, now, &node))
         transfer(r, node);
+    member_set ignored = handover_begin_ignoring(r, now);
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        if ((ignored >> i & 1) != 0 && handover_ignores(r, (int)i)) /* unless a step reconfigured */
+            replica_step(r,
+                         (struct input){INPUT_PEER, .from = r->era.configuration.members[i].node});
+    }
 }
 
 static void maintain_storage(struct replica *r, uint64_t now)
@@ -143,6 +152,7 @@ static void arm(struct replica *r)
     wake = min_u64(wake, snapshots_wake(r));
     wake = min_u64(wake, disks_wake(r));
     wake = min_u64(wake, handover_wake(r));
+    wake = min_u64(wake, probes_wake(r));
     wake = min_u64(wake, compaction_wake(r));
     wake = min_u64(wake, compression_wake(r));
     arm_at(r, wake);

@@ -3,6 +3,7 @@
 
 #include "replica/catchup/catchup.h"
 #include "replica/clock/clock.h"
+#include "replica/health/health.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/reads/reads.h"
@@ -155,6 +156,7 @@ static void init_parts(struct replica *r)
     discovery_init(r);
     peers_init(r);
     removal_init(r);
+    health_init(r);
     handover_init(r);
     change_init(r);
     lessor_init(r);

@@ -8,7 +8,6 @@
 #include "replica/loop/loop.h"
 
 #include "replica/clock/clock.h"
-#include "replica/membership/membership.h"
 
 /* 20 times what deleting a key takes on an idle core. */
 #define KEY_ALLOWANCE_NS 4000u
@@ -94,7 +93,6 @@ void slow_after_step(struct replica *r)
         return;
     slow->pending.blocked = true;
     expect_silence(r, machine_slot(r->machine), PEER_FACTOR * took);
-    handover_on_blocked(r, took);
     if (took >= CREDIT_MIN_NS)
         postpone_expiries(r, took);
 }

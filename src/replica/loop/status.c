@@ -9,6 +9,7 @@
 #include "replica/loop/loop.h"
 
 #include "replica/catchup/catchup.h"
+#include "replica/health/health.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/recovery.h"
@@ -47,8 +48,7 @@ void status_on_report(struct replica *r, int index, const struct message *messag
     struct replica_contact *known = &contact->known;
     uint16_t node = r->era.configuration.members[index].node;
     uint64_t now = replica_now(r);
-    if (message->inner.size == 0 || message->inner.size > REPORT_SIZE_MAX ||
-        message->wall_ms > WALL_MS_MAX)
+    if (message->inner.size > REPORT_SIZE_MAX || message->wall_ms > WALL_MS_MAX)
         return;
     if (contact->node != node)
         *contact = (struct contact){.node = node};
@@ -91,13 +91,16 @@ static void status_peers(const struct replica *r, const struct engine_status *en
     status->peers_count = engine->peers_count;
     for (uint32_t i = 0; i < engine->peers_count; i++) {
         const struct engine_peer *peer = &engine->peers[i];
-        status->peers[i] = (struct replica_peer){.id = members_id(r, peer->node),
-                                                 .node = peer->node,
-                                                 .contact = contact_with(r, peer->node),
-                                                 .level = metadata_of(r, peer->node).level,
-                                                 .up = peer->up,
-                                                 .slot = peer->delivered_upto,
-                                                 .round_trip_ns = peer->round_trip_ns};
+        status->peers[i] = (struct replica_peer){
+            .id = members_id(r, peer->node),
+            .node = peer->node,
+            .contact = contact_with(r, peer->node),
+            .level = metadata_of(r, peer->node).level,
+            .up = peer->up,
+            .slot = peer->delivered_upto,
+            .slow_ns = health_delay(r, peer->node),
+            .restarts = probes_restarts(r, (uint32_t)members_index(r, peer->node)),
+            .round_trip_ns = peer->round_trip_ns};
         if (r->world->ops->link != NULL)
             (void)r->world->ops->link(r->world, peer->node, &status->peers[i].link);
     }
@@ -131,7 +134,9 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .elections = r->loop->counters.elections + engine.counters.elections,
         .ballots_burned = r->loop->counters.ballots_burned + engine.counters.ballots_burned,
         .leaderless_ns = led ? 0 : replica_now(r) - r->leaderless_since,
-        .disk_wait_ns = handover_disk_wait(r),
+        .disk_wait_ns = probes_disk_wait(r),
+        .slow_ns = health_delay(r, r->self),
+        .starved = probes_starved(r),
         .quota_bytes = r->config.quota_bytes,
         .compresses = compression_active(r),
         .compression_backlog = compression_backlog(r),

@@ -18,6 +18,7 @@
 
 #include "replica/catchup/catchup.h"
 #include "replica/clock/clock.h"
+#include "replica/health/health.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/reads/reads.h"
@@ -258,6 +259,7 @@ void replica_step(struct replica *r, struct input input)
     struct effects *fx = r->effects;
     uint64_t applied = machine_slot(r->machine);
     input.slow = slow_take_pending(r);
+    input.sick = r->sick;
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
     if (r->observer.on_input != NULL)
@@ -321,6 +323,7 @@ void configuration_switch(struct replica *r, bool delivered)
     host_create_engine(r);
     removal_reset(r);
     disks_on_reconfigured(r);
+    health_on_reconfigured(r);
     handover_on_reconfigured(r);
     metadata_on_reconfigured(r);
     if (r->booting)

@@ -1,18 +1,21 @@
-/* Leadership transfer: on request, at shutdown, when the leader's disk stalls, or by rank. Engines
+/* Leadership transfer: on request, at shutdown, by rank, or because the leader is sick. Engines
  * elect any member with a sufficient log. The leader then transfers to a member of higher rank that
  * has kept up for a while. A leader of rank 0, a witness, transfers as soon as another can lead.
  *
- * Invariant: only the engine's own transfer is used, so ranks affect speed and never what is
- * chosen. */
+ * Invariant: only the engine's own transfers and elections are used, so none of this affects what
+ * is chosen, and read leases hold. */
 #include "replica/membership/membership.h"
 
+#include "replica/health/health.h"
 #include "replica/recovery/recovery.h"
 #include "replica/storage/storage.h"
 
-#define HANG_NS SECOND /* a shorter sync is only slow, however short the election timeout is */
 /* In election timeouts, which are 1 s by default. */
 #define KEPT_UP 10 /* how long a member must keep up before it gets the leadership */
 #define AGAIN 60   /* how long it is passed over if it did not lead for KEPT_UP */
+#define IGNORED 3  /* how long sick members are ignored at most, beyond a read lease */
+#define RETRY 2    /* until a sick leader is tried again; it doubles with each failure */
+#define RETRY_DOUBLINGS_MAX 5
 
 /* A transfer by rank, until its target has led for KEPT_UP. */
 struct attempt {
@@ -23,13 +26,16 @@ struct attempt {
 struct handover {
     uint64_t since_ns[MEMBERS_MAX]; /* since when each peer has kept up; 0: it does not */
     struct attempt attempts[MEMBERS_MAX];
-    uint64_t rank_ns;      /* nothing is done because of a rank before */
-    struct list asked;     /* at most one request for a transfer */
-    uint16_t node;         /* its target */
-    uint64_t round;        /* in which this member led when the request came */
-    uint64_t again_ns;     /* the engine is not told again before */
-    uint64_t durable_seen; /* the durable LSN, as last observed */
-    uint64_t durable_ns;   /* since when it has not advanced although records wait */
+    uint64_t rank_ns;   /* nothing is done because of a rank before */
+    struct list asked;  /* at most one request for a transfer */
+    uint16_t node;      /* its target */
+    uint64_t round;     /* in which this member led when the request came */
+    uint64_t again_ns;  /* the engine is not told again before */
+    uint16_t leader;    /* the last known leader */
+    uint32_t tries;     /* to replace it because it is sick */
+    uint64_t retry_ns;  /* of the next one */
+    member_set ignored; /* their engine messages are dropped */
+    uint64_t ignored_until;
 };
 
 void handover_init(struct replica *r)
@@ -51,7 +57,10 @@ uint16_t handover_successor(const struct replica *r)
 {
     const struct member *members = r->era.configuration.members;
     member_set set = able(r);
-    uint16_t highest = members_highest_rank(&r->era.configuration, set);
+    member_set sound = set & ~health_suspects(r);
+    uint16_t highest = members_highest_rank(&r->era.configuration, sound != 0 ? sound : set);
+    if (sound != 0 && sound != set)
+        return highest;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if ((set >> i & 1) != 0 && members[i].rank < members[members_index(r, highest)].rank)
             return highest;
@@ -103,7 +112,7 @@ static member_set who_kept_up(struct replica *r, uint64_t now)
 static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
-    member_set kept = who_kept_up(r, now);
+    member_set kept = who_kept_up(r, now) & ~health_suspects(r);
     if (kept == 0 || now < h->rank_ns || !list_empty(&r->handover->asked))
         return false;
     h->rank_ns = now + 2 * r->config.election_ns; /* the transfer may take that long */
@@ -118,6 +127,7 @@ static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
 void handover_on_reconfigured(struct replica *r)
 {
     memset(r->handover->since_ns, 0, sizeof r->handover->since_ns);
+    r->handover->ignored = 0;
 }
 
 bool handover_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
@@ -125,14 +135,80 @@ bool handover_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
     struct handover *h = r->handover;
     if (r->role == ROLE_LEADER)
         return lead_by_rank(r, now, ret_node);
-    handover_on_reconfigured(r); /* peers are observed afresh in each leadership */
+    memset(h->since_ns, 0, sizeof h->since_ns); /* peers are observed afresh in each leadership */
     int index = members_index(r, r->leader);
     if (index >= 0 && now - h->attempts[index].since_ns >= KEPT_UP * r->config.election_ns)
         h->attempts[index].node = NODE_NONE; /* the transfer has lasted */
     return false;
 }
 
-/* --- On request, or because the disk stalls -------------------------------------------------- */
+/* --- Because the leader is sick -------------------------------------------------------------- */
+
+/* Each attempt delays writes, so attempts that leave the same leader become rarer. */
+static bool try_now(struct replica *r, uint64_t now, uint64_t duration)
+{
+    struct handover *h = r->handover;
+    if (now < h->retry_ns)
+        return false;
+    h->retry_ns = now + duration + (RETRY * r->config.election_ns << h->tries);
+    h->tries += h->tries < RETRY_DOUBLINGS_MAX;
+    return true;
+}
+
+static bool resign(struct replica *r, uint64_t now, uint16_t *ret_node)
+{
+    member_set better = health_better(r) & able(r);
+    member_set sound = better & ~health_suspects(r);
+    if (better == 0 || !list_empty(&r->handover->asked) || !try_now(r, now, r->config.lease_ns))
+        return false;
+    *ret_node = members_highest_rank(&r->era.configuration, sound != 0 ? sound : better);
+    members_log(r, LOG_WARN,
+                "transferring leadership, because this member's disk has stalled, or its network "
+                "or CPU is much worse than another member's; run `synod status`",
+                (member_set)1 << members_index(r, *ret_node));
+    return true;
+}
+
+bool handover_by_health(struct replica *r, uint64_t now, uint16_t *ret_node)
+{
+    struct handover *h = r->handover;
+    if (r->leader != NODE_NONE && (r->leader != h->leader || !health_leader_outdone(r))) {
+        h->leader = r->leader;
+        h->ignored = h->retry_ns = h->tries = 0;
+    }
+    return r->role == ROLE_LEADER && resign(r, now, ret_node);
+}
+
+/* A transfer needs the leader's disk and links, so it can fail. And a sick candidate can keep the
+ * others waiting for its election. So members that are a quorum without the sick ones ignore those
+ * until they have elected a leader among themselves. */
+member_set handover_begin_ignoring(struct replica *r, uint64_t now)
+{
+    struct handover *h = r->handover;
+    uint64_t duration = IGNORED * r->config.election_ns + r->config.lease_ns;
+    member_set self = (member_set)1 << members_index(r, r->self);
+    member_set accused = r->leader == NODE_NONE ? r->sick : 0;
+    if (health_leader_overdue(r))
+        accused = (member_set)1 << members_index(r, r->leader);
+    member_set condemned = voter_can_vote(r) ? health_confirm(r, accused & ~self) : 0;
+    h->ignored = now < h->ignored_until ? health_confirm(r, h->ignored) : 0;
+    if (condemned == 0 || !try_now(r, now, duration))
+        return 0;
+    h->ignored = condemned;
+    h->ignored_until = now + duration;
+    members_log(r, LOG_WARN,
+                "electing a leader without these members, because a quorum finds their disk, "
+                "network or CPU much worse than another member's; run `synod status`",
+                condemned);
+    return condemned;
+}
+
+bool handover_ignores(const struct replica *r, int index)
+{
+    return (r->handover->ignored >> index & 1) != 0;
+}
+
+/* --- On request ------------------------------------------------------------------------------ */
 
 /* The request succeeds when the log names the target as lessor, which shows that it leads and has
  * written. The engine abandons a transfer after an election timeout. Clients are then served for as
@@ -153,40 +229,6 @@ bool handover_by_request(struct replica *r, uint64_t now, uint16_t *ret_node)
         return true;
     }
     return false;
-}
-
-/* A leader whose disk hangs or is full blocks all writes, yet its heartbeats prevent an election.
- * This check needs no timer, because a leader wakes for every heartbeat. */
-bool handover_by_stall(struct replica *r, uint64_t now, uint16_t *ret_node)
-{
-    uint64_t durable = journal_durable(r->journal);
-    uint64_t patience = max_u64(r->config.election_ns, HANG_NS);
-    bool idle = durable == journal_last(r->journal) && !journal_starves(r->journal);
-    if (durable != r->handover->durable_seen || idle) {
-        r->handover->durable_seen = durable;
-        r->handover->durable_ns = now;
-    } else if (now - r->handover->durable_ns >= patience && r->role == ROLE_LEADER &&
-               r->era.configuration.count > 1 && list_empty(&r->handover->asked)) {
-        r->handover->durable_ns = now;
-        replica_log(r, LOG_WARN,
-                    "transferring leadership, because this member's disk has stalled or its "
-                    "process was paused; check the disk");
-        *ret_node = handover_successor(r);
-        return true;
-    }
-    return false;
-}
-
-void handover_on_blocked(struct replica *r, uint64_t ns)
-{
-    if (r->handover->durable_ns != 0)
-        r->handover->durable_ns += ns;
-}
-
-uint64_t handover_disk_wait(const struct replica *r)
-{
-    bool waits = journal_durable(r->journal) != journal_last(r->journal);
-    return waits && r->handover->durable_ns != 0 ? replica_now(r) - r->handover->durable_ns : 0;
 }
 
 uint64_t handover_wake(const struct replica *r)

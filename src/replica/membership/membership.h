@@ -78,15 +78,15 @@ uint16_t handover_successor(const struct replica *r);
 bool handover_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node) MUST_CHECK;
 /* A transfer that a client has requested. Also completes that request. */
 bool handover_by_request(struct replica *r, uint64_t now, uint16_t *ret_node) MUST_CHECK;
-/* A transfer because this member's disk makes no progress. */
-bool handover_by_stall(struct replica *r, uint64_t now, uint16_t *ret_node) MUST_CHECK;
+/* A transfer because this member is sick. After each round of health_tick. */
+bool handover_by_health(struct replica *r, uint64_t now, uint16_t *ret_node) MUST_CHECK;
+/* Follows handover_by_health. Returns the members that the engine is to treat as disconnected. */
+member_set handover_begin_ignoring(struct replica *r, uint64_t now) MUST_CHECK;
+/* Are this member's engine messages dropped, so that another one is elected? */
+bool handover_ignores(const struct replica *r, int index);
 /* Rank changes and transfers by rank share one pause, so that they do not overlap. */
 bool handover_rank_paused(const struct replica *r, uint64_t now);
 void handover_pause_rank(struct replica *r, uint64_t until);
-/* This member was blocked for that long, and could not see its disk's progress. */
-void handover_on_blocked(struct replica *r, uint64_t ns);
-/* How long records have waited without any becoming durable. */
-uint64_t handover_disk_wait(const struct replica *r);
 void handover_on_reconfigured(struct replica *r);
 uint64_t handover_wake(const struct replica *r);
 

@@ -184,6 +184,24 @@ static void a_member_that_runs_may_still_be_of_no_use(void **state)
     assert_non_null(strstr(headline(), "Not a member:"));
 }
 
+static void a_sick_member_is_named_with_the_cause(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.members[2].report.log_blocked = 1;
+    assert_string_equal(headline(), "Degraded: m3 is dropping log lines, one more failure is safe");
+    view.members[1].slow_ms = 800;
+    assert_string_equal(headline(),
+                        "Degraded: m2 answers its peers late, one more failure is safe");
+    view.members[1].report.starved = 1;
+    assert_string_equal(headline(), "Degraded: m2 gets little CPU, one more failure is safe");
+    assert_int_equal(verdict.findings_count, 2);
+    view.members[2].restarts = 3;
+    assert_string_equal(headline(), "Degraded: m3 keeps restarting, no further failure is safe");
+    stop(3);
+    assert_string_equal(headline(), "Degraded: m3 keeps restarting, no further failure is safe");
+}
+
 static void divergence_is_said_before_silence(void **state)
 {
     (void)state;
@@ -338,6 +356,7 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
     report.votes = report.diverged = report.disk_full = report.directory_lost = 1;
     report.installing = report.catching_up = 1;
     report.state_digest = report.checkpoint_digest = report.majority_digest = UINT32_MAX;
+    report.starved = report.log_blocked = 1;
     report.version[sizeof report.version - 1] = '\0';
     report.metrics_url[sizeof report.metrics_url - 1] = '\0';
     report.peers_count = MEMBERS_MAX;
@@ -362,6 +381,7 @@ int main(void)
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
         cmocka_unit_test(states_that_differ_at_one_slot_are_not_healthy),
         cmocka_unit_test(a_reported_difference_names_the_smaller_side),
+        cmocka_unit_test(a_sick_member_is_named_with_the_cause),
         cmocka_unit_test(divergence_is_said_before_silence),
         cmocka_unit_test(a_member_without_data_is_told_to_join),
         cmocka_unit_test(an_added_member_is_told_to_start_for_the_first_time),

@@ -1,0 +1,221 @@
+/* Lasting sickness. A minority of a working cluster, usually with the leader, falls sick and stays
+ * so until the healthy members have shown that they serve all the same.
+ *
+ * The demand: within SETTLE election timeouts, STEADY of them begin in which the leader does not
+ * change, and every write through every healthy member is prompt. */
+#include "replica/internal.h"
+#include "sim/internal.h"
+
+#define SETTLE 60
+#define STEADY 8
+
+static struct prng *prng_of(struct sim *sim)
+{
+    return &sim->streams[STREAM_NEMESIS];
+}
+
+static uint32_t machines_healthy(const struct sim *sim)
+{
+    uint32_t set = 0;
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        const struct sim_member *m = &sim->members[i];
+        set |= (uint32_t)(m->healed && member_belongs(m) && !member_gone(m)) << i;
+    }
+    return set;
+}
+
+/* --- Falling sick ---------------------------------------------------------------------------- */
+
+static void starve(void *owner, uint64_t argument)
+{
+    struct sim_member *m = owner;
+    (void)argument;
+    if (m->sickness != SICK_STARVED)
+        return;
+    uint64_t percent = m->paused ? 3 : 97;
+    sim_at(m->sim, m->sim->now + m->severity / 100 * percent, starve, m, 0);
+    if (m->paused)
+        member_resume(m);
+    else if (member_works(m))
+        member_pause(m);
+}
+
+static void restart(struct sim_member *m, uint64_t down_ns)
+{
+    member_die(m, DEATH_KILL);
+    member_boot_later(m, draw_between(prng_of(m->sim), 0, down_ns));
+}
+
+static void crash_loop(void *owner, uint64_t argument)
+{
+    struct sim_member *m = owner;
+    (void)argument;
+    if (m->sickness != SICK_RESTARTING)
+        return;
+    sim_at(m->sim, m->sim->now + m->severity, crash_loop, m, 0);
+    restart(m, m->severity / 2);
+}
+
+/* Each link is left alone, or cut in one direction or in both. */
+static void cut_partly(struct sim_member *m)
+{
+    struct sim *sim = m->sim;
+    for (uint32_t peer = 0; peer < sim->options.members; peer++) {
+        uint64_t how = peer == m->place ? 0 : prng_below(prng_of(sim), 8);
+        if (how == 1 || how == 2 || how == 3)
+            network_cut(sim, m->place, peer, true);
+        if (how == 2 || how == 3 || how == 4)
+            network_cut(sim, peer, m->place, true);
+    }
+}
+
+static void sicken(struct sim_member *m)
+{
+    struct sim *sim = m->sim;
+    uint64_t election = sim->options.election_ns;
+    m->healed = false;
+    m->sickness = sim->options.sickness;
+    if (m->sickness == SICK_ANY)
+        m->sickness = (enum sickness)draw_between(prng_of(sim), SICK_HUNG, SICK_ANY - 1);
+    m->severity = m->sickness == SICK_THROTTLED
+                      ? draw_logarithmic(prng_of(sim), 500, 20000)
+                      : draw_logarithmic(prng_of(sim), election / 10, 3 * election);
+    sim->result->faults++;
+    sim_trace(sim, m->place, "falls sick", m->sickness, m->severity);
+    if (m->sickness == SICK_HUNG)
+        m->disk_hangs = (1U << DISK_QUEUES) - 1;
+    if (m->sickness == SICK_CUT)
+        cut_partly(m);
+    if (m->sickness == SICK_RESTARTING)
+        m->severity += election / 2;
+    starve(m, 0);
+    crash_loop(m, 0);
+}
+
+static struct sim_member *leader_of(struct sim *sim)
+{
+    struct sim_member *found = NULL;
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        struct sim_member *m = &sim->members[i];
+        if (m->state == MEMBER_UP && m->replica->role == ROLE_LEADER &&
+            (found == NULL || ballot_compare(m->replica->ballot, found->replica->ballot) > 0))
+            found = m;
+    }
+    return found;
+}
+
+bool sickness_begin(struct sim *sim)
+{
+    struct sim_member *leader = leader_of(sim);
+    uint32_t before = machines_healthy(sim);
+    if (sim->options.sickness == SICK_NONE || sim->sick.began_ns != 0)
+        return false;
+    sim->sick.began_ns = sim->sick.steady_ns = sim->now;
+    for (uint32_t i = 0; i < 3; i++) {
+        struct sim_member *m = &sim->members[prng_below(prng_of(sim), sim->options.members)];
+        if (i == 0 && leader != NULL && draw_percent(prng_of(sim), 75))
+            m = leader;
+        uint32_t healthy = machines_healthy(sim);
+        if ((healthy >> m->place & 1) != 0 && machines_decide(sim, healthy & ~(1U << m->place)))
+            sicken(m);
+    }
+    if (machines_healthy(sim) == before)
+        return false;
+    /* A member whose disk hangs cannot record the new incarnation, and so ignores it. */
+    struct sim_member *m = &sim->members[prng_below(prng_of(sim), sim->options.members)];
+    if (m->healed && draw_percent(prng_of(sim), 40))
+        restart(m, sim->options.election_ns);
+    return true;
+}
+
+void sickness_cure(struct sim_member *m)
+{
+    struct sim *sim = m->sim;
+    for (uint32_t i = 0; i < sim->options.members && m->sickness == SICK_THROTTLED; i++) {
+        uint64_t end =
+            max_u64(sim->links[m->place][i].busy_until, sim->links[i][m->place].busy_until);
+        sim->sick.drained_ns = max_u64(sim->sick.drained_ns, end);
+    }
+    m->sickness = SICK_NONE;
+    m->disk_hangs = 0;
+}
+
+/* --- The demand ------------------------------------------------------------------------------ */
+
+static uint32_t reach_of(const struct sim *sim, uint32_t place)
+{
+    uint32_t reach = 0;
+    for (uint32_t i = 0; i < sim->options.members; i++)
+        reach += member_belongs(&sim->members[i]) && !sim->links[place][i].cut &&
+                 !sim->links[i][place].cut &&
+                 (member_works(&sim->members[i]) || sim->members[i].sickness != SICK_NONE);
+    return reach;
+}
+
+bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
+                      const struct sim_member *leader)
+{
+    uint32_t voters = machines_healthy(sim) & machines_voting(sim);
+    if (!sim->links[m->place][leader->place].cut && !sim->links[leader->place][m->place].cut)
+        return false;
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        if ((voters >> i & 1) != 0 && reach_of(sim, i) > reach_of(sim, leader->place))
+            return false;
+    }
+    return true;
+}
+
+static void on_written(struct request *request, enum status status, const struct result *result)
+{
+    struct sick_write *write = container_of(request, struct sick_write, request);
+    (void)result;
+    write->since_ns = 0;
+    write->failed = status != STATUS_OK;
+}
+
+/* Keeps one write under way through the member. False if it is late, or has failed. */
+static bool writes_promptly(struct sim *sim, struct sim_member *m)
+{
+    const struct sim_options *o = &sim->options;
+    struct sick_write *write = &sim->sick.writes[m->place];
+    uint64_t prompt = o->election_ns + 20 * (o->delay_ns + o->disk_ns) + (o->regions > 0) * SECONDS;
+    if (m->state != MEMBER_UP)
+        return false;
+    if (write->since_ns != 0 && write->life == m->life)
+        return sim->now - write->since_ns <= prompt;
+    bool failed = write->failed;
+    if (sim->now < write->next_ns)
+        return !failed;
+    *write = (struct sick_write){
+        .life = m->life, .since_ns = sim->now, .next_ns = sim->now + o->election_ns / 2};
+    struct command command = members_own(m->replica);
+    request_init(&write->request, on_written);
+    sim->running = m;
+    replica_submit(m->replica, &write->request, &command);
+    sim->running = NULL;
+    member_want_turn(m);
+    return !failed;
+}
+
+enum sick_outcome sickness_watch(struct sim *sim)
+{
+    struct sick *sick = &sim->sick;
+    const struct sim_member *leader = leader_of(sim);
+    uint32_t healthy = machines_healthy(sim);
+    if (!machines_decide(sim, healthy))
+        return SICK_SERVED; /* a reconfiguration that was under way has changed the quorums */
+    bool steady = leader != NULL && leader == sick->leader;
+    sick->leader = leader;
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        struct sim_member *m = &sim->members[i];
+        if ((healthy >> i & 1) != 0 && !writes_promptly(sim, m))
+            steady = steady && sickness_excuses(sim, m, leader);
+    }
+    if (!steady)
+        sick->steady_ns = sim->now;
+    uint64_t settled = (sick->steady_ns - sick->began_ns) / sim->options.election_ns;
+    if (sim->now - sick->steady_ns < STEADY * sim->options.election_ns)
+        return settled < SETTLE ? SICK_WAITING : SICK_UNSERVED;
+    sim_trace(sim, 0, "the healthy members serve", settled, 0);
+    return SICK_SERVED;
+}

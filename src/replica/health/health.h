@@ -1,0 +1,64 @@
+/* Health: finds members that are alive but serve much worse than another member could. It only
+ * measures and judges. membership/handover.c moves the leadership, and no safety depends on either.
+ */
+#ifndef SYNOD_REPLICA_HEALTH_H
+#define SYNOD_REPLICA_HEALTH_H
+
+#include "replica/internal.h"
+
+#define PROBES_PER_TIMEOUT 4 /* rounds of probes in an election timeout, on average */
+
+/* --- probes.c: what each member measures and tells the others --------------------------------- */
+
+/* One member's measurements. Sets and arrays use the indexes of r->era. */
+struct probe {
+    bool current; /* it arrived within the last two election timeouts */
+    bool busy;    /* its clients keep its CPU or its links busy */
+    uint64_t disk_wait_ns;
+    member_set unheard;             /* nothing arrives from these */
+    member_set outdone;             /* its judgement */
+    uint64_t delay_ns[MEMBERS_MAX]; /* by which each round trip exceeds the usual one */
+};
+
+void probes_init(struct replica *r);
+/* In every loop iteration. True if a round is due; this member's own probe is then up to date. */
+bool probes_measure(struct replica *r, uint64_t now);
+/* Sends this member's probe to all peers. */
+void probes_send(struct replica *r, member_set outdone);
+/* MESSAGE_REPORT with a payload, from the member at this index. */
+void probes_on_message(struct replica *r, int index, const struct message *message,
+                       struct bytes payload);
+/* The last probe of the member at this index, which may be this one. */
+const struct probe *probes_of(const struct replica *r, uint32_t index);
+/* Has the member at this index restarted too recently to be relied on? */
+bool probes_unsettled(const struct replica *r, uint32_t index);
+/* How often it has restarted in a row, each time soon after the last; 0 once it stays up. */
+uint32_t probes_restarts(const struct replica *r, uint32_t index);
+/* Is this member often kept waiting for a CPU? */
+bool probes_starved(const struct replica *r);
+/* How long records have waited without any becoming durable. */
+uint64_t probes_disk_wait(const struct replica *r);
+/* Forgets the peers, whose indexes have changed. */
+void probes_reset(struct replica *r);
+uint64_t probes_wake(const struct replica *r);
+
+/* --- judge.c: which members are outdone ------------------------------------------------------- */
+
+void health_init(struct replica *r);
+/* In every loop iteration. Publishes r->sick, and returns true after each round. */
+bool health_tick(struct replica *r, uint64_t now);
+void health_on_reconfigured(struct replica *r);
+/* The voters that clearly outdo this member, if it is outdone; otherwise none. */
+member_set health_better(const struct replica *r);
+/* The members that are outdone, were so when they last led, or restart in a loop. */
+member_set health_suspects(const struct replica *r);
+bool health_leader_outdone(const struct replica *r);
+/* Has the leader been outdone for long enough to have handed over? */
+bool health_leader_overdue(const struct replica *r);
+/* Those of these members that are outdone in the eyes of this member, and of a quorum without them.
+ */
+member_set health_confirm(const struct replica *r, member_set members);
+/* The delay of a member that is sick because it answers late; otherwise 0. */
+uint64_t health_delay(const struct replica *r, uint16_t node);
+
+#endif

@@ -1,0 +1,263 @@
+/* Probes. Every member measures its disk and its links, and sends the result to all others a few
+ * times per election timeout. So each member also knows the links between the others.
+ *
+ * A probe travels in the same queue as entries, so its round trip includes the backlog of the link
+ * and the time for which either process did not run. It is the payload of a REPORT without a
+ * report, which earlier releases ignore (doc/formats/message.md). */
+#include "replica/health/health.h"
+
+#include "replica/recovery/recovery.h"
+
+#define PROBE_SIZE_MAX (16 + 16 * MEMBERS_MAX)
+#define DELAY_US_MAX UINT32_MAX
+#define LATE_NS (20 * MILLISECOND)
+#define STARVED_FROM 10 /* late rounds among the last 16 that make a member starved, */
+#define STARVED_UNTIL 5 /* and that keep it so */
+#define BUSY_CPU_PERCENT 15
+#define BUSY_BYTES_PER_MS 1000
+/* The usual round trip is the shortest one. It rises by 12 ms per minute with default timings, so
+ * that a longer route becomes usual. */
+#define USUAL_RISE_DIVISOR 20000
+#define SETTLE 10 /* election timeouts for which a single restart counts */
+/* A supervisor may wait this long before it starts a crashed process again. */
+#define RESTART_INTERVAL_MAX_NS (360 * SECOND)
+
+enum {
+    FLAG_BUSY = 1
+};
+enum {
+    FLAG_UNHEARD = 1,
+    FLAG_OUTDONE = 2
+};
+
+struct probed_peer {
+    uint64_t incarnation; /* that sent the last probe; 0: none came */
+    uint64_t stamp;       /* of that probe, by the peer's clock */
+    uint64_t arrived_ns;
+    uint64_t usual_ns; /* 0: no round trip is known */
+    uint64_t delay_ns;
+    uint64_t started_ns; /* when its incarnation was first seen */
+    uint64_t settled_ns; /* if it stays up until then, it is not in a restart loop */
+    uint32_t restarts;
+    uint64_t bytes; /* exchanged with it, at the last round */
+};
+
+struct probes {
+    uint64_t iteration_ns; /* the last one */
+    uint64_t durable;      /* the durable LSN then */
+    uint64_t disk_wait_ns;
+    uint64_t round_ns; /* the last round */
+    uint64_t next_ns;
+    uint64_t cpu_ns; /* used until the last round */
+    uint64_t busy_until;
+    uint16_t
+        late; /* a bit for each of the last rounds: it began late, and load was not the reason */
+    bool starved;
+    struct probed_peer peers[MEMBERS_MAX];
+    struct probe of[MEMBERS_MAX];
+};
+
+void probes_init(struct replica *r)
+{
+    r->probes = arena_zero(&r->parts, sizeof *r->probes);
+}
+
+void probes_reset(struct replica *r)
+{
+    memset(r->probes->peers, 0, sizeof r->probes->peers);
+    memset(r->probes->of, 0, sizeof r->probes->of);
+}
+
+const struct probe *probes_of(const struct replica *r, uint32_t index)
+{
+    return &r->probes->of[index];
+}
+
+uint64_t probes_disk_wait(const struct replica *r)
+{
+    return journal_durable(r->journal) != journal_last(r->journal) ? r->probes->disk_wait_ns : 0;
+}
+
+bool probes_starved(const struct replica *r)
+{
+    return r->probes->starved && probes_wake(r) != TIME_NEVER;
+}
+
+bool probes_unsettled(const struct replica *r, uint32_t index)
+{
+    const struct probed_peer *peer = &r->probes->peers[index];
+    return probes_restarts(r, index) > 1 ||
+           (peer->restarts > 0 &&
+            replica_now(r) - peer->started_ns < SETTLE * r->config.election_ns);
+}
+
+uint32_t probes_restarts(const struct replica *r, uint32_t index)
+{
+    const struct probed_peer *peer = &r->probes->peers[index];
+    return replica_now(r) < peer->settled_ns ? peer->restarts : 0;
+}
+
+uint64_t probes_wake(const struct replica *r)
+{
+    return r->era.configuration.count > 1 ? r->probes->next_ns : TIME_NEVER;
+}
+
+/* --- Measuring ------------------------------------------------------------------------------- */
+
+/* A member wakes for every heartbeat. In a longer gap it could not see its disk's progress. */
+static void measure_disk(struct replica *r, uint64_t now)
+{
+    struct probes *p = r->probes;
+    uint64_t durable = journal_durable(r->journal);
+    bool idle = durable == journal_last(r->journal) && !journal_starves(r->journal);
+    uint64_t elapsed = min_u64(now - p->iteration_ns, 2 * r->config.heartbeat_ns);
+    p->disk_wait_ns = idle || durable != p->durable ? 0 : p->disk_wait_ns + elapsed;
+    p->durable = durable;
+    p->iteration_ns = now;
+}
+
+/* Returns the bytes that were exchanged with the peer since the last round. */
+static uint64_t measure_link(struct replica *r, const struct engine_peer *seen, struct probe *own)
+{
+    uint64_t now = replica_now(r);
+    uint64_t election = r->config.election_ns;
+    int index = members_index(r, seen->node);
+    struct probed_peer *peer = &r->probes->peers[index];
+    struct world_link link = links_state(r, seen->node);
+    uint64_t heard = max_u64(max_u64(link.heard_ns, seen->heard_ns), peer->arrived_ns);
+    bool probed = peer->incarnation != 0 && peer->incarnation == metadata_of(r, seen->node).start;
+    r->probes->of[index].current = probed && now - peer->arrived_ns < 2 * election;
+    if (heard == 0 || now > heard + election + election / 2)
+        own->unheard |= (member_set)1 << index;
+    /* If other bytes arrive and no probe does, the next probe is waiting behind them. */
+    uint64_t due = peer->arrived_ns + 2 * election / PROBES_PER_TIMEOUT;
+    own->delay_ns[index] = probed ? max_u64(peer->delay_ns, max_u64(heard, due) - due) : 0;
+    uint64_t before = peer->bytes;
+    peer->bytes = link.bytes_sent + link.bytes_received;
+    return peer->bytes - min_u64(before, peer->bytes);
+}
+
+/* Rounds come at random times, so that they cannot stay in step with a periodic stall. */
+bool probes_measure(struct replica *r, uint64_t now)
+{
+    struct probes *p = r->probes;
+    measure_disk(r, now);
+    if (now < probes_wake(r))
+        return false;
+    uint64_t interval = r->config.election_ns / PROBES_PER_TIMEOUT;
+    uint64_t elapsed = now - p->round_ns;
+    uint64_t cpu = r->world->ops->cpu_ns != NULL ? r->world->ops->cpu_ns(r->world) : 0;
+    uint64_t bytes = 0;
+    struct engine_status engine = replica_engine(r);
+    struct probe *own = &p->of[members_index(r, r->self)];
+    *own = (struct probe){.current = true, .disk_wait_ns = p->disk_wait_ns};
+    for (uint32_t i = 0; i < engine.peers_count; i++)
+        bytes += measure_link(r, &engine.peers[i], own);
+    if (cpu - p->cpu_ns > elapsed / 100 * BUSY_CPU_PERCENT ||
+        bytes > elapsed / MILLISECOND * BUSY_BYTES_PER_MS)
+        p->busy_until = now + 2 * r->config.election_ns;
+    own->busy = now < p->busy_until;
+    p->late = (uint16_t)(p->late << 1 | (now - p->next_ns >= LATE_NS && !own->busy));
+    p->starved = __builtin_popcount(p->late) >= (p->starved ? STARVED_UNTIL : STARVED_FROM);
+    p->cpu_ns = cpu;
+    p->round_ns = now;
+    p->next_ns = now + interval * 3 / 4 + replica_random(r) % (interval / 2 + 1);
+    return true;
+}
+
+/* Distance is no sickness, and neither is jitter of up to the distance. */
+static void measure_round_trip(const struct replica *r, struct probed_peer *peer, uint64_t sample)
+{
+    uint64_t election = r->config.election_ns;
+    uint64_t risen = peer->usual_ns != 0 ? peer->usual_ns + election / USUAL_RISE_DIVISOR : sample;
+    peer->usual_ns = min_u64(min_u64(sample, risen), election / 4) | 1;
+    peer->delay_ns = sample - min_u64(sample, 2 * peer->usual_ns);
+}
+
+/* --- Sending and receiving ------------------------------------------------------------------- */
+
+void probes_send(struct replica *r, member_set outdone)
+{
+    const struct configuration *configuration = &r->era.configuration;
+    struct probe *own = &r->probes->of[members_index(r, r->self)];
+    uint8_t raw[PROBE_SIZE_MAX];
+    struct buffer out = buffer_over(raw, sizeof raw);
+    own->outdone = outdone;
+    buffer_u8(&out, own->busy ? FLAG_BUSY : 0);
+    buffer_varint(&out, own->disk_wait_ns / 1000);
+    buffer_u8(&out, (uint8_t)configuration->count);
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        buffer_u16(&out, configuration->members[i].node);
+        buffer_u8(&out, (own->unheard >> i & 1) * FLAG_UNHEARD | (outdone >> i & 1) * FLAG_OUTDONE);
+        buffer_varint(&out, own->delay_ns[i] / 1000);
+    }
+    ensure(!out.failed);
+    struct blob *payload = blob_copy(r->mem, buffer_bytes(&out));
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        const struct probed_peer *peer = &r->probes->peers[i];
+        uint16_t node = configuration->members[i].node;
+        struct message message = {.kind = MESSAGE_REPORT, .id = replica_now(r)};
+        uint64_t held = message.id - peer->arrived_ns;
+        if (peer->incarnation != 0 && held < r->config.election_ns)
+            message.echo = peer->stamp + held;
+        if (node != r->self && metadata_of(r, node).level >= REPORT_LEVEL)
+            replica_send(r, node, &message, payload);
+    }
+    blob_drop(payload);
+}
+
+static uint64_t read_microseconds(struct reader *in)
+{
+    return min_u64(read_varint(in), DELAY_US_MAX) * 1000;
+}
+
+/* Members that the sender does not list are unknown to it, and so unheard. */
+static bool decode(const struct replica *r, struct bytes payload, struct probe *ret_probe)
+{
+    struct reader in = reader_of(payload);
+    *ret_probe = (struct probe){.current = true, .unheard = ~(member_set)0};
+    ret_probe->busy = (read_u8(&in) & FLAG_BUSY) != 0;
+    ret_probe->disk_wait_ns = read_microseconds(&in);
+    for (uint32_t count = read_u8(&in); count > 0 && !in.failed; count--) {
+        int index = members_index(r, read_u16(&in));
+        uint8_t flags = read_u8(&in);
+        uint64_t delay = read_microseconds(&in);
+        if (index < 0)
+            continue;
+        ret_probe->unheard &= ~((member_set)((flags & FLAG_UNHEARD) == 0) << index);
+        ret_probe->outdone |= (member_set)((flags & FLAG_OUTDONE) != 0) << index;
+        ret_probe->delay_ns[index] = delay;
+    }
+    return !in.failed;
+}
+
+/* Supervisors double their pauses, so a loop has ended only when the member has stayed up for more
+ * than twice its last interval. */
+static void note_start(struct probed_peer *peer, uint64_t incarnation, uint64_t now)
+{
+    uint64_t interval = now - peer->started_ns;
+    bool again = interval < RESTART_INTERVAL_MAX_NS && now < peer->settled_ns;
+    if (peer->incarnation != 0)
+        peer->restarts = again ? peer->restarts + 1 : 1;
+    peer->settled_ns = now + min_u64(interval * 5 / 2, RESTART_INTERVAL_MAX_NS);
+    peer->started_ns = now;
+    peer->incarnation = incarnation;
+    peer->usual_ns = peer->delay_ns = 0; /* it may have moved */
+}
+
+void probes_on_message(struct replica *r, int index, const struct message *message,
+                       struct bytes payload)
+{
+    struct probed_peer *peer = &r->probes->peers[index];
+    struct probe probe;
+    uint64_t now = replica_now(r);
+    if (!decode(r, payload, &probe))
+        return;
+    r->probes->of[index] = probe;
+    if (peer->incarnation != message->start)
+        note_start(peer, message->start, now);
+    peer->stamp = message->id;
+    peer->arrived_ns = now;
+    if (message->echo > r->alive_ns && message->echo <= now)
+        measure_round_trip(r, peer, now - message->echo);
+}

@@ -1,0 +1,264 @@
+/* A leader that another member clearly outdoes is replaced, once. Load, distance and faults that
+ * all members share replace no leader. */
+#include "replica/health/health.h"
+#include "replica/support_cluster.h"
+#include "sim/internal.h"
+#include "test.h"
+
+struct scene {
+    struct cluster *c;
+    struct sim *sim;
+    uint32_t first; /* the leader at the start */
+    uint32_t next;  /* and the two others */
+    uint32_t last;
+    uint32_t leader;
+    uint32_t changes;
+    uint32_t busy; /* the members whose clients use half of a CPU, a bit each */
+};
+
+static struct scene begin_in(struct cluster *c)
+{
+    struct scene s = {.c = c};
+    cluster_run(c, 3 * SECONDS);
+    s.first = s.leader = (uint32_t)cluster_run_until_leader(c, 10 * SECONDS);
+    s.next = (s.first + 1) % 3;
+    s.last = (s.first + 2) % 3;
+    s.sim = container_of(cluster_replica(c, 0)->world, struct sim_member, world)->sim;
+    return s;
+}
+
+static struct scene begin(uint64_t seed)
+{
+    return begin_in(cluster_new(seed, 3));
+}
+
+static void finish(struct scene *s)
+{
+    assert_null(cluster_violation(s->c));
+    cluster_free(s->c);
+}
+
+static void sicken(struct scene *s, uint32_t member, enum sickness sickness, uint64_t severity)
+{
+    s->sim->members[member].sickness = sickness;
+    s->sim->members[member].severity = severity;
+}
+
+/* Writes twice a second through `via`, and counts the leaders that it follows. */
+static void run(struct scene *s, uint32_t via, uint32_t seconds)
+{
+    for (uint32_t tick = 0; tick < 10 * seconds; tick++) {
+        if (tick % 5 == 0)
+            cluster_put(s->c, via);
+        cluster_run(s->c, 100 * MS);
+        for (uint32_t i = 0; i < 3; i++)
+            s->sim->members[i].cpu_ns += (s->busy >> i & 1) * 50 * MS;
+        uint16_t node = cluster_replica(s->c, via)->leader;
+        if (node != NODE_NONE && node != s->leader + 1) {
+            s->leader = node - 1U;
+            s->changes++;
+        }
+    }
+}
+
+static void assert_prompt(struct scene *s, uint32_t via)
+{
+    const struct replica_counts *counts = &cluster_replica(s->c, via)->counts;
+    struct histogram before = counts->commit_ns;
+    run(s, via, 2);
+    assert_in_range(counts->commit_ns.count - before.count, 4, 8);
+    assert_in_range(counts->commit_ns.sum - before.sum, 0, 200 * MS);
+}
+
+static void prefer_first(struct scene *s)
+{
+    cluster_change_rank(s->c, s->first, s->first, 5);
+    cluster_run(s->c, 3 * SECONDS);
+    assert_int_equal(cluster_run_until_leader(s->c, SECONDS), s->first);
+}
+
+/* The leader cannot record the new incarnation, so it has no quorum for a transfer. */
+static void a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart(void **state)
+{
+    struct scene s = begin(1);
+    (void)state;
+    cluster_crash(s.c, s.next, false);
+    cluster_hang_disk(s.c, s.first);
+    cluster_restart(s.c, s.next);
+    run(&s, s.last, 5);
+    assert_prompt(&s, s.last);
+    assert_int_equal(s.changes, 1);
+    finish(&s);
+}
+
+static void the_member_that_reaches_all_leads_despite_its_rank(void **state)
+{
+    struct scene s = begin(2);
+    (void)state;
+    prefer_first(&s);
+    cluster_cut(s.c, s.first, s.next, true);
+    cluster_cut(s.c, s.next, s.first, true);
+    run(&s, s.next, 5);
+    assert_prompt(&s, s.next);
+    run(&s, s.next, 100);
+    assert_int_equal(s.leader, s.last);
+    assert_int_equal(s.changes, 1);
+    assert_int_equal(cluster_replica(s.c, s.last)->sick, 0);
+    cluster_heal(s.c);
+    run(&s, s.next, 20);
+    assert_int_equal(s.leader, s.first);
+    finish(&s);
+}
+
+static void a_leader_on_a_slow_link_is_replaced_and_named(void **state)
+{
+    struct scene s = begin(3);
+    (void)state;
+    cluster_set_value_size(s.c, 8000);
+    sicken(&s, s.first, SICK_THROTTLED, 2000);
+    run(&s, s.next, 10);
+    assert_prompt(&s, s.next);
+    run(&s, s.next, 30);
+    assert_int_equal(s.changes, 1);
+    assert_in_range(health_delay(cluster_replica(s.c, s.next), (uint16_t)(s.first + 1)), 100 * MS,
+                    60 * SECONDS);
+    assert_int_equal(health_delay(cluster_replica(s.c, s.next), (uint16_t)(s.last + 1)), 0);
+    finish(&s);
+}
+
+/* Under Mencius it owns slots, which every write waits for. */
+static void a_follower_on_a_slow_link_does_not_slow_writes_for_long(void **state)
+{
+    struct scene s = begin(4);
+    (void)state;
+    sicken(&s, s.last, SICK_THROTTLED, 1000);
+    run(&s, s.next, 20);
+    assert_prompt(&s, s.next);
+    assert_int_equal(s.changes, 0);
+    finish(&s);
+}
+
+/* The preferred member is well whenever it does not lead. */
+static void a_leader_that_relapses_is_tried_less_and_less_often(void **state)
+{
+    struct scene s = begin(5);
+    (void)state;
+    prefer_first(&s);
+    for (uint32_t second = 0; second < 600; second++) {
+        sicken(&s, s.first, s.leader == s.first ? SICK_SLOW_DISK : SICK_NONE, 900 * MS);
+        run(&s, s.next, 1);
+    }
+    assert_in_range(s.changes, 3, 9);
+    finish(&s);
+}
+
+static void a_member_that_keeps_restarting_does_not_attract_the_leadership(void **state)
+{
+    struct scene s = begin_in(cluster_new(6, 5));
+    uint32_t looping = (s.first + 1) % 5;
+    uint32_t remote = (s.first + 2) % 5;
+    (void)state;
+    for (uint32_t round = 0; round < 15; round++) {
+        cluster_crash(s.c, looping, false);
+        cluster_restart(s.c, looping);
+        run(&s, s.first, 4);
+        for (uint32_t i = 0; i < 5 && round == 1; i++) {
+            if (i != looping && i != remote)
+                cluster_cut(s.c, i, remote, true);
+        }
+    }
+    assert_int_equal(s.changes, 0);
+    assert_in_range(probes_restarts(cluster_replica(s.c, s.first), looping), RESTART_LOOP, 15);
+    run(&s, s.first, 15);
+    assert_int_equal(probes_restarts(cluster_replica(s.c, s.first), looping), 0);
+    assert_int_equal(s.leader, looping);
+    finish(&s);
+}
+
+static void stall_leader(struct scene *s, uint32_t seconds)
+{
+    for (uint32_t i = 0; i < 2 * seconds; i++) {
+        cluster_pause(s->c, s->first, true);
+        cluster_run(s->c, 490 * MS);
+        s->sim->members[s->first].cpu_ns += (s->busy >> s->first & 1) * 490 * MS;
+        cluster_pause(s->c, s->first, false);
+        cluster_run(s->c, 10 * MS);
+    }
+    run(s, s->next, 1);
+}
+
+static void a_slow_leader_is_replaced_unless_its_clients_are_the_reason(void **state)
+{
+    struct scene s = begin(7);
+    (void)state;
+    s.busy = 1U << s.first;
+    stall_leader(&s, 30);
+    assert_int_equal(s.changes, 0);
+    assert_false(probes_starved(cluster_replica(s.c, s.first)));
+    s.busy = 0;
+    stall_leader(&s, 20);
+    assert_int_equal(s.changes, 1);
+    assert_true(probes_starved(cluster_replica(s.c, s.first)));
+    finish(&s);
+}
+
+static void disks_that_are_all_slow_change_no_leader(void **state)
+{
+    struct scene s = begin(8);
+    (void)state;
+    for (uint32_t i = 0; i < 3; i++)
+        sicken(&s, i, SICK_SLOW_DISK, (350 + 70 * i) * MS);
+    run(&s, s.next, 60);
+    assert_int_equal(s.changes, 0);
+    assert_int_equal(cluster_replica(s.c, s.next)->sick, 0);
+    finish(&s);
+}
+
+static void a_distant_leader_stays(void **state)
+{
+    static const char *const regions[] = {"tokyo", "dublin", "frankfurt"};
+    struct scene s = begin_in(cluster_new_far(regions, 3, 3, 0, 0));
+    (void)state;
+    run(&s, 1, 60);
+    assert_int_equal(s.leader, 0);
+    assert_int_equal(s.changes, 0);
+    finish(&s);
+}
+
+static void a_malformed_probe_is_dropped(void **state)
+{
+    static const uint8_t probe[] = {1, 0xe8, 7, 2, 99, 0, 3, 5, 1, 0, 3, 0xff, 0xff, 0x7f, 42};
+    struct scene s = begin(9);
+    struct replica *r = cluster_replica(s.c, 0);
+    struct message message = {.kind = MESSAGE_REPORT, .echo = UINT64_MAX, .id = UINT64_MAX};
+    (void)state;
+    for (size_t size = 0; size <= sizeof probe; size++) {
+        probes_on_message(r, 1, &message, bytes_of(probe, size));
+        assert_int_equal(probes_of(r, 1)->disk_wait_ns == MS, size >= sizeof probe - 1);
+    }
+    run(&s, 0, 5);
+    assert_int_equal(s.changes, 0);
+    finish(&s);
+}
+
+int main(void)
+{
+    int failed = 0;
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart),
+        cmocka_unit_test(the_member_that_reaches_all_leads_despite_its_rank),
+        cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
+        cmocka_unit_test(a_follower_on_a_slow_link_does_not_slow_writes_for_long),
+        cmocka_unit_test(a_leader_that_relapses_is_tried_less_and_less_often),
+        cmocka_unit_test(a_member_that_keeps_restarting_does_not_attract_the_leadership),
+        cmocka_unit_test(a_slow_leader_is_replaced_unless_its_clients_are_the_reason),
+        cmocka_unit_test(disks_that_are_all_slow_change_no_leader),
+        cmocka_unit_test(a_distant_leader_stays),
+        cmocka_unit_test(a_malformed_probe_is_dropped),
+    };
+    for (uint32_t i = 0; engines_all[i] != NULL; i++) {
+        cluster_use_engine(engines_all[i]);
+        failed += cmocka_run_group_tests_name(engines_all[i]->name, tests, NULL, NULL);
+    }
+    return failed;
+}
