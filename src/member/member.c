@@ -3,6 +3,7 @@
  * Invariants: nothing listens for clients before recovery has succeeded, and nothing is freed while
  * a part that is still open could call it. */
 #include "member/internal.h"
+#include "service/shard/command.h"
 
 #include "compress/compress.h"
 #include "monitor/monitor.h"
@@ -179,11 +180,13 @@ static bool open_world(struct local_member *m)
         (c->force_new_cluster && !recovery_force(c->directory, &forced, &m->error)) ||
         real_world_open(&world, &m->error, &m->real) != STATUS_OK)
         return false;
-    if (forced)
+    if (forced) {
         member_log(m, LOG_WARN,
                    "removed all other members permanently; remove --force-new-cluster before the "
                    "next start, and add new members",
                    "");
+        member_log(m, LOG_WARN, SHARD_FORGOTTEN_WARNING, "");
+    }
     if (c->on_locked != NULL)
         c->on_locked(c->owner);
     if (!data_dir_check(m))

@@ -98,6 +98,7 @@ def by_flag(run, check):
         check.equal(f"by the flag, {times}", keys_of(left), names(b"before"))
         check.equal("it is alone", len(left.api.MemberList(api.MemberListRequest(), timeout=10).members), 1)
         left.kill()
+    check("the flag warns of later splits", "splits are forgotten" in pathlib.Path(left.log_path).read_text(encoding="utf-8"))
 
 
 def test(run):

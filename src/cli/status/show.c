@@ -26,6 +26,9 @@ static void print_wrapped(FILE *out, const char *first, const char *message)
             quoted ^= text[i - 1] == '`';
             end = text[i] == ' ' && !quoted ? i : end;
         }
+        const char *closing = text[0] == '`' ? strchr(text + 1, '`') : NULL;
+        if (closing != NULL && closing >= text + end) /* a long command stays whole, to be pasted */
+            end = (size_t)(closing - text) + strcspn(closing, " ");
         fprintf(out, "%-*s%.*s\n", (int)indent, first, (int)end, text);
         text += end + (text[end] == ' ');
     }

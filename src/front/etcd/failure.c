@@ -148,6 +148,9 @@ struct failure failure_of_status(enum status status)
     case STATUS_INSTALLING:
         return (struct failure){GRPC_UNAVAILABLE,
                                 "synod: this member is installing a snapshot: try another member"};
+    case STATUS_CATCHING_UP:
+        return (struct failure){GRPC_UNAVAILABLE, "synod: this member has not received the "
+                                                  "cluster's data yet: try another member"};
     case STATUS_STALE:
         return (struct failure){GRPC_UNAVAILABLE, /* so that clients try another member */
                                 "synod: this member cannot reach the leader, and its data may be "

@@ -468,12 +468,12 @@ bool call_may_submit(struct call *call, const struct command *command)
     return call_passes(call, call_admit(call, command));
 }
 
-/* A write that was submitted before the cluster version allowed a scope. It may have been applied,
- * but its effect does not move with the prefix. */
+/* A write that was submitted before the cluster version allowed a scope, or that names another
+ * prefix's lease. It may have been applied, but its effect does not move with the prefix. */
 static bool applied_behind_fence(const struct call *call, const struct result *result)
 {
-    return call->written && !call->scope_logged && result->refusal == REFUSAL_NONE &&
-           call_fence_scope(call, true) != REFUSAL_NONE;
+    return call->written && (!call->scope_logged || call->stream.foreign_lease != 0) &&
+           result->refusal == REFUSAL_NONE && call_fence_scope(call, true) != REFUSAL_NONE;
 }
 
 static void on_done(struct request *request, enum status status, const struct result *result)
