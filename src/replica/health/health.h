@@ -15,8 +15,9 @@ struct probe {
     bool current; /* it arrived within the last two election timeouts */
     bool busy;    /* its clients keep its CPU or its links busy */
     uint64_t disk_wait_ns;
-    member_set unheard;             /* nothing arrives from these */
-    member_set outdone;             /* its judgement */
+    member_set unheard; /* nothing arrives from these */
+    member_set outdone; /* its judgement */
+    member_set fast;    /* the links from these have passed a trial of their bandwidth */
     uint64_t delay_ns[MEMBERS_MAX]; /* by which each round trip exceeds the usual one */
 };
 
@@ -34,6 +35,8 @@ const struct probe *probes_of(const struct replica *r, uint32_t index);
 bool probes_unsettled(const struct replica *r, uint32_t index);
 /* How often it has restarted in a row, each time soon after the last; 0 once it stays up. */
 uint32_t probes_restarts(const struct replica *r, uint32_t index);
+/* Has a link of that member shown that it could carry much more than the leader's links do? */
+bool probes_fast(const struct replica *r, uint32_t index);
 /* Is this member often kept waiting for a CPU? */
 bool probes_starved(const struct replica *r);
 /* How long records have waited without any becoming durable. */

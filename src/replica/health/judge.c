@@ -235,12 +235,15 @@ static void judge(struct replica *r, const struct survey *s, uint32_t index, uin
     struct health *h = r->health;
     struct record *record = &h->of[index];
     uint16_t node = r->era.configuration.members[index].node;
-    uint64_t cost = cost_of(r, s, index, load_allowance(r, index));
+    uint64_t with_links = cost_of(r, s, index, load_allowance(r, index));
+    uint64_t without_links = node == r->leader ? cost_of(r, s, index, UINT64_MAX) : with_links;
     uint64_t gap = 0;
     uint64_t worst = 0;
     bool slow = false;
     member_set better = 0;
-    for (uint32_t i = 0; i < r->era.configuration.count && cost != NO_QUORUM; i++) {
+    for (uint32_t i = 0; i < r->era.configuration.count && with_links != NO_QUORUM; i++) {
+        uint64_t cost =
+            with_links == without_links || probes_fast(r, i) ? with_links : without_links;
         uint64_t own = cost + penalty(r, s, index, i);
         uint64_t above = excess(r, own, s->expected_ns[i] + penalty(r, s, i, index));
         if ((s->candidates >> i & 1) == 0 || above == 0)

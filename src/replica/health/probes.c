@@ -3,12 +3,19 @@
  *
  * A probe travels in the same queue as entries, so its round trip includes the backlog of the link
  * and the time for which either process did not run. It is the payload of a REPORT without a
- * report, which earlier releases ignore (doc/formats/message.md). */
+ * report, which earlier releases ignore (doc/formats/message.md).
+ *
+ * Only the leader's links carry the writes, so idle links between followers prove nothing. While
+ * the leader answers late, followers therefore pad a probe now and then, as a trial of their
+ * bandwidth. */
 #include "replica/health/health.h"
 
 #include "replica/recovery/recovery.h"
 
-#define PROBE_SIZE_MAX (16 + 16 * MEMBERS_MAX)
+#define PROBE_SIZE_MAX (32 + 16 * MEMBERS_MAX) /* without padding */
+#define TRIAL_BYTES_MIN 8192
+#define TRIAL_BYTES_MAX 65536
+#define TRIAL_PAUSE 4 /* election timeouts; four times as many after a failure */
 #define DELAY_US_MAX UINT32_MAX
 #define LATE_NS (20 * MILLISECOND)
 #define STARVED_FROM 10 /* late rounds among the last 16 that make a member starved, */
@@ -27,7 +34,8 @@ enum {
 };
 enum {
     FLAG_UNHEARD = 1,
-    FLAG_OUTDONE = 2
+    FLAG_OUTDONE = 2,
+    FLAG_FAST = 4
 };
 
 struct probed_peer {
@@ -39,7 +47,8 @@ struct probed_peer {
     uint64_t started_ns; /* when its incarnation was first seen */
     uint64_t settled_ns; /* if it stays up until then, it is not in a restart loop */
     uint32_t restarts;
-    uint64_t bytes; /* exchanged with it, at the last round */
+    uint64_t fast_until; /* its last trial arrived in time, and counts until then */
+    uint64_t bytes;      /* exchanged with it, at the last round */
 };
 
 struct probes {
@@ -50,6 +59,8 @@ struct probes {
     uint64_t next_ns;
     uint64_t cpu_ns; /* used until the last round */
     uint64_t busy_until;
+    uint64_t leader_bytes; /* exchanged with the leader, per round */
+    uint64_t trial_ns;     /* when the last one was sent; 0: never */
     uint16_t
         late; /* a bit for each of the last rounds: it began late, and load was not the reason */
     bool starved;
@@ -76,6 +87,16 @@ const struct probe *probes_of(const struct replica *r, uint32_t index)
 uint64_t probes_disk_wait(const struct replica *r)
 {
     return journal_durable(r->journal) != journal_last(r->journal) ? r->probes->disk_wait_ns : 0;
+}
+
+bool probes_fast(const struct replica *r, uint32_t index)
+{
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        const struct probe *probe = &r->probes->of[i];
+        if (probe->current && (i == index ? probe->fast != 0 : (probe->fast >> index & 1) != 0))
+            return true;
+    }
+    return false;
 }
 
 bool probes_starved(const struct replica *r)
@@ -132,6 +153,7 @@ static uint64_t measure_link(struct replica *r, const struct engine_peer *seen, 
     /* If other bytes arrive and no probe does, the next probe is waiting behind them. */
     uint64_t due = peer->arrived_ns + 2 * election / PROBES_PER_TIMEOUT;
     own->delay_ns[index] = probed ? max_u64(peer->delay_ns, max_u64(heard, due) - due) : 0;
+    own->fast |= (member_set)(now < peer->fast_until) << index;
     uint64_t before = peer->bytes;
     peer->bytes = link.bytes_sent + link.bytes_received;
     return peer->bytes - min_u64(before, peer->bytes);
@@ -151,8 +173,12 @@ bool probes_measure(struct replica *r, uint64_t now)
     struct engine_status engine = replica_engine(r);
     struct probe *own = &p->of[members_index(r, r->self)];
     *own = (struct probe){.current = true, .disk_wait_ns = p->disk_wait_ns};
-    for (uint32_t i = 0; i < engine.peers_count; i++)
-        bytes += measure_link(r, &engine.peers[i], own);
+    for (uint32_t i = 0; i < engine.peers_count; i++) {
+        uint64_t exchanged = measure_link(r, &engine.peers[i], own);
+        bytes += exchanged;
+        if (engine.peers[i].node == r->leader)
+            p->leader_bytes = exchanged;
+    }
     if (cpu - p->cpu_ns > elapsed / 100 * BUSY_CPU_PERCENT ||
         bytes > elapsed / MILLISECOND * BUSY_BYTES_PER_MS)
         p->busy_until = now + 2 * r->config.election_ns;
@@ -176,23 +202,56 @@ static void measure_round_trip(const struct replica *r, struct probed_peer *peer
 
 /* --- Sending and receiving ------------------------------------------------------------------- */
 
+/* `limit_ns`: the time in which a trial with this padding has to arrive; 0: it is none. */
+static struct blob *encode(const struct replica *r, const struct probe *own, uint64_t limit_ns,
+                           size_t padding)
+{
+    const struct configuration *configuration = &r->era.configuration;
+    struct buffer out;
+    buffer_init(&out, r->mem, PROBE_SIZE_MAX + TRIAL_BYTES_MAX + sizeof(struct blob));
+    blob_begin(&out, PROBE_SIZE_MAX + padding);
+    buffer_u8(&out, own->busy ? FLAG_BUSY : 0);
+    buffer_varint(&out, own->disk_wait_ns / 1000);
+    buffer_varint(&out, (limit_ns + 999) / 1000);
+    buffer_u8(&out, (uint8_t)configuration->count);
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        buffer_u16(&out, configuration->members[i].node);
+        buffer_u8(&out, (own->unheard >> i & 1) * FLAG_UNHEARD |
+                            (own->outdone >> i & 1) * FLAG_OUTDONE |
+                            (own->fast >> i & 1) * FLAG_FAST);
+        buffer_varint(&out, own->delay_ns[i] / 1000);
+    }
+    memset(buffer_extend(&out, padding), 0, padding);
+    ensure(!out.failed);
+    return blob_end(&out);
+}
+
+/* A trial demands four times the rate of the link with the leader, and at least 256 kB/s with
+ * default timings. NULL if none is due. */
+static struct blob *encode_trial(struct replica *r, const struct probe *own)
+{
+    struct probes *p = r->probes;
+    uint64_t election = r->config.election_ns;
+    int leader = members_index(r, r->leader);
+    if (leader < 0 || own->delay_ns[leader] < election / 100 || !members_vote(r))
+        return NULL;
+    uint64_t pause =
+        TRIAL_PAUSE * election * (probes_fast(r, (uint32_t)members_index(r, r->self)) ? 1 : 4);
+    if (p->trial_ns != 0 && p->round_ns - p->trial_ns < pause)
+        return NULL;
+    p->trial_ns = p->round_ns;
+    uint64_t size = min_u64(max_u64(p->leader_bytes / 2, TRIAL_BYTES_MIN), TRIAL_BYTES_MAX);
+    uint64_t demanded = 4 * max_u64(p->leader_bytes, 2 * TRIAL_BYTES_MIN); /* per round */
+    return encode(r, own, election / PROBES_PER_TIMEOUT / 1000 * size / demanded * 1000 + 1, size);
+}
+
 void probes_send(struct replica *r, member_set outdone)
 {
     const struct configuration *configuration = &r->era.configuration;
     struct probe *own = &r->probes->of[members_index(r, r->self)];
-    uint8_t raw[PROBE_SIZE_MAX];
-    struct buffer out = buffer_over(raw, sizeof raw);
     own->outdone = outdone;
-    buffer_u8(&out, own->busy ? FLAG_BUSY : 0);
-    buffer_varint(&out, own->disk_wait_ns / 1000);
-    buffer_u8(&out, (uint8_t)configuration->count);
-    for (uint32_t i = 0; i < configuration->count; i++) {
-        buffer_u16(&out, configuration->members[i].node);
-        buffer_u8(&out, (own->unheard >> i & 1) * FLAG_UNHEARD | (outdone >> i & 1) * FLAG_OUTDONE);
-        buffer_varint(&out, own->delay_ns[i] / 1000);
-    }
-    ensure(!out.failed);
-    struct blob *payload = blob_copy(r->mem, buffer_bytes(&out));
+    struct blob *plain = encode(r, own, 0, 0);
+    struct blob *trial = encode_trial(r, own);
     for (uint32_t i = 0; i < configuration->count; i++) {
         const struct probed_peer *peer = &r->probes->peers[i];
         uint16_t node = configuration->members[i].node;
@@ -200,10 +259,13 @@ void probes_send(struct replica *r, member_set outdone)
         uint64_t held = message.id - peer->arrived_ns;
         if (peer->incarnation != 0 && held < r->config.election_ns)
             message.echo = peer->stamp + held;
+        bool tried =
+            trial != NULL && node != r->leader && own->delay_ns[i] < r->config.election_ns / 4;
         if (node != r->self && metadata_of(r, node).level >= REPORT_LEVEL)
-            replica_send(r, node, &message, payload);
+            replica_send(r, node, &message, tried ? trial : plain);
     }
-    blob_drop(payload);
+    blob_drop(plain);
+    blob_drop(trial);
 }
 
 static uint64_t read_microseconds(struct reader *in)
@@ -212,12 +274,14 @@ static uint64_t read_microseconds(struct reader *in)
 }
 
 /* Members that the sender does not list are unknown to it, and so unheard. */
-static bool decode(const struct replica *r, struct bytes payload, struct probe *ret_probe)
+static bool decode(const struct replica *r, struct bytes payload, struct probe *ret_probe,
+                   uint64_t *ret_limit_ns)
 {
     struct reader in = reader_of(payload);
     *ret_probe = (struct probe){.current = true, .unheard = ~(member_set)0};
     ret_probe->busy = (read_u8(&in) & FLAG_BUSY) != 0;
     ret_probe->disk_wait_ns = read_microseconds(&in);
+    *ret_limit_ns = read_microseconds(&in);
     for (uint32_t count = read_u8(&in); count > 0 && !in.failed; count--) {
         int index = members_index(r, read_u16(&in));
         uint8_t flags = read_u8(&in);
@@ -226,6 +290,7 @@ static bool decode(const struct replica *r, struct bytes payload, struct probe *
             continue;
         ret_probe->unheard &= ~((member_set)((flags & FLAG_UNHEARD) == 0) << index);
         ret_probe->outdone |= (member_set)((flags & FLAG_OUTDONE) != 0) << index;
+        ret_probe->fast |= (member_set)((flags & FLAG_FAST) != 0) << index;
         ret_probe->delay_ns[index] = delay;
     }
     return !in.failed;
@@ -251,13 +316,21 @@ void probes_on_message(struct replica *r, int index, const struct message *messa
     struct probed_peer *peer = &r->probes->peers[index];
     struct probe probe;
     uint64_t now = replica_now(r);
-    if (!decode(r, payload, &probe))
+    uint64_t limit_ns;
+    if (!decode(r, payload, &probe, &limit_ns))
         return;
     r->probes->of[index] = probe;
     if (peer->incarnation != message->start)
         note_start(peer, message->start, now);
     peer->stamp = message->id;
     peer->arrived_ns = now;
-    if (message->echo > r->alive_ns && message->echo <= now)
-        measure_round_trip(r, peer, now - message->echo);
+    if (message->echo <= r->alive_ns || message->echo > now)
+        return;
+    uint64_t sample = now - message->echo;
+    if (limit_ns == 0)
+        measure_round_trip(r, peer, sample);
+    else if (sample <= 2 * peer->usual_ns + peer->delay_ns + limit_ns)
+        peer->fast_until = now + 2 * TRIAL_PAUSE * r->config.election_ns;
+    else
+        peer->fast_until = 0;
 }

@@ -80,19 +80,21 @@ static void a_member_without_a_vote_can_go_on_too(void **state)
 {
     (void)state;
     struct cluster *c = cluster_new(3, 3);
-    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
-    write_through(c, 0, 30);
-    cluster_crash(c, 0, false);
-    cluster_wipe(c, 2);
+    int leader = cluster_run_until_leader(c, 10 * SEC);
+    assert_true(leader >= 0);
+    uint32_t last = ((uint32_t)leader + 1) % 3; /* so that it has no ballot to forget */
+    write_through(c, last, 30);
+    cluster_crash(c, (last + 1) % 3, false);
+    cluster_wipe(c, last);
     cluster_run(c, 3 * SEC);
-    assert_false(cluster_votes(c, 2));
-    uint64_t slot = cluster_slot(c, 2);
+    assert_false(cluster_votes(c, last));
+    uint64_t slot = cluster_slot(c, last);
     assert_true(slot > 30);
-    cluster_crash(c, 1, false);
-    cluster_go_alone(c, 2);
-    assert_int_equal(cluster_run_until_leader(c, 10 * SEC), 2);
-    assert_true(cluster_votes(c, 2) && cluster_slot(c, 2) > slot);
-    write_through(c, 2, 10);
+    cluster_crash(c, (uint32_t)leader, false);
+    cluster_go_alone(c, last);
+    assert_int_equal(cluster_run_until_leader(c, 10 * SEC), last);
+    assert_true(cluster_votes(c, last) && cluster_slot(c, last) > slot);
+    write_through(c, last, 10);
     if (cluster_violation(c) != NULL)
         fail_msg("%s", cluster_violation(c));
     cluster_free(c);

@@ -386,8 +386,8 @@ static void an_idle_member_sleeps_between_heartbeats(void **state)
     uint64_t before = cluster_turns(c, 0) + cluster_turns(c, 1) + cluster_turns(c, 2);
     cluster_run(c, 10 * SEC);
     uint64_t ran = cluster_turns(c, 0) + cluster_turns(c, 1) + cluster_turns(c, 2) - before;
-    /* A heartbeat every 100 ms: for its timer, for a message and for an answer. */
-    assert_true(ran <= 3 * 3 * 110);
+    /* A heartbeat every 100 ms and a probe every 250 ms: for its timer, and for each peer's. */
+    assert_true(ran <= 3 * 3 * (110 + 40));
     cluster_free(c);
 }
 

@@ -242,7 +242,7 @@ static void a_change_of_engine_by_one_who_lags_keeps_the_members(void **state)
     write_through(c, 0, 10);
     uint32_t lags = cluster_run_until_leader(c, SEC) == 2 ? 1 : 2;
     uint32_t via = 0;
-    for (uint32_t i = 0; i < 3; i++) {
+    for (uint32_t i = 0; i < 4; i++) {
         cluster_cut(c, i, lags, true);
         cluster_cut(c, lags, i, true);
     }

@@ -76,7 +76,7 @@ static void a_witness_hands_over_at_once(void **state)
     end(c);
 }
 
-/* Its disk hangs, which the others cannot see. Each try has writes wait for an election timeout. */
+/* Its disk hangs. Each try would have writes wait for an election timeout. */
 static void who_cannot_lead_is_left_alone_for_a_while(void **state)
 {
     (void)state;
@@ -94,7 +94,7 @@ static void who_cannot_lead_is_left_alone_for_a_while(void **state)
         cluster_run(c, SEC / 5);
         late += cluster_acknowledged(c) < i + 1;
     }
-    assert_in_range(late, 1, 6);
+    assert_int_equal(late, 0);
     assert_true((uint32_t)leader(c) != preferred);
     end(c);
 }

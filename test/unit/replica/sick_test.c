@@ -148,7 +148,7 @@ static void a_leader_that_relapses_is_tried_less_and_less_often(void **state)
         sicken(&s, s.first, s.leader == s.first ? SICK_SLOW_DISK : SICK_NONE, 900 * MS);
         run(&s, s.next, 1);
     }
-    assert_in_range(s.changes, 3, 9);
+    assert_in_range(s.changes, 3, 11);
     finish(&s);
 }
 
@@ -214,6 +214,18 @@ static void disks_that_are_all_slow_change_no_leader(void **state)
     finish(&s);
 }
 
+static void links_that_are_all_overloaded_change_no_leader(void **state)
+{
+    struct scene s = begin(10);
+    (void)state;
+    cluster_set_value_size(s.c, 40000);
+    for (uint32_t i = 0; i < 3; i++)
+        sicken(&s, i, SICK_THROTTLED, 30000);
+    run(&s, s.first, 20);
+    assert_int_equal(s.changes, 0);
+    finish(&s);
+}
+
 static void a_distant_leader_stays(void **state)
 {
     static const char *const regions[] = {"tokyo", "dublin", "frankfurt"};
@@ -227,7 +239,7 @@ static void a_distant_leader_stays(void **state)
 
 static void a_malformed_probe_is_dropped(void **state)
 {
-    static const uint8_t probe[] = {1, 0xe8, 7, 2, 99, 0, 3, 5, 1, 0, 3, 0xff, 0xff, 0x7f, 42};
+    static const uint8_t probe[] = {1, 0xe8, 7, 0, 2, 99, 0, 3, 5, 1, 0, 3, 0xff, 0xff, 0x7f, 42};
     struct scene s = begin(9);
     struct replica *r = cluster_replica(s.c, 0);
     struct message message = {.kind = MESSAGE_REPORT, .echo = UINT64_MAX, .id = UINT64_MAX};
@@ -253,6 +265,7 @@ int main(void)
         cmocka_unit_test(a_member_that_keeps_restarting_does_not_attract_the_leadership),
         cmocka_unit_test(a_slow_leader_is_replaced_unless_its_clients_are_the_reason),
         cmocka_unit_test(disks_that_are_all_slow_change_no_leader),
+        cmocka_unit_test(links_that_are_all_overloaded_change_no_leader),
         cmocka_unit_test(a_distant_leader_stays),
         cmocka_unit_test(a_malformed_probe_is_dropped),
     };

@@ -154,8 +154,8 @@ static void a_read_that_waits_is_answered_when_there_is_a_leader_again(void **st
     uint32_t member = ((uint32_t)leader + 1) % MEMBERS;
     cluster_crash(c, (uint32_t)leader, false);
     cluster_run(c, BOUND);
-    read_once(c, member, STATUS_OK);
-    assert_true(age_of(c, member) <= BOUND);
+    uint64_t waited = read_once(c, member, STATUS_OK);
+    assert_true(age_of(c, member) <= waited + BOUND); /* the bound counts from the read's arrival */
     cluster_restart(c, (uint32_t)leader);
     finish(c);
 }

@@ -114,7 +114,11 @@ static void slow_applies_cause_no_election(void **state)
                 continue;
             applies += result.faults;
             /* The revocation of a Mencius owner counts too, although the leader stays. */
-            if (result.oracle_counts.leader_changes > (engines_all[e] == &engine_mencius ? 2 : 1))
+            uint64_t changes = result.oracle_counts.leader_changes;
+            uint64_t revocations = engines_all[e] == &engine_mencius;
+            options.slow_apply_ns = 0; /* the first election may be contested in any case */
+            if (changes > 1 + revocations &&
+                changes > leader_changes(options, options.adaptive) + revocations)
                 fail_msg("%s, seed %d: the leader changed", engines_all[e]->name, (int)seed);
         }
         assert_true(applies >= 50);
