@@ -327,18 +327,6 @@ static void on_removed(void *owner)
     m->left = true;
 }
 
-static bool knows_name(const struct identity *identity, const struct identity *other)
-{
-    for (uint32_t i = 0; i < other->members_count; i++) {
-        for (uint32_t j = 0; other->members[i].node == other->self && j < identity->members_count;
-             j++) {
-            if (strcmp(identity->members[j].name, other->members[i].name) == 0)
-                return true;
-        }
-    }
-    return false;
-}
-
 /* As `synod serve` does it: its name is its own to say, whatever others know. */
 static enum status bootstrap(struct sim_member *m, struct text *error)
 {
@@ -352,13 +340,6 @@ static enum status bootstrap(struct sim_member *m, struct text *error)
                                        m->sim->options.segment_bytes, error, &found);
     if (status != STATUS_OK)
         return status;
-    /* If neither the disk nor the flags know the other's name, the wrong disk looks like a rename
-     * (doc/operations/members.md). Only the operator can notice that, and here does. */
-    if (m->mistaken && found.self != m->identity.self && !knows_name(&found, &m->identity) &&
-        !knows_name(&m->identity, &found)) {
-        text_add(error, "the operator notices the wrong disk");
-        return STATUS_MISMATCH;
-    }
     m->identity = found;
     m->born = true;
     return status;
