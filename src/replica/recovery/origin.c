@@ -25,6 +25,12 @@ static void origin_encode(uint8_t *contents, struct file_origin origin)
     store_u32(contents + ORIGIN_CHECKED_SIZE, crc32c(0, bytes_of(contents, ORIGIN_CHECKED_SIZE)));
 }
 
+static struct small_file origin_file(void)
+{
+    static const uint8_t blank[ORIGIN_SIZE];
+    return (struct small_file){ORIGIN_NAME, bytes_of(blank, sizeof blank), origin_encode};
+}
+
 /* Birth times decide where both are known: file systems reuse inode numbers, and some renumber
  * their files at each mount. */
 static bool origin_matches(struct bytes contents, struct file_origin found)
@@ -62,6 +68,10 @@ enum status origin_boot(struct replica *r, struct text *error)
                              "current; remove the flag before the next start"
                            : "--data-dir-moved has no effect, because the data directory was not "
                              "copied; remove the flag, since it would let an old copy vote");
+    /* The flag is given only once, so it must last even if the member is killed at once. */
+    struct small_file file = origin_file();
+    if (copied && r->config.moved && small_file_write(r->world, r->mem, &file) == STATUS_OK)
+        *r->origin = (struct origin){.write_ns = TIME_NEVER, .recorded = true};
     return STATUS_OK;
 }
 
@@ -87,8 +97,7 @@ void origin_tick(struct replica *r, uint64_t now)
     struct origin *origin = r->origin;
     if (now < origin->write_ns || origin->unconfirmed || !metadata_is_durable(r))
         return;
-    static const uint8_t blank[ORIGIN_SIZE];
-    struct small_file file = {ORIGIN_NAME, bytes_of(blank, sizeof blank), origin_encode};
+    struct small_file file = origin_file();
     origin->write_ns = TIME_NEVER;
     small_file_write_later(r->world, r->mem, &file, on_written, r);
 }
